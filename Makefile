@@ -19,7 +19,7 @@ keep-programs = @mkdir -p .build/bin && \
 	find .build/quick/release/ -maxdepth 1 -type f -executable $(1) -exec ln -f -t .build/bin {} +
 SOURCES := Package.swift Sources Tools Tests Examples
 # The Swift test targets of `make test`, which has time to compile only these.
-CORE_TESTS := BytesTests RaftTests WriteAheadLogTests KafkaProtocolTests CoordinatorsTests
+CORE_TESTS := TestSupportTests BytesTests RaftTests WriteAheadLogTests KafkaProtocolTests CoordinatorsTests
 CORE := ^($(subst $() ,|,$(CORE_TESTS)))\.
 # Tests of whole nodes, groups and logs, on simulated machines or real disks; all others are unit tests.
 INTEGRATION := ^(Broker|ClusterSimulation|LogStorage|Mirroring|ObjectStorage|RaftHost|RaftRuntime|RaftSimulation|RaftTransport|Simulator)Tests\.

@@ -58,7 +58,7 @@ func program(_ name: String, in root: String = "Sources", _ imports: [Target.Dep
 func tests(_ name: String, in area: Area, _ imports: [Target.Dependency]) -> Target {
     .testTarget(
         name: name,
-        dependencies: imports + ["TestSizes"],
+        dependencies: imports + ["TestSupport"],
         path: "Tests/\(area.rawValue)/\(name)",
         swiftSettings: strict
     )
@@ -259,7 +259,8 @@ let package = Package(
             swiftSettings: strict
         ),
 
-        .target(name: "TestSizes", path: "Tests/Base/TestSizes", swiftSettings: strict),
+        .target(name: "TestSupport", path: "Tests/Base/TestSupport", swiftSettings: strict),
+        tests("TestSupportTests", in: .base, []),
         tests("BytesTests", in: .base, ["Bytes"]),
         tests("PlatformTests", in: .base, ["Platform", "Simulator"]),
         tests("ArgumentsTests", in: .base, ["Arguments"]),

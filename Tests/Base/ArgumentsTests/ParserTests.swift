@@ -1,5 +1,6 @@
 import Arguments
 import Platform
+import TestSupport
 import Testing
 
 enum Sample {
@@ -58,24 +59,25 @@ enum Sample {
     ])
     func `an option may stand anywhere, and the last wins`(line: String) throws {
         let parsed = try Sample.parse(line)
-        #expect(parsed.command == ["topic", "create"])
+        expectEqual(parsed.command, ["topic", "create"])
         #expect(parsed[Sample.name] == "a" && parsed[Sample.partitions] == 3)
     }
 
     @Test func `a value may be the name of a command`() throws {
-        #expect(try Sample.parse("topic create list")[Sample.name] == "list")
+        try expectEqual(Sample.parse("topic create list")[Sample.name], "list")
     }
 
     @Test func `negative numbers and words after two dashes are no options`() throws {
         let parsed = try Sample.parse("topic create -- --help -1 2")
-        #expect(parsed[Sample.name] == "--help" && parsed.all(Sample.more) == [-1, 2])
-        #expect(try Sample.parse("topic create - -3").all(Sample.more) == [-3])
+        expectEqual(parsed[Sample.name], "--help")
+        expectEqual(parsed.all(Sample.more), [-1, 2])
+        try expectEqual(Sample.parse("topic create - -3").all(Sample.more), [-3])
     }
 
     @Test func `repeated and inherited options keep their order`() throws {
         let parsed = try Sample.parse("topic create a --config b=c=d --config=e= --brokers x:1,y:2")
-        #expect(parsed.all(Sample.config).map { "\($0.key) \($0.value)" } == ["b c=d", "e "])
-        #expect(parsed[Sample.brokers]?.map(\.port) == [1, 2])
+        expectEqual(parsed.all(Sample.config).map { "\($0.key) \($0.value)" }, ["b c=d", "e "])
+        expectEqual(parsed[Sample.brokers]?.map(\.port), [1, 2])
     }
 
     @Test(arguments: [
@@ -94,13 +96,13 @@ enum Sample {
     ])
     func `a wrong one is explained`(line: String, reason: String) {
         let error = #expect(throws: UsageError.self) { try Sample.request(line) }
-        #expect(error?.description == reason)
+        expectEqual(error?.description, reason)
     }
 
     @Test func `help and version are given despite errors`() throws {
         let help = try Sample.text("topic create --nonsense -h")
         #expect(help.hasPrefix("Usage: tool topic create TOPIC [N...] [options]\n"))
         #expect(help.contains("  --partitions, -p N  ") && help.contains("  --brokers "))
-        #expect(try Sample.text("-V") == "tool 1.2.3\n")
+        try expectEqual(Sample.text("-V"), "tool 1.2.3\n")
     }
 }

@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Bytes
@@ -5,24 +6,24 @@ import Testing
 @Suite struct ByteReaderTests {
     @Test func `integers are read most significant byte first`() throws {
         var reader = ByteReader(ByteSlice((1...29).map { UInt8($0) }))
-        #expect(try reader.readInt8() == 0x01)
-        #expect(try reader.readInt16() == 0x0203)
-        #expect(try reader.readUInt16() == 0x0405)
-        #expect(try reader.readInt32() == 0x0607_0809)
-        #expect(try reader.readUInt32() == 0x0a0b_0c0d)
-        #expect(try reader.readInt64() == 0x0e0f_1011_1213_1415)
-        #expect(try reader.read(UInt64.self) == 0x1617_1819_1a1b_1c1d)
-        #expect(reader.remaining == 0)
+        try expectEqual(reader.readInt8(), 0x01)
+        try expectEqual(reader.readInt16(), 0x0203)
+        try expectEqual(reader.readUInt16(), 0x0405)
+        try expectEqual(reader.readInt32(), 0x0607_0809)
+        try expectEqual(reader.readUInt32(), 0x0a0b_0c0d)
+        try expectEqual(reader.readInt64(), 0x0e0f_1011_1213_1415)
+        try expectEqual(reader.read(UInt64.self), 0x1617_1819_1a1b_1c1d)
+        expectEqual(reader.remaining, 0)
     }
 
     @Test func `the sign bit is the first`() throws {
         var reader = ByteReader(ByteSlice([UInt8](repeating: 0xff, count: 21)))
-        #expect(try reader.readInt8() == -1)
-        #expect(try reader.readInt16() == -1)
-        #expect(try reader.readUInt16() == .max)
-        #expect(try reader.readInt32() == -1)
-        #expect(try reader.readUInt32() == .max)
-        #expect(try reader.readInt64() == -1)
+        try expectEqual(reader.readInt8(), -1)
+        try expectEqual(reader.readInt16(), -1)
+        try expectEqual(reader.readUInt16(), .max)
+        try expectEqual(reader.readInt32(), -1)
+        try expectEqual(reader.readUInt32(), .max)
+        try expectEqual(reader.readInt64(), -1)
     }
 
     @Test(arguments: [0.0, -0.0, 1.5, -2.25e300, .infinity, .leastNonzeroMagnitude])
@@ -30,7 +31,7 @@ import Testing
         var writer = ByteWriter()
         writer.write(value)
         var reader = ByteReader(writer.finishContiguous())
-        #expect(try reader.readDouble().bitPattern == value.bitPattern)
+        try expectEqual(reader.readDouble().bitPattern, value.bitPattern)
     }
 
     @Test func `integers need not be aligned`() throws {
@@ -38,7 +39,7 @@ import Testing
             var bytes = [UInt8](repeating: 0xee, count: start)
             bytes += [0, 0, 0, 0, 0, 0, 1, 2]
             var reader = ByteReader(ByteSlice(bytes).dropFirst(start))
-            #expect(try reader.readInt64() == 258)
+            try expectEqual(reader.readInt64(), 258)
         }
     }
 
@@ -56,7 +57,7 @@ import Testing
                 #expect(throws: MalformedBytes.truncated(needed: size, available: available)) {
                     try read(&reader)
                 }
-                #expect(reader.remaining == available, "a read that failed takes nothing")
+                expectEqual(reader.remaining, available, "a read that failed takes nothing")
             }
         }
     }
@@ -68,7 +69,7 @@ import Testing
         #expect(throws: refused) { try reader.readSlice(length) }
         #expect(throws: refused) { try reader.readUTF8(length) }
         #expect(throws: refused) { try reader.skip(length) }
-        #expect(reader.position == 0)
+        expectEqual(reader.position, 0)
     }
 
     @Test func `a length beyond all memory is refused and does not overflow`() {
@@ -79,7 +80,7 @@ import Testing
             #expect(throws: refused) { try reader.readSlice(length) }
             #expect(throws: refused) { try reader.skip(length) }
         }
-        #expect(reader.remaining == 1)
+        expectEqual(reader.remaining, 1)
     }
 
     @Test func `a slice shares the memory it came in`() throws {
@@ -88,16 +89,16 @@ import Testing
         try reader.skip(10)
         let slice = try reader.readSlice(20)
         let expected = [UInt8](10..<30)
-        #expect(slice.array == expected)
+        expectEqual(slice.array, expected)
         #expect(slice.owner === bytes.owner)
-        #expect(reader.position == 30)
+        expectEqual(reader.position, 30)
         #expect(try reader.readSlice(0).isEmpty)
     }
 
     @Test func `an empty slice can be read to its end`() throws {
         var reader = ByteReader(ByteSlice())
         #expect(try reader.readSlice(0).isEmpty)
-        #expect(try reader.readUTF8(0) == "")
+        try expectEqual(reader.readUTF8(0), "")
         #expect(throws: MalformedBytes.truncated(needed: 1, available: 0)) {
             try reader.readInt8()
         }
@@ -106,7 +107,7 @@ import Testing
     @Test(arguments: ["", "a", "Grüße", "日本語", "🦆", "with\u{0}zero"])
     func `text is read as it was written`(text: String) throws {
         var reader = ByteReader(ByteSlice(text))
-        #expect(try reader.readUTF8(text.utf8.count) == text)
+        try expectEqual(reader.readUTF8(text.utf8.count), text)
     }
 
     @Test(

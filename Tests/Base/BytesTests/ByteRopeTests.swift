@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Bytes
@@ -13,8 +14,8 @@ import Testing
         var outer = ByteRope(ByteSlice([0]))
         outer.append(rope)
         #expect(outer.count == 4 && !outer.isEmpty)
-        #expect(outer.pieces.count == 3)
-        #expect(outer.joined()?.array == [0, 1, 2, 3])
+        expectEqual(outer.pieces.count, 3)
+        expectEqual(outer.joined()?.array, [0, 1, 2, 3])
     }
 
     @Test func `empty pieces leave no trace`() {
@@ -22,12 +23,12 @@ import Testing
         rope.append(ByteRope.FileRegion(file: OpenFile(), offset: 9, count: 0))
         rope.append(ByteRope())
         #expect(rope.pieces.isEmpty && rope.isEmpty)
-        #expect(rope.joined()?.isEmpty == true)
+        expectEqual(rope.joined()?.isEmpty, true)
     }
 
     @Test func `the only piece is given out without a copy`() {
         let bytes = ByteSlice([1, 2, 3])
-        #expect(ByteRope(bytes).joined()?.start == bytes.start)
+        expectEqual(ByteRope(bytes).joined()?.start, bytes.start)
     }
 
     @Test func `pieces are slices of the block they came from`() {
@@ -35,7 +36,7 @@ import Testing
         var rope = ByteRope(block[40..<50])
         rope.append(block[0..<10])
         for case .bytes(let piece) in rope.pieces { #expect(piece.owner === block.owner) }
-        #expect(rope.joined()?.array == Array(40..<50) + Array(0..<10))
+        expectEqual(rope.joined()?.array, Array(40..<50) + Array(0..<10))
     }
 
     @Test func `a file piece keeps its file open and cannot be joined`() {
@@ -47,19 +48,19 @@ import Testing
             rope.append(ByteRope.FileRegion(file: file, offset: 100, count: 4096))
         }
         #expect(watched != nil)
-        #expect(rope.count == 4097)
-        #expect(rope.joined() == nil)
+        expectEqual(rope.count, 4097)
+        expectNil(rope.joined())
         rope = ByteRope()
-        #expect(watched == nil)
+        expectNil(watched)
     }
 
     @Test func `ropes are equal by their bytes, however they are cut`() {
         var cut = ByteRope(ByteSlice([1]))
         cut.append(ByteSlice([2, 3]))
-        #expect(cut == ByteRope(ByteSlice([1, 2, 3])))
+        expectEqual(cut, ByteRope(ByteSlice([1, 2, 3])))
         #expect(cut != ByteRope(ByteSlice([1, 2, 4])))
         #expect(cut != ByteRope(ByteSlice([1, 2])))
-        #expect(ByteRope() == ByteRope(ByteSlice()))
+        expectEqual(ByteRope(), ByteRope(ByteSlice()))
     }
 
     @Test func `a rope with a file piece equals none`() {

@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Bytes
@@ -8,23 +9,23 @@ import Testing
     @Test func `a slice of a slice shares its memory`() {
         let part = numbers[10..<50]
         let inner = part[5..<8]
-        #expect(inner.array == [15, 16, 17])
+        expectEqual(inner.array, [15, 16, 17])
         #expect(inner.owner === numbers.owner)
         #expect(inner[0] == 15 && inner[2] == 17)
     }
 
     @Test func `an empty slice holds on to nothing`() {
-        #expect(numbers[50..<50].owner == nil)
-        #expect(ByteSlice([]).owner == nil)
+        expectNil(numbers[50..<50].owner)
+        expectNil(ByteSlice([]).owner)
         #expect(ByteSlice("").isEmpty)
-        #expect(ByteSlice().array == [])
+        expectEqual(ByteSlice().array, [])
         #expect(numbers[100..<100].isEmpty)
     }
 
     @Test func `prefix and dropFirst stop at the end`() {
-        #expect(numbers.prefix(3).array == [0, 1, 2])
-        #expect(numbers.prefix(1000) == numbers)
-        #expect(numbers.dropFirst(97).array == [97, 98, 99])
+        expectEqual(numbers.prefix(3).array, [0, 1, 2])
+        expectEqual(numbers.prefix(1000), numbers)
+        expectEqual(numbers.dropFirst(97).array, [97, 98, 99])
         #expect(numbers.dropFirst(1000).isEmpty)
         #expect(ByteSlice().prefix(1).isEmpty && ByteSlice().dropFirst(1).isEmpty)
     }
@@ -48,51 +49,51 @@ import Testing
             part = whole[2..<4]
         }
         #expect(!isGone)
-        #expect(part.count == 2)
+        expectEqual(part.count, 2)
         part = ByteSlice()
         #expect(isGone)
     }
 
     @Test func `a copy has memory of its own, no larger than it is`() {
         let copy = numbers[10..<20].copied()
-        #expect(copy == numbers[10..<20])
+        expectEqual(copy, numbers[10..<20])
         #expect(copy.owner !== numbers.owner)
-        #expect((copy.owner as? InlineBytes)?.header == 10)
+        expectEqual((copy.owner as? InlineBytes)?.header, 10)
         let large = ByteSlice([UInt8](repeating: 7, count: 9_000))[1..<8_193].copied()
-        #expect(large.array == [UInt8](repeating: 7, count: 8_192))
-        #expect((large.owner as? ByteStorage)?.capacity == 8_192)
+        expectEqual(large.array, [UInt8](repeating: 7, count: 8_192))
+        expectEqual((large.owner as? ByteStorage)?.capacity, 8_192)
     }
 
     @Test func `slices are equal by their bytes`() {
-        #expect(ByteSlice([1, 2, 3]) == ByteSlice([0, 1, 2, 3]).dropFirst(1))
+        expectEqual(ByteSlice([1, 2, 3]), ByteSlice([0, 1, 2, 3]).dropFirst(1))
         #expect(ByteSlice([1, 2, 3]) != ByteSlice([1, 2, 4]))
         #expect(ByteSlice([1, 2, 3]) != ByteSlice([1, 2]))
-        #expect(ByteSlice() == ByteSlice([]))
+        expectEqual(ByteSlice(), ByteSlice([]))
     }
 
     @Test func `integers load and patch at any place, in either order`() {
         let bytes = ByteSlice([UInt8](repeating: 0, count: 16))
         for place in 0...8 {
             bytes.patchBigEndian(UInt64(0x0102_0304_0506_0708), at: place)
-            #expect(bytes.loadBigEndian(at: place, as: UInt64.self) == 0x0102_0304_0506_0708)
-            #expect(bytes.loadLittleEndian(at: place, as: UInt64.self) == 0x0807_0605_0403_0201)
+            expectEqual(bytes.loadBigEndian(at: place, as: UInt64.self), 0x0102_0304_0506_0708)
+            expectEqual(bytes.loadLittleEndian(at: place, as: UInt64.self), 0x0807_0605_0403_0201)
             #expect(bytes[place] == 1 && bytes[place + 7] == 8)
         }
         bytes.patchBigEndian(Int16(-2), at: 14)
-        #expect(bytes.dropFirst(14).array == [0xff, 0xfe])
-        #expect(bytes.loadBigEndian(at: 14, as: Int16.self) == -2)
+        expectEqual(bytes.dropFirst(14).array, [0xff, 0xfe])
+        expectEqual(bytes.loadBigEndian(at: 14, as: Int16.self), -2)
     }
 
     @Test func `a patch touches its own bytes alone`() {
         let bytes = ByteSlice([UInt8](repeating: 0xaa, count: 12))
         bytes.patchBigEndian(UInt32(0), at: 4)
-        #expect(bytes.array == [0xaa, 0xaa, 0xaa, 0xaa, 0, 0, 0, 0, 0xaa, 0xaa, 0xaa, 0xaa])
+        expectEqual(bytes.array, [0xaa, 0xaa, 0xaa, 0xaa, 0, 0, 0, 0, 0xaa, 0xaa, 0xaa, 0xaa])
     }
 
     @Test func `a block for direct access is aligned`() {
         let block = ByteStorage(capacity: 100, alignment: 4096)
-        #expect(Int(bitPattern: block.start) % 4096 == 0)
-        #expect(block.slice(0..<100).count == 100)
+        expectEqual(Int(bitPattern: block.start) % 4096, 0)
+        expectEqual(block.slice(0..<100).count, 100)
         #expect(ByteStorage(capacity: 0).slice(0..<0).isEmpty)
     }
 }

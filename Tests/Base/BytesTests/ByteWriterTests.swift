@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Bytes
@@ -11,8 +12,8 @@ import Testing
         writer.write(UInt64(0x0304_0506_0708_090a))
         let count = writer.count
         let bytes = writer.finishContiguous()
-        #expect(count == 15)
-        #expect(bytes.array == [0xfe, 1, 2, 0xff, 0xff, 0xff, 0xfe, 3, 4, 5, 6, 7, 8, 9, 10])
+        expectEqual(count, 15)
+        expectEqual(bytes.array, [0xfe, 1, 2, 0xff, 0xff, 0xff, 0xfe, 3, 4, 5, 6, 7, 8, 9, 10])
     }
 
     @Test func `nothing written is an empty slice`() {
@@ -34,8 +35,8 @@ import Testing
         }
         let block = [UInt8](repeating: 7, count: 100_000)
         block.withUnsafeBytes { writer.write(contentsOf: $0) }
-        #expect(writer.count == 105_000)
-        #expect(writer.finishContiguous().array == expected + block)
+        expectEqual(writer.count, 105_000)
+        expectEqual(writer.finishContiguous().array, expected + block)
     }
 
     @Test func `a small slice is copied, a large one goes as it is`() {
@@ -49,16 +50,14 @@ import Testing
         writer.write(small)
         let count = writer.count
         let rope = writer.finish()
-        #expect(rope.count == count)
-        #expect(rope.pieces.count == 3)
+        expectEqual(rope.count, count)
+        expectEqual(rope.pieces.count, 3)
         guard rope.pieces.count == 3, case .bytes(let second) = rope.pieces[1] else {
             Issue.record("no piece in memory")
             return
         }
         #expect(second.owner === large.owner && second.start == large.start)
-        #expect(
-            rope.joined()?.array == [9] + small.array + large.array + [8] + small.array
-        )
+        expectEqual(rope.joined()?.array, [9] + small.array + large.array + [8] + small.array)
     }
 
     @Test(arguments: [0, 10, 5_000])
@@ -76,7 +75,7 @@ import Testing
         expected.write(body)
         expected.write(Int8(1))
         let framed = expected.finish()
-        #expect(rope == framed)
+        expectEqual(rope, framed)
     }
 
     @Test func `pieces in front of a splice stay what they were when the writer grows`() {
@@ -90,7 +89,7 @@ import Testing
             expected += tail + large.array
         }
         let rope = writer.finish()
-        #expect(rope.joined()?.array == expected)
+        expectEqual(rope.joined()?.array, expected)
     }
 
     @Test func `a rope's small pieces are gathered and its file pieces kept`() {
@@ -105,30 +104,31 @@ import Testing
         writer.write(rope)
         let count = writer.count
         let written = writer.finish()
-        #expect(count == 15 && written.count == 15)
-        #expect(written.pieces.count == 3)
+        expectEqual(count, 15)
+        expectEqual(written.count, 15)
+        expectEqual(written.pieces.count, 3)
         guard written.pieces.count == 3, case .bytes(let front) = written.pieces[0],
             case .file(let region) = written.pieces[1], case .bytes(let back) = written.pieces[2]
         else {
             Issue.record("not bytes, file, bytes")
             return
         }
-        #expect(front.array == [0, 1, 2, 3])
+        expectEqual(front.array, [0, 1, 2, 3])
         #expect(region.file === owner && region.offset == 5 && region.count == 10)
-        #expect(back.array == [4])
+        expectEqual(back.array, [4])
     }
 
     @Test(arguments: ["", "plain", "Grüße 🦆", String(repeating: "long ", count: 1000)])
     func `text is written as UTF-8`(text: String) {
         var writer = ByteWriter()
         writer.write(utf8: text)
-        #expect(writer.finishContiguous().array == Array(text.utf8))
+        expectEqual(writer.finishContiguous().array, Array(text.utf8))
     }
 
     @Test func `one piece is given out without a copy`() {
         let large = ByteSlice([UInt8](repeating: 2, count: 5000))
         var writer = ByteWriter()
         writer.write(large)
-        #expect(writer.finishContiguous().start == large.start)
+        expectEqual(writer.finishContiguous().start, large.start)
     }
 }

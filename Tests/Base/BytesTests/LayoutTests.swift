@@ -1,4 +1,5 @@
 import Bytes
+import TestSupport
 import Testing
 
 private struct Endpoint: Equatable, BinaryCodable {
@@ -82,8 +83,8 @@ private struct Lease: Equatable, BinaryCodable {
         for count in 0..<bytes.count {
             #expect(error(Member.layout, Array(bytes[..<count])) != nil)
         }
-        #expect(error(Member.layout, bytes + [0]) == .trailingBytes(1))
-        #expect(error(Member.layout.ignoringTrailingBytes, bytes + [0]) == nil)
+        expectEqual(error(Member.layout, bytes + [0]), .trailingBytes(1))
+        expectNil(error(Member.layout.ignoringTrailingBytes, bytes + [0]))
     }
 
     @Test func anEnumIsItsTagAndItsValues() throws {
@@ -91,43 +92,45 @@ private struct Lease: Equatable, BinaryCodable {
         try expect(Change.layout, .rename(id: 2, to: "a"), is: [7, 0, 0, 0, 2, 0, 1, 97])
         try expect(Change.layout, .resize(3), is: [3, 0, 3])
         try expect(Change.layout, .clear, is: [4])
-        #expect(error(Change.layout, [2]) == .unsupportedVersion(2))
-        #expect(error(Role.layout, [3]) == .unsupportedVersion(3))
+        expectEqual(error(Change.layout, [2]), .unsupportedVersion(2))
+        expectEqual(error(Role.layout, [3]), .unsupportedVersion(3))
     }
 
     @Test func fieldsMayDependOnAVersion() throws {
         try expect(Lease.layout, Lease(epoch: 4), is: [0, 4])
         try expect(Lease.layout, Lease(epoch: 4, owner: 9), is: [1, 4, 9])
         try expect(Role.layout.version(3), .voter, is: [3, 1])
-        #expect(error(Role.layout.version(3), [4, 1]) == .unsupportedVersion(4))
+        expectEqual(error(Role.layout.version(3), [4, 1]), .unsupportedVersion(4))
     }
 
     @Test func theMinimumSizeFollowsFromTheFields() {
-        #expect(Endpoint.layout.minimumSize == 4)
-        #expect(Member.layout.minimumSize == 11)
-        #expect(Change.layout.minimumSize == 1)
-        #expect(Lease.layout.minimumSize == 2)
-        #expect(Endpoint.layout.sized.minimumSize == 8)
+        expectEqual(Endpoint.layout.minimumSize, 4)
+        expectEqual(Member.layout.minimumSize, 11)
+        expectEqual(Change.layout.minimumSize, 1)
+        expectEqual(Lease.layout.minimumSize, 2)
+        expectEqual(Endpoint.layout.sized.minimumSize, 8)
     }
 
     @Test func aCountBeyondTheRemainingBytesIsRefused() {
         let endpoints = [Endpoint].layout
-        #expect(error(endpoints, [0, 0, 0, 2] + [0, 0, 0, 0, 0, 0, 0]) == .invalidLength(2))
-        #expect(error(endpoints, [0, 0, 0, 2] + [0, 0, 0, 0, 0, 0, 0, 0]) == nil)
-        #expect(
-            error(.counted(Role.layout), [0, 0, 0, 2, 1]) == .truncated(needed: 1, available: 0)
+        expectEqual(error(endpoints, [0, 0, 0, 2] + [0, 0, 0, 0, 0, 0, 0]), .invalidLength(2))
+        expectNil(error(endpoints, [0, 0, 0, 2] + [0, 0, 0, 0, 0, 0, 0, 0]))
+        expectEqual(
+            error(.counted(Role.layout), [0, 0, 0, 2, 1]),
+            .truncated(needed: 1, available: 0)
         )
-        #expect(error(endpoints, [255, 255, 255, 255]) == .invalidLength(Int64(UInt32.max)))
-        #expect(
-            error(.list(Role.layout, count: .int32), [255, 255, 255, 255]) == .invalidLength(-1)
+        expectEqual(error(endpoints, [255, 255, 255, 255]), .invalidLength(Int64(UInt32.max)))
+        expectEqual(
+            error(.list(Role.layout, count: .int32), [255, 255, 255, 255]),
+            .invalidLength(-1)
         )
     }
 
     @Test func onlyTheDecoderValidates() {
         let bytes = Member(id: -2, role: .voter).encoded().array
-        #expect(error(Member.layout, bytes) == .invalidLength(-2))
-        #expect(error(Bool.layout, [2]) == .invalidLength(2))
-        #expect(error(.nonZero, [2]) == nil)
+        expectEqual(error(Member.layout, bytes), .invalidLength(-2))
+        expectEqual(error(Bool.layout, [2]), .invalidLength(2))
+        expectNil(error(.nonZero, [2]))
     }
 
     @Test func optionalValues() throws {
@@ -135,10 +138,10 @@ private struct Lease: Equatable, BinaryCodable {
         try expect(Int16?.layout, 3, is: [1, 0, 3])
         try expect(String?.layout, nil, is: [255, 255])
         try expect(String?.layout, "", is: [0, 0])
-        #expect(error(String.layout, [255, 255]) == .unexpectedNull(field: "text"))
+        expectEqual(error(String.layout, [255, 255]), .unexpectedNull(field: "text"))
         try expect(Int8.layout.orMinusOne, nil, is: [255])
         try expect(Int8.layout.orMinusOne, -2, is: [254])
-        #expect(try Int8.layout.orNegative.decode(ByteSlice([254])) == nil)
+        try expectNil(Int8.layout.orNegative.decode(ByteSlice([254])))
         try expect(.trailing(Role.layout), nil, is: [])
         try expect(.trailing(Role.layout), .voter, is: [1])
     }
@@ -146,14 +149,14 @@ private struct Lease: Equatable, BinaryCodable {
     @Test func collectionsAreSorted() throws {
         try expect(.set(sortedBy: \Role.rawValue), [.learner, .voter], is: [0, 0, 0, 2, 1, 2])
         try expect([UInt8: Bool].layout, [9: false, 3: true], is: [0, 0, 0, 2, 3, 1, 9, 0])
-        #expect(try [UInt8: Bool](decoding: ByteSlice([0, 0, 0, 2, 3, 1, 3, 0])) == [3: true])
+        try expectEqual([UInt8: Bool](decoding: ByteSlice([0, 0, 0, 2, 3, 1, 3, 0])), [3: true])
         let entries = Layout.repeated(.pair(UInt8.layout, Bool.layout))
-        #expect(try entries.keyed().decode(ByteSlice([3, 1, 3, 0])) == [3: false])
+        try expectEqual(entries.keyed().decode(ByteSlice([3, 1, 3, 0])), [3: false])
     }
 
     @Test func repeatedElementsEndWithTheBytesOrAtTheLimit() throws {
         try expect(.repeated(Role.layout), [.voter, .learner], is: [1, 2])
-        #expect(error(.repeated(Role.layout, limit: 1), [1, 2]) == .trailingBytes(1))
+        expectEqual(error(.repeated(Role.layout, limit: 1), [1, 2]), .trailingBytes(1))
     }
 
     @Test func textsAndBytes() throws {
@@ -163,8 +166,8 @@ private struct Lease: Equatable, BinaryCodable {
         try expect(.rest, ByteSlice([7, 8]), is: [7, 8])
         try expect(.bytes(count: 2), [7, 8], is: [7, 8])
         try expect(Role.layout.sized, .voter, is: [0, 0, 0, 1, 1])
-        #expect(error(Role.layout.sized, [0, 0, 0, 2, 1, 1]) == .trailingBytes(1))
-        #expect(error(String.layout, [0, 1, 255]) == .invalidUTF8)
-        #expect(String(repeating: "a", count: 70_000).encoded().count == 2 + 65_534)
+        expectEqual(error(Role.layout.sized, [0, 0, 0, 2, 1, 1]), .trailingBytes(1))
+        expectEqual(error(String.layout, [0, 1, 255]), .invalidUTF8)
+        expectEqual(String(repeating: "a", count: 70_000).encoded().count, 2 + 65_534)
     }
 }

@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Bytes
@@ -18,10 +19,10 @@ import Testing
     )
     func `an unsigned varint has the low groups first`(value: UInt32, expected: [UInt8]) throws {
         let encoded = bytes { $0.writeUnsignedVarint(value) }
-        #expect(encoded.array == expected)
+        expectEqual(encoded.array, expected)
         var reader = ByteReader(encoded)
-        #expect(try reader.readUnsignedVarint() == value)
-        #expect(reader.remaining == 0)
+        try expectEqual(reader.readUnsignedVarint(), value)
+        expectEqual(reader.remaining, 0)
     }
 
     @Test(
@@ -33,9 +34,9 @@ import Testing
     )
     func `a signed varint is in zigzag`(value: Int32, expected: [UInt8]) throws {
         let encoded = bytes { $0.writeVarint(value) }
-        #expect(encoded.array == expected)
+        expectEqual(encoded.array, expected)
         var reader = ByteReader(encoded)
-        #expect(try reader.readVarint() == value)
+        try expectEqual(reader.readVarint(), value)
     }
 
     @Test func `every power of two and its neighbours come back`() throws {
@@ -44,13 +45,13 @@ import Testing
                 let value = Int64(bitPattern: 1 << UInt64(shift)) &+ delta
                 for signed in [value, 0 &- value] {
                     var reader = ByteReader(bytes { $0.writeVarlong(signed) })
-                    #expect(try reader.readVarlong() == signed)
+                    try expectEqual(reader.readVarlong(), signed)
                     let unsigned = UInt64(bitPattern: signed)
                     reader = ByteReader(bytes { $0.writeUnsignedVarlong(unsigned) })
-                    #expect(try reader.readUnsignedVarlong() == unsigned)
+                    try expectEqual(reader.readUnsignedVarlong(), unsigned)
                     let narrow = Int32(truncatingIfNeeded: signed)
                     reader = ByteReader(bytes { $0.writeVarint(narrow) })
-                    #expect(try reader.readVarint() == narrow)
+                    try expectEqual(reader.readVarint(), narrow)
                 }
             }
         }
@@ -58,7 +59,7 @@ import Testing
 
     @Test func `zeros in front of a number are read as Kafka reads them`() throws {
         var reader = ByteReader(ByteSlice([0x81, 0x80, 0x80, 0x80, 0x00]))
-        #expect(try reader.readUnsignedVarint() == 1)
+        try expectEqual(reader.readUnsignedVarint(), 1)
     }
 
     @Test(
@@ -90,9 +91,9 @@ import Testing
 
     @Test func `the largest number of 64 bits takes ten bytes`() throws {
         let encoded = bytes { $0.writeUnsignedVarlong(.max) }
-        #expect(encoded.array == [UInt8](repeating: 0xff, count: 9) + [0x01])
+        expectEqual(encoded.array, [UInt8](repeating: 0xff, count: 9) + [0x01])
         var reader = ByteReader(encoded)
-        #expect(try reader.readUnsignedVarlong() == .max)
+        try expectEqual(reader.readUnsignedVarlong(), .max)
     }
 
     @Test func `a varint that the bytes end in throws`() {

@@ -1,4 +1,5 @@
 import Patterns
+import TestSupport
 import Testing
 
 @Suite struct PatternTests {
@@ -11,7 +12,7 @@ import Testing
         ("", "", true), ("", "a", false), (".", "é", true), ("a", "a\n", false),
     ])
     func `a pattern matches whole names`(text: String, name: String, matches: Bool) throws {
-        #expect(try Pattern(text).matchesWhole(name) == matches)
+        try expectEqual(Pattern(text).matchesWhole(name), matches)
     }
 
     @Test func `a zero byte ends neither a pattern nor a name`() throws {

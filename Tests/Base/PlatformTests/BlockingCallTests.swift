@@ -1,5 +1,6 @@
 import Glibc
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Platform
@@ -84,14 +85,14 @@ import Testing
             }
             gate.open()
         }
-        #expect(threads.count == 2)
+        expectEqual(threads.count, 2)
     }
 
     @Test func `while one call blocks, the next is the worker's`() async {
         defer { worker.stop() }
         let gate = Gate()
         #expect(await begin(gate))
-        #expect(await begin(nil) == false)
+        await expectEqual(begin(nil), false)
         gate.open()
     }
 
@@ -108,9 +109,9 @@ import Testing
                 loop.execute { seen.value.append("work") }
             }
         }
-        #expect(seen.value == ["work", "call"])
+        expectEqual(seen.value, ["work", "call"])
         let passedOn = worker.count.load(ordering: .sequentiallyConsistent)
-        #expect(passedOn == 1)
+        expectEqual(passedOn, 1)
     }
 
     /// Calls of about the length at which the standby takes over, so that both outcomes race.
@@ -135,6 +136,6 @@ import Testing
                 }
             }
         }
-        #expect(count.value == 3_000)
+        expectEqual(count.value, 3_000)
     }
 }

@@ -1,5 +1,6 @@
 import Bytes
 import Platform
+import TestSupport
 import Testing
 
 @Suite struct ChecksumTests {
@@ -19,12 +20,12 @@ import Testing
     }
 
     @Test func `the published vectors come out`() {
-        #expect(checksum([]) == 0)
-        #expect(checksum(Array("123456789".utf8)) == 0xE306_9283)
-        #expect(checksum([UInt8](repeating: 0, count: 32)) == 0x8A91_36AA)
-        #expect(checksum([UInt8](repeating: 0xff, count: 32)) == 0x62A8_AB43)
-        #expect(checksum(Array(0..<32)) == 0x46DD_794E)
-        #expect(checksum(Array((0..<32).reversed())) == 0x113F_DB5C)
+        expectEqual(checksum([]), 0)
+        expectEqual(checksum(Array("123456789".utf8)), 0xE306_9283)
+        expectEqual(checksum([UInt8](repeating: 0, count: 32)), 0x8A91_36AA)
+        expectEqual(checksum([UInt8](repeating: 0xff, count: 32)), 0x62A8_AB43)
+        expectEqual(checksum(Array(0..<32)), 0x46DD_794E)
+        expectEqual(checksum(Array((0..<32).reversed())), 0x113F_DB5C)
     }
 
     @Test func `every length and alignment agrees with the table`() {
@@ -35,7 +36,7 @@ import Testing
             for start in 0..<9 {
                 for length in lengths {
                     let part = UnsafeRawBufferPointer(rebasing: all[start..<start + length])
-                    #expect(CRC32C.checksum(part) == bytewise(part))
+                    expectEqual(CRC32C.checksum(part), bytewise(part))
                 }
             }
         }
@@ -45,7 +46,7 @@ import Testing
         let bytes = (0..<300).map { UInt8(truncatingIfNeeded: $0 * 7) }
         for cut in 0...bytes.count {
             let first = checksum(Array(bytes[..<cut]))
-            #expect(checksum(Array(bytes[cut...]), continuing: first) == bytewise(bytes))
+            expectEqual(checksum(Array(bytes[cut...]), continuing: first), bytewise(bytes))
         }
     }
 
@@ -64,8 +65,9 @@ import Testing
     @Test func `the same seed draws the same numbers, on every machine`() {
         var generator = SeededGenerator(seed: 1_234_567)
         let drawn = (0..<5).map { _ in generator.next() }
-        #expect(
-            drawn == [
+        expectEqual(
+            drawn,
+            [
                 6_457_827_717_110_365_317, 3_203_168_211_198_807_973, 9_817_491_932_198_370_423,
                 4_593_380_528_125_082_431, 16_408_922_859_458_223_821,
             ]
@@ -94,7 +96,7 @@ import Testing
         var forkOfFirst = first.fork()
         _ = first.next()
         var forkOfSecond = second.fork()
-        for _ in 0..<10 { #expect(forkOfFirst.next() == forkOfSecond.next()) }
+        for _ in 0..<10 { expectEqual(forkOfFirst.next(), forkOfSecond.next()) }
         var other = SeededGenerator(seed: 6)
         #expect(other.next() != second.next())
     }
@@ -102,7 +104,7 @@ import Testing
     @Test func `a checksummed layout refuses a changed bit`() throws {
         let layout = UInt8.layout.checksummed
         let bytes = layout.encode(7).array
-        #expect(try layout.decode(ByteSlice(bytes)) == 7)
+        try expectEqual(layout.decode(ByteSlice(bytes)), 7)
         #expect(throws: MalformedBytes.invalidLength(5)) {
             try layout.decode(ByteSlice([6] + bytes[1...]))
         }

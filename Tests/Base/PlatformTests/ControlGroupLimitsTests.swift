@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Platform
@@ -21,8 +22,8 @@ import Testing
             groups: "0::/\n",
             ["/cg/memory.max": "536870912\n", "/cg/cpu.max": "150000 100000\n"]
         )
-        #expect(limits.memoryBytes == 512 << 20)
-        #expect(limits.processors == 2)
+        expectEqual(limits.memoryBytes, 512 << 20)
+        expectEqual(limits.processors, 2)
     }
 
     @Test func `the lowest limit of a group and its ancestors counts, not a sibling's`() {
@@ -36,8 +37,8 @@ import Testing
                 "/cg/a.slice/other/memory.max": "1\n",
             ]
         )
-        #expect(limits.memoryBytes == 3000)
-        #expect(limits.processors == 3)
+        expectEqual(limits.memoryBytes, 3000)
+        expectEqual(limits.processors, 3)
     }
 
     @Test func `version 1 is read under mounts of a subtree, beside an empty version 2`() {
@@ -54,8 +55,8 @@ import Testing
                 "/v1/cpu,cpuacct/cpu.cfs_period_us": "100000\n",
             ]
         )
-        #expect(limits.memoryBytes == 8192)
-        #expect(limits.processors == 1)
+        expectEqual(limits.memoryBytes, 8192)
+        expectEqual(limits.processors, 1)
     }
 
     @Test func `version 1 reports the memory limit of an ancestor that is not mounted`() {
@@ -64,7 +65,7 @@ import Testing
             mounts: "31 25 0:27 /pod/one /v1 rw - cgroup cgroup rw,memory\n",
             ["/v1/memory.stat": "cache 5\nhierarchical_memory_limit 4096\ntotal_rss 7\n"]
         )
-        #expect(limits.memoryBytes == 4096)
+        expectEqual(limits.memoryBytes, 4096)
     }
 
     @Test(arguments: ["", "max\n", "-1\n", "0 0\n", "max 100000\n", "9223372036854771712\n", "?"])
@@ -73,11 +74,12 @@ import Testing
             groups: "0::/\nnonsense\n",
             ["/cg/memory.max": text, "/cg/cpu.max": text]
         )
-        #expect(limits.memoryBytes == nil && limits.processors == nil)
+        expectNil(limits.memoryBytes)
+        expectNil(limits.processors)
     }
 
     @Test func `a group outside the mount has no limits in it`() {
-        #expect(read(groups: "0::/../other\n", ["/cg/memory.max": "1\n"]).memoryBytes == nil)
-        #expect(ControlGroupLimits { _ in nil }.processors == nil)
+        expectNil(read(groups: "0::/../other\n", ["/cg/memory.max": "1\n"]).memoryBytes)
+        expectNil(ControlGroupLimits { _ in nil }.processors)
     }
 }

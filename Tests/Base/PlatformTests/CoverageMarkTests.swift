@@ -1,6 +1,7 @@
 import Foundation
 import Platform
 import Synchronization
+import TestSupport
 import Testing
 
 @Suite struct CoverageMarkTests {
@@ -18,6 +19,6 @@ import Testing
         watched.hit(3)
         CoverageMark.watch(nil)
         watched.hit(4)
-        #expect(recorder.withLock { $0 } == [1, 3])
+        expectEqual(recorder.withLock { $0 }, [1, 3])
     }
 }

@@ -1,4 +1,5 @@
 import Platform
+import TestSupport
 import Testing
 
 @Suite struct CreditCounterTests {
@@ -12,7 +13,7 @@ import Testing
         }
         // One block for each processor that the thread has run on.
         #expect((1...64).contains(counter.transferCount))
-        #expect(counter.value == 0)
+        expectEqual(counter.value, 0)
     }
 
     @Test func `credit that other threads hold does not count towards the limit`() async {
@@ -24,7 +25,7 @@ import Testing
                 }
             }
         }
-        #expect(counter.value == 16_000)
+        expectEqual(counter.value, 16_000)
         counter.add(Self.limit - 16_001)
         #expect(!counter.reaches(Self.limit))
         counter.add(1)

@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Platform
@@ -25,7 +26,7 @@ import Testing
                 }
             }
         }
-        #expect(seen.value == Array(0..<1_000))
+        expectEqual(seen.value, Array(0..<1_000))
         #expect(strangers.value == 0 && !loop.isCurrent)
     }
 
@@ -42,7 +43,7 @@ import Testing
             }
             send(0)
         }
-        #expect(seen.value == Array(0..<10_000))
+        expectEqual(seen.value, Array(0..<10_000))
     }
 
     @Test func `work given by work runs in the same turn, before its end`() async {
@@ -62,7 +63,7 @@ import Testing
                 }
             }
         }
-        #expect(seen.value.prefix(4) == ["first", "second", "third", "end"])
+        expectEqual(seen.value.prefix(4), ["first", "second", "third", "end"])
     }
 
     @Test func `hooks run in order, and what they give runs before the loop waits`() async {
@@ -81,7 +82,7 @@ import Testing
                 }
             }
         }
-        #expect(seen.value.prefix(3) == ["one", "two", "given"])
+        expectEqual(seen.value.prefix(3), ["one", "two", "given"])
     }
 
     @Test func `a loop that never has nothing to do still looks at its timers`() async {
@@ -112,7 +113,8 @@ import Testing
                 }
             }
         }
-        #expect(seen.value == [0, 1, 3, 5, 7] && early.value == 0)
+        expectEqual(seen.value, [0, 1, 3, 5, 7])
+        expectEqual(early.value, 0)
     }
 
     @Test func `a cancelled timer does not fire`() async {
@@ -168,7 +170,7 @@ import Testing
             places.append(loop.isCurrent)
             return places
         }
-        #expect(places == [true, true, true, true])
+        expectEqual(places, [true, true, true, true])
     }
 
     private actor Pinned {
@@ -227,7 +229,7 @@ import Testing
             }
             return await group.reduce(into: []) { $0.append($1) }
         }
-        #expect(results.map(\.0).sorted() == Array(1...200))
+        expectEqual(results.map(\.0).sorted(), Array(1...200))
         #expect(results.allSatisfy { $0.1 })
     }
 
@@ -242,7 +244,7 @@ import Testing
             }
             loop.execute(ping)
         }
-        #expect(hops.value == 5_000)
+        expectEqual(hops.value, 5_000)
     }
 
     @Test func `a timer fires while a loop spins for a response that does not come`() async {
@@ -272,7 +274,7 @@ import Testing
         let seen = Box<[Int]>([])
         for number in 0..<1_000 { worker.execute { seen.value.append(number) } }
         worker.stop()
-        #expect(seen.value == Array(0..<1_000))
+        expectEqual(seen.value, Array(0..<1_000))
     }
 
     @Test func `a worker's delayed work waits for its time`() async {
@@ -286,7 +288,7 @@ import Testing
         }
         #expect(end - begin >= .milliseconds(3))
         let response: Int = await worker.run { 42 }
-        #expect(response == 42)
+        expectEqual(response, 42)
         worker.stop()
     }
 }

@@ -1,6 +1,7 @@
 import Bytes
 import Glibc
 import Platform
+import TestSupport
 import Testing
 
 @Suite struct FileTests {
@@ -47,24 +48,24 @@ import Testing
             let file = try files.open(directory + "/f", .create)
             let data = bytes(2_500)
             try file.write(gathering: data.map { ByteSlice([$0]) }, at: 7)
-            #expect(try read(3_000, of: file, at: 7) == data)
+            try expectEqual(read(3_000, of: file, at: 7), data)
         }
     }
 
     @Test func `what is written at a place is read there`() throws {
         try Machine.withDirectory { directory in
             let file = try files.open(directory + "/f", .create)
-            #expect(try file.size() == 0)
+            try expectEqual(file.size(), 0)
             #expect(try read(10, of: file, at: 0).isEmpty)
             let data = bytes(10_000)
             try write(data, to: file, at: 100)
-            #expect(try file.size() == 10_100)
-            #expect(try read(100, of: file, at: 0) == [UInt8](repeating: 0, count: 100))
-            #expect(try read(50, of: file, at: 5_000) == Array(data[4_900..<4_950]))
-            #expect(try read(500, of: file, at: 10_000) == Array(data[9_900...]))
+            try expectEqual(file.size(), 10_100)
+            try expectEqual(read(100, of: file, at: 0), [UInt8](repeating: 0, count: 100))
+            try expectEqual(read(50, of: file, at: 5_000), Array(data[4_900..<4_950]))
+            try expectEqual(read(500, of: file, at: 10_000), Array(data[9_900...]))
             #expect(try read(5, of: file, at: 20_000).isEmpty)
             try write([1, 2, 3], to: file, at: 101)
-            #expect(try read(5, of: file, at: 100) == [data[0], 1, 2, 3, data[4]])
+            try expectEqual(read(5, of: file, at: 100), [data[0], 1, 2, 3, data[4]])
             try file.sync()
         }
     }
@@ -74,9 +75,9 @@ import Testing
             let file = try files.open(directory + "/f", .create)
             try write([1, 2, 3, 4], to: file, at: 0)
             try file.truncate(to: 2)
-            #expect(try read(10, of: file, at: 0) == [1, 2])
+            try expectEqual(read(10, of: file, at: 0), [1, 2])
             try file.truncate(to: 5)
-            #expect(try read(10, of: file, at: 0) == [1, 2, 0, 0, 0])
+            try expectEqual(read(10, of: file, at: 0), [1, 2, 0, 0, 0])
         }
     }
 
@@ -86,11 +87,11 @@ import Testing
             let file = try files.open(directory + "/f", .create)
             try write([1, 2, 3], to: file, at: 0)
             try file.allocate(100_000, at: 2)
-            #expect(try file.size() == 100_002)
-            #expect(try read(5, of: file, at: 0) == [1, 2, 3, 0, 0])
-            #expect(try read(10, of: file, at: 99_999) == [0, 0, 0])
+            try expectEqual(file.size(), 100_002)
+            try expectEqual(read(5, of: file, at: 0), [1, 2, 3, 0, 0])
+            try expectEqual(read(10, of: file, at: 99_999), [0, 0, 0])
             var status = stat()
-            #expect(stat(directory + "/f", &status) == 0)
+            expectEqual(stat(directory + "/f", &status), 0)
             #expect(Int(status.st_blocks) * 512 >= 100_002)
         }
     }
@@ -108,10 +109,10 @@ import Testing
             let file = try files.open(directory + "/f", .create, direct: true)
             try file.write(UnsafeRawBufferPointer(buffer), at: 0)
             let buffered = try files.open(directory + "/f", .read)
-            #expect(try read(size, of: buffered, at: 0) == data)
+            try expectEqual(read(size, of: buffered, at: 0), data)
             _ = buffer.initializeMemory(as: UInt8.self, repeating: 0)
-            #expect(try file.read(into: buffer, at: 0) == size)
-            #expect(Array(buffer) == data)
+            try expectEqual(file.read(into: buffer, at: 0), size)
+            expectEqual(Array(buffer), data)
         }
     }
 
@@ -120,28 +121,28 @@ import Testing
     @Test func `modes decide what becomes of a file that is there, or not`() throws {
         try Machine.withDirectory { directory in
             let path = directory + "/f"
-            #expect(reason { _ = try files.open(path, .read) } == .notFound)
-            #expect(reason { _ = try files.open(path, .readWrite) } == .notFound)
+            expectEqual(reason { _ = try files.open(path, .read) }, .notFound)
+            expectEqual(reason { _ = try files.open(path, .readWrite) }, .notFound)
             #expect(!files.exists(path))
             try write([1, 2], to: files.open(path, .create), at: 0)
-            #expect(try files.open(path, .create).size() == 2)
-            #expect(try files.open(path, .readWrite).size() == 2)
-            #expect(try files.open(path, .replace).size() == 0)
+            try expectEqual(files.open(path, .create).size(), 2)
+            try expectEqual(files.open(path, .readWrite).size(), 2)
+            try expectEqual(files.open(path, .replace).size(), 0)
             #expect(files.exists(path))
         }
     }
 
     @Test func `a directory lists its names, sorted`() throws {
         try Machine.withDirectory { directory in
-            #expect(try files.list(directory) == [])
+            try expectEqual(files.list(directory), [])
             for name in ["b", "a", "é", "10", "9", ".hidden"] {
                 _ = try files.open(directory + "/" + name, .create)
             }
             try files.createDirectory(directory + "/c/d")
-            #expect(try files.list(directory) == [".hidden", "10", "9", "a", "b", "c", "é"])
-            #expect(try files.list(directory + "/c") == ["d"])
-            #expect(reason { _ = try files.list(directory + "/x") } == .notFound)
-            #expect(reason { _ = try files.list(directory + "/a") } == .other(errno: ENOTDIR))
+            try expectEqual(files.list(directory), [".hidden", "10", "9", "a", "b", "c", "é"])
+            try expectEqual(files.list(directory + "/c"), ["d"])
+            expectEqual(reason { _ = try files.list(directory + "/x") }, .notFound)
+            expectEqual(reason { _ = try files.list(directory + "/a") }, .other(errno: ENOTDIR))
         }
     }
 
@@ -160,10 +161,11 @@ import Testing
             try write([1], to: files.open(directory + "/a", .create), at: 0)
             try write([2, 2], to: files.open(directory + "/b", .create), at: 0)
             try files.rename(directory + "/a", to: directory + "/b")
-            #expect(try files.list(directory) == ["b"])
-            #expect(try files.readAll(directory + "/b", limit: 10).array == [1])
-            #expect(
-                reason { try files.rename(directory + "/a", to: directory + "/c") } == .notFound
+            try expectEqual(files.list(directory), ["b"])
+            try expectEqual(files.readAll(directory + "/b", limit: 10).array, [1])
+            expectEqual(
+                reason { try files.rename(directory + "/a", to: directory + "/c") },
+                .notFound
             )
         }
     }
@@ -176,7 +178,7 @@ import Testing
             try files.removeTree(directory + "/x")
             #expect(!files.exists(directory + "/x"))
             try files.removeTree(directory + "/x")
-            #expect(reason { try files.remove(directory + "/x") } == .notFound)
+            expectEqual(reason { try files.remove(directory + "/x") }, .notFound)
         }
     }
 
@@ -195,7 +197,7 @@ import Testing
             let file = try files.open(directory + "/f", .create)
             try write([7], to: file, at: 0)
             try files.remove(directory + "/f")
-            #expect(try read(1, of: file, at: 0) == [7])
+            try expectEqual(read(1, of: file, at: 0), [7])
         }
     }
 
@@ -204,9 +206,9 @@ import Testing
             let path = directory + "/f"
             try files.replaceAtomically(path, with: ByteSlice("one"))
             try files.replaceAtomically(path, with: ByteSlice("three"))
-            #expect(try files.readAll(path, limit: 5) == ByteSlice("three"))
-            #expect(reason { _ = try files.readAll(path, limit: 4) } == .tooLarge)
-            #expect(try files.list(directory) == ["f"])
+            try expectEqual(files.readAll(path, limit: 5), ByteSlice("three"))
+            expectEqual(reason { _ = try files.readAll(path, limit: 4) }, .tooLarge)
+            try expectEqual(files.list(directory), ["f"])
             try files.replaceAtomically(path, with: ByteSlice())
             #expect(try files.readAll(path, limit: 0).isEmpty)
         }
@@ -215,10 +217,10 @@ import Testing
     @Test func `a lock is held until it is let go`() throws {
         try Machine.withDirectory { directory in
             var lock: AnyObject? = try files.lock(directory + "/lock")
-            #expect(reason { _ = try files.lock(directory + "/lock") } == .locked)
+            expectEqual(reason { _ = try files.lock(directory + "/lock") }, .locked)
             withExtendedLifetime(lock) {}
             lock = nil
-            #expect(reason { _ = try files.lock(directory + "/lock") } == nil)
+            expectNil(reason { _ = try files.lock(directory + "/lock") })
         }
     }
 
@@ -226,7 +228,7 @@ import Testing
 
     @Test func `a full device is distinguished from a broken one`() throws {
         let full = try files.open("/dev/full", .readWrite)
-        #expect(reason { try write([1], to: full, at: 0) } == .noSpace)
+        expectEqual(reason { try write([1], to: full, at: 0) }, .noSpace)
     }
 
     @Test(arguments: [
@@ -239,7 +241,7 @@ import Testing
         _ reason: FileError.Reason
     ) {
         let error = FileError(errno: code, operation: "write", path: "/x/y")
-        #expect(error.reason == reason)
+        expectEqual(error.reason, reason)
         #expect("\(error)".hasPrefix("write /x/y: "))
         #expect("\(error)".count > "write /x/y: ".count)
     }
@@ -248,17 +250,17 @@ import Testing
         try Machine.withDirectory { directory in
             _ = try files.open(directory + "/f", .create)
             let file = try files.open(directory + "/f", .read)
-            #expect(reason { try write([1], to: file, at: 0) } == .other(errno: EBADF))
+            expectEqual(reason { try write([1], to: file, at: 0) }, .other(errno: EBADF))
         }
     }
 
     @Test func `an existing disk has free space`() throws {
         #expect(try files.availableBytes("/var/tmp") > 0)
-        #expect(reason { _ = try files.availableBytes("/no/such/place") } == .notFound)
+        expectEqual(reason { _ = try files.availableBytes("/no/such/place") }, .notFound)
     }
 
     @Test(arguments: [("/a/b", "/a"), ("/a", "/"), ("a/b", "a"), ("a", "."), ("/", "/")])
     func `every path has a parent`(_ path: String, _ parent: String) {
-        #expect(FileSystem.parent(of: path) == parent)
+        expectEqual(FileSystem.parent(of: path), parent)
     }
 }

@@ -1,5 +1,6 @@
 import Glibc
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Platform
@@ -42,10 +43,10 @@ private final class Destination: Sendable {
         let lines = (0..<100).map { "line number \($0)" }
         for (index, line) in lines.enumerated() {
             queue.append(line)
-            #expect(destination.written.count == index + 1)
+            expectEqual(destination.written.count, index + 1)
         }
-        #expect(destination.written == lines)
-        #expect(queue.dropped.current == 0)
+        expectEqual(destination.written, lines)
+        expectEqual(queue.dropped.current, 0)
     }
 
     @Test func `a blocked destination loses the oldest lines and gets their count`() {
@@ -55,12 +56,12 @@ private final class Destination: Sendable {
         queue.append("first")
         while destination.attempts.load(ordering: .sequentiallyConsistent) == 0 { sched_yield() }
         for number in 1000..<2000 { queue.append("\(number)") }
-        #expect(queue.dropped.current == 998)
+        expectEqual(queue.dropped.current, 998)
         #expect(!queue.flush(nanoseconds: .milliseconds(1)))
 
         destination.isBlocked.store(false, ordering: .sequentiallyConsistent)
         #expect(queue.flush(nanoseconds: .seconds(3600)))
-        #expect(destination.written == ["first", "dropped 998", "1998", "1999"])
+        expectEqual(destination.written, ["first", "dropped 998", "1998", "1999"])
     }
 
     @Test func `lines that fail are counted and reported once writing works again`() {
@@ -70,7 +71,7 @@ private final class Destination: Sendable {
         for line in ["a", "b", "c"] { queue.append(line) }
         destination.isBroken.store(false, ordering: .sequentiallyConsistent)
         for line in ["d", "e"] { queue.append(line) }
-        #expect(destination.written == ["dropped 3", "d", "e"])
-        #expect(queue.dropped.current == 3)
+        expectEqual(destination.written, ["dropped 3", "d", "e"])
+        expectEqual(queue.dropped.current, 3)
     }
 }

@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Platform
@@ -8,7 +9,7 @@ import Testing
     @Test func `a sum of times that is full goes on from 0`() {
         let latencies = LatencyHistogram()
         for _ in 0..<3 { latencies.record(.max) }
-        #expect(latencies.histogram.snapshot.total == 3)
+        expectEqual(latencies.histogram.snapshot.total, 3)
     }
 
     @Test func `counters, gauges and sampled values are printed by name`() {
@@ -21,23 +22,25 @@ import Testing
         other.increment()
         open.add(3)
         open.add(-1)
-        #expect(
-            registry.prometheusText() == """
-                # HELP bytes_total Bytes.
-                # TYPE bytes_total counter
-                bytes_total 1.5
-                # HELP connections Open connections.
-                # TYPE connections gauge
-                connections 2
-                # HELP requests_total Requests.
-                # TYPE requests_total counter
-                requests_total{api="Fetch"} 42
-                requests_total{api="Produce"} 1
+        expectEqual(
+            registry.prometheusText(),
+            """
+            # HELP bytes_total Bytes.
+            # TYPE bytes_total counter
+            bytes_total 1.5
+            # HELP connections Open connections.
+            # TYPE connections gauge
+            connections 2
+            # HELP requests_total Requests.
+            # TYPE requests_total counter
+            requests_total{api="Fetch"} 42
+            requests_total{api="Produce"} 1
 
-                """
+            """
         )
         open.set(-7)
-        #expect(open.current == -7 && requests.current == 42)
+        expectEqual(open.current, -7)
+        expectEqual(requests.current, 42)
     }
 
     @Test func `a label's value is quoted`() {
@@ -50,16 +53,16 @@ import Testing
         let latencies: [Int64] = [-5, 0, 999, 1_999, 2_000, 3_000_000, 60_000_000_000]
         for nanoseconds in latencies { histogram.record(nanoseconds) }
         let lines = registry.prometheusText().split(separator: "\n")
-        #expect(lines[1] == "# TYPE latency_seconds histogram")
-        #expect(lines[2] == #"latency_seconds_bucket{p="q",le="2e-06"} 5"#)
-        #expect(lines[3] == #"latency_seconds_bucket{p="q",le="4e-06"} 5"#)
+        expectEqual(lines[1], "# TYPE latency_seconds histogram")
+        expectEqual(lines[2], #"latency_seconds_bucket{p="q",le="2e-06"} 5"#)
+        expectEqual(lines[3], #"latency_seconds_bucket{p="q",le="4e-06"} 5"#)
         #expect(lines.contains(#"latency_seconds_bucket{p="q",le="+Inf"} 7"#))
-        #expect(lines.last == #"latency_seconds_count{p="q"} 7"#)
+        expectEqual(lines.last, #"latency_seconds_count{p="q"} 7"#)
         let counts = try lines.filter { $0.contains("_bucket") }.map { line in
             try #require(line.split(separator: " ").last.flatMap { Int($0) })
         }
         #expect(counts == counts.sorted() && counts.count == 26 && counts[24] == 6)
-        let sum = try #require(lines.first { $0.contains("_sum") }?.split(separator: " ").last)
+        let sum = try unwrap(lines.first { $0.contains("_sum") }?.split(separator: " ").last)
         #expect(abs((Double(sum) ?? 0) - 60.003005998) < 1e-6)
     }
 
@@ -97,7 +100,7 @@ import Testing
         registry.collected("lag", "L.", kind: .gauge, labels: ["topic", "partition"]) {
             (0..<Int(gauge.current)).map { .init(["t\"", "\($0)"], Double($0) / 2) }
         }
-        #expect(registry.prometheusText() == "# HELP lag L.\n# TYPE lag gauge\n")
+        expectEqual(registry.prometheusText(), "# HELP lag L.\n# TYPE lag gauge\n")
         gauge.set(2)
         #expect(
             registry.prometheusText().hasSuffix(
@@ -123,9 +126,9 @@ import Testing
         ProcessMetrics.register(in: registry, version: "1")
         let lines = registry.prometheusText().split(separator: "\n")
         let values = lines.filter { !$0.hasPrefix("#") }.map { $0.split(separator: " ") }
-        #expect(values.count == 8)
+        expectEqual(values.count, 8)
         let zero = values.filter { (Double($0[1]) ?? 0) <= 0 }
-        #expect(zero == [["chronik_log_dropped_lines_total", "0"]])
+        expectEqual(zero, [["chronik_log_dropped_lines_total", "0"]])
     }
 
     @Test func `counts from many threads add up`() async {
@@ -141,7 +144,7 @@ import Testing
                 }
             }
         }
-        #expect(counter.current == 8_000)
+        expectEqual(counter.current, 8_000)
         #expect(registry.prometheusText().contains("h_count 8000"))
     }
 }
@@ -165,7 +168,7 @@ import Testing
         }
         for _ in 0..<2 { condition.ended { lines.append($0) } }
         condition.holds(because: "a") { lines.append("again") }
-        #expect(lines == ["a", "b", "2.5", "again"])
+        expectEqual(lines, ["a", "b", "2.5", "again"])
     }
 
     @Test func `one line a period goes through, with the number of those held back`() {
@@ -174,23 +177,23 @@ import Testing
         var emitted: [Int] = []
         func log() { limiter.limited { emitted.append($0) } }
         for _ in 0..<4 { log() }
-        #expect(emitted == [0])
+        expectEqual(emitted, [0])
         clock.now = .seconds(10) - 1
         log()
-        #expect(emitted == [0])
+        expectEqual(emitted, [0])
         clock.now += 1
         log()
         log()
-        #expect(emitted == [0, 4])
+        expectEqual(emitted, [0, 4])
         clock.now += .seconds(100)
         log()
-        #expect(emitted == [0, 4, 1])
+        expectEqual(emitted, [0, 4, 1])
     }
 
     @Test func `text is quoted as JSON`() {
-        #expect(JSONText.quoted("") == "\"\"")
-        #expect(JSONText.quoted("a\"b\\c\n\r\t") == #""a\"b\\c\n\r\t""#)
-        #expect(JSONText.quoted("\u{1}\u{1f}é😀") == "\"\\u0001\\u001fé😀\"")
+        expectEqual(JSONText.quoted(""), "\"\"")
+        expectEqual(JSONText.quoted("a\"b\\c\n\r\t"), #""a\"b\\c\n\r\t""#)
+        expectEqual(JSONText.quoted("\u{1}\u{1f}é😀"), "\"\\u0001\\u001fé😀\"")
     }
 
     @Test func `what a peer sent neither begins a line of its own nor steers a terminal`()
@@ -202,14 +205,14 @@ import Testing
         ) {
             Logger("test").warning("to a\n2026 ERROR b failed", ["peer": "\u{1b}[2K\u{9b}é"])
         }
-        let text = String(decoding: try #require(result).standardErrorContent, as: UTF8.self)
+        let text = String(decoding: try unwrap(result).standardErrorContent, as: UTF8.self)
         let line = #" WARNING test: to a\n2026 ERROR b failed peer=\u{1B}[2K\u{009B}é"#
         #expect(text.contains(line + "\n"), "\(text)")
     }
 
     @Test func `levels have names`() {
-        #expect(Logger.Level(name: "warning") == .warning)
-        #expect(Logger.Level(name: "WARNING") == nil)
+        expectEqual(Logger.Level(name: "warning"), .warning)
+        expectNil(Logger.Level(name: "WARNING"))
         #expect(Logger.Level.trace < .debug && Logger.Level.error > .warning)
     }
 }

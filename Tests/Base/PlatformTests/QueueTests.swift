@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Platform
@@ -14,12 +15,12 @@ import Testing
                 put += 1
             }
             for _ in 0..<generator.below(60) {
-                #expect(queue.first == (taken < put ? taken : nil))
-                #expect(queue.popFirst() == (taken < put ? taken : nil))
+                expectEqual(queue.first, (taken < put ? taken : nil))
+                expectEqual(queue.popFirst(), (taken < put ? taken : nil))
                 taken = min(taken + 1, put)
             }
-            #expect(queue.count == put - taken)
-            #expect(queue.isEmpty == (put == taken))
+            expectEqual(queue.count, put - taken)
+            expectEqual(queue.isEmpty, (put == taken))
         }
     }
 
@@ -42,6 +43,7 @@ import Testing
         }
         #expect(first != nil)
         queue.popFirst()
-        #expect(first == nil && queue.count == 1)
+        expectNil(first)
+        expectEqual(queue.count, 1)
     }
 }

@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Platform
@@ -19,23 +20,23 @@ import Testing
 
     @Test func `a loop sleeps until a wait was short`() {
         var waits = ShortWaits()
-        #expect(Self.wait(&waits, from: 0, for: 20_000) == 0)
-        #expect(Self.wait(&waits, from: 100_000, for: 20_000) == 20_000)
-        #expect(Self.wait(&waits, from: 200_000, for: 40_000) == 40_000)
+        expectEqual(Self.wait(&waits, from: 0, for: 20_000), 0)
+        expectEqual(Self.wait(&waits, from: 100_000, for: 20_000), 20_000)
+        expectEqual(Self.wait(&waits, from: 200_000, for: 40_000), 40_000)
     }
 
     @Test func `without a spare core a loop sleeps through short waits too`() {
         var waits = ShortWaits(hasSpareCore: false)
         _ = Self.wait(&waits, from: 0, for: 20_000)
-        #expect(Self.wait(&waits, from: 100_000, for: 20_000) == 0)
+        expectEqual(Self.wait(&waits, from: 100_000, for: 20_000), 0)
     }
 
     @Test func `a wait that grows long is slept through, and so is the next`() {
         var waits = ShortWaits()
         _ = Self.wait(&waits, from: 0, for: 20_000)
-        #expect(Self.wait(&waits, from: 100_000, for: 900_000) == Self.limit)
-        #expect(Self.wait(&waits, from: 1_000_000, for: 20_000) == 0)
-        #expect(Self.wait(&waits, from: 1_100_000, for: 20_000) == 20_000)
+        expectEqual(Self.wait(&waits, from: 100_000, for: 900_000), Self.limit)
+        expectEqual(Self.wait(&waits, from: 1_000_000, for: 20_000), 0)
+        expectEqual(Self.wait(&waits, from: 1_100_000, for: 20_000), 20_000)
     }
 
     @Test func `what wakes a loop without giving it work does not end the wait`() {

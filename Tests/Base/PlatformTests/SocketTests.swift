@@ -1,6 +1,7 @@
 import Bytes
 import Glibc
 import Platform
+import TestSupport
 import Testing
 
 /// Sockets of one loop against sockets of another, and against plain blocking ones.
@@ -50,7 +51,7 @@ import Testing
             for socket in try await [first, second] { socket.close() }
             let nobody = SocketAddress(host: "no such name", port: 1)
             let error = await Self.error { _ = try await Machine.loop.connect(nobody) }
-            guard case .refused = error else { return #expect(error == nil, "it has an error") }
+            guard case .refused = error else { return expectNil(error, "it has an error") }
         }
     }
 
@@ -93,12 +94,12 @@ import Testing
         }
         try await Machine.on {
             let socket = try await Machine.loop.connect(address)
-            #expect(socket.peer == "127.0.0.1:\(address.port)")
+            expectEqual(socket.peer, "127.0.0.1:\(address.port)")
             for count in [1, 999, 1_000, 1_001, 100_000] {
                 let message = (0..<count).map { UInt8(truncatingIfNeeded: $0) }
                 async let echo = Self.read(count, from: socket)
                 try await socket.write(ByteRope(ByteSlice(message)))
-                #expect(try await echo == message)
+                try await expectEqual(echo, message)
             }
             socket.close()
         }
@@ -112,23 +113,23 @@ import Testing
             async let first = far.peek()
             try await near.write(ByteRope(ByteSlice("hello")))
             let bytes = [try await first, try await far.peek()]
-            #expect(bytes == [UInt8(ascii: "h"), UInt8(ascii: "h")])
+            expectEqual(bytes, [UInt8(ascii: "h"), UInt8(ascii: "h")])
             let given = far.detach()
             far.close()
             let afterwards = await Self.error { _ = try await far.peek() }
-            #expect(afterwards == .closed)
+            expectEqual(afterwards, .closed)
             return given
         }
         try await Machine.on(Machine.otherLoop) {
             let taken = try Machine.otherLoop.adopt(given)
-            #expect(try await Self.read(5, from: taken) == Array("hello".utf8))
+            try await expectEqual(Self.read(5, from: taken), Array("hello".utf8))
             try await taken.write(ByteRope(ByteSlice("back")))
             taken.close()
         }
         try await Machine.on {
-            #expect(try await Self.read(4, from: near) == Array("back".utf8))
+            try await expectEqual(Self.read(4, from: near), Array("back".utf8))
             let end = try await near.peek()
-            #expect(end == nil)
+            expectNil(end)
             near.close()
             listener.close()
         }
@@ -158,7 +159,7 @@ import Testing
             let sent = rope
             async let received = Self.read(expected.count, from: far)
             try await near.write(sent)
-            #expect(try await received == expected)
+            try await expectEqual(received, expected)
             try await near.write(ByteRope())
             for end in [near, far] { end.close() }
             listener.close()
@@ -180,12 +181,12 @@ import Testing
             let bytes = ByteSlice(message)
             let written = near.writeNow(bytes)
             #expect(written > 0 && written < bytes.count, "\(written)")
-            #expect(near.writeNow(bytes) == 0)
+            expectEqual(near.writeNow(bytes), 0)
             async let received = Self.read(message.count, from: far)
             try await near.write(ByteRope(bytes.dropFirst(written)))
-            #expect(try await received == message)
+            try await expectEqual(received, message)
             near.close()
-            #expect(near.writeNow(bytes) == 0)
+            expectEqual(near.writeNow(bytes), 0)
             far.close()
             listener.close()
         }
@@ -208,7 +209,7 @@ import Testing
             #expect(written > 0 && (written == count) == (pieces == 3), "\(written)")
             async let received = Self.read(count, from: far)
             try await near.write(rope.remainder(after: written))
-            #expect(try await ByteSlice(received) == rope.joined())
+            try await expectEqual(ByteSlice(received), rope.joined())
             for end in [near, far] { end.close() }
             listener.close()
         }
@@ -224,7 +225,7 @@ import Testing
             var rope = ByteRope()
             rope.append(ByteRope.FileRegion(file: file, offset: 50, count: 100))
             let sent = rope
-            #expect(await Self.error { try await near.write(sent) } == .closed)
+            await expectEqual(Self.error { try await near.write(sent) }, .closed)
             for end in [near, far] { end.close() }
             listener.close()
         }
@@ -233,15 +234,15 @@ import Testing
     @Test func `a peer that has ended its own side still gets its response`() async throws {
         try await Machine.on {
             let (socket, plain) = try await Self.plainPair()
-            #expect(send(plain, "question", 8, 0) == 8)
-            #expect(shutdown(plain, Int32(SHUT_WR)) == 0)
-            #expect(try await Self.read(100, from: socket) == Array("question".utf8))
+            expectEqual(send(plain, "question", 8, 0), 8)
+            expectEqual(shutdown(plain, Int32(SHUT_WR)), 0)
+            try await expectEqual(Self.read(100, from: socket), Array("question".utf8))
             #expect(try await Self.read(100, from: socket).isEmpty)
             try await socket.write(ByteRope(ByteSlice("result")))
             socket.close()
             var buffer = [UInt8](repeating: 0, count: 100)
-            #expect(recv(plain, &buffer, 100, 0) == 6)
-            #expect(recv(plain, &buffer, 100, 0) == 0)
+            expectEqual(recv(plain, &buffer, 100, 0), 6)
+            expectEqual(recv(plain, &buffer, 100, 0), 0)
             Glibc.close(plain)
         }
     }
@@ -263,7 +264,7 @@ import Testing
                 }
             }
             #expect(!isDone.value)
-            for _ in 0..<32 { #expect(try await Self.read(1 << 20, from: far) == block) }
+            for _ in 0..<32 { try await expectEqual(Self.read(1 << 20, from: far), block) }
             try await writing.value
             #expect(isDone.value)
             for end in [near, far] { end.close() }
@@ -288,11 +289,14 @@ import Testing
             near.close()
             near.close()
             listener.close()
-            #expect(await reading.value == .closed)
-            #expect(await writing.value == .closed)
-            #expect(await accepting.value == .closed)
-            #expect(await Self.error { _ = try await Self.read(1, from: near) } == .closed)
-            #expect(await Self.error { try await near.write(ByteRope(ByteSlice("x"))) } == .closed)
+            await expectEqual(reading.value, .closed)
+            await expectEqual(writing.value, .closed)
+            await expectEqual(accepting.value, .closed)
+            await expectEqual(Self.error { _ = try await Self.read(1, from: near) }, .closed)
+            await expectEqual(
+                Self.error { try await near.write(ByteRope(ByteSlice("x"))) },
+                .closed
+            )
             far.close()
         }
     }
@@ -305,11 +309,11 @@ import Testing
             }
             // The reader waits; bytes and reset reach it in one look at the socket.
             await Machine.loop.sleep(nanoseconds: 0)
-            #expect(send(plain, "last", 4, 0) == 4)
+            expectEqual(send(plain, "last", 4, 0), 4)
             var atOnce = linger(l_onoff: 1, l_linger: 0)
             setsockopt(plain, SOL_SOCKET, SO_LINGER, &atOnce, socklen_t(MemoryLayout<linger>.size))
             Glibc.close(plain)
-            #expect(await reading.value == .closed)
+            await expectEqual(reading.value, .closed)
             socket.close()
         }
     }
@@ -321,9 +325,9 @@ import Testing
             let size = socklen_t(MemoryLayout<Glibc.linger>.size)
             setsockopt(plain, SOL_SOCKET, SO_LINGER, &linger, size)
             Glibc.close(plain)
-            #expect(await Self.error { _ = try await Self.read(1, from: socket) } == .closed)
+            await expectEqual(Self.error { _ = try await Self.read(1, from: socket) }, .closed)
             let slice = ByteSlice([UInt8](repeating: 0, count: 1 << 20))
-            #expect(await Self.error { try await socket.write(ByteRope(slice)) } == .closed)
+            await expectEqual(Self.error { try await socket.write(ByteRope(slice)) }, .closed)
             socket.close()
         }
     }
@@ -372,17 +376,17 @@ import Testing
         ] as [(String, String, UInt16)]
     )
     func `addresses are read`(_ text: String, _ host: String, _ port: UInt16) {
-        #expect(SocketAddress(text) == SocketAddress(host: host, port: port))
+        expectEqual(SocketAddress(text), SocketAddress(host: host, port: port))
     }
 
     @Test(arguments: ["", "localhost", "localhost:", "localhost:65536", "::1:9092", "h:-1", "h:9x"])
     func `what is no address is refused`(_ text: String) {
-        #expect(SocketAddress(text) == nil)
+        expectNil(SocketAddress(text))
     }
 
     @Test func `addresses are written as they are read`() {
         for text in ["localhost:9092", "[::1]:80"] {
-            #expect(SocketAddress(text).map { "\($0)" } == text)
+            expectEqual(SocketAddress(text).map { "\($0)" }, text)
         }
     }
 }

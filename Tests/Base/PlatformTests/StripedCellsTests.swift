@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Platform
@@ -16,12 +17,12 @@ import Testing
                 }
             }
         }
-        #expect(counter.current == 48_000)
+        expectEqual(counter.current, 48_000)
         let found = histogram.snapshot
         #expect(found.buckets.allSatisfy { $0.count == 16_000 })
-        #expect(found.total == 32_000)
+        expectEqual(found.total, 32_000)
         let pair: Int = 1 + (1 << 21)
         let sum = Double(16_000 * pair)
-        #expect(found.sum == sum)
+        expectEqual(found.sum, sum)
     }
 }

@@ -1,4 +1,5 @@
 import Platform
+import TestSupport
 import Testing
 
 @Suite struct TimerQueueTests {
@@ -10,8 +11,8 @@ import Testing
 
     @Test func `an empty queue has nothing due`() {
         var queue = TimerQueue()
-        #expect(queue.nextDeadline == nil)
-        #expect(queue.popDue(at: .max) == nil)
+        expectNil(queue.nextDeadline)
+        expectNil(queue.popDue(at: .max))
     }
 
     @Test func `timers come out by deadline, and none before its time`() {
@@ -19,11 +20,11 @@ import Testing
         for deadline: Int64 in [5, 3, 9, 1, 7] {
             queue.insert(LoopTimer(deadline: deadline) {})
         }
-        #expect(queue.nextDeadline == 1)
-        #expect(deadlines(&queue, until: 0) == [])
-        #expect(deadlines(&queue, until: 5) == [1, 3, 5])
-        #expect(queue.nextDeadline == 7)
-        #expect(deadlines(&queue, until: .max) == [7, 9])
+        expectEqual(queue.nextDeadline, 1)
+        expectEqual(deadlines(&queue, until: 0), [])
+        expectEqual(deadlines(&queue, until: 5), [1, 3, 5])
+        expectEqual(queue.nextDeadline, 7)
+        expectEqual(deadlines(&queue, until: .max), [7, 9])
     }
 
     @Test func `equal deadlines come out in the order they were set`() {
@@ -34,7 +35,7 @@ import Testing
         }
         while let timer = queue.popDue(at: 2) { timer.fire() }
         let expected = (0..<3).flatMap { rest in (0..<100).filter { $0 % 3 == rest } }
-        #expect(order.value == expected)
+        expectEqual(order.value, expected)
     }
 
     @Test func `cancelled timers do not stay until they are due`() {
@@ -47,7 +48,7 @@ import Testing
         }
         #expect(queue.count < 2_000)
         while let timer = queue.popDue(at: .max) { timer.fire() }
-        #expect(order == stride(from: 4_900, through: 0, by: -100).map { $0 })
+        expectEqual(order, stride(from: 4_900, through: 0, by: -100).map { $0 })
     }
 
     @Test func `a queue agrees with a sorted list`() {
@@ -63,10 +64,10 @@ import Testing
             } else {
                 let now = Int64(generator.below(1_000))
                 let due = queue.popDue(at: now)?.deadline
-                #expect(due == model.first.flatMap { $0 <= now ? $0 : nil })
+                expectEqual(due, model.first.flatMap { $0 <= now ? $0 : nil })
                 if due != nil { model.removeFirst() }
             }
-            #expect(queue.nextDeadline == model.first)
+            expectEqual(queue.nextDeadline, model.first)
         }
     }
 
@@ -79,6 +80,6 @@ import Testing
         cancelled.cancel()
         cancelled.fire()
         timer.cancel()
-        #expect(count.value == 1)
+        expectEqual(count.value, 1)
     }
 }

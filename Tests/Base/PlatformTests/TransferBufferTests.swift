@@ -1,4 +1,5 @@
 import Platform
+import TestSupport
 import Testing
 
 @Suite struct TransferBufferTests {
@@ -20,7 +21,7 @@ import Testing
             #expect(
                 zip(starts, starts.dropFirst()).allSatisfy { $1 - $0 >= TransferBuffer.capacity }
             )
-            #expect(borrowers.map(\.bytes.last) == [1, 2, 3])
+            expectEqual(borrowers.map(\.bytes.last), [1, 2, 3])
         }
     }
 }

@@ -1,4 +1,5 @@
 import Platform
+import TestSupport
 import Testing
 
 @Suite struct UTCTextTests {
@@ -9,10 +10,10 @@ import Testing
         ] as [(Int64, String, String)]
     )
     func `every field is padded`(milliseconds: Int64, time: String, fraction: String) {
-        #expect(UTCText.iso8601(milliseconds: milliseconds) == "\(time)Z")
-        #expect(
-            UTCText.iso8601(milliseconds: milliseconds, withFraction: true)
-                == "\(time).\(fraction)Z"
+        expectEqual(UTCText.iso8601(milliseconds: milliseconds), "\(time)Z")
+        expectEqual(
+            UTCText.iso8601(milliseconds: milliseconds, withFraction: true),
+            "\(time).\(fraction)Z"
         )
     }
 }

@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import Security
+import TestSupport
 import Testing
 
 @Suite struct AclFilterTests {
@@ -39,31 +40,31 @@ import Testing
     }
 
     @Test func `only MATCH follows wildcards and prefixes`() throws {
-        #expect(try found() == [0, 1, 2, 3, 4, 5])
-        #expect(try found(nil, Self.match) == [0, 1, 2, 3, 4, 5])
-        #expect(try found(nil, Self.prefixed) == [1, 2, 4])
-        #expect(try found("orders") == [0, 1, 5])
-        #expect(try found("orders", Self.literal) == [0, 5])
-        #expect(try found("orders-eu", Self.prefixed) == [])
-        #expect(try found(type: 2, "orders", Self.match) == [0, 1, 2, 3])
-        #expect(try found("order", Self.match) == [2, 3])
-        #expect(try found("") == [])
+        try expectEqual(found(), [0, 1, 2, 3, 4, 5])
+        try expectEqual(found(nil, Self.match), [0, 1, 2, 3, 4, 5])
+        try expectEqual(found(nil, Self.prefixed), [1, 2, 4])
+        try expectEqual(found("orders"), [0, 1, 5])
+        try expectEqual(found("orders", Self.literal), [0, 5])
+        try expectEqual(found("orders-eu", Self.prefixed), [])
+        try expectEqual(found(type: 2, "orders", Self.match), [0, 1, 2, 3])
+        try expectEqual(found("order", Self.match), [2, 3])
+        try expectEqual(found(""), [])
     }
 
     @Test func `principals, hosts and operations match only themselves`() throws {
-        #expect(try found(principal: "User:*") == [3])
-        #expect(try found(principal: "User:bob") == [])
-        #expect(try found(principal: "alice") == [])
-        #expect(try found(host: "10.0.0.1") == [2])
-        #expect(try found(operation: AclOperation.all.rawValue) == [1])
-        #expect(try found(permission: AclBinding.Permission.deny.rawValue) == [2])
+        try expectEqual(found(principal: "User:*"), [3])
+        try expectEqual(found(principal: "User:bob"), [])
+        try expectEqual(found(principal: "alice"), [])
+        try expectEqual(found(host: "10.0.0.1"), [2])
+        try expectEqual(found(operation: AclOperation.all.rawValue), [1])
+        try expectEqual(found(permission: AclBinding.Permission.deny.rawValue), [2])
     }
 
     @Test func `a prefix matches by bytes`() throws {
         let acls = ["e", "\u{e9}"].map {
             AclBinding(.allow, Self.alice, .read, on: .group, $0, pattern: .prefixed)
         }
-        #expect(try found(String(wireBytes: "e\u{301}x".utf8), Self.match, in: acls) == [0])
+        try expectEqual(found(String(wireBytes: "e\u{301}x".utf8), Self.match, in: acls), [0])
     }
 
     @Test(arguments: [0, -1, 99] as [Int8])

@@ -1,6 +1,7 @@
 import KafkaMessages
 import Platform
 import Security
+import TestSupport
 import Testing
 
 @testable import ClusterMetadata
@@ -33,24 +34,24 @@ import Testing
             .init(.allow, alice, .write, on: .topic, "foobar", pattern: .prefixed),
             .init(.deny, alice, .create, on: .topic, "foobarb", pattern: .prefixed),
         ])
-        #expect(allowed(acls, "f") == [.create])
-        #expect(allowed(acls, "foob") == [.read, .create, .alter, .describe])
-        #expect(allowed(acls, "foobar") == [.read, .write, .create, .describe])
-        #expect(allowed(acls, "foobarbaz") == [.read, .write, .describe])
-        #expect(acls.grants(to: client(), on: .topic, "g") == nil)
-        #expect(acls.grants(to: client(), on: .group, "foo") == nil)
+        expectEqual(allowed(acls, "f"), [.create])
+        expectEqual(allowed(acls, "foob"), [.read, .create, .alter, .describe])
+        expectEqual(allowed(acls, "foobar"), [.read, .write, .create, .describe])
+        expectEqual(allowed(acls, "foobarbaz"), [.read, .write, .describe])
+        expectNil(acls.grants(to: client(), on: .topic, "g"))
+        expectNil(acls.grants(to: client(), on: .group, "foo"))
     }
 
     @Test func `an allow implies describing, and a deny implies nothing`() {
         var acls = AclSet([.init(.allow, alice, .alterConfigs, on: .topic, "t")])
-        #expect(allowed(acls, "t") == [.describeConfigs, .alterConfigs])
+        expectEqual(allowed(acls, "t"), [.describeConfigs, .alterConfigs])
         acls = AclSet([
             .init(.allow, alice, .read, on: .topic, "t"),
             .init(.deny, alice, .read, on: .topic, "*"),
         ])
-        #expect(allowed(acls, "t") == [.describe])
+        expectEqual(allowed(acls, "t"), [.describe])
         acls.insert(.init(.deny, everyone, .all, on: .topic, "t", pattern: .prefixed))
-        #expect(allowed(acls, "t") == [])
+        expectEqual(allowed(acls, "t"), [])
     }
 
     @Test func `a star is a wildcard only as a whole literal name`() {
@@ -59,7 +60,7 @@ import Testing
             .init(.allow, alice, .read, on: .topic, "t*"),
             .init(.allow, Principal(user: "a*"), .read, on: .topic, "t"),
         ])
-        #expect(allowed(acls, "t") == [])
+        expectEqual(allowed(acls, "t"), [])
     }
 
     @Test(arguments: [
@@ -70,15 +71,15 @@ import Testing
     ])
     func `hosts are compared as addresses`(written: String, peer: String, matches: Bool) {
         let acls = AclSet([.init(.allow, alice, host: written, .create, on: .topic, "t")])
-        #expect(allowed(acls, "t", to: client(from: peer)) == (matches ? [.create] : []))
+        expectEqual(allowed(acls, "t", to: client(from: peer)), (matches ? [.create] : []))
     }
 
     @Test func `equivalent Unicode spellings are different names`() {
         let (composed, decomposed) = ("caf\u{e9}", "cafe\u{301}")
         let acls = AclSet([.init(.allow, Principal(user: composed), .create, on: .topic, composed)])
-        #expect(allowed(acls, composed, to: client(composed)) == [.create])
-        #expect(allowed(acls, decomposed, to: client(composed)) == [])
-        #expect(allowed(acls, composed, to: client(decomposed)) == [])
+        expectEqual(allowed(acls, composed, to: client(composed)), [.create])
+        expectEqual(allowed(acls, decomposed, to: client(composed)), [])
+        expectEqual(allowed(acls, composed, to: client(decomposed)), [])
     }
 
     // CVE-2024-27309.
@@ -90,9 +91,9 @@ import Testing
         var acls = before
         let local = client(from: "::1")
         acls.remove(read)
-        #expect(allowed(acls, "t", to: local) == [.read, .write, .describe])
+        expectEqual(allowed(acls, "t", to: local), [.read, .write, .describe])
         acls.remove(respelled)
-        #expect(allowed(acls, "t", to: local) == [.write, .describe])
+        expectEqual(allowed(acls, "t", to: local), [.write, .describe])
         #expect(before.count == 3 && before.contains(read) && acls.count == 1)
     }
 
@@ -146,8 +147,9 @@ import Testing
                 [who.principal, everyone].contains($0.principal)
                     && [who.host, "*"].contains($0.host)
             }.reduce(AclGrants()) { $0.union(AclGrants($1)) }
-            #expect(acls.grants(to: who, on: .topic, name) == (matching.isEmpty ? nil : expected))
+            expectEqual(acls.grants(to: who, on: .topic, name), (matching.isEmpty ? nil : expected))
         }
-        #expect(acls.all == AclSet(list.reversed()).all && acls.count == list.count)
+        expectEqual(acls.all, AclSet(list.reversed()).all)
+        expectEqual(acls.count, list.count)
     }
 }

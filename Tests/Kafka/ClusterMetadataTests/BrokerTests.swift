@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @Suite struct BrokerTests {
@@ -11,115 +12,121 @@ import Testing
     }
 
     @Test mutating func `brokers register, each under an epoch of its own`() {
-        #expect(cluster.image.brokers.map(\.id) == [1, 2, 3])
-        #expect(cluster.image.brokers.map(\.epoch) == [1, 2, 3])
+        expectEqual(cluster.image.brokers.map(\.id), [1, 2, 3])
+        expectEqual(cluster.image.brokers.map(\.epoch), [1, 2, 3])
         #expect(cluster.image.brokers.allSatisfy { $0.isUsable })
     }
 
     @Test mutating func `a restart from the same disk gets a higher epoch`() {
-        #expect(register(Cluster.broker(2, run: 1)) == .brokerEpoch(4))
-        #expect(register(Cluster.broker(2, run: 2)) == .brokerEpoch(5))
-        #expect(cluster.image.brokers.map(\.epoch) == [1, 5, 3])
+        expectEqual(register(Cluster.broker(2, run: 1)), .brokerEpoch(4))
+        expectEqual(register(Cluster.broker(2, run: 2)), .brokerEpoch(5))
+        expectEqual(cluster.image.brokers.map(\.epoch), [1, 5, 3])
     }
 
     @Test mutating func `a registration sent twice is one`() {
         let again = Cluster.broker(2, run: 1)
-        #expect(register(again) == .brokerEpoch(4))
+        expectEqual(register(again), .brokerEpoch(4))
         let records = cluster.log.count
-        #expect(register(again) == .brokerEpoch(4))
-        #expect(cluster.log.count == records)
+        expectEqual(register(again), .brokerEpoch(4))
+        expectEqual(cluster.log.count, records)
     }
 
     @Test mutating func `a registration that changes its address is another`() {
-        #expect(register(Cluster.broker(2, run: 1)) == .brokerEpoch(4))
+        expectEqual(register(Cluster.broker(2, run: 1)), .brokerEpoch(4))
         cluster.silence(2)
-        #expect(register(Cluster.broker(2, run: 1, host: "elsewhere")) == .brokerEpoch(5))
-        #expect(cluster.image.broker(2)?.host == "elsewhere")
+        expectEqual(register(Cluster.broker(2, run: 1, host: "elsewhere")), .brokerEpoch(5))
+        expectEqual(cluster.image.broker(2)?.host, "elsewhere")
     }
 
     @Test mutating func `a wiped disk is refused, and both disks are named`() {
         cluster.silence(2)
         let wiped = Cluster.broker(2, disk: 9, run: 1)
         let result = register(wiped)
-        #expect(result.code == .duplicateBrokerRegistration)
+        expectEqual(result.code, .duplicateBrokerRegistration)
         #expect(result.text.contains("\(wiped.directoryID)"))
         #expect(result.text.contains("\(Cluster.broker(2).directoryID)"))
-        #expect(cluster.image.broker(2)?.registration == Cluster.broker(2))
+        expectEqual(cluster.image.broker(2)?.registration, Cluster.broker(2))
     }
 
     @Test mutating func `a second node under an id that is alive is refused, with both named`() {
         let result = register(Cluster.broker(2, disk: 9, host: "other"))
-        #expect(result.code == .duplicateBrokerRegistration)
+        expectEqual(result.code, .duplicateBrokerRegistration)
         #expect(result.text.contains("node2:5001") && result.text.contains("other:5001"))
     }
 
     @Test
     mutating func `a copied disk is refused while the original runs, here or under another id`() {
         let elsewhere = register(Cluster.broker(2, run: 1, host: "copy"))
-        #expect(elsewhere.code == .duplicateBrokerRegistration)
+        expectEqual(elsewhere.code, .duplicateBrokerRegistration)
         #expect(elsewhere.text.contains("copy:5001") && elsewhere.text.contains("node2:5001"))
         var copy = Cluster.broker(4)
         copy.directoryID = Cluster.broker(2).directoryID
         let other = register(copy)
-        #expect(other.code == .duplicateBrokerRegistration)
+        expectEqual(other.code, .duplicateBrokerRegistration)
         #expect(other.text.contains("node 4") && other.text.contains("node 2"))
     }
 
     @Test mutating func `a node of another cluster is refused, and both clusters are named`() {
         let result = cluster.run(.registerBroker(Cluster.broker(4), clusterID: "BBBB"))
-        #expect(result.code == .inconsistentClusterId)
+        expectEqual(result.code, .inconsistentClusterId)
         #expect(result.text.contains("BBBB") && result.text.contains(Cluster.clusterID))
-        #expect(cluster.image.broker(4) == nil)
+        expectNil(cluster.image.broker(4))
     }
 
     @Test mutating func `a registration without its ids is refused`() {
         var broker = Cluster.broker(4)
         broker.directoryID = .zero
-        #expect(register(broker).code == .invalidRegistration)
-        #expect(register(Cluster.broker(-1)).code == .invalidRegistration)
+        expectEqual(register(broker).code, .invalidRegistration)
+        expectEqual(register(Cluster.broker(-1)).code, .invalidRegistration)
     }
 
     @Test mutating func `a disk that was given up may be replaced, once`() {
         let old = Cluster.broker(2).directoryID
         let early = cluster.run(.replaceBroker(id: 2, directoryID: old))
-        #expect(early.code == .invalidRequest)
+        expectEqual(early.code, .invalidRequest)
         cluster.silence(2)
         let wrong = cluster.run(.replaceBroker(id: 2, directoryID: .zero))
-        #expect(wrong.code == .invalidRequest)
-        #expect(cluster.run(.replaceBroker(id: 2, directoryID: old)).code == ErrorCode.none)
-        #expect(cluster.run(.replaceBroker(id: 2, directoryID: old)).code == ErrorCode.none)
-        #expect(register(Cluster.broker(2, disk: 9)) == .brokerEpoch(4))
+        expectEqual(wrong.code, .invalidRequest)
+        expectEqual(cluster.run(.replaceBroker(id: 2, directoryID: old)).code, ErrorCode.none)
+        expectEqual(cluster.run(.replaceBroker(id: 2, directoryID: old)).code, ErrorCode.none)
+        expectEqual(register(Cluster.broker(2, disk: 9)), .brokerEpoch(4))
         cluster.silence(2)
-        #expect(register(Cluster.broker(2, disk: 10)).code == .duplicateBrokerRegistration)
-        #expect(cluster.run(.replaceBroker(id: 7, directoryID: old)).code == .brokerIdNotRegistered)
+        expectEqual(register(Cluster.broker(2, disk: 10)).code, .duplicateBrokerRegistration)
+        expectEqual(
+            cluster.run(.replaceBroker(id: 7, directoryID: old)).code,
+            .brokerIdNotRegistered
+        )
     }
 
     @Test
     mutating func `an unresponsive broker is fenced once, and comes back with its heartbeats`() {
-        #expect(cluster.silence(2) == 1 && cluster.silence(2) == 0)
-        #expect(cluster.image.broker(2)?.isFenced == true)
-        #expect(cluster.unfence(2, run: 7) == 0)
-        #expect(cluster.unfence(2) == 1 && cluster.unfence(2) == 0)
-        #expect(cluster.image.broker(2)?.isUsable == true)
-        #expect(cluster.silence(9) == 0 && cluster.unfence(9) == 0)
+        expectEqual(cluster.silence(2), 1)
+        expectEqual(cluster.silence(2), 0)
+        expectEqual(cluster.image.broker(2)?.isFenced, true)
+        expectEqual(cluster.unfence(2, run: 7), 0)
+        expectEqual(cluster.unfence(2), 1)
+        expectEqual(cluster.unfence(2), 0)
+        expectEqual(cluster.image.broker(2)?.isUsable, true)
+        expectEqual(cluster.silence(9), 0)
+        expectEqual(cluster.unfence(9), 0)
     }
 
     @Test mutating func `a fence for an earlier registration does not hold the next one`() {
         let fence = cluster.controller.decide { BrokerManager.fence(2, in: &$0) }.records
-        #expect(register(Cluster.broker(2, run: 1)) == .brokerEpoch(4))
+        expectEqual(register(Cluster.broker(2, run: 1)), .brokerEpoch(4))
         var image = cluster.image
         for record in fence { image.replay(record) }
-        #expect(image.broker(2)?.isUsable == true)
+        expectEqual(image.broker(2)?.isUsable, true)
     }
 
     @Test mutating func `a broker that stops is given nothing until it registers again`() {
-        #expect(cluster.run(.stopBroker(id: 2, epoch: 9)).code == .staleBrokerEpoch)
-        #expect(cluster.run(.stopBroker(id: 2, epoch: 2)).code == ErrorCode.none)
+        expectEqual(cluster.run(.stopBroker(id: 2, epoch: 9)).code, .staleBrokerEpoch)
+        expectEqual(cluster.run(.stopBroker(id: 2, epoch: 2)).code, ErrorCode.none)
         cluster.silence(2)
         cluster.unfence(2)
-        #expect(cluster.image.broker(2)?.isUsable == false)
-        #expect(register(Cluster.broker(2, run: 1)) == .brokerEpoch(4))
-        #expect(cluster.image.broker(2)?.isUsable == true)
+        expectEqual(cluster.image.broker(2)?.isUsable, false)
+        expectEqual(register(Cluster.broker(2, run: 1)), .brokerEpoch(4))
+        expectEqual(cluster.image.broker(2)?.isUsable, true)
     }
 
     @Test mutating func `a broker leaves the cluster when it has no replicas`() {
@@ -128,10 +135,10 @@ import Testing
         #expect(cluster.run(.unregisterBroker(id: 2)).text.contains("1 partitions"))
         #expect(cluster.run(.unregisterBroker(id: 3)).text.contains("alive at node3:5001"))
         cluster.silence(3)
-        #expect(cluster.run(.unregisterBroker(id: 3)).code == ErrorCode.none)
-        #expect(cluster.run(.unregisterBroker(id: 3)).code == .brokerIdNotRegistered)
-        #expect(cluster.run(.unregisterBroker(id: 3), isRetry: true).code == ErrorCode.none)
-        #expect(register(Cluster.broker(3, disk: 4)) == .brokerEpoch(4))
+        expectEqual(cluster.run(.unregisterBroker(id: 3)).code, ErrorCode.none)
+        expectEqual(cluster.run(.unregisterBroker(id: 3)).code, .brokerIdNotRegistered)
+        expectEqual(cluster.run(.unregisterBroker(id: 3), isRetry: true).code, ErrorCode.none)
+        expectEqual(register(Cluster.broker(3, disk: 4)), .brokerEpoch(4))
     }
 
     @Test mutating func `a standalone broker becomes one of a cluster`() {
@@ -139,32 +146,33 @@ import Testing
         let decision = alone.controller.decide {
             $0.add([.broker(id: 1, host: "h", port: 1, rack: nil)])
         }
-        #expect(decision.records.count == 1 && alone.image.broker(1)?.epoch == 0)
+        expectEqual(decision.records.count, 1)
+        expectEqual(alone.image.broker(1)?.epoch, 0)
         let result = alone.run(
             .registerBroker(Cluster.broker(1), clusterID: Cluster.clusterID)
         )
-        #expect(result == .brokerEpoch(1))
+        expectEqual(result, .brokerEpoch(1))
     }
 
     @Test mutating func `producer ids go to brokers that are registered, in blocks`() {
-        #expect(
-            cluster.run(.allocateProducerIDs(broker: 1, epoch: 1))
-                == .producerIDs(first: 0, count: 1_000)
+        expectEqual(
+            cluster.run(.allocateProducerIDs(broker: 1, epoch: 1)),
+            .producerIDs(first: 0, count: 1_000)
         )
-        #expect(
-            cluster.run(.allocateProducerIDs(broker: 2, epoch: 2))
-                == .producerIDs(first: 1_000, count: 1_000)
+        expectEqual(
+            cluster.run(.allocateProducerIDs(broker: 2, epoch: 2)),
+            .producerIDs(first: 1_000, count: 1_000)
         )
         let stale = cluster.run(.allocateProducerIDs(broker: 2, epoch: 1))
-        #expect(stale.code == .staleBrokerEpoch)
+        expectEqual(stale.code, .staleBrokerEpoch)
     }
 
     @Test mutating func `a broker that is live with the disk that was given up keeps its place`() {
         cluster.silence(2)
         let disk = Cluster.broker(2).directoryID
-        #expect(cluster.run(.replaceBroker(id: 2, directoryID: disk)).code == ErrorCode.none)
-        #expect(cluster.image.broker(2)?.mayBeReplaced == true)
+        expectEqual(cluster.run(.replaceBroker(id: 2, directoryID: disk)).code, ErrorCode.none)
+        expectEqual(cluster.image.broker(2)?.mayBeReplaced, true)
         cluster.unfence(2)
-        #expect(cluster.image.broker(2)?.mayBeReplaced == false)
+        expectEqual(cluster.image.broker(2)?.mayBeReplaced, false)
     }
 }

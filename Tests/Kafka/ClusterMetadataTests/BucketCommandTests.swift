@@ -3,6 +3,7 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import Security
+import TestSupport
 import Testing
 
 @Suite struct BucketCommandTests {
@@ -59,15 +60,15 @@ import Testing
         #expect(refusal(old.run(.bucket(.claim(Self.first)))).contains("needs level 2"))
         var cluster = cluster()
         for claim in [Self.first, Self.second] { cluster.run(.bucket(.claim(claim))) }
-        #expect(cluster.image.bucketClaim == Self.first)
+        expectEqual(cluster.image.bucketClaim, Self.first)
     }
 
     @Test func `only the cluster's own claim is marked as written, and it stays so`() {
         var cluster = cluster()
         for claim in [Self.first, Self.second.written] { cluster.run(.bucket(.claim(claim))) }
-        #expect(cluster.image.bucketClaim == Self.first)
+        expectEqual(cluster.image.bucketClaim, Self.first)
         for claim in [Self.first.written, Self.first] { cluster.run(.bucket(.claim(claim))) }
-        #expect(cluster.image.bucketClaim == Self.first.written)
+        expectEqual(cluster.image.bucketClaim, Self.first.written)
     }
 
     @Test func `generations need level 3, and replace only those that their sender knew`() throws {
@@ -83,23 +84,23 @@ import Testing
         for new in [one, other] {
             cluster.run(.bucket(.replaceGenerations(.init(), with: new)))
             let record = MetadataRecord.bucketGenerations(new)
-            #expect(try MetadataRecord(decoding: record.encoded()) == record)
+            try expectEqual(MetadataRecord(decoding: record.encoded()), record)
         }
-        #expect(cluster.image.bucketGenerations == one)
+        expectEqual(cluster.image.bucketGenerations, one)
     }
 
     @Test func `each step of a restore takes effect once, however late it is repeated`() throws {
         var cluster = cluster()
         cluster.run(.bucket(.claim(Self.first)))
         for (count, step) in Self.steps.enumerated() {
-            #expect(cluster.run(.bucket(step)) == .outcomes([.done]))
+            expectEqual(cluster.run(.bucket(step)), .outcomes([.done]))
             if count == 3 { cluster.run(.deleteTopics([Cluster.id(2)])) }
             let records = cluster.log.count
             for earlier in Self.steps[...count] {
-                #expect(cluster.run(.bucket(earlier)) == .outcomes([.done]))
+                expectEqual(cluster.run(.bucket(earlier)), .outcomes([.done]))
             }
-            #expect(cluster.log.count == records)
-            #expect(cluster.image.isRestoring == (count < 4))
+            expectEqual(cluster.log.count, records)
+            expectEqual(cluster.image.isRestoring, (count < 4))
         }
         cluster.create("later", number: 3)
         let snapshot = MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
@@ -107,12 +108,14 @@ import Testing
             let image = try MetadataImage(
                 log: log.map { try MetadataRecord(decoding: $0.encoded()) }
             )
-            #expect(image.bucketClaim == Self.second && image.nextProducerID == 9_000)
-            #expect(image.restore == cluster.image.restore)
-            #expect(image.configRecords == Self.configs)
-            #expect(image.topic("a")?.configs == ["remote.storage.enable": "true"])
-            #expect(
-                image.allGroups.map { image.restore?.includes(group: $0) } == [true, true, false]
+            expectEqual(image.bucketClaim, Self.second)
+            expectEqual(image.nextProducerID, 9_000)
+            expectEqual(image.restore, cluster.image.restore)
+            expectEqual(image.configRecords, Self.configs)
+            expectEqual(image.topic("a")?.configs, ["remote.storage.enable": "true"])
+            expectEqual(
+                image.allGroups.map { image.restore?.includes(group: $0) },
+                [true, true, false]
             )
         }
     }
@@ -137,7 +140,7 @@ import Testing
             var used = cluster()
             used.run(.security(.alter(changes: [[stray]], validateOnly: false)))
             #expect(refusal(used.run(.bucket(Self.steps[0]))).contains("users, ACLs or quotas"))
-            #expect(used.image.restore == nil)
+            expectNil(used.image.restore)
         }
         var new = cluster()
         new.run(.security(.bootstrap(user: "root", credentials)))
@@ -167,14 +170,14 @@ import Testing
         var cluster = cluster(maxPartitions: 2)
         cluster.run(.bucket(Self.steps[0]))
         #expect(refusal(cluster.run(.bucket(Self.steps[2]))).contains("limit of 2"))
-        #expect(cluster.image.topicCount == 0)
+        expectEqual(cluster.image.topicCount, 0)
     }
 
     @Test func `commands survive their coding, and cut ones are refused`() throws {
         for step in Self.steps + [.claim(Self.first), .claim(Self.first.written)] {
             let command = MetadataCommand(.bucket(step))
             let bytes = command.encoded()
-            #expect(try MetadataCommand(decoding: bytes) == command)
+            try expectEqual(MetadataCommand(decoding: bytes), command)
             for count in 0..<bytes.count {
                 #expect(throws: MalformedBytes.self) {
                     try MetadataCommand(decoding: bytes.prefix(count))

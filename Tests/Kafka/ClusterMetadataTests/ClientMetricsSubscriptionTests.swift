@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @Suite struct ClientMetricsSubscriptionTests {
@@ -28,49 +29,55 @@ import Testing
     @Test mutating func `a subscription is in snapshots and recovery points until it has no key`()
         throws
     {
-        #expect(alter("s", "metrics", .set(" a., b. ,a.")) == nil)
-        #expect(alter("s", "metrics", .append("c.")) == nil)
-        #expect(alter("s", "metrics", .subtract("b.")) == nil)
+        expectNil(alter("s", "metrics", .set(" a., b. ,a.")))
+        expectNil(alter("s", "metrics", .append("c.")))
+        expectNil(alter("s", "metrics", .subtract("b.")))
         let image = try MetadataImage(
             log: MetadataRecord.snapshot(of: cluster.image, at: .init(index: 9, term: 1))
         )
-        #expect(image.clientMetricsConfigs == ["s": ["metrics": "a.,c."]])
+        expectEqual(image.clientMetricsConfigs, ["s": ["metrics": "a.,c."]])
         let record = MetadataRecord.entityConfig(
             .clientMetrics("s"),
             key: "metrics",
             value: "a.,c."
         )
-        #expect(image.configRecords == [record])
-        #expect(alter("s", "metrics", .delete) == nil)
+        expectEqual(image.configRecords, [record])
+        expectNil(alter("s", "metrics", .delete))
         #expect(cluster.image.clientMetricsConfigs.isEmpty)
     }
 
     @Test mutating func `bad values get Kafka's errors, and nothing is stored`() {
-        #expect(alter("s", "metric", .set("*")) == .invalidRequest)
-        #expect(alter("s", "interval.ms", .set("99")) == .invalidRequest)
-        #expect(alter("s", "interval.ms", .set("3600001")) == .invalidRequest)
-        #expect(alter(String(repeating: "s", count: 256), "metrics", .set("*")) == .invalidRequest)
-        #expect(alter("s", "metrics", .set(String(repeating: "m", count: 8193))) == .invalidConfig)
+        expectEqual(alter("s", "metric", .set("*")), .invalidRequest)
+        expectEqual(alter("s", "interval.ms", .set("99")), .invalidRequest)
+        expectEqual(alter("s", "interval.ms", .set("3600001")), .invalidRequest)
+        expectEqual(
+            alter(String(repeating: "s", count: 256), "metrics", .set("*")),
+            .invalidRequest
+        )
+        expectEqual(
+            alter("s", "metrics", .set(String(repeating: "m", count: 8193))),
+            .invalidConfig
+        )
         for match in [
             "client_id", "client_id=", "user=a", "client_id=(", "client_id=a,client_id=b",
         ] {
-            #expect(alter("s", "match", .set(match)) == .invalidConfig, "\(match)")
+            expectEqual(alter("s", "match", .set(match)), .invalidConfig, "\(match)")
         }
         #expect(cluster.image.clientMetricsConfigs.isEmpty)
     }
 
     @Test mutating func `the number of subscriptions is limited`() {
         for number in 0..<ClientMetricsSubscription.maxCount {
-            #expect(alter("\(number)", "metrics", .set("*")) == nil)
+            expectNil(alter("\(number)", "metrics", .set("*")))
         }
-        #expect(alter("new", "metrics", .set("*")) == .policyViolation)
-        #expect(alter("7", "interval.ms", .set("100")) == nil)
+        expectEqual(alter("new", "metrics", .set("*")), .policyViolation)
+        expectNil(alter("7", "interval.ms", .set("100")))
     }
 
     @Test mutating func `none is written below level 3`() {
         cluster = Cluster()
         raise(to: .level2)
-        #expect(alter("s", "metrics", .set("*")) == .invalidRequest)
+        expectEqual(alter("s", "metrics", .set("*")), .invalidRequest)
         #expect(cluster.image.clientMetricsConfigs.isEmpty)
     }
 }

@@ -3,7 +3,7 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import Platform
-import TestSizes
+import TestSupport
 import Testing
 
 @Suite struct CommandTests {
@@ -86,7 +86,7 @@ import Testing
     ) throws {
         for isRetry in [false, true] {
             let command = MetadataCommand(request, isRetry: isRetry)
-            #expect(try MetadataCommand(decoding: command.encoded()) == command)
+            try expectEqual(MetadataCommand(decoding: command.encoded()), command)
         }
         let bytes = MetadataCommand(request).encoded()
         for count in 0..<bytes.count {
@@ -102,7 +102,7 @@ import Testing
     @Test(arguments: responses)
     func `a result is read as it was written, or refused`(_ result: MetadataResult) throws {
         let bytes = result.encoded()
-        #expect(try MetadataResult(decoding: bytes) == result)
+        try expectEqual(MetadataResult(decoding: bytes), result)
         for count in 0..<bytes.count {
             #expect(throws: MalformedBytes.self) {
                 try MetadataResult(decoding: bytes.prefix(count))
@@ -126,7 +126,8 @@ import Testing
             .init(.invalidConfig, String(repeating: "é", count: 70_000))
         )
         let read = try MetadataResult(decoding: long.encoded())
-        #expect(read.text.count == 1_001 && read.code == .invalidConfig)
+        expectEqual(read.text.count, 1_001)
+        expectEqual(read.code, .invalidConfig)
     }
 
     /// Whatever the bytes, a command is refused or carried out; what it decides can be written,
@@ -155,7 +156,7 @@ import Testing
             carriedOut += 1
             let decision = cluster.controller.handle(command)
             for record in decision.records {
-                #expect(try MetadataRecord(decoding: record.encoded()) == record)
+                try expectEqual(MetadataRecord(decoding: record.encoded()), record)
             }
             _ = decision.result.encoded()
         }
@@ -185,27 +186,28 @@ import Testing
         )
         let first = cluster.run(request)
         let records = cluster.log.count
-        #expect(cluster.run(request, isRetry: true) == first && cluster.log.count == records)
-        #expect(cluster.create("t", number: 9)?.code == .topicAlreadyExists)
+        expectEqual(cluster.run(request, isRetry: true), first)
+        expectEqual(cluster.log.count, records)
+        expectEqual(cluster.create("t", number: 9)?.code, .topicAlreadyExists)
     }
 
     @Test func `a request that comes after its topic was deleted does not bring it back`() {
         var cluster = Cluster()
-        #expect(cluster.create("t", number: 1)?.code == ErrorCode.none)
-        #expect(cluster.run(.deleteTopics([Cluster.id(1)])).code == ErrorCode.none)
-        #expect(cluster.create("t", number: 1)?.code == .unknownTopicId)
-        #expect(cluster.image.topicCount == 0)
+        expectEqual(cluster.create("t", number: 1)?.code, ErrorCode.none)
+        expectEqual(cluster.run(.deleteTopics([Cluster.id(1)])).code, ErrorCode.none)
+        expectEqual(cluster.create("t", number: 1)?.code, .unknownTopicId)
+        expectEqual(cluster.image.topicCount, 0)
     }
 
     @Test func `a deletion sent again is done, one of a topic that never was is not`() {
         var cluster = Cluster()
         cluster.create("t", number: 1)
         let request = MetadataCommand.Request.deleteTopics([Cluster.id(1)])
-        #expect(cluster.run(request).code == ErrorCode.none)
-        #expect(cluster.run(request, isRetry: true).code == ErrorCode.none)
-        #expect(cluster.run(request).code == .unknownTopicId)
+        expectEqual(cluster.run(request).code, ErrorCode.none)
+        expectEqual(cluster.run(request, isRetry: true).code, ErrorCode.none)
+        expectEqual(cluster.run(request).code, .unknownTopicId)
         let never = cluster.run(.deleteTopics([Cluster.id(2)]), isRetry: true)
-        #expect(never.code == .unknownTopicId)
+        expectEqual(never.code, .unknownTopicId)
     }
 
     @Test func `partitions asked for twice by one request are added once`() {
@@ -215,10 +217,10 @@ import Testing
             [.init(topic: "t", count: 5)],
             validateOnly: false
         )
-        #expect(cluster.run(request).code == ErrorCode.none)
-        #expect(cluster.run(request, isRetry: true).code == ErrorCode.none)
-        #expect(cluster.run(request).code == .invalidPartitions)
-        #expect(cluster.image.partitionCount == 5)
+        expectEqual(cluster.run(request).code, ErrorCode.none)
+        expectEqual(cluster.run(request, isRetry: true).code, ErrorCode.none)
+        expectEqual(cluster.run(request).code, .invalidPartitions)
+        expectEqual(cluster.image.partitionCount, 5)
     }
 
     @Test func `each topic of a command succeeds or fails by itself`() {
@@ -239,12 +241,13 @@ import Testing
             return
         }
         let codes = outcomes.map(\.outcome.code)
-        #expect(
-            codes == [
+        expectEqual(
+            codes,
+            [
                 ErrorCode.none, .topicAlreadyExists, .invalidReplicationFactor, ErrorCode.none,
                 .topicAlreadyExists,
             ]
         )
-        #expect(cluster.image.sortedTopics.map(\.name) == ["a", "c", "old"])
+        expectEqual(cluster.image.sortedTopics.map(\.name), ["a", "c", "old"])
     }
 }

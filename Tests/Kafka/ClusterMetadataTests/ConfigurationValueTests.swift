@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaProtocol
+import TestSupport
 import Testing
 
 /// Values of topic configurations, as Kafka 4.3 parses and prints them.
@@ -11,7 +12,7 @@ import Testing
         _ value: String,
         at level: FeatureLevel = .level2
     ) throws -> String {
-        try #require(TopicConfigurationKey.named(name)).validated(value, at: level)
+        try unwrap(TopicConfigurationKey.named(name)).validated(value, at: level)
     }
 
     private func effective(
@@ -43,7 +44,7 @@ import Testing
 
     @Test(arguments: spellings)
     func `a value is stored as Kafka prints it`(name: String, text: String, stored: String) throws {
-        #expect(try validated(name, text) == stored)
+        try expectEqual(validated(name, text), stored)
     }
 
     private static let refusals: [(String, String)] = [
@@ -65,8 +66,8 @@ import Testing
     func `a bad value is refused in a short message that names the key`(name: String, text: String)
     {
         let error = #expect(throws: MetadataError.self) { try validated(name, text) }
-        #expect(error?.code == .invalidConfig)
-        #expect(error?.message.hasPrefix(name) == true)
+        expectEqual(error?.code, .invalidConfig)
+        expectEqual(error?.message.hasPrefix(name), true)
         #expect((error?.message.utf8.count ?? 0) < 500)
     }
 
@@ -82,39 +83,42 @@ import Testing
         let error = #expect(throws: MetadataError.self) {
             try validated(name, text, at: .initial)
         }
-        #expect(error?.message.contains("upgrade every node") == true)
-        #expect(try validated(name, text, at: .level2) == text)
+        expectEqual(error?.message.contains("upgrade every node"), true)
+        try expectEqual(validated(name, text, at: .level2), text)
     }
 
     @Test func `the codec comes with its own level`() {
-        #expect(effective([:]).compression == .producer)
+        expectEqual(effective([:]).compression, .producer)
         let levels = ["compression.gzip.level": "2", "compression.zstd.level": "-4"]
         let expected: [(String, TopicCompression)] = [
             ("uncompressed", .uncompressed), ("gzip", .gzip(level: 2)), ("snappy", .snappy),
             ("lz4", .lz4(level: 9)), ("zstd", .zstd(level: -4)),
         ]
         for (name, compression) in expected {
-            #expect(
-                effective(["compression.type": name], broker: levels).compression == compression
+            expectEqual(
+                effective(["compression.type": name], broker: levels).compression,
+                compression
             )
         }
     }
 
     @Test func `an empty cleanup policy keeps everything`() {
         let kept = effective(["cleanup.policy": "", "retention.ms": "5", "retention.bytes": "5"])
-        #expect(kept.retentionMilliseconds == -1 && kept.retentionBytes == -1)
+        expectEqual(kept.retentionMilliseconds, -1)
+        expectEqual(kept.retentionBytes, -1)
     }
 
     @Test func `compaction alone has no retention, and its longest lag closes segments`() throws {
         var topic = ["retention.ms": "5", "max.compaction.lag.ms": "70", "segment.ms": "90"]
-        #expect(effective(topic).compaction == nil && effective(topic).segmentMilliseconds == 90)
+        expectNil(effective(topic).compaction)
+        expectEqual(effective(topic).segmentMilliseconds, 90)
         topic["cleanup.policy"] = "compact"
-        #expect(effective(topic).retentionMilliseconds == -1)
-        #expect(effective(topic).segmentMilliseconds == 70)
+        expectEqual(effective(topic).retentionMilliseconds, -1)
+        expectEqual(effective(topic).segmentMilliseconds, 70)
         topic["cleanup.policy"] = "compact,delete"
-        #expect(effective(topic).retentionMilliseconds == 5)
-        #expect(effective(topic).compaction?.alsoDeletes == true)
-        #expect(try validated("cleanup.policy", "", at: .initial) == "")
+        expectEqual(effective(topic).retentionMilliseconds, 5)
+        expectEqual(effective(topic).compaction?.alsoDeletes, true)
+        try expectEqual(validated("cleanup.policy", "", at: .initial), "")
     }
 
     @Test func `write caching needs its level, and yields to a key that asks for earlier syncs`() {
@@ -132,8 +136,8 @@ import Testing
 
     @Test func `the internal segment size wins, and is listed only where it is set`() {
         let overrides = ["internal.segment.bytes": "100", "segment.bytes": "2000000"]
-        #expect(effective(overrides).segmentBytes == 100)
-        #expect(TopicConfigurationKey.listed(for: overrides).count == 36)
-        #expect(TopicConfigurationKey.listed(for: [:]).count == 35)
+        expectEqual(effective(overrides).segmentBytes, 100)
+        expectEqual(TopicConfigurationKey.listed(for: overrides).count, 36)
+        expectEqual(TopicConfigurationKey.listed(for: [:]).count, 35)
     }
 }

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Security
+import TestSupport
 import Testing
 
 @testable import ClusterMetadata
@@ -48,26 +49,26 @@ import Testing
         var copying = link
         copying.extras.insert(.users)
         cluster.commit(cluster.controller.decide { $0.add([.featureLevel(.level3)]) })
-        #expect(try run(.create(copying)) == .invalidRequest)
-        #expect(try run(.create(link)) == nil)
-        #expect(try run(.replace(link, with: copying)) == .invalidRequest)
+        try expectEqual(run(.create(copying)), .invalidRequest)
+        try expectNil(run(.create(link)))
+        try expectEqual(run(.replace(link, with: copying)), .invalidRequest)
         cluster.commit(cluster.controller.decide { $0.add([.featureLevel(.level4)]) })
-        #expect(try follow(user("copy", 1)) == .invalidRequest)
-        #expect(try run(.replace(link, with: copying)) == nil)
+        try expectEqual(follow(user("copy", 1)), .invalidRequest)
+        try expectNil(run(.replace(link, with: copying)))
         cluster.run(
             .security(.alter(changes: [[user("own", 1), user("old", 1)]], validateOnly: false))
         )
-        #expect(try follow(user("copy", 1), user("copy", 2)) == nil)
-        #expect(try follow(user("own", 2)) == .policyViolation)
-        #expect(try follow(user("ANONYMOUS", 2)) == .policyViolation)
-        #expect(try run(.adoptRules(linkID: link.id, [user("old", 1), user("own", 2)])) == nil)
+        try expectNil(follow(user("copy", 1), user("copy", 2)))
+        try expectEqual(follow(user("own", 2)), .policyViolation)
+        try expectEqual(follow(user("ANONYMOUS", 2)), .policyViolation)
+        try expectNil(run(.adoptRules(linkID: link.id, [user("old", 1), user("own", 2)])))
         let saved = try MetadataImage(
             log: MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
         )
-        #expect(saved.links.copiedRules.owner(ofUser: "copy") == link.id)
+        expectEqual(saved.links.copiedRules.owner(ofUser: "copy"), link.id)
         for name in ["copy", "own", "old"] {
-            #expect(try follow(.removeCredential(user: name, .sha256)) == nil)
+            try expectNil(follow(.removeCredential(user: name, .sha256)))
         }
-        #expect(cluster.image.users.records == [user("own", 1)])
+        expectEqual(cluster.image.users.records, [user("own", 1)])
     }
 }

@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import ClusterMetadata
@@ -56,10 +57,11 @@ import Testing
     @Test func `what changed is found without looking at what has not`() {
         let (before, after) = images(topics: 2_000)
         // All but one of the root's 32.
-        #expect(forbidShared(before.topics, after.topics) == 31)
-        #expect(forbidShared(before.topicNames, after.topicNames) == 31)
-        #expect(forbidShared(before.groups, after.groups) == 31)
+        expectEqual(forbidShared(before.topics, after.topics), 31)
+        expectEqual(forbidShared(before.topicNames, after.topicNames), 31)
+        expectEqual(forbidShared(before.groups, after.groups), 31)
         let delta = MetadataDelta(from: before, to: after)
-        #expect(delta.createdTopics.map(\.name) == ["one-more"] && delta.partitions.count == 1)
+        expectEqual(delta.createdTopics.map(\.name), ["one-more"])
+        expectEqual(delta.partitions.count, 1)
     }
 }

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Security
+import TestSupport
 import Testing
 
 @testable import ClusterMetadata
@@ -50,16 +51,17 @@ import Testing
         try set(Self.target, "dlq.g", as: "alice")
         try set("share.ordering", "key", as: "bob")
         try set(Self.target, "dlq.g", as: "bob", validateOnly: true)
-        #expect(authors == ["alice"])
+        expectEqual(authors, ["alice"])
         try set(Self.copies, nil, as: "bob")
-        #expect(authors == ["alice", "bob"])
+        expectEqual(authors, ["alice", "bob"])
         try set(Self.copies, " TRUE", as: "carol")
         try set(Self.copies, nil, as: "dave")
-        #expect(authors == ["alice", "carol"])
+        expectEqual(authors, ["alice", "carol"])
         try set(Self.target, "dlq.g", as: "erin")
-        #expect(authors == ["erin"])
+        expectEqual(authors, ["erin"])
         try set(Self.target, "", as: "erin")
-        #expect(authors == nil && cluster.image.entityConfigs.deadLetterAuthors.count == 0)
+        expectNil(authors)
+        expectEqual(cluster.image.entityConfigs.deadLetterAuthors.count, 0)
     }
 
     @Test mutating func `a snapshot has the author, and clients neither see nor set it`() throws {
@@ -68,14 +70,14 @@ import Testing
             log: MetadataRecord.snapshot(of: cluster.image, at: .init(index: 9, term: 1))
         )
         let author = ClientIdentity(principal: Principal(user: "CN=a b"), host: "::1", listener: "")
-        #expect(restored.deadLetterAuthors(of: "g") == [author])
-        #expect(restored.configs(of: .group("g")) == [Self.target: "dlq.g"])
+        expectEqual(restored.deadLetterAuthors(of: "g"), [author])
+        expectEqual(restored.configs(of: .group("g")), [Self.target: "dlq.g"])
         for key in DeadLetterAuthors.keys {
             let forged = try set(key, "::1 User:root", as: "alice")
             #expect(forged != .outcomes([.done]))
             try set(key, nil, as: "alice")
         }
-        #expect(authors == ["CN=a b"])
+        expectEqual(authors, ["CN=a b"])
     }
 
     @Test mutating func `a link, a long name and an earlier level leave the author unknown`() throws
@@ -87,11 +89,12 @@ import Testing
         ] as [(String, String, String?)] {
             try set(Self.target, "dlq.g", as: "alice")
             try set(key, value, as: user)
-            #expect(authors == nil)
+            expectNil(authors)
         }
         start(at: .level3)
         try set(Self.target, "dlq.g", as: "alice")
-        #expect(authors == nil && cluster.image.deadLetterTopic(of: "g") == "dlq.g")
+        expectNil(authors)
+        expectEqual(cluster.image.deadLetterTopic(of: "g"), "dlq.g")
     }
 
     @Test mutating func `demanding Read needs level 4, and holds for the whole cluster`() {
@@ -103,7 +106,7 @@ import Testing
         for level in [FeatureLevel.level3, .level4] {
             start(at: level)
             cluster.run(.alterBrokerConfigs(changes, validateOnly: false))
-            #expect(cluster.image.deadLettersRequireRead == (level == .level4))
+            expectEqual(cluster.image.deadLettersRequireRead, (level == .level4))
         }
     }
 }

@@ -1,7 +1,7 @@
 import ClusterMetadata
 import KafkaProtocol
 import Platform
-import TestSizes
+import TestSupport
 import Testing
 
 @Suite struct DecisionPipelineTests {
@@ -25,35 +25,38 @@ import Testing
         let first = try create("t", 1)
         let second = try create("u", 2)
         let clash = try create("t", 3)
-        #expect(pipeline.committed.topicCount == 0 && pipeline.decided.topicCount == 2)
-        #expect(pipeline.recordsUnderWay == 4)
+        expectEqual(pipeline.committed.topicCount, 0)
+        expectEqual(pipeline.decided.topicCount, 2)
+        expectEqual(pipeline.recordsUnderWay, 4)
         guard case .failure(let failure) = clash.result else {
             Issue.record("created twice")
             return
         }
-        #expect(failure.code == .topicAlreadyExists)
-        #expect(pipeline.state(of: clash.ticket) == .waiting)
+        expectEqual(failure.code, .topicAlreadyExists)
+        expectEqual(pipeline.state(of: clash.ticket), .waiting)
         pipeline.replay(first.records)
-        #expect(pipeline.state(of: first.ticket) == .committed)
-        #expect(pipeline.state(of: second.ticket) == .waiting)
-        #expect(pipeline.state(of: clash.ticket) == .waiting)
+        expectEqual(pipeline.state(of: first.ticket), .committed)
+        expectEqual(pipeline.state(of: second.ticket), .waiting)
+        expectEqual(pipeline.state(of: clash.ticket), .waiting)
         pipeline.replay(second.records)
-        #expect(pipeline.state(of: clash.ticket) == .committed)
-        #expect(pipeline.committed.fingerprint == pipeline.decided.fingerprint)
+        expectEqual(pipeline.state(of: clash.ticket), .committed)
+        expectEqual(pipeline.committed.fingerprint, pipeline.decided.fingerprint)
     }
 
     @Test mutating func `what is under way is thrown away with the leadership`() throws {
         pipeline.begin(term: 1)
         let lost = try create("t", 1)
         pipeline.end()
-        #expect(pipeline.state(of: lost.ticket) == .lost && pipeline.decided.topicCount == 0)
+        expectEqual(pipeline.state(of: lost.ticket), .lost)
+        expectEqual(pipeline.decided.topicCount, 0)
         // Another leader's records.
         pipeline.replay([.topic(id: Cluster.id(9), name: "theirs")])
         pipeline.begin(term: 3)
-        #expect(pipeline.state(of: lost.ticket) == .lost)
+        expectEqual(pipeline.state(of: lost.ticket), .lost)
         let again = try create("t", 1)
-        #expect(
-            again.records == [
+        expectEqual(
+            again.records,
+            [
                 .topic(id: Cluster.id(1), name: "t"),
                 .partition(topicID: Cluster.id(1), index: 0, groupID: 1, replicas: [1]),
             ]
@@ -67,15 +70,16 @@ import Testing
         let first = try create("t", 1)
         let refused = try create("u", 2)
         pipeline.withdraw(refused)
-        #expect(pipeline.decided.topic("u") == nil && pipeline.recordsUnderWay == 2)
+        expectNil(pipeline.decided.topic("u"))
+        expectEqual(pipeline.recordsUnderWay, 2)
         let next = try create("v", 3)
         guard case .partition(_, _, 2, _)? = next.records.last else {
             Issue.record("the group id was not taken back")
             return
         }
         pipeline.replay(first.records + next.records)
-        #expect(pipeline.state(of: next.ticket) == .committed)
-        #expect(pipeline.committed.sortedTopics.map(\.name) == ["t", "v"])
+        expectEqual(pipeline.state(of: next.ticket), .committed)
+        expectEqual(pipeline.committed.sortedTopics.map(\.name), ["t", "v"])
     }
 
     @Test mutating func `there is a limit to what is under way`() throws {
@@ -87,7 +91,7 @@ import Testing
             _ = try create("v", 3)
             Issue.record("no limit")
         } catch let failure as MetadataError {
-            #expect(failure.code == .throttlingQuotaExceeded)
+            expectEqual(failure.code, .throttlingQuotaExceeded)
         }
         pipeline.replay(first.records)
         _ = try create("v", 3)
@@ -195,7 +199,7 @@ private struct LeadershipWorld {
         log += tail[..<kept]
         tail = []
         for entry in underWay {
-            #expect(nodes[node].state(of: entry.pending.ticket) == .lost)
+            expectEqual(nodes[node].state(of: entry.pending.ticket), .lost)
             lost.append(entry.asked)
         }
         underWay = []
@@ -227,7 +231,7 @@ private struct LeadershipWorld {
                 nextProducerID = start + count
                 acknowledgedBlocks += 1
             case (.topic(let name, _), .success(.topics(let topics))):
-                #expect(topics.map(\.outcome) == [.done])
+                expectEqual(topics.map(\.outcome), [.done])
                 acknowledgedTopics.append(name)
             default: Issue.record("\(first.pending.result)")
             }

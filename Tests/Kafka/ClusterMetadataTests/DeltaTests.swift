@@ -1,6 +1,6 @@
 import ClusterMetadata
 import KafkaProtocol
-import TestSizes
+import TestSupport
 import Testing
 
 @Suite struct DeltaTests {
@@ -20,17 +20,17 @@ import Testing
     @Test mutating func `a topic made, deleted, and made again under its name`() {
         let made = delta { $0.create("t", number: 1, assignments: [[1, 2], [2, 3]]) }
         #expect(made.createdTopics.map(\.name) == ["t"] && made.deletedTopics.isEmpty)
-        #expect(made.placed(on: 2).map(\.id.partition) == [0, 1])
+        expectEqual(made.placed(on: 2).map(\.id.partition), [0, 1])
         #expect(made.placed(on: 4).isEmpty && made.removed(from: 1).isEmpty)
         let again = delta { cluster in
             cluster.run(.deleteTopics([Cluster.id(1)]))
             cluster.create("t", number: 2, assignments: [[2, 3]])
         }
-        #expect(again.deletedTopics.map(\.id) == [Cluster.id(1)])
-        #expect(again.createdTopics.map(\.id) == [Cluster.id(2)])
-        #expect(again.removed(from: 2).map(\.partition.groupID) == [1, 2])
-        #expect(again.placed(on: 2).map(\.partition.groupID) == [3])
-        #expect(again.removed(from: 1).map(\.topicID) == [Cluster.id(1)])
+        expectEqual(again.deletedTopics.map(\.id), [Cluster.id(1)])
+        expectEqual(again.createdTopics.map(\.id), [Cluster.id(2)])
+        expectEqual(again.removed(from: 2).map(\.partition.groupID), [1, 2])
+        expectEqual(again.placed(on: 2).map(\.partition.groupID), [3])
+        expectEqual(again.removed(from: 1).map(\.topicID), [Cluster.id(1)])
         let brief = delta { cluster in
             cluster.create("brief", number: 3)
             cluster.run(.deleteTopics([Cluster.id(3)]))
@@ -45,8 +45,8 @@ import Testing
             $0.run(.reassign([.init(topic: "t", partition: 0, replicas: [1, 2, 4])]))
         }
         #expect(begun.placed(on: 4).count == 1 && begun.removed(from: 3).isEmpty)
-        #expect(begun.reassigned(on: 1).count == 1)
-        let partition = try #require(cluster.partition("t"))
+        expectEqual(begun.reassigned(on: 1).count, 1)
+        let partition = try unwrap(cluster.partition("t"))
         let done = delta {
             $0.run(
                 .reportMembers([
@@ -74,9 +74,10 @@ import Testing
         let lost = delta {
             $0.run(.registerBroker(Cluster.broker(3, disk: 1), clusterID: Cluster.clusterID))
         }
-        #expect(lost.removed(from: 3).count == 1 && lost.reassigned(on: 1).count == 1)
-        #expect(lost.brokers.map(\.id) == [3])
-        let partition = try #require(cluster.partition("t"))
+        expectEqual(lost.removed(from: 3).count, 1)
+        expectEqual(lost.reassigned(on: 1).count, 1)
+        expectEqual(lost.brokers.map(\.id), [3])
+        let partition = try unwrap(cluster.partition("t"))
         let left = delta {
             $0.run(
                 .reportMembers([
@@ -90,7 +91,7 @@ import Testing
                 ])
             )
         }
-        #expect(left.placed(on: 3).map(\.partition.assignment.rejoining) == [[3]])
+        expectEqual(left.placed(on: 3).map(\.partition.assignment.rejoining), [[3]])
     }
 
     @Test mutating func `leaders, brokers and settings that change`() {
@@ -109,13 +110,13 @@ import Testing
             )
             $0.run(.alterBrokerConfigs([.init("log.retention.ms", .set("5"))], validateOnly: false))
         }
-        #expect(configured.reconfiguredTopics.map(\.name) == ["t"])
+        expectEqual(configured.reconfiguredTopics.map(\.name), ["t"])
         #expect(configured.brokerConfigsChanged && configured.partitions.isEmpty)
         let gone = delta {
             $0.silence(4)
             $0.run(.unregisterBroker(id: 4))
         }
-        #expect(gone.removedBrokers.map(\.id) == (cluster.image.broker(4) == nil ? [4] : []))
+        expectEqual(gone.removedBrokers.map(\.id), (cluster.image.broker(4) == nil ? [4] : []))
     }
 
     /// What a broker hosts, followed by deltas alone, is what the image says it hosts.
@@ -140,7 +141,7 @@ import Testing
             seen = now
             let expected = now.sortedTopics.flatMap { $0.partitions }
                 .filter { $0.assignment.isHosted(on: 2) }
-            #expect(hosted == Set(expected.map(\.groupID)), "step \(step)")
+            expectEqual(hosted, Set(expected.map(\.groupID)), "step \(step)")
         }
     }
 

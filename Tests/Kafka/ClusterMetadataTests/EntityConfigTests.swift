@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 /// The configurations of single brokers and of groups, and the throttles that follow from them.
@@ -44,29 +45,32 @@ import Testing
     }
 
     @Test mutating func `a group's values are stored, snapshotted and deleted`() throws {
-        #expect(alter(.group("g"), [Self.session: " 50000", Self.heartbeat: "6000"]) == nil)
-        #expect(alter(.group("h"), ["consumer.assignment.interval.ms": "0"]) == nil)
-        #expect(alter(.group("i"), [Self.session: "50000"], validateOnly: true) == nil)
+        expectNil(alter(.group("g"), [Self.session: " 50000", Self.heartbeat: "6000"]))
+        expectNil(alter(.group("h"), ["consumer.assignment.interval.ms": "0"]))
+        expectNil(alter(.group("i"), [Self.session: "50000"], validateOnly: true))
         let image = try restored()
-        #expect(image.configuredGroups == ["g", "h"])
+        expectEqual(image.configuredGroups, ["g", "h"])
         let expected = GroupConfiguration(sessionTimeout: 50_000, heartbeatInterval: 6_000)
-        #expect(image.groupConfiguration("g") == expected)
-        #expect(image.groupConfiguration("h") == GroupConfiguration(assignmentInterval: 0))
-        #expect(alter(.group("g"), [Self.session: nil, Self.heartbeat: nil]) == nil)
-        #expect(cluster.image.configuredGroups == ["h"])
+        expectEqual(image.groupConfiguration("g"), expected)
+        expectEqual(image.groupConfiguration("h"), GroupConfiguration(assignmentInterval: 0))
+        expectNil(alter(.group("g"), [Self.session: nil, Self.heartbeat: nil]))
+        expectEqual(cluster.image.configuredGroups, ["h"])
     }
 
     @Test mutating func `a group's values stay within the node's bounds`() {
-        #expect(alter(.group("g"), [Self.session: "44999"]) == .invalidConfig)
-        #expect(alter(.group("g"), [Self.session: "60001"]) == .invalidConfig)
-        #expect(alter(.group("g"), [Self.session: "50000", Self.heartbeat: "x"]) == .invalidConfig)
-        #expect(alter(.group("g"), ["share.session.timeout.ms": "50000"]) == .invalidConfig)
+        expectEqual(alter(.group("g"), [Self.session: "44999"]), .invalidConfig)
+        expectEqual(alter(.group("g"), [Self.session: "60001"]), .invalidConfig)
+        expectEqual(
+            alter(.group("g"), [Self.session: "50000", Self.heartbeat: "x"]),
+            .invalidConfig
+        )
+        expectEqual(alter(.group("g"), ["share.session.timeout.ms": "50000"]), .invalidConfig)
         let longID = String(repeating: "g", count: GroupConfigurationKey.maxGroupIDBytes + 1)
-        #expect(alter(.group(longID), [Self.session: "50000"]) == .invalidRequest)
+        expectEqual(alter(.group(longID), [Self.session: "50000"]), .invalidRequest)
         #expect(cluster.image.configuredGroups.isEmpty)
         raiseLevel(settings: ["group.consumer.min.session.timeout.ms": "1000"])
-        #expect(alter(.group("g"), [Self.session: "5000"]) == .invalidConfig)
-        #expect(alter(.group("g"), [Self.session: "5001"]) == nil)
+        expectEqual(alter(.group("g"), [Self.session: "5000"]), .invalidConfig)
+        expectNil(alter(.group("g"), [Self.session: "5001"]))
     }
 
     @Test mutating func `the number of configured groups is limited`() {
@@ -75,31 +79,31 @@ import Testing
             image.replay(.entityConfig(.group("\(group)"), key: Self.session, value: "50000"))
         }
         cluster.controller.reset(to: image)
-        #expect(alter(.group("new"), [Self.session: "50000"]) == .policyViolation)
-        #expect(alter(.group("7"), [Self.session: nil]) == nil)
-        #expect(alter(.group("new"), [Self.session: "50000"]) == nil)
+        expectEqual(alter(.group("new"), [Self.session: "50000"]), .policyViolation)
+        expectNil(alter(.group("7"), [Self.session: nil]))
+        expectNil(alter(.group("new"), [Self.session: "50000"]))
     }
 
     @Test mutating func `nothing of it is written at the initial level`() {
         cluster = Cluster()
         let written = cluster.log.count
-        #expect(alter(.group("g"), [Self.session: "50000"]) == .invalidRequest)
-        #expect(alter(.broker(1), [Self.retention: "5"]) == .invalidRequest)
+        expectEqual(alter(.group("g"), [Self.session: "50000"]), .invalidRequest)
+        expectEqual(alter(.broker(1), [Self.retention: "5"]), .invalidRequest)
         let rate = MetadataCommand.ConfigAlteration("leader.replication.throttled.rate", .set("5"))
         cluster.run(.alterBrokerConfigs([rate], validateOnly: false))
-        #expect(cluster.log.count == written)
+        expectEqual(cluster.log.count, written)
     }
 
     @Test mutating func `a broker takes valid values, and its values leave with it`() throws {
         let before = cluster.image
-        #expect(alter(.broker(3), [Self.retention: "5"]) == nil)
+        expectNil(alter(.broker(3), [Self.retention: "5"]))
         #expect(MetadataDelta(from: before, to: cluster.image).brokerConfigsChanged)
-        #expect(alter(.broker(3), ["log.preallocate": "true"], validateOnly: true) == nil)
+        expectNil(alter(.broker(3), ["log.preallocate": "true"], validateOnly: true))
         // Needs level 3.
-        #expect(alter(.broker(3), ["num.io.threads": "3"]) == .invalidRequest)
-        #expect(alter(.broker(3), ["leader.replication.throttled.rate": "-1"]) == .invalidRequest)
-        #expect(alter(.broker(4), [Self.retention: "5"]) == .invalidRequest)
-        #expect(try restored().configs(of: .broker(3)) == [Self.retention: "5"])
+        expectEqual(alter(.broker(3), ["num.io.threads": "3"]), .invalidRequest)
+        expectEqual(alter(.broker(3), ["leader.replication.throttled.rate": "-1"]), .invalidRequest)
+        expectEqual(alter(.broker(4), [Self.retention: "5"]), .invalidRequest)
+        try expectEqual(restored().configs(of: .broker(3)), [Self.retention: "5"])
         cluster.silence(3)
         cluster.run(.unregisterBroker(id: 3))
         #expect(cluster.image.configs(of: .broker(3)).isEmpty)
@@ -111,9 +115,9 @@ import Testing
         raiseLevel()
         cluster.run(.alterBrokerConfigs([.init("log.roll.ms", .set("6"))], validateOnly: false))
         cluster.controller.reset(to: try restored())
-        #expect(cluster.image.configs(of: .broker(1)) == [Self.retention: "5"])
-        #expect(alter(.broker(1), [Self.retention: nil, "log.roll.ms": nil]) == nil)
-        #expect(cluster.image.brokerConfigs == ["log.roll.ms": "6"])
+        expectEqual(cluster.image.configs(of: .broker(1)), [Self.retention: "5"])
+        expectNil(alter(.broker(1), [Self.retention: nil, "log.roll.ms": nil]))
+        expectEqual(cluster.image.brokerConfigs, ["log.roll.ms": "6"])
     }
 
     @Test mutating func `leaders share a follower's rate, and only listed replicas count`() throws {
@@ -135,14 +139,14 @@ import Testing
             image.replay(.leaderships([GroupLeadership(groupID: group, leadership)]))
             image.replay(.assignment(groupID: group, .init(replicas: [leader, 3], adding: [3])))
         }
-        #expect(ThrottlePlan(moving: groups, on: 1, in: image) == ThrottlePlan())
+        expectEqual(ThrottlePlan(moving: groups, on: 1, in: image), ThrottlePlan())
         cluster.controller.reset(to: image)
         alter(.broker(1), ["leader.replication.throttled.rate": "700"])
         alter(.broker(3), ["follower.replication.throttled.rate": "1000"])
         let plan = ThrottlePlan(moving: groups, on: 1, in: cluster.image)
-        #expect(plan.leaderRate == 700)
-        #expect(plan.followerRates == [3: 500])
-        #expect(groups.map { plan.partitions[$0]?.isLeaderThrottled } == [true, false, nil])
-        #expect(groups.map { plan.partitions[$0]?.followers } == [[3], [3], nil])
+        expectEqual(plan.leaderRate, 700)
+        expectEqual(plan.followerRates, [3: 500])
+        expectEqual(groups.map { plan.partitions[$0]?.isLeaderThrottled }, [true, false, nil])
+        expectEqual(groups.map { plan.partitions[$0]?.followers }, [[3], [3], nil])
     }
 }

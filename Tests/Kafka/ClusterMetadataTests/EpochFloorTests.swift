@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import ClusterMetadata
@@ -15,18 +16,18 @@ import Testing
     @Test mutating func `a name keeps its floor through a topic that never had a leader`() throws {
         delete(after: 500)
         cluster.create("t", number: 2)
-        let second = try #require(cluster.image.topic("t")).epochFloor
+        let second = try unwrap(cluster.image.topic("t")).epochFloor
         cluster.run(.deleteTopics([Cluster.id(2)]))
         cluster.create("t", number: 3)
         cluster.create("other", number: 4)
-        let third = try #require(cluster.image.topic("t")).epochFloor
+        let third = try unwrap(cluster.image.topic("t")).epochFloor
         #expect(second > 500 && third > second)
-        #expect(cluster.image.topic("other")?.epochFloor == 0)
+        expectEqual(cluster.image.topic("other")?.epochFloor, 0)
     }
 
     @Test mutating func `older nodes are sent no floor`() {
         delete(after: 500, at: .level2)
-        #expect(cluster.log.last == .removeTopic(id: Cluster.id(1)))
+        expectEqual(cluster.log.last, .removeTopic(id: Cluster.id(1)))
     }
 
     @Test mutating func `floors outlast many deletions and a snapshot, in bounded space`() throws {
@@ -40,9 +41,9 @@ import Testing
         var restored = try MetadataImage(
             log: MetadataRecord.snapshot(of: image, at: .init(index: 1, term: 1))
         )
-        #expect(restored.fingerprint == image.fingerprint)
+        expectEqual(restored.fingerprint, image.fingerprint)
         restored.replay(.topic(id: Cluster.id(3), name: "t"))
-        #expect(try #require(restored.topic("t")).epochFloor > 500)
-        #expect(restored.topic("stays")?.epochFloor == 0)
+        #expect(try unwrap(restored.topic("t")).epochFloor > 500)
+        expectEqual(restored.topic("stays")?.epochFloor, 0)
     }
 }

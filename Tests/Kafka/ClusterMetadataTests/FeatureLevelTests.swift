@@ -1,6 +1,7 @@
 import Bytes
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import ClusterMetadata
@@ -39,22 +40,22 @@ import Testing
     @Test func `the incarnations of release 0_1_0 declare the initial level`() {
         for milliseconds: Int64 in [1, 999, 1_750_000_000_123] {
             let old = UInt64(milliseconds) * 1_000_000
-            #expect(NodeIncarnation.number(startedAt: milliseconds, supports: .initial) == old)
-            #expect(NodeIncarnation.supportedLevel(of: old) == .initial)
-            #expect(NodeIncarnation.supportedLevel(of: old + 1) == .level2)
+            expectEqual(NodeIncarnation.number(startedAt: milliseconds, supports: .initial), old)
+            expectEqual(NodeIncarnation.supportedLevel(of: old), .initial)
+            expectEqual(NodeIncarnation.supportedLevel(of: old + 1), .level2)
         }
-        #expect(NodeIncarnation.supportedLevel(of: .max).rawValue == .max)
+        expectEqual(NodeIncarnation.supportedLevel(of: .max).rawValue, .max)
     }
 
     @Test func `the level rises with the last node, and once`() throws {
         var cluster = Cluster()
         for id: Int32 in 1...3 { try cluster.register(id, .initial) }
         for id: Int32 in 1...3 {
-            #expect(cluster.finalize() == [])
+            expectEqual(cluster.finalize(), [])
             try cluster.register(id, .level2)
         }
-        #expect(cluster.finalize() == [.featureLevel(.level2)])
-        #expect(cluster.finalize() == [])
+        expectEqual(cluster.finalize(), [.featureLevel(.level2)])
+        expectEqual(cluster.finalize(), [])
     }
 
     @Test func `a node that is down, went back or is not registered yet holds the level`() throws {
@@ -64,17 +65,17 @@ import Testing
         down.running[2] = nil
         wentBack.start(2, .initial)
         joining.start(4, .initial)
-        #expect(down.finalize() == [])
-        #expect(wentBack.finalize() == [])
-        #expect(joining.finalize() == [])
-        #expect(upgraded.finalize() == [.featureLevel(.level2)])
+        expectEqual(down.finalize(), [])
+        expectEqual(wentBack.finalize(), [])
+        expectEqual(joining.finalize(), [])
+        expectEqual(upgraded.finalize(), [.featureLevel(.level2)])
     }
 
     @Test func `nodes of a later release finalize what the oldest supports`() throws {
         var cluster = Cluster()
         try cluster.register(1, .level2)
-        try cluster.register(2, try #require(FeatureLevel(rawValue: 7)))
-        #expect(cluster.finalize() == [.featureLevel(.level2)])
+        try cluster.register(2, try unwrap(FeatureLevel(rawValue: 7)))
+        expectEqual(cluster.finalize(), [.featureLevel(.level2)])
     }
 
     @Test func `a node below the finalized level is refused for good`() throws {
@@ -85,8 +86,8 @@ import Testing
             let refusal = #expect(throws: MetadataError.self) {
                 try cluster.register(id, .initial)
             }
-            #expect(refusal?.rejectsRegistration == true)
-            #expect(refusal?.message.hasPrefix("feature level 2 is finalized") == true)
+            expectEqual(refusal?.rejectsRegistration, true)
+            expectEqual(refusal?.message.hasPrefix("feature level 2 is finalized"), true)
         }
     }
 
@@ -98,7 +99,7 @@ import Testing
         #expect(throws: MetadataError.self) { try cluster.register(0, .initial) }
         try cluster.register(0, .level2)
         #expect(throws: MetadataError.self) { try cluster.register(2, .initial) }
-        #expect(cluster.controller.decided.brokers.map(\.id) == [0, 1])
+        expectEqual(cluster.controller.decided.brokers.map(\.id), [0, 1])
     }
 
     @Test func `a snapshot keeps the level, and has no new record at the initial one`() throws {
@@ -107,15 +108,15 @@ import Testing
         var writer = MetadataSnapshotWriter(image, at: position)
         let piece = writer.next()
         // The number of records follows 29 bytes of header: the counters alone.
-        #expect(piece?.loadBigEndian(at: 29, as: UInt32.self) == 1)
+        expectEqual(piece?.loadBigEndian(at: 29, as: UInt32.self), 1)
         image.replay(.featureLevel(.level2))
         image.replay(.featureLevel(.initial))
         let restored = try MetadataImage(log: MetadataRecord.snapshot(of: image, at: position))
-        #expect(restored.featureLevel == .level2)
+        expectEqual(restored.featureLevel, .level2)
     }
 
     @Test func `the record has a fixed layout, and no level below 1`() {
-        #expect(MetadataRecord.featureLevel(.level2).encoded().array == [19, 0, 0, 2])
+        expectEqual(MetadataRecord.featureLevel(.level2).encoded().array, [19, 0, 0, 2])
         #expect(throws: MalformedBytes.self) {
             try MetadataRecord(decoding: ByteSlice([19, 0, 0, 0] as [UInt8]))
         }

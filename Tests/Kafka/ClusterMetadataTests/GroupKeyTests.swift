@@ -1,4 +1,5 @@
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import ClusterMetadata
@@ -48,16 +49,17 @@ import Testing
         set("streams.session.timeout.ms", "50000")
         set("group.streams.assignment.interval.ms", "7", of: nil)
         var expected = ShareGroupConfiguration()
-        #expect(
-            expected.maxRecordLocks == 2_000 && expected.start == .latest
-                && expected.deadLetterTopic == nil
-        )
+        expectEqual(expected.maxRecordLocks, 2_000)
+        expectEqual(expected.start, .latest)
+        expectNil(expected.deadLetterTopic)
         (expected.deliveryLimit, expected.lockDurationMs, expected.ordersByKey) = (3, 20_000, true)
         (expected.retryBackoffMs, expected.retryBackoffMaxMs) = (600_000, 600_000)
-        #expect(cluster.image.shareGroupConfiguration("g", staticBroker: node) == expected)
+        expectEqual(cluster.image.shareGroupConfiguration("g", staticBroker: node), expected)
         let streams = cluster.image.streamsGroupConfiguration("g", on: 1, staticBroker: node)
-        #expect(streams.standbyReplicas == 1 && streams.initialRebalanceDelayMs == 3_000)
-        #expect(streams.timers.sessionTimeout == 50_000 && streams.timers.assignmentInterval == 7)
+        expectEqual(streams.standbyReplicas, 1)
+        expectEqual(streams.initialRebalanceDelayMs, 3_000)
+        expectEqual(streams.timers.sessionTimeout, 50_000)
+        expectEqual(streams.timers.assignmentInterval, 7)
     }
 
     @Test(arguments: [
@@ -69,25 +71,26 @@ import Testing
         (target, "orders"), (target, "dlq.a b"),
     ])
     mutating func `a value beyond its bounds is refused`(key: String, value: String) {
-        #expect(set(key, value) == .invalidConfig)
+        expectEqual(set(key, value), .invalidConfig)
     }
 
     @Test mutating func `the node's settings move the bounds`() {
         start(at: .level3, settings: ["group.share.max.delivery.count.limit": "20"])
-        #expect(set("share.delivery.count.limit", "20") == nil)
-        #expect(set("group.share.assignment.interval.ms", "15001", of: nil) == .invalidRequest)
+        expectNil(set("share.delivery.count.limit", "20"))
+        expectEqual(set("group.share.assignment.interval.ms", "15001", of: nil), .invalidRequest)
     }
 
     @Test mutating func `the new keys need level 3, even for their defaults`() {
         start(at: .level2)
         for key in GroupConfigurationKey.all.map(\.definition) {
             let isOld = key.name.hasPrefix("consumer.")
-            #expect(
-                set(key.name, key.defaultValue) == (isOld ? nil : .invalidConfig),
+            expectEqual(
+                set(key.name, key.defaultValue),
+                (isOld ? nil : .invalidConfig),
                 "\(key.name)"
             )
         }
-        #expect(set(Self.prefix, "x", of: nil) == .invalidRequest)
+        expectEqual(set(Self.prefix, "x", of: nil), .invalidRequest)
     }
 
     @Test(arguments: [
@@ -100,25 +103,26 @@ import Testing
         valid: String,
         invalid: String
     ) {
-        #expect(set("streams." + key, valid) == .invalidConfig)
+        expectEqual(set("streams." + key, valid), .invalidConfig)
         start(at: .level4)
-        #expect(set("streams." + key, valid) == nil)
-        #expect(set("streams." + key, invalid) == .invalidConfig)
+        expectNil(set("streams." + key, valid))
+        expectEqual(set("streams." + key, invalid), .invalidConfig)
     }
 
     @Test mutating func `the cluster's prefix binds dead-letter topics, which are never internal`()
     {
-        #expect(set(Self.target, "dlq.orders") == nil)
-        #expect(set(Self.prefix, "", of: .broker(1)) == .invalidRequest)
-        #expect(set(Self.prefix, "", of: nil) == nil)
-        #expect(set(Self.target, "__consumer_offsets") == .invalidConfig)
-        #expect(set(Self.target, " failed ") == nil)
-        #expect(
-            cluster.image.shareGroupConfiguration("g", staticBroker: [:]).deadLetterTopic
-                == "failed"
+        expectNil(set(Self.target, "dlq.orders"))
+        expectEqual(set(Self.prefix, "", of: .broker(1)), .invalidRequest)
+        expectNil(set(Self.prefix, "", of: nil))
+        expectEqual(set(Self.target, "__consumer_offsets"), .invalidConfig)
+        expectNil(set(Self.target, " failed "))
+        expectEqual(
+            cluster.image.shareGroupConfiguration("g", staticBroker: [:]).deadLetterTopic,
+            "failed"
         )
-        #expect(
-            GroupConfigurationKey.deadLetterTarget(key: Self.target, value: " failed ") == "failed"
+        expectEqual(
+            GroupConfigurationKey.deadLetterTarget(key: Self.target, value: " failed "),
+            "failed"
         )
     }
 
@@ -127,13 +131,13 @@ import Testing
             "P2D": 172_800_000, "pt1h30m": 5_400_000, "P1DT0.25S": 86_400_250, "PT0S": 0,
         ]
         for (text, milliseconds) in valid {
-            #expect(
-                ShareStart(offsetReset: "by_duration:" + text)
-                    == .duration(milliseconds: milliseconds)
+            expectEqual(
+                ShareStart(offsetReset: "by_duration:" + text),
+                .duration(milliseconds: milliseconds)
             )
         }
         for text in ["", "P", "PT", "P1H", "PT1M1H", "-PT1S", "PT-1S", "PT1.5H", "P99999999999D"] {
-            #expect(ShareStart(offsetReset: "by_duration:" + text) == nil, "\(text)")
+            expectNil(ShareStart(offsetReset: "by_duration:" + text), "\(text)")
         }
     }
 }

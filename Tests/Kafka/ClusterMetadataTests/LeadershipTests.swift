@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @Suite struct LeadershipTests {
@@ -26,50 +27,57 @@ import Testing
     }
 
     @Test mutating func `a leader is known once it reports, and terms only rise`() {
-        #expect(view?.leader == -1)
-        #expect(report(leader: 2, epoch: 4).code == ErrorCode.none)
-        #expect(view?.leader == 2 && view?.leaderEpoch == 4 && view?.inSync == [1, 2, 3])
+        expectEqual(view?.leader, -1)
+        expectEqual(report(leader: 2, epoch: 4).code, ErrorCode.none)
+        expectEqual(view?.leader, 2)
+        expectEqual(view?.leaderEpoch, 4)
+        expectEqual(view?.inSync, [1, 2, 3])
         _ = report(leader: 1, epoch: 3)
         _ = report(leader: 1, epoch: 4)
-        #expect(view?.leader == 2)
+        expectEqual(view?.leader, 2)
         _ = report(leader: 1, epoch: 5)
-        #expect(view?.leader == 1)
+        expectEqual(view?.leader, 1)
     }
 
     @Test mutating func `a report that says nothing new makes no record`() {
         _ = report(leader: 2, epoch: 4, inSync: [1, 2])
         let records = cluster.log.count
         _ = report(leader: 2, epoch: 4, inSync: [2, 1])
-        #expect(cluster.log.count == records)
+        expectEqual(cluster.log.count, records)
         _ = report(leader: 2, epoch: 4, inSync: [2, 9, 3])
-        #expect(cluster.partition("t")?.leadership.inSync == [2, 3])
+        expectEqual(cluster.partition("t")?.leadership.inSync, [2, 3])
     }
 
     @Test mutating func `a leader is believed about itself alone, and only once registered`() {
         _ = report(leader: 2, epoch: 4, by: 3)
-        #expect(view?.leader == -1)
-        #expect(
-            cluster.run(.reportLeaderships(broker: 2, epoch: 1, [])).code == .staleBrokerEpoch
+        expectEqual(view?.leader, -1)
+        expectEqual(
+            cluster.run(.reportLeaderships(broker: 2, epoch: 1, [])).code,
+            .staleBrokerEpoch
         )
-        #expect(
-            cluster.run(.reportLeaderships(broker: 7, epoch: 1, [])).code == .brokerIdNotRegistered
+        expectEqual(
+            cluster.run(.reportLeaderships(broker: 7, epoch: 1, [])).code,
+            .brokerIdNotRegistered
         )
     }
 
     @Test mutating func `clients are not sent to an unresponsive broker`() {
         _ = report(leader: 2, epoch: 4)
         cluster.silence(2)
-        #expect(view?.leader == -1 && view?.inSync == [1, 3] && view?.offline == [2])
-        #expect(view?.replicas == [1, 2, 3])
+        expectEqual(view?.leader, -1)
+        expectEqual(view?.inSync, [1, 3])
+        expectEqual(view?.offline, [2])
+        expectEqual(view?.replicas, [1, 2, 3])
         cluster.unfence(2)
-        #expect(view?.leader == 2 && view?.offline == [])
+        expectEqual(view?.leader, 2)
+        expectEqual(view?.offline, [])
     }
 
     @Test mutating func `a thousand partitions that fail over are one record a broker`() throws {
         cluster.create("big", number: 2, partitions: 1_000)
         cluster.electPreferred()
         let before = cluster.log.count
-        let moved = try #require(cluster.image.topic("big")).partitions.filter {
+        let moved = try unwrap(cluster.image.topic("big")).partitions.filter {
             $0.leadership.leader == 1
         }
         cluster.silence(1)
@@ -81,19 +89,20 @@ import Testing
             )
         }
         for (broker, reports) in reports { cluster.report(reports, by: broker) }
-        #expect(cluster.log.count - before == 3)
+        expectEqual(cluster.log.count - before, 3)
         let bytes = cluster.log[before...].map { $0.encoded().count }.reduce(0, +)
         #expect(bytes < 40 * moved.count)
-        #expect(
-            cluster.image.topic("big")?.partitions.allSatisfy { $0.leadership.leader > 1 } == true
+        expectEqual(
+            cluster.image.topic("big")?.partitions.allSatisfy { $0.leadership.leader > 1 },
+            true
         )
         cluster.create("bigger", number: 3, partitions: 2_500, replicationFactor: 1)
         let records = cluster.log.count
-        let all = try #require(cluster.image.topic("bigger")).partitions.map {
+        let all = try unwrap(cluster.image.topic("bigger")).partitions.map {
             GroupLeadership(groupID: $0.groupID, .init(leader: 2, epoch: 1, inSync: [2]))
         }
         cluster.report(all, by: 2)
-        #expect(cluster.log.count - records == 3)
+        expectEqual(cluster.log.count - records, 3)
     }
 
     // MARK: Balance
@@ -103,7 +112,7 @@ import Testing
         let transfers = balance.transfers(limit: limit)
         // Who finds it settled looks again only for brokers and partitions that are not.
         let partitions = cluster.image.sortedTopics.flatMap(\.partitions)
-        #expect(balance.isSettled == partitions.allSatisfy(LeaderBalance.isSettled))
+        expectEqual(balance.isSettled, partitions.allSatisfy(LeaderBalance.isSettled))
         let areUsable = cluster.image.brokers.allSatisfy(\.isUsable)
         #expect(transfers.isEmpty || !balance.isSettled || !areUsable)
         return transfers
@@ -117,8 +126,8 @@ import Testing
             epoch += 1
             for transfer in transfers {
                 let partition = cluster.image.partition(ofGroup: transfer.groupID)
-                #expect(partition?.leadership.leader == transfer.from)
-                #expect(partition?.replicas.contains(transfer.to) == true)
+                expectEqual(partition?.leadership.leader, transfer.from)
+                expectEqual(partition?.replicas.contains(transfer.to), true)
                 cluster.report(
                     [
                         .init(
@@ -153,9 +162,9 @@ import Testing
                 by: 3
             )
         }
-        #expect(counts == [0, 0, 30])
-        #expect(transfers(limit: 4).count == 4)
-        #expect(settle(limit: 4) == 5)
+        expectEqual(counts, [0, 0, 30])
+        expectEqual(transfers(limit: 4).count, 4)
+        expectEqual(settle(limit: 4), 5)
         #expect(counts.max() ?? 0 <= 11 && counts.min() ?? 0 >= 9)
         #expect(transfers().isEmpty)
     }
@@ -165,12 +174,12 @@ import Testing
         cluster.electPreferred()
         #expect(transfers().isEmpty)
         cluster.run(.stopBroker(id: 2, epoch: 2))
-        #expect(settle() == 1)
+        expectEqual(settle(), 1)
         #expect(counts[1] == 0 && abs(counts[0] - counts[2]) <= 1)
         cluster.run(
             .registerBroker(Cluster.broker(2, run: 1), clusterID: Cluster.clusterID)
         )
-        #expect(settle() == 1)
+        expectEqual(settle(), 1)
         #expect(counts.allSatisfy { (9...11).contains($0) }, "\(counts)")
     }
 
@@ -178,7 +187,7 @@ import Testing
         _ = report(leader: 2, epoch: 1, inSync: [2, 3])
         #expect(transfers().isEmpty)
         _ = report(leader: 2, epoch: 1, inSync: [1, 2, 3])
-        #expect(transfers().map(\.to) == [1])
+        expectEqual(transfers().map(\.to), [1])
         cluster.silence(1)
         #expect(transfers().isEmpty)
     }

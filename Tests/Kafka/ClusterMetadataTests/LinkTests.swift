@@ -2,6 +2,7 @@ import Bytes
 import KafkaMessages
 import KafkaProtocol
 import Security
+import TestSupport
 import Testing
 
 @testable import ClusterMetadata
@@ -50,7 +51,7 @@ import Testing
     @discardableResult
     private mutating func run(_ command: LinkCommand) -> ErrorCode? {
         let sent = MetadataCommand(.link(command))
-        #expect((try? MetadataCommand(decoding: sent.encoded())) == sent)
+        expectEqual((try? MetadataCommand(decoding: sent.encoded())), sent)
         return switch cluster.run(sent.request) {
         case .outcomes(let outcomes): outcomes.first { $0.code != .none }?.code
         case .refused(let outcome): outcome.code
@@ -89,38 +90,39 @@ import Testing
 
     @Test mutating func `a command that is sent again changes nothing`() {
         let written = cluster.log.count
-        #expect(run(.create(Self.link)) == nil)
-        #expect(run(.addTopics(linkID: Self.link.id, [Self.mirror("a", 1)])) == nil)
-        #expect(run(.addPartitions([.init(topic: "a", count: 1)])) == nil)
-        #expect(cluster.log.count == written)
+        expectNil(run(.create(Self.link)))
+        expectNil(run(.addTopics(linkID: Self.link.id, [Self.mirror("a", 1)])))
+        expectNil(run(.addPartitions([.init(topic: "a", count: 1)])))
+        expectEqual(cluster.log.count, written)
     }
 
     @Test(arguments: ["", "..", ".hidden", "../x", "a/b", "/etc/passwd", "a\0", "-x"])
     mutating func `the name of a credentials file is no path`(name: String) {
         var changed = Self.link
         changed.credentials = name
-        #expect(run(.replace(Self.link, with: changed)) == .invalidRequest)
+        expectEqual(run(.replace(Self.link, with: changed)), .invalidRequest)
     }
 
     @Test
     mutating func `a mirror is read-only, above the source's epochs, and grows only by its link`()
         throws
     {
-        let topic = try #require(cluster.image.topic("a"))
+        let topic = try unwrap(cluster.image.topic("a"))
         #expect(topic.isReadOnly && topic.epochFloor > 70)
         cluster.run(.createPartitions([.init(topic: "a", count: 3)], validateOnly: false))
-        #expect(cluster.image.topic("a")?.partitions.count == 1)
+        expectEqual(cluster.image.topic("a")?.partitions.count, 1)
         run(.addPartitions([.init(topic: "a", count: 3)]))
-        #expect(cluster.image.topic("a")?.partitions.count == 3)
+        expectEqual(cluster.image.topic("a")?.partitions.count, 3)
     }
 
     @Test mutating func `a local topic never becomes a mirror by its name`() {
         cluster.create("own", number: 3)
-        #expect(
-            run(.addTopics(linkID: Self.link.id, [Self.mirror("own", 4)])) == .topicAlreadyExists
+        expectEqual(
+            run(.addTopics(linkID: Self.link.id, [Self.mirror("own", 4)])),
+            .topicAlreadyExists
         )
         #expect(run(.addTopics(linkID: Self.link.id, [Self.mirror("own", 4, replacing: 3)])) != nil)
-        #expect(cluster.image.topic("own")?.isReadOnly == false)
+        expectEqual(cluster.image.topic("own")?.isReadOnly, false)
     }
 
     @Test mutating func `a promotion has no way back once it commits, and none around that step`() {
@@ -130,26 +132,29 @@ import Testing
         // All or none.
         #expect(move(2, 1, to: .paused) != nil && state(2) == .mirroring)
         run(.fail(topicID: Cluster.id(1), reason: "late"))
-        #expect(state(1) == Self.forced && cluster.image.topic("a")?.isReadOnly == true)
-        #expect(move(1, to: Self.promoted) == nil && cluster.image.topic("a")?.isReadOnly == false)
+        expectEqual(state(1), Self.forced)
+        expectEqual(cluster.image.topic("a")?.isReadOnly, true)
+        expectNil(move(1, to: Self.promoted))
+        expectEqual(cluster.image.topic("a")?.isReadOnly, false)
     }
 
     @Test mutating func `a topic that fails while draining cancels the promotion of the others`() {
         move(1, 2, to: .promoting(Self.draining))
         for reason in ["truncated", "later"] { run(.fail(topicID: Cluster.id(1), reason: reason)) }
-        #expect(state(1) == .failed(reason: "truncated") && state(2) == .mirroring)
+        expectEqual(state(1), .failed(reason: "truncated"))
+        expectEqual(state(2), .mirroring)
     }
 
     @Test mutating func `a link ends with its last topic, and only then can be deleted`() {
         for number in [1, 2] {
-            #expect(run(.delete(id: Self.link.id)) == .invalidRequest)
-            #expect(cluster.image.links["move"]?.state == .active)
+            expectEqual(run(.delete(id: Self.link.id)), .invalidRequest)
+            expectEqual(cluster.image.links["move"]?.state, .active)
             move(number, to: Self.forced)
             move(number, to: Self.promoted)
         }
-        #expect(cluster.image.links["move"]?.state == .promoted)
+        expectEqual(cluster.image.links["move"]?.state, .promoted)
         #expect(run(.delete(id: Self.link.id)) == nil && cluster.image.links.all.isEmpty)
-        #expect(cluster.image.links.configuration(of: Cluster.id(1))?.state == .promoted)
+        expectEqual(cluster.image.links.configuration(of: Cluster.id(1))?.state, .promoted)
     }
 
     @Test mutating func `a deleted topic is copied anew, unless it was promoted`() {
@@ -157,7 +162,7 @@ import Testing
         move(1, to: Self.promoted)
         cluster.run(.deleteTopics([Cluster.id(1), Cluster.id(2)]))
         run(.addTopics(linkID: Self.link.id, [Self.mirror("a", 3), Self.mirror("b", 4)]))
-        #expect(cluster.image.sortedTopics.map(\.name) == ["b"])
+        expectEqual(cluster.image.sortedTopics.map(\.name), ["b"])
     }
 
     @Test
@@ -168,16 +173,16 @@ import Testing
             linkID: Self.link.id,
             [Self.mirror("own", 4, replacing: 3)]
         )
-        #expect(
-            rejoin(3, mayMoveAside: false) == nil && cluster.image.topic("own")?.isReadOnly == true
-        )
-        #expect(run(anew) == .invalidRequest)
+        expectNil(rejoin(3, mayMoveAside: false))
+        expectEqual(cluster.image.topic("own")?.isReadOnly, true)
+        expectEqual(run(anew), .invalidRequest)
         run(.fail(topicID: Cluster.id(3), reason: "longer"))
-        #expect(rejoin(3, mayMoveAside: true) == nil && run(anew) == nil)
+        expectNil(rejoin(3, mayMoveAside: true))
+        expectNil(run(anew))
         #expect(
             cluster.image.topic("own")?.id == Cluster.id(4) && cluster.image.removedTopics.isEmpty
         )
-        #expect(MetadataDelta(from: before, to: cluster.image).vanishedTopics == [Cluster.id(3)])
+        expectEqual(MetadataDelta(from: before, to: cluster.image).vanishedTopics, [Cluster.id(3)])
     }
 
     @Test mutating func `producer ids rise above the source's, but are not used up by a huge one`()
@@ -186,7 +191,7 @@ import Testing
         let raised = cluster.image.nextProducerID
         #expect(raised > 5_000 && cluster.image.links.producerIDFloor == raised)
         for id in [4, Int64.max - 1, .max, -1] { run(.raiseProducerIDs(above: id)) }
-        #expect(cluster.image.nextProducerID == raised)
+        expectEqual(cluster.image.nextProducerID, raised)
     }
 
     @Test mutating func `replicas learn that their link is paused`() {
@@ -194,12 +199,13 @@ import Testing
         var paused = Self.link
         paused.state = .paused
         run(.replace(Self.link, with: paused))
-        #expect(
-            MetadataDelta(from: before, to: cluster.image).reconfiguredTopics.map(\.name) == [
+        expectEqual(
+            MetadataDelta(from: before, to: cluster.image).reconfiguredTopics.map(\.name),
+            [
                 "a", "b",
             ]
         )
-        #expect(cluster.image.links.configuration(of: Cluster.id(1))?.state == .stopped)
+        expectEqual(cluster.image.links.configuration(of: Cluster.id(1))?.state, .stopped)
     }
 
     private static let acls = ["a", "b", "c"].map {
@@ -216,12 +222,12 @@ import Testing
         let keys = [QuotaKey.consumerByteRate, .producerByteRate]
         let own: [SecurityRecord] = [.acl(Self.acls[0]), .quota(entity, keys[0], 1)]
         cluster.run(.security(.alter(changes: [own], validateOnly: false)))
-        #expect(follow(Self.acls.map { .acl($0) } + keys.map { .quota(entity, $0, 2) }) == nil)
+        expectNil(follow(Self.acls.map { .acl($0) } + keys.map { .quota(entity, $0, 2) }))
         cluster.run(.security(.alter(changes: [[.acl(Self.acls[1])]], validateOnly: false)))
         follow(Self.acls.map { .removeAcl($0) } + keys.map { .quota(entity, $0, nil) })
-        #expect(Self.acls.map(cluster.image.acls.contains) == [true, true, false])
-        #expect(keys.map { cluster.image.quotas[entity]?[$0] } == [2, nil])
-        #expect(follow([.bootstrapMark(user: ":x", isSuperUser: false)]) == .invalidRequest)
+        expectEqual(Self.acls.map(cluster.image.acls.contains), [true, true, false])
+        expectEqual(keys.map { cluster.image.quotas[entity]?[$0] }, [2, nil])
+        expectEqual(follow([.bootstrapMark(user: ":x", isSuperUser: false)]), .invalidRequest)
     }
 
     @Test mutating func `a snapshot has it all, and a restored link is paused`() throws {
@@ -230,14 +236,14 @@ import Testing
         move(1, to: Self.promoted)
         run(.raiseProducerIDs(above: 7))
         for record in cluster.log {
-            #expect(try MetadataRecord(decoding: record.encoded()) == record)
+            try expectEqual(MetadataRecord(decoding: record.encoded()), record)
         }
         let saved = try MetadataImage(
             log: MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
         )
-        #expect(saved.links.records == cluster.image.links.records)
-        #expect(saved.links.copiedRules.owner(of: .acl(Self.acls[0])) == Self.link.id)
-        #expect(saved.sortedTopics.map(\.isReadOnly) == [false, true])
+        expectEqual(saved.links.records, cluster.image.links.records)
+        expectEqual(saved.links.copiedRules.owner(of: .acl(Self.acls[0])), Self.link.id)
+        expectEqual(saved.sortedTopics.map(\.isReadOnly), [false, true])
 
         var restored = Cluster()
         _ = restored.controller.decide { $0.add([.featureLevel(.level3)]) }
@@ -247,8 +253,8 @@ import Testing
         )
         restored.run(.bucket(.restoreConfigs(saved.configRecords)))
         restored.run(.bucket(.restoreTopics([Self.mirror("b", 2).topic])))
-        #expect(restored.image.links["move"]?.state == .paused)
-        #expect(restored.image.topic("b")?.isReadOnly == true)
+        expectEqual(restored.image.links["move"]?.state, .paused)
+        expectEqual(restored.image.topic("b")?.isReadOnly, true)
     }
 
     @Test mutating func `terms, releases and a retention wait for level 4, and are in a snapshot`()
@@ -264,45 +270,46 @@ import Testing
             .promotion(linkID: kept.id, terms, steps), .reclaim(linkID: kept.id, topics: ["none"]),
             .replace(Self.link, with: kept),
         ]
-        for command in commands { #expect(run(command) == .invalidRequest) }
+        for command in commands { expectEqual(run(command), .invalidRequest) }
         cluster.commit(cluster.controller.decide { $0.add([.featureLevel(.level4)]) })
-        for command in commands { #expect(run(command) == nil) }
-        #expect(cluster.image.links.promotions(of: kept) == [terms])
+        for command in commands { expectNil(run(command)) }
+        expectEqual(cluster.image.links.promotions(of: kept), [terms])
 
         let cancelled = terms.cancelled(by: [
             Difference(.acl, "x", .opens, .decision, "d", remedy: "r")
         ])
         let back = [LinkCommand.Transition(Cluster.id(2), from: steps[0].to, to: .mirroring)]
-        #expect(run(.promotion(linkID: kept.id, cancelled, back)) == nil && state(2) == .mirroring)
+        expectNil(run(.promotion(linkID: kept.id, cancelled, back)))
+        expectEqual(state(2), .mirroring)
         for release in [TopicRelease.unknown, .failedOver, .promoted(offsets: 7)] {
             let record = LinkRecord.released(linkID: kept.id, topic: "\(release)", release)
             cluster.commit(cluster.controller.decide { $0.add([.link(record)]) })
         }
-        #expect(run(.reclaim(linkID: kept.id, topics: ["unknown"])) == nil)
+        expectNil(run(.reclaim(linkID: kept.id, topics: ["unknown"])))
         for record in cluster.log {
-            #expect(try MetadataRecord(decoding: record.encoded()) == record)
+            try expectEqual(MetadataRecord(decoding: record.encoded()), record)
         }
         let saved = try MetadataImage(
             log: MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
         )
         #expect(saved.links.promotions(of: kept) == [cancelled] && saved.links["move"] == kept)
-        #expect(saved.links.releases(of: kept).count == 2)
+        expectEqual(saved.links.releases(of: kept).count, 2)
     }
 
     @Test mutating func `a source's brokers are kept only for the login that learned them`() throws
     {
         let brokers = [BrokerEndpoint(host: "second", port: 9092)]
-        #expect(run(.rememberBrokers(of: Self.link, brokers)) == .invalidRequest)
+        expectEqual(run(.rememberBrokers(of: Self.link, brokers)), .invalidRequest)
         cluster.commit(cluster.controller.decide { $0.add([.featureLevel(.level4)]) })
-        #expect(run(.rememberBrokers(of: Self.link, brokers)) == nil)
+        expectNil(run(.rememberBrokers(of: Self.link, brokers)))
         let snapshot = MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
         let saved = try MetadataImage(log: snapshot.map { try .init(decoding: $0.encoded()) })
-        #expect(saved.links.brokers(of: Self.link) == brokers)
+        expectEqual(saved.links.brokers(of: Self.link), brokers)
         var secured = Self.link
         secured.credentials = "login"
         #expect(cluster.image.links.brokers(of: secured).isEmpty)
-        #expect(run(.replace(Self.link, with: secured)) == nil)
-        #expect(run(.rememberBrokers(of: Self.link, brokers)) == .invalidUpdateVersion)
+        expectNil(run(.replace(Self.link, with: secured)))
+        expectEqual(run(.rememberBrokers(of: Self.link, brokers)), .invalidUpdateVersion)
         #expect(cluster.image.links.brokers(of: secured).isEmpty)
     }
 
@@ -316,8 +323,8 @@ import Testing
             state: .promoted(result)
         )
         let record = MetadataRecord.link(.mirror(topicID: Cluster.id(1), mirror))
-        #expect(try MetadataRecord(decoding: record.encoded()) == record)
-        #expect((result.lostAtLeast > 0) == (seen > 5))
+        try expectEqual(MetadataRecord(decoding: record.encoded()), record)
+        expectEqual((result.lostAtLeast > 0), (seen > 5))
     }
 
     @Test func `a star stands for any run of characters, and an exclusion wins`() {
@@ -325,6 +332,6 @@ import Testing
         let names = [
             "shop.", "shop.a", "shop", "shop.a.tmp", "a-log-logs", "a-log", "exact", "exactly",
         ]
-        #expect(names.filter(filter.matches) == ["shop.", "shop.a", "a-log-logs", "exact"])
+        expectEqual(names.filter(filter.matches), ["shop.", "shop.a", "a-log-logs", "exact"])
     }
 }

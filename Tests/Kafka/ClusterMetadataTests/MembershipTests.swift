@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @Suite struct `Draining, removing and recovering brokers` {
@@ -33,7 +34,7 @@ import Testing
         #expect(cluster.image.partitionCount == 9 && cluster.image.loads[4] == nil)
         var image = cluster.image
         image.replay(.brokerRegistration(Cluster.broker(4, run: 1), epoch: 99))
-        #expect(image.broker(4)?.status == .draining)
+        expectEqual(image.broker(4)?.status, .draining)
     }
 
     @Test func `a broker leaves only drained, empty, and with a majority of the rest up`() throws {
@@ -58,9 +59,9 @@ import Testing
 
         let records = MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
         let image = try MetadataImage(log: records)
-        #expect(image.brokers.map(\.status) == [.active, .active, .draining])
-        #expect(image.removedNodes == [.init(id: 4, directoryID: Cluster.broker(4).directoryID)])
-        #expect(image.nextBrokerEpoch == cluster.image.nextBrokerEpoch)
+        expectEqual(image.brokers.map(\.status), [.active, .active, .draining])
+        expectEqual(image.removedNodes, [.init(id: 4, directoryID: Cluster.broker(4).directoryID)])
+        expectEqual(image.nextBrokerEpoch, cluster.image.nextBrokerEpoch)
     }
 
     @Test func `after a recovery no node begins a partition that has no surviving replica`() {
@@ -69,13 +70,15 @@ import Testing
         var image = cluster.image
         let new = [Int32(1): Cluster.id(1), 2: Cluster.id(2)]
         image.recover(survivors: new, sources: [1: 2], epoch: 500)
-        #expect(image.brokers.map(\.id) == [1, 2] && image.removedNodes.count == 4)
-        #expect(image.partition(ofGroup: 1)?.beginning(on: 2) == .initialVoter(voters: [2]))
-        #expect(
-            image.partition(ofGroup: 1)?.beginning(on: 1) == .addedReplica(after: 500, index: 0)
+        expectEqual(image.brokers.map(\.id), [1, 2])
+        expectEqual(image.removedNodes.count, 4)
+        expectEqual(image.partition(ofGroup: 1)?.beginning(on: 2), .initialVoter(voters: [2]))
+        expectEqual(
+            image.partition(ofGroup: 1)?.beginning(on: 1),
+            .addedReplica(after: 500, index: 0)
         )
         for node in Int32(1)...4 {
-            #expect(image.partition(ofGroup: 2)?.beginning(on: node) == nil)
+            expectNil(image.partition(ofGroup: 2)?.beginning(on: node))
         }
     }
 }

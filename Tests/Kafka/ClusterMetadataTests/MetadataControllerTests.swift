@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @Suite struct MetadataControllerTests {
@@ -34,8 +35,8 @@ import Testing
         throws
     {
         let first = try create(NewTopic(name: "t"))
-        #expect(first.partitions.map(\.index) == [0, 1, 2])
-        #expect(first.partitions.map(\.groupID) == [1, 2, 3])
+        expectEqual(first.partitions.map(\.index), [0, 1, 2])
+        expectEqual(first.partitions.map(\.groupID), [1, 2, 3])
         #expect(first.partitions.allSatisfy { $0.replicas == [1] })
         let second = try create(
             NewTopic(
@@ -45,8 +46,8 @@ import Testing
                 configs: [("segment.bytes", "99")]
             )
         )
-        #expect(second.partitions.map(\.groupID) == [4, 5])
-        #expect(second.configs == ["segment.bytes": "99"])
+        expectEqual(second.partitions.map(\.groupID), [4, 5])
+        expectEqual(second.configs, ["segment.bytes": "99"])
     }
 
     @Test mutating func `the records of a decision make what was decided`() throws {
@@ -56,17 +57,17 @@ import Testing
             id: KafkaUUID(high: 1, low: 1)
         )
         for record in decision.records { committed.replay(record) }
-        #expect(committed.topic("t")?.partitions == decision.result.partitions)
-        #expect(committed.topic("t")?.configs == ["retention.ms": "5"])
-        #expect(committed.nextGroupID == controller.decided.nextGroupID)
+        expectEqual(committed.topic("t")?.partitions, decision.result.partitions)
+        expectEqual(committed.topic("t")?.configs, ["retention.ms": "5"])
+        expectEqual(committed.nextGroupID, controller.decided.nextGroupID)
     }
 
     @Test mutating func `a second request sees the first, though nothing is committed yet`() throws
     {
         _ = try create(NewTopic(name: "t"))
-        #expect(refusal(of: NewTopic(name: "t")) == .topicAlreadyExists)
+        expectEqual(refusal(of: NewTopic(name: "t")), .topicAlreadyExists)
         controller.reset(to: MetadataImage())
-        #expect(refusal(of: NewTopic(name: "t")) == nil)
+        expectNil(refusal(of: NewTopic(name: "t")))
     }
 
     @Test(arguments: [
@@ -74,18 +75,18 @@ import Testing
         "__chronik_metadata",
     ])
     mutating func `a bad name is refused`(_ name: String) {
-        #expect(refusal(of: NewTopic(name: name)) == .invalidTopicException)
+        expectEqual(refusal(of: NewTopic(name: name)), .invalidTopicException)
     }
 
     @Test(arguments: ["a", "...", "A-z_0.9", String(repeating: "x", count: 249)])
     mutating func `a good name is taken`(_ name: String) {
-        #expect(refusal(of: NewTopic(name: name)) == nil)
+        expectNil(refusal(of: NewTopic(name: name)))
     }
 
     @Test mutating func `names that differ in dots and underscores alone do not go together`() {
-        #expect(refusal(of: NewTopic(name: "a.b")) == nil)
-        #expect(refusal(of: NewTopic(name: "a_b")) == .invalidTopicException)
-        #expect(refusal(of: NewTopic(name: "a-b")) == nil)
+        expectNil(refusal(of: NewTopic(name: "a.b")))
+        expectEqual(refusal(of: NewTopic(name: "a_b")), .invalidTopicException)
+        expectNil(refusal(of: NewTopic(name: "a-b")))
     }
 
     @Test(arguments: [
@@ -108,25 +109,26 @@ import Testing
         _ topic: NewTopic,
         _ code: ErrorCode
     ) {
-        #expect(refusal(of: topic) == code)
-        #expect(controller.decided.topicCount == 0 && controller.decided.nextGroupID == 1)
+        expectEqual(refusal(of: topic), code)
+        expectEqual(controller.decided.topicCount, 0)
+        expectEqual(controller.decided.nextGroupID, 1)
     }
 
     @Test mutating func `assignments give the number of partitions`() throws {
-        #expect(try create(NewTopic(name: "t", assignments: [[1], [1]])).partitions.count == 2)
+        try expectEqual(create(NewTopic(name: "t", assignments: [[1], [1]])).partitions.count, 2)
     }
 
     @Test mutating func `all topics together have so many partitions and no more`() throws {
         _ = try create(NewTopic(name: "t", partitions: 9))
-        #expect(refusal(of: NewTopic(name: "u", partitions: 2)) == .invalidPartitions)
-        #expect(refusal(of: NewTopic(name: "u", partitions: 1)) == nil)
+        expectEqual(refusal(of: NewTopic(name: "u", partitions: 2)), .invalidPartitions)
+        expectNil(refusal(of: NewTopic(name: "u", partitions: 1)))
     }
 
     @Test mutating func `a topic that is only validated is not there`() throws {
         let preview = try create(NewTopic(name: "t"), validateOnly: true)
-        #expect(preview.partitions.count == 3)
-        #expect(controller.decided.topicCount == 0)
-        #expect(controller.decided.nextGroupID == 1)
+        expectEqual(preview.partitions.count, 3)
+        expectEqual(controller.decided.topicCount, 0)
+        expectEqual(controller.decided.nextGroupID, 1)
     }
 
     // MARK: Deleting topics
@@ -134,7 +136,7 @@ import Testing
     @Test mutating func `a topic is deleted once`() throws {
         let topic = try create(NewTopic(name: "t"))
         let records = try controller.deleteTopic(topic).records
-        #expect(records == [.removeTopic(id: topic.id)])
+        expectEqual(records, [.removeTopic(id: topic.id)])
         #expect(throws: MetadataError.self) { try controller.deleteTopic(topic) }
         let again = try create(NewTopic(name: "t"))
         #expect(again.id != topic.id && again.partitions[0].groupID == 4)
@@ -170,18 +172,20 @@ import Testing
     }
 
     @Test mutating func `partitions are added behind those that are there`() throws {
-        #expect(refusal(adding: 4) == .unknownTopicOrPartition)
+        expectEqual(refusal(adding: 4), .unknownTopicOrPartition)
         _ = try create(NewTopic(name: "t"))
         _ = try create(NewTopic(name: "u", partitions: 1))
-        for count: Int32 in [-1, 0, 2, 3] { #expect(refusal(adding: count) == .invalidPartitions) }
-        #expect(refusal(adding: 10) == .invalidPartitions)
-        #expect(refusal(adding: .max) == .invalidPartitions)
-        #expect(refusal(adding: 5, [[1]]) == .invalidReplicaAssignment)
-        #expect(refusal(adding: 5, [[1], [2]]) == .invalidReplicaAssignment)
-        #expect(refusal(adding: 5, [[1], [1]]) == nil)
-        let partitions = try #require(controller.decided.topic("t")).partitions
-        #expect(partitions.map(\.index) == [0, 1, 2, 3, 4])
-        #expect(partitions.map(\.groupID) == [1, 2, 3, 5, 6])
+        for count: Int32 in [-1, 0, 2, 3] {
+            expectEqual(refusal(adding: count), .invalidPartitions)
+        }
+        expectEqual(refusal(adding: 10), .invalidPartitions)
+        expectEqual(refusal(adding: .max), .invalidPartitions)
+        expectEqual(refusal(adding: 5, [[1]]), .invalidReplicaAssignment)
+        expectEqual(refusal(adding: 5, [[1], [2]]), .invalidReplicaAssignment)
+        expectNil(refusal(adding: 5, [[1], [1]]))
+        let partitions = try unwrap(controller.decided.topic("t")).partitions
+        expectEqual(partitions.map(\.index), [0, 1, 2, 3, 4])
+        expectEqual(partitions.map(\.groupID), [1, 2, 3, 5, 6])
     }
 
     @Test mutating func `partitions that are only validated are not added`() throws {
@@ -211,8 +215,9 @@ import Testing
 
     @Test mutating func `producer ids are set aside once`() {
         let first = controller.decide { ProducerIDManager.reserve(1_000, in: &$0) }
-        #expect(first.result == 0..<1_000)
+        expectEqual(first.result, 0..<1_000)
         let second = controller.decide { ProducerIDManager.reserve(10, in: &$0) }
-        #expect(second.result == 1_000..<1_010 && second.records == [.producerIDs(next: 1_010)])
+        expectEqual(second.result, 1_000..<1_010)
+        expectEqual(second.records, [.producerIDs(next: 1_010)])
     }
 }

@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaMessages
+import TestSupport
 import Testing
 
 @Suite struct MetadataImageTests {
@@ -15,7 +16,8 @@ import Testing
     @Test func `an image begins empty`() {
         let image = MetadataImage()
         #expect(image.topicCount == 0 && image.brokers.isEmpty && image.partitionCount == 0)
-        #expect(image.nextGroupID == 1 && image.nextProducerID == 0)
+        expectEqual(image.nextGroupID, 1)
+        expectEqual(image.nextProducerID, 0)
     }
 
     @Test func `topics, partitions and settings add up`() throws {
@@ -28,12 +30,14 @@ import Testing
             .topicConfig(topicID: b, key: "k", value: "1"),
             .topicConfig(topicID: b, key: "k", value: nil),
         ])
-        let topic = try #require(image.topic(a))
-        #expect(topic.name == "t" && topic.partitions.map(\.groupID) == [1, 2])
-        #expect(topic.configs == ["k": "2"])
-        #expect(image.topic(b)?.configs == [:])
-        #expect(image.sortedTopics.map(\.name) == ["s", "t"])
-        #expect(image.partitionCount == 2 && image.nextGroupID == 3)
+        let topic = try unwrap(image.topic(a))
+        expectEqual(topic.name, "t")
+        expectEqual(topic.partitions.map(\.groupID), [1, 2])
+        expectEqual(topic.configs, ["k": "2"])
+        expectEqual(image.topic(b)?.configs, [:])
+        expectEqual(image.sortedTopics.map(\.name), ["s", "t"])
+        expectEqual(image.partitionCount, 2)
+        expectEqual(image.nextGroupID, 3)
     }
 
     @Test func `a removed topic leaves nothing but its group ids behind`() {
@@ -43,8 +47,10 @@ import Testing
             .removeTopic(id: a), .removeTopic(id: a),
             .topicConfig(topicID: a, key: "k", value: "1"),
         ])
-        #expect(image.topicCount == 0 && image.topic(a) == nil && image.partitionCount == 0)
-        #expect(image.nextGroupID == 10)
+        expectEqual(image.topicCount, 0)
+        expectNil(image.topic(a))
+        expectEqual(image.partitionCount, 0)
+        expectEqual(image.nextGroupID, 10)
     }
 
     @Test func `a topic made again under its old name is another one`() {
@@ -54,8 +60,10 @@ import Testing
             .removeTopic(id: a), .topic(id: b, name: "t"),
             .partition(topicID: a, index: 0, groupID: 2, replicas: [1]),
         ])
-        #expect(image.topic("t")?.id == b && image.topic("t")?.partitions.isEmpty == true)
-        #expect(image.nextGroupID == 3 && image.partitionCount == 0)
+        expectEqual(image.topic("t")?.id, b)
+        expectEqual(image.topic("t")?.partitions.isEmpty, true)
+        expectEqual(image.nextGroupID, 3)
+        expectEqual(image.partitionCount, 0)
     }
 
     @Test func `partitions come in order and once`() {
@@ -66,12 +74,12 @@ import Testing
             .partition(topicID: a, index: 0, groupID: 3, replicas: [1]),
             .partition(topicID: a, index: -1, groupID: 4, replicas: [1]),
         ])
-        #expect(image.topic("t")?.partitions.map(\.groupID) == [2])
-        #expect(image.partitionCount == 1)
+        expectEqual(image.topic("t")?.partitions.map(\.groupID), [2])
+        expectEqual(image.partitionCount, 1)
     }
 
     @Test func `producer ids never go back`() {
-        #expect(image([.producerIDs(next: 5), .producerIDs(next: 3)]).nextProducerID == 5)
+        expectEqual(image([.producerIDs(next: 5), .producerIDs(next: 3)]).nextProducerID, 5)
     }
 
     @Test func `a broker that registers again is the same one`() {
@@ -80,7 +88,8 @@ import Testing
             .broker(id: 1, host: "a", port: 1, rack: nil),
             .broker(id: 2, host: "c", port: 3, rack: "r"),
         ])
-        #expect(image.brokers.map(\.id) == [1, 2] && image.brokers.map(\.host) == ["a", "c"])
+        expectEqual(image.brokers.map(\.id), [1, 2])
+        expectEqual(image.brokers.map(\.host), ["a", "c"])
     }
 
     @Test func `a topic of the metadata's name, as earlier versions made, is passed over`() {
@@ -89,14 +98,17 @@ import Testing
             .partition(topicID: a, index: 0, groupID: 7, replicas: [1]),
             .topicConfig(topicID: a, key: "retention.ms", value: "1"),
         ])
-        #expect(image.topicCount == 0 && image.partitionCount == 0)
-        #expect(image.partition(ofGroup: 7) == nil && image.nextGroupID == 8)
+        expectEqual(image.topicCount, 0)
+        expectEqual(image.partitionCount, 0)
+        expectNil(image.partition(ofGroup: 7))
+        expectEqual(image.nextGroupID, 8)
     }
 
     @Test func `the broker's own topics are internal`() {
         let image = image([
             .topic(id: a, name: "__consumer_offsets"), .topic(id: b, name: "consumer_offsets"),
         ])
-        #expect(image.topic(a)?.isInternal == true && image.topic(b)?.isInternal == false)
+        expectEqual(image.topic(a)?.isInternal, true)
+        expectEqual(image.topic(b)?.isInternal, false)
     }
 }

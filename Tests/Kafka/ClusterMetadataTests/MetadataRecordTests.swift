@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import TestSupport
 import Testing
 
 @Suite struct MetadataRecordTests {
@@ -60,7 +61,7 @@ import Testing
 
     @Test(arguments: records)
     func `a record is read as it was written`(_ record: MetadataRecord) throws {
-        #expect(try MetadataRecord(decoding: record.encoded()) == record)
+        try expectEqual(MetadataRecord(decoding: record.encoded()), record)
     }
 
     @Test func `the layout of a record does not change`() {
@@ -74,9 +75,9 @@ import Testing
             2, 0, 0x01, 0x23, 0x45, 0x67, 0x89, 0xab, 0xcd, 0xef, 0xfe, 0xdc, 0xba, 0x98, 0x76,
             0x54, 0x32, 0x10, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 1, 0, 0, 0, 3,
         ]
-        #expect(record.encoded().array == expected)
+        expectEqual(record.encoded().array, expected)
         let config = MetadataRecord.brokerConfig(key: "k", value: nil)
-        #expect(config.encoded().array == [4, 0, 0, 1, UInt8(ascii: "k"), 0xff, 0xff])
+        expectEqual(config.encoded().array, [4, 0, 0, 1, UInt8(ascii: "k"), 0xff, 0xff])
     }
 
     @Test(arguments: records)

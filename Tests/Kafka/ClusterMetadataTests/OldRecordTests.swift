@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import TestSupport
 import Testing
 
 /// Records as the version before clusters wrote them into the log of a standalone node, byte by byte.
@@ -31,17 +32,18 @@ import Testing
         var image = MetadataImage()
         for hex in Self.written {
             let record = try MetadataRecord(decoding: bytes(hex))
-            #expect(record.encoded() == bytes(hex))
+            expectEqual(record.encoded(), bytes(hex))
             image.replay(record)
         }
-        let topic = try #require(image.topic("orders"))
-        #expect(topic.id == KafkaUUID(high: 0x0123_4567_89ab_cdef, low: 0xfedc_ba98_7654_3210))
-        #expect(topic.partitions.map(\.groupID) == [1, 2])
+        let topic = try unwrap(image.topic("orders"))
+        expectEqual(topic.id, KafkaUUID(high: 0x0123_4567_89ab_cdef, low: 0xfedc_ba98_7654_3210))
+        expectEqual(topic.partitions.map(\.groupID), [1, 2])
         #expect(topic.partitions.allSatisfy { $0.replicas == [1] })
-        #expect(topic.partitions[0].beginning(on: 1) == .initialVoter(voters: [1]))
-        #expect(topic.configs == ["retention.ms": "5"])
-        #expect(image.brokerConfigs == ["log.retention.ms": "9"])
-        #expect(image.nextProducerID == 1_000 && image.nextGroupID == 3)
+        expectEqual(topic.partitions[0].beginning(on: 1), .initialVoter(voters: [1]))
+        expectEqual(topic.configs, ["retention.ms": "5"])
+        expectEqual(image.brokerConfigs, ["log.retention.ms": "9"])
+        expectEqual(image.nextProducerID, 1_000)
+        expectEqual(image.nextGroupID, 3)
         #expect(image.brokers.map(\.host) == ["b1.example"] && image.brokers[0].rack == "r1")
         #expect(image.brokers[0].isUsable && image.topicCount == 1)
     }

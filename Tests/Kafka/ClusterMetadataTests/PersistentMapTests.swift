@@ -1,5 +1,6 @@
 import ClusterMetadata
 import Platform
+import TestSupport
 import Testing
 
 @Suite struct PersistentMapTests {
@@ -31,15 +32,15 @@ import Testing
             case 0, 1:
                 map[key] = step
                 model[key] = step
-            case 2: #expect(map.remove(key) == model.removeValue(forKey: key))
+            case 2: expectEqual(map.remove(key), model.removeValue(forKey: key))
             case 3:
                 let changed: Int? = map.modify(key) { value in
                     value += 1
                     return value
                 }
-                #expect(changed == model[key].map { $0 + 1 })
+                expectEqual(changed, model[key].map { $0 + 1 })
                 model[key]? += 1
-            default: #expect(map[key] == model[key])
+            default: expectEqual(map[key], model[key])
             }
             if step % 500 == 0 { kept.append((map, model)) }
         }
@@ -52,7 +53,7 @@ import Testing
                 #expect(old == then[key] && new == model[key])
                 patched[key] = new
             }
-            #expect(patched == model)
+            expectEqual(patched, model)
         }
     }
 

@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @Suite struct PlacementTests {
@@ -35,7 +36,7 @@ import Testing
         #expect(isEven(found.leads), "\(found.leads)")
         #expect(isEven(found.replicas, within: 2), "\(found.replicas)")
         for partition in cluster.image.topic("t").map({ Array($0.partitions) }) ?? [] {
-            #expect(Set(partition.replicas).count == replicas)
+            expectEqual(Set(partition.replicas).count, replicas)
         }
     }
 
@@ -51,7 +52,7 @@ import Testing
         cluster.create("old", number: 1, partitions: 100)
         cluster.run(.registerBroker(Cluster.broker(4), clusterID: Cluster.clusterID))
         cluster.create("new", number: 2, partitions: 40)
-        #expect(spread(cluster, "new").leads == [10, 10, 10, 10])
+        expectEqual(spread(cluster, "new").leads, [10, 10, 10, 10])
     }
 
     @Test func `replicas are in as many racks as there are`() {
@@ -59,7 +60,7 @@ import Testing
         cluster.create("t", partitions: 30)
         for partition in cluster.image.topic("t").map({ Array($0.partitions) }) ?? [] {
             let racks = partition.replicas.compactMap { cluster.image.broker($0)?.rack }
-            #expect(Set(racks).count == 3, "\(partition.replicas)")
+            expectEqual(Set(racks).count, 3, "\(partition.replicas)")
         }
         #expect(
             isEven(spread(cluster, "t").leads) && isEven(spread(cluster, "t").replicas, within: 2)
@@ -67,7 +68,7 @@ import Testing
         var two = Cluster(brokers: 1...4, racks: ["a", "b"])
         two.create("t", partitions: 8)
         for partition in two.image.topic("t").map({ Array($0.partitions) }) ?? [] {
-            #expect(Set(partition.replicas.compactMap { two.image.broker($0)?.rack }).count == 2)
+            expectEqual(Set(partition.replicas.compactMap { two.image.broker($0)?.rack }).count, 2)
         }
     }
 
@@ -76,7 +77,7 @@ import Testing
         cluster.create("t", partitions: 60)
         let partners = cluster.image.topic("t")?.partitions.filter { $0.replicas[0] == 1 }
             .map { $0.replicas[1] }
-        #expect(Set(partners ?? []) == [2, 3, 4, 5])
+        expectEqual(Set(partners ?? []), [2, 3, 4, 5])
     }
 
     @Test func `the same seed places alike, another differently`() {
@@ -92,35 +93,35 @@ import Testing
         var cluster = Cluster(brokers: 1...4)
         cluster.silence(2)
         cluster.create("t", number: 1, partitions: 12)
-        #expect(spread(cluster, "t").replicas[1] == 0)
+        expectEqual(spread(cluster, "t").replicas[1], 0)
         cluster.silence(3)
-        #expect(cluster.create("u", number: 2, partitions: 12)?.code == ErrorCode.none)
-        #expect(spread(cluster, "u").leads == [6, 0, 0, 6])
+        expectEqual(cluster.create("u", number: 2, partitions: 12)?.code, ErrorCode.none)
+        expectEqual(spread(cluster, "u").leads, [6, 0, 0, 6])
         cluster.silence(4)
-        #expect(cluster.create("v", number: 3)?.code == .brokerNotAvailable)
-        #expect(cluster.create("w", number: 4, replicationFactor: 1)?.code == ErrorCode.none)
+        expectEqual(cluster.create("v", number: 3)?.code, .brokerNotAvailable)
+        expectEqual(cluster.create("w", number: 4, replicationFactor: 1)?.code, ErrorCode.none)
     }
 
     @Test func `more replicas than brokers are refused`() {
         var cluster = Cluster()
-        #expect(cluster.create("t", replicationFactor: 4)?.code == .invalidReplicationFactor)
-        #expect(cluster.create("t", replicationFactor: 0)?.code == .invalidReplicationFactor)
-        #expect(cluster.create("t", replicationFactor: -2)?.code == .invalidReplicationFactor)
+        expectEqual(cluster.create("t", replicationFactor: 4)?.code, .invalidReplicationFactor)
+        expectEqual(cluster.create("t", replicationFactor: 0)?.code, .invalidReplicationFactor)
+        expectEqual(cluster.create("t", replicationFactor: -2)?.code, .invalidReplicationFactor)
     }
 
     @Test(arguments: [[[1, 9]], [[]], [[1, 1]], [[1, 2], [1]]] as [[[Int32]]])
     func `assignments that cannot be are refused`(_ assignments: [[Int32]]) {
         var cluster = Cluster()
-        #expect(cluster.create("t", assignments: assignments)?.code == .invalidReplicaAssignment)
-        #expect(cluster.image.topicCount == 0)
+        expectEqual(cluster.create("t", assignments: assignments)?.code, .invalidReplicaAssignment)
+        expectEqual(cluster.image.topicCount, 0)
     }
 
     @Test func `assignments are taken as they are, even to a broker that is down`() {
         var cluster = Cluster()
         cluster.silence(3)
-        #expect(cluster.create("t", assignments: [[3, 1], [2, 3]])?.code == ErrorCode.none)
-        #expect(cluster.partition("t", 0)?.replicas == [3, 1])
-        #expect(cluster.partition("t", 1)?.replicas == [2, 3])
+        expectEqual(cluster.create("t", assignments: [[3, 1], [2, 3]])?.code, ErrorCode.none)
+        expectEqual(cluster.partition("t", 0)?.replicas, [3, 1])
+        expectEqual(cluster.partition("t", 1)?.replicas, [2, 3])
     }
 
     @Test func `partitions are added with the factor of the others, evenly beside them`() {
@@ -129,15 +130,18 @@ import Testing
         let grow = cluster.run(
             .createPartitions([.init(topic: "t", count: 9)], validateOnly: false)
         )
-        #expect(grow.code == ErrorCode.none)
-        #expect(spread(cluster, "t").leads == [3, 3, 3])
-        #expect(cluster.image.topic("t")?.partitions.allSatisfy { $0.replicas.count == 2 } == true)
+        expectEqual(grow.code, ErrorCode.none)
+        expectEqual(spread(cluster, "t").leads, [3, 3, 3])
+        expectEqual(
+            cluster.image.topic("t")?.partitions.allSatisfy { $0.replicas.count == 2 },
+            true
+        )
         let wrong = cluster.run(
             .createPartitions(
                 [.init(topic: "t", count: 10, assignments: [[1, 2, 3]])],
                 validateOnly: false
             )
         )
-        #expect(wrong.code == .invalidReplicaAssignment)
+        expectEqual(wrong.code, .invalidReplicaAssignment)
     }
 }

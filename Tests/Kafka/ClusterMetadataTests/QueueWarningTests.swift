@@ -1,4 +1,5 @@
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import ClusterMetadata
@@ -38,17 +39,17 @@ import Testing
     }
 
     @Test func `the defaults keep a job that is due in a month`() {
-        #expect(warnings([:]) == [])
-        #expect(warnings([Self.delay: "2678400000", Self.target: "dlq.jobs"]) == [])
+        expectEqual(warnings([:]), [])
+        expectEqual(warnings([Self.delay: "2678400000", Self.target: "dlq.jobs"]), [])
     }
 
     @Test func `a delay may reach the retention and its extension, and no more`() {
         let jobs = ["retention.ms": "1000"]
-        #expect(warnings([Self.delay: "1500", Self.extra: "500"], jobs: jobs) == [])
+        expectEqual(warnings([Self.delay: "1500", Self.extra: "500"], jobs: jobs), [])
         let group = [Self.delay: "1501", Self.extra: "500"]
         #expect(isOne(warnings(group, jobs: jobs), saying: "may remove a job after 1500 ms"))
-        #expect(warnings(group, jobs: ["retention.ms": "-1"]) == [])
-        #expect(warnings(group, jobs: ["retention.ms": "\(Int64.max)"]) == [])
+        expectEqual(warnings(group, jobs: ["retention.ms": "-1"]), [])
+        expectEqual(warnings(group, jobs: ["retention.ms": "\(Int64.max)"]), [])
         #expect(isOne(warnings(group, jobs: ["retention.bytes": "9"]), saying: "after 500 ms"))
         let early = warnings(group, cluster: ["log.retention.ms": "1000"], topics: [])
         #expect(isOne(early, saying: "a topic with the cluster's defaults"))
@@ -60,7 +61,7 @@ import Testing
             Self.delay: "50", Self.extra: "0", "share.retry.backoff.ms": "100",
             "share.retry.backoff.max.ms": "300",
         ]
-        #expect(warnings(group, jobs: ["retention.ms": "950"]) == [])
+        expectEqual(warnings(group, jobs: ["retention.ms": "950"]), [])
         #expect(isOne(warnings(group, jobs: ["retention.ms": "949"]), saying: "after 950 ms"))
     }
 
@@ -68,14 +69,14 @@ import Testing
         let jobs = ["cleanup.policy": "compact"]
         #expect(isOne(warnings([:], jobs: jobs), saying: "compaction removes"))
         #expect(isOne(warnings(["share.ordering": "key"], jobs: jobs), saying: "stands still"))
-        #expect(warnings([:], cluster: ["log.cleanup.policy": "compact"], topics: []) == [])
+        expectEqual(warnings([:], cluster: ["log.cleanup.policy": "compact"], topics: []), [])
     }
 
     @Test func `a dead-letter topic must take and keep whole letters`() {
         let group = [Self.target: "dlq.jobs"]
         #expect(isOne(warnings(group, letters: nil), saying: "does not exist"))
         let creating = ["errors.deadletterqueue.auto.create.topics.enable": "true"]
-        #expect(warnings(group, letters: nil, cluster: creating) == [])
+        expectEqual(warnings(group, letters: nil, cluster: creating), [])
         #expect(isOne(warnings(group, letters: [:]), saying: "takes no letters"))
         let compacted = [Self.enable: "true", "cleanup.policy": "compact"]
         #expect(isOne(warnings(group, letters: compacted), saying: "is compacted"))
@@ -88,7 +89,7 @@ import Testing
     @Test func `copies that are turned off matter where jobs can expire`() {
         let group = [Self.target: "dlq.jobs", Self.copies: "false"]
         #expect(isOne(warnings(group), saying: "without its key and value"))
-        #expect(warnings(group, jobs: ["retention.ms": "-1"]) == [])
-        #expect(warnings([Self.copies: "false"]) == [])
+        expectEqual(warnings(group, jobs: ["retention.ms": "-1"]), [])
+        expectEqual(warnings([Self.copies: "false"]), [])
     }
 }

@@ -1,7 +1,7 @@
 import ClusterMetadata
 import KafkaProtocol
 import Platform
-import TestSizes
+import TestSupport
 import Testing
 
 @Suite struct ReassignmentTests {
@@ -46,116 +46,119 @@ import Testing
                 in: &$0
             )
         }
-        #expect(controller.decided.topic("t")?.partitions[0].assignment.target == [1, 2])
+        expectEqual(controller.decided.topic("t")?.partitions[0].assignment.target, [1, 2])
     }
 
     @Test mutating func `a reassignment adds, then takes away, and is done when reported`() {
-        #expect(reassign([4, 1, 5]) == ErrorCode.none)
+        expectEqual(reassign([4, 1, 5]), ErrorCode.none)
         let assignment = cluster.partition("t")?.assignment
-        #expect(assignment?.replicas == [4, 1, 5, 2, 3])
-        #expect(assignment?.adding == [4, 5] && assignment?.removing == [2, 3])
-        #expect(report(.init(voters: [1, 2, 3], learners: [4, 5])) == ErrorCode.none)
-        #expect(report(.init(voters: [1, 4, 5], outgoing: [1, 2, 3])) == ErrorCode.none)
-        #expect(cluster.partition("t")?.assignment == assignment)
-        #expect(report(.init(voters: [1, 4, 5])) == ErrorCode.none)
-        #expect(cluster.partition("t")?.replicas == [4, 1, 5])
-        #expect(cluster.partition("t")?.assignment.isMoving == false)
+        expectEqual(assignment?.replicas, [4, 1, 5, 2, 3])
+        expectEqual(assignment?.adding, [4, 5])
+        expectEqual(assignment?.removing, [2, 3])
+        expectEqual(report(.init(voters: [1, 2, 3], learners: [4, 5])), ErrorCode.none)
+        expectEqual(report(.init(voters: [1, 4, 5], outgoing: [1, 2, 3])), ErrorCode.none)
+        expectEqual(cluster.partition("t")?.assignment, assignment)
+        expectEqual(report(.init(voters: [1, 4, 5])), ErrorCode.none)
+        expectEqual(cluster.partition("t")?.replicas, [4, 1, 5])
+        expectEqual(cluster.partition("t")?.assignment.isMoving, false)
     }
 
     @Test mutating func `a reassignment asked for twice is one`() {
-        #expect(reassign([4, 1, 5]) == ErrorCode.none)
+        expectEqual(reassign([4, 1, 5]), ErrorCode.none)
         let records = cluster.log.count
-        #expect(reassign([4, 1, 5]) == ErrorCode.none)
-        #expect(cluster.log.count == records)
+        expectEqual(reassign([4, 1, 5]), ErrorCode.none)
+        expectEqual(cluster.log.count, records)
     }
 
     @Test mutating func `a reassignment is taken back to what was before, in its order`() {
-        #expect(reassign(nil) == .noReassignmentInProgress)
-        #expect(reassign([4, 3, 5]) == ErrorCode.none)
-        #expect(reassign(nil) == ErrorCode.none)
+        expectEqual(reassign(nil), .noReassignmentInProgress)
+        expectEqual(reassign([4, 3, 5]), ErrorCode.none)
+        expectEqual(reassign(nil), ErrorCode.none)
         let assignment = cluster.partition("t")?.assignment
-        #expect(assignment?.target == [1, 2, 3] && assignment?.removing == [4, 5])
-        #expect(reassign(nil) == ErrorCode.none)
-        #expect(cluster.partition("t")?.assignment == assignment)
-        #expect(report(.init(voters: [3, 2, 1])) == ErrorCode.none)
-        #expect(cluster.partition("t")?.replicas == [1, 2, 3])
-        #expect(reassign(nil) == .noReassignmentInProgress)
+        expectEqual(assignment?.target, [1, 2, 3])
+        expectEqual(assignment?.removing, [4, 5])
+        expectEqual(reassign(nil), ErrorCode.none)
+        expectEqual(cluster.partition("t")?.assignment, assignment)
+        expectEqual(report(.init(voters: [3, 2, 1])), ErrorCode.none)
+        expectEqual(cluster.partition("t")?.replicas, [1, 2, 3])
+        expectEqual(reassign(nil), .noReassignmentInProgress)
     }
 
     @Test mutating func `another target takes the place of the first`() {
-        #expect(reassign([1, 2, 4]) == ErrorCode.none)
-        #expect(reassign([1, 2, 5]) == ErrorCode.none)
+        expectEqual(reassign([1, 2, 4]), ErrorCode.none)
+        expectEqual(reassign([1, 2, 5]), ErrorCode.none)
         let assignment = cluster.partition("t")?.assignment
-        #expect(assignment?.adding == [5] && assignment?.removing == [4, 3])
-        #expect(assignment?.original == [1, 2, 3])
+        expectEqual(assignment?.adding, [5])
+        expectEqual(assignment?.removing, [4, 3])
+        expectEqual(assignment?.original, [1, 2, 3])
     }
 
     @Test mutating func `another order of the same replicas is another preferred leader`() {
-        #expect(reassign([3, 1, 2]) == ErrorCode.none)
-        #expect(cluster.partition("t")?.replicas == [3, 1, 2])
-        #expect(cluster.partition("t")?.assignment.isMoving == false)
+        expectEqual(reassign([3, 1, 2]), ErrorCode.none)
+        expectEqual(cluster.partition("t")?.replicas, [3, 1, 2])
+        expectEqual(cluster.partition("t")?.assignment.isMoving, false)
         #expect(cluster.image.loads[3]?.preferred == 1 && cluster.image.loads[1]?.preferred == 0)
     }
 
     @Test mutating func `targets that cannot be are refused`() {
         for target in [[], [1, 1], [1, 9]] as [[Int32]] {
-            #expect(reassign(target) == .invalidReplicaAssignment)
+            expectEqual(reassign(target), .invalidReplicaAssignment)
         }
         let unknown = cluster.run(.reassign([.init(topic: "t", partition: 7, replicas: [1])]))
-        #expect(unknown.code == .unknownTopicOrPartition)
+        expectEqual(unknown.code, .unknownTopicOrPartition)
     }
 
     @Test mutating func `a report on an earlier target or of an earlier leader changes nothing`() {
-        #expect(reassign([1, 2, 4]) == ErrorCode.none)
+        expectEqual(reassign([1, 2, 4]), ErrorCode.none)
         let first = cluster.partition("t")?.assignment.revision
-        #expect(reassign(nil) == ErrorCode.none)
-        #expect(report(.init(voters: [1, 2, 3]), revision: first) == ErrorCode.none)
-        #expect(cluster.partition("t")?.assignment.isReassigning == true)
+        expectEqual(reassign(nil), ErrorCode.none)
+        expectEqual(report(.init(voters: [1, 2, 3]), revision: first), ErrorCode.none)
+        expectEqual(cluster.partition("t")?.assignment.isReassigning, true)
         cluster.electPreferred(epoch: 5)
-        #expect(report(.init(voters: [1, 2, 3]), epoch: 4) == .fencedLeaderEpoch)
-        #expect(report(.init(voters: [1, 2, 3]), epoch: 5) == ErrorCode.none)
-        #expect(cluster.partition("t")?.assignment.isReassigning == false)
+        expectEqual(report(.init(voters: [1, 2, 3]), epoch: 4), .fencedLeaderEpoch)
+        expectEqual(report(.init(voters: [1, 2, 3]), epoch: 5), ErrorCode.none)
+        expectEqual(cluster.partition("t")?.assignment.isReassigning, false)
     }
 
     @Test mutating func `a partition added while others move has as many replicas as their target`()
     {
-        #expect(reassign([1, 2, 4]) == ErrorCode.none)
+        expectEqual(reassign([1, 2, 4]), ErrorCode.none)
         let result = cluster.run(
             .createPartitions([.init(topic: "t", count: 2)], validateOnly: false)
         )
-        #expect(result.code == ErrorCode.none)
-        #expect(cluster.image.topic("t")?.partitions.map(\.replicas.count) == [4, 3])
+        expectEqual(result.code, ErrorCode.none)
+        expectEqual(cluster.image.topic("t")?.partitions.map(\.replicas.count), [4, 3])
     }
 
     // MARK: How replicas begin
 
     @Test mutating func `only first members begin as voters`() {
-        #expect(cluster.partition("t")?.beginning(on: 2) == .initialVoter(voters: [1, 2, 3]))
-        #expect(cluster.partition("t")?.beginning(on: 4) == nil)
-        #expect(reassign([1, 2, 4]) == ErrorCode.none)
-        #expect(cluster.partition("t")?.beginning(on: 4) == .addedReplica(after: 1, index: 0))
-        #expect(cluster.partition("t")?.beginning(on: 2) == .initialVoter(voters: [1, 2, 3]))
-        #expect(report(.init(voters: [1, 2, 4])) == ErrorCode.none)
-        #expect(reassign([1, 2, 3]) == ErrorCode.none)
-        #expect(cluster.partition("t")?.beginning(on: 3) == .addedReplica(after: 1, index: 40))
+        expectEqual(cluster.partition("t")?.beginning(on: 2), .initialVoter(voters: [1, 2, 3]))
+        expectNil(cluster.partition("t")?.beginning(on: 4))
+        expectEqual(reassign([1, 2, 4]), ErrorCode.none)
+        expectEqual(cluster.partition("t")?.beginning(on: 4), .addedReplica(after: 1, index: 0))
+        expectEqual(cluster.partition("t")?.beginning(on: 2), .initialVoter(voters: [1, 2, 3]))
+        expectEqual(report(.init(voters: [1, 2, 4])), ErrorCode.none)
+        expectEqual(reassign([1, 2, 3]), ErrorCode.none)
+        expectEqual(cluster.partition("t")?.beginning(on: 3), .addedReplica(after: 1, index: 40))
     }
 
     @Test
     mutating func `an added replica learns every term in which it may have been a member before`() {
-        #expect(reassign([1, 2]) == ErrorCode.none)
+        expectEqual(reassign([1, 2]), ErrorCode.none)
         // That 3 has left counts once it is known that the one who says so leads.
-        #expect(report(.init(voters: [1, 2]), epoch: 5, commit: 90) == ErrorCode.none)
-        #expect(cluster.partition("t")?.assignment.removing == [3])
+        expectEqual(report(.init(voters: [1, 2]), epoch: 5, commit: 90), ErrorCode.none)
+        expectEqual(cluster.partition("t")?.assignment.removing, [3])
         cluster.electPreferred(epoch: 5)
-        #expect(report(.init(voters: [1, 2]), epoch: 5, commit: 90) == ErrorCode.none)
-        #expect(cluster.partition("t")?.replicas == [1, 2])
-        #expect(reassign([1, 2, 3]) == ErrorCode.none)
-        #expect(cluster.partition("t")?.beginning(on: 3) == .addedReplica(after: 5, index: 90))
+        expectEqual(report(.init(voters: [1, 2]), epoch: 5, commit: 90), ErrorCode.none)
+        expectEqual(cluster.partition("t")?.replicas, [1, 2])
+        expectEqual(reassign([1, 2, 3]), ErrorCode.none)
+        expectEqual(cluster.partition("t")?.beginning(on: 3), .addedReplica(after: 5, index: 90))
     }
 
     @Test mutating func `one that is to leave and has not begun yet begins as the voter it is`() {
-        #expect(reassign([1, 2]) == ErrorCode.none)
-        #expect(cluster.partition("t")?.beginning(on: 3) == .initialVoter(voters: [1, 2, 3]))
+        expectEqual(reassign([1, 2]), ErrorCode.none)
+        expectEqual(cluster.partition("t")?.beginning(on: 3), .initialVoter(voters: [1, 2, 3]))
         cluster.electPreferred()
         cluster.silence(3)
         cluster.run(.replaceBroker(id: 3, directoryID: Cluster.broker(3).directoryID))
@@ -164,14 +167,14 @@ import Testing
         )
         // The replica's disk is gone, but it is still a voter. It must not begin as a replica that
         // has never voted or acknowledged, even if the reassignment is cancelled.
-        #expect(cluster.partition("t")?.beginning(on: 3) == nil)
-        #expect(reassign(nil) == ErrorCode.none)
-        #expect(cluster.partition("t")?.assignment.renewing == [3])
-        #expect(cluster.partition("t")?.beginning(on: 3) == nil)
-        #expect(reassign([1, 2]) == ErrorCode.none)
-        #expect(report(.init(voters: [1, 2])) == ErrorCode.none)
-        #expect(cluster.partition("t")?.assignment.rejoining == [])
-        #expect(cluster.partition("t")?.replicas == [1, 2])
+        expectNil(cluster.partition("t")?.beginning(on: 3))
+        expectEqual(reassign(nil), ErrorCode.none)
+        expectEqual(cluster.partition("t")?.assignment.renewing, [3])
+        expectNil(cluster.partition("t")?.beginning(on: 3))
+        expectEqual(reassign([1, 2]), ErrorCode.none)
+        expectEqual(report(.init(voters: [1, 2])), ErrorCode.none)
+        expectEqual(cluster.partition("t")?.assignment.rejoining, [])
+        expectEqual(cluster.partition("t")?.replicas, [1, 2])
     }
 
     @Test mutating func `a replica whose disk was replaced leaves before it comes back`() {
@@ -182,26 +185,28 @@ import Testing
             .registerBroker(Cluster.broker(3, disk: 1), clusterID: Cluster.clusterID)
         )
         let lost = cluster.partition("t")
-        #expect(lost?.assignment.renewing == [3] && lost?.leadership.inSync == [1, 2])
-        #expect(lost?.beginning(on: 3) == nil && lost?.assignment.isReassigning == false)
-        #expect(report(.init(voters: [1, 2, 3])) == ErrorCode.none)
-        #expect(cluster.partition("t")?.assignment.renewing == [3])
-        #expect(report(.init(voters: [1, 2])) == ErrorCode.none)
-        #expect(cluster.partition("t")?.assignment.rejoining == [3])
-        #expect(cluster.partition("t")?.beginning(on: 3) == .addedReplica(after: 1, index: 40))
-        #expect(report(.init(voters: [1, 2], learners: [3])) == ErrorCode.none)
-        #expect(report(.init(voters: [1, 2, 3])) == ErrorCode.none)
-        #expect(cluster.partition("t")?.assignment.isMoving == false)
-        #expect(cluster.partition("t")?.beginning(on: 3) == .addedReplica(after: 1, index: 40))
+        expectEqual(lost?.assignment.renewing, [3])
+        expectEqual(lost?.leadership.inSync, [1, 2])
+        expectNil(lost?.beginning(on: 3))
+        expectEqual(lost?.assignment.isReassigning, false)
+        expectEqual(report(.init(voters: [1, 2, 3])), ErrorCode.none)
+        expectEqual(cluster.partition("t")?.assignment.renewing, [3])
+        expectEqual(report(.init(voters: [1, 2])), ErrorCode.none)
+        expectEqual(cluster.partition("t")?.assignment.rejoining, [3])
+        expectEqual(cluster.partition("t")?.beginning(on: 3), .addedReplica(after: 1, index: 40))
+        expectEqual(report(.init(voters: [1, 2], learners: [3])), ErrorCode.none)
+        expectEqual(report(.init(voters: [1, 2, 3])), ErrorCode.none)
+        expectEqual(cluster.partition("t")?.assignment.isMoving, false)
+        expectEqual(cluster.partition("t")?.beginning(on: 3), .addedReplica(after: 1, index: 40))
     }
 
     @Test mutating func `a reassignment taken back twice by one request is taken back once`() {
-        #expect(reassign([1, 2]) == ErrorCode.none)
+        expectEqual(reassign([1, 2]), ErrorCode.none)
         let back = MetadataCommand.Request.reassign([.init(topic: "t", partition: 0, replicas: nil)]
         )
-        #expect(cluster.run(back).code == ErrorCode.none)
-        #expect(cluster.run(back, isRetry: true).code == ErrorCode.none)
-        #expect(cluster.run(back).code == .noReassignmentInProgress)
+        expectEqual(cluster.run(back).code, ErrorCode.none)
+        expectEqual(cluster.run(back, isRetry: true).code, ErrorCode.none)
+        expectEqual(cluster.run(back).code, .noReassignmentInProgress)
     }
 
     // MARK: The leader's steps
@@ -217,30 +222,32 @@ import Testing
 
     @Test func `new replicas learn, catch up, and vote as the old ones leave`() {
         let move = ReplicaAssignment(replicas: [1, 4, 5, 2, 3], adding: [4, 5], removing: [2, 3])
-        #expect(
-            step(move, .init(voters: [1, 2, 3]))
-                == .change(addLearners: [4, 5], addVoters: [], remove: [])
+        expectEqual(
+            step(move, .init(voters: [1, 2, 3])),
+            .change(addLearners: [4, 5], addVoters: [], remove: [])
         )
         let learning = GroupMembers(voters: [1, 2, 3], learners: [4, 5])
-        #expect(step(move, learning, caughtUp: [1, 2, 4]) == .awaitCatchUp([5]))
-        #expect(
-            step(move, learning) == .change(addLearners: [], addVoters: [4, 5], remove: [2, 3])
+        expectEqual(step(move, learning, caughtUp: [1, 2, 4]), .awaitCatchUp([5]))
+        expectEqual(
+            step(move, learning),
+            .change(addLearners: [], addVoters: [4, 5], remove: [2, 3])
         )
-        #expect(step(move, .init(voters: [1, 4, 5], outgoing: [1, 2, 3])) == nil)
-        #expect(step(move, .init(voters: [1, 4, 5])) == .report)
-        #expect(step(.init(replicas: [1, 4, 5]), .init(voters: [1, 4, 5])) == nil)
+        expectNil(step(move, .init(voters: [1, 4, 5], outgoing: [1, 2, 3])))
+        expectEqual(step(move, .init(voters: [1, 4, 5])), .report)
+        expectNil(step(.init(replicas: [1, 4, 5]), .init(voters: [1, 4, 5])))
     }
 
     @Test func `a leader that is to leave hands over first`() {
         let move = ReplicaAssignment(replicas: [4, 5, 1, 2], adding: [4, 5], removing: [1, 2])
-        #expect(
-            step(move, .init(voters: [1, 2], learners: [4, 5]))
-                == .change(addLearners: [], addVoters: [4, 5], remove: [])
+        expectEqual(
+            step(move, .init(voters: [1, 2], learners: [4, 5])),
+            .change(addLearners: [], addVoters: [4, 5], remove: [])
         )
         let both = GroupMembers(voters: [1, 2, 4, 5])
-        #expect(step(move, both, caughtUp: [1, 2, 5]) == .transferLeadership([5]))
-        #expect(
-            step(move, both, leader: 5) == .change(addLearners: [], addVoters: [], remove: [1, 2])
+        expectEqual(step(move, both, caughtUp: [1, 2, 5]), .transferLeadership([5]))
+        expectEqual(
+            step(move, both, leader: 5),
+            .change(addLearners: [], addVoters: [], remove: [1, 2])
         )
     }
 
@@ -248,29 +255,29 @@ import Testing
         let fewer = ReplicaAssignment(replicas: [1, 2, 3], removing: [3])
         let all = GroupMembers(voters: [1, 2, 3])
         let leaves = MembershipStep.change(addLearners: [], addVoters: [], remove: [3])
-        #expect(step(fewer, all, caughtUp: [1, 3]) == .awaitCatchUp([2]))
-        #expect(step(fewer, all, caughtUp: [1, 2]) == leaves)
+        expectEqual(step(fewer, all, caughtUp: [1, 3]), .awaitCatchUp([2]))
+        expectEqual(step(fewer, all, caughtUp: [1, 2]), leaves)
         let ofFour = ReplicaAssignment(replicas: [1, 2, 4, 3], removing: [3])
         let four = GroupMembers(voters: [1, 2, 3, 4])
-        #expect(step(ofFour, four, caughtUp: [1, 2, 3]) == leaves)
-        #expect(step(ofFour, four, caughtUp: [1, 3]) == .awaitCatchUp([2, 4]))
+        expectEqual(step(ofFour, four, caughtUp: [1, 2, 3]), leaves)
+        expectEqual(step(ofFour, four, caughtUp: [1, 3]), .awaitCatchUp([2, 4]))
     }
 
     @Test func `learners of a target taken back are let go`() {
         let back = ReplicaAssignment(replicas: [1, 2, 3, 4], removing: [4])
-        #expect(
-            step(back, .init(voters: [1, 2, 3], learners: [4]))
-                == .change(addLearners: [], addVoters: [], remove: [4])
+        expectEqual(
+            step(back, .init(voters: [1, 2, 3], learners: [4])),
+            .change(addLearners: [], addVoters: [], remove: [4])
         )
     }
 
     @Test func `a lost replica goes before anything else, and is reported`() {
         let lost = ReplicaAssignment(replicas: [1, 2, 3, 4], adding: [4], renewing: [3])
-        #expect(
-            step(lost, .init(voters: [1, 2, 3]))
-                == .change(addLearners: [], addVoters: [], remove: [3])
+        expectEqual(
+            step(lost, .init(voters: [1, 2, 3])),
+            .change(addLearners: [], addVoters: [], remove: [3])
         )
-        #expect(step(lost, .init(voters: [1, 2])) == .report)
+        expectEqual(step(lost, .init(voters: [1, 2])), .report)
     }
 
     /// A group that does what its leader's steps say, at its own pace.
@@ -308,7 +315,7 @@ import Testing
                 let target = (1...6).shuffled(using: &generator).prefix(1 + generator.below(4))
                 _ = reassign(generator.below(3) == 0 ? nil : target.map { Int32($0) })
             }
-            let partition = try #require(cluster.partition("t"))
+            let partition = try unwrap(cluster.partition("t"))
             let caughtUp = (1...6).filter { _ in generator.below(3) > 0 || !isAsking }
             let step = MembershipStep.next(
                 for: partition.assignment,
@@ -339,17 +346,17 @@ import Testing
                 if generator.below(2) == 0 { delayed.remove(at: place) }
             }
             // A former replica has not voted beyond the index that an added replica is given.
-            let assignment = try #require(cluster.partition("t")?.assignment)
+            let assignment = try unwrap(cluster.partition("t")?.assignment)
             for (id, last) in lastVoted where !assignment.replicas.contains(id) {
                 #expect(assignment.settledIndex >= last)
             }
-            let now = try #require(cluster.partition("t"))
+            let now = try unwrap(cluster.partition("t"))
             let members = group.members.voters + group.members.learners
             #expect(Set(members).isSubset(of: now.replicas), "round \(round)")
         }
-        let last = try #require(cluster.partition("t"))
-        #expect(last.assignment.isMoving == false)
-        #expect(group.members.voters.sorted() == last.replicas.sorted())
+        let last = try unwrap(cluster.partition("t"))
+        expectEqual(last.assignment.isMoving, false)
+        expectEqual(group.members.voters.sorted(), last.replicas.sorted())
         #expect(group.members.learners.isEmpty)
     }
 }

@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaMessages
+import TestSupport
 import Testing
 
 /// What a node keeps when its defaults of retention are not the cluster's.
@@ -49,7 +50,8 @@ import Testing
         kept: Int64
     ) {
         declare(days: declared)
-        #expect(days(own: nil) == kept && days(own: nil, Self.tiered) == kept)
+        expectEqual(days(own: nil), kept)
+        expectEqual(days(own: nil, Self.tiered), kept)
     }
 
     @Test
@@ -61,37 +63,38 @@ import Testing
         image = try MetadataImage(
             log: MetadataRecord.snapshot(of: image, at: .init(index: 9, term: 1))
         )
-        #expect(days(own: nil) == 90)
+        expectEqual(days(own: nil), 90)
         let before = image
         declare(days: [nil, 7, 7])
-        #expect(days(own: nil) == 7)
+        expectEqual(days(own: nil), 7)
         #expect(MetadataDelta(from: before, to: image).brokerConfigsChanged)
     }
 
     @Test mutating func `one node's shorter setting deletes only its own copies`() {
         declare(days: [9, 90, 90])
-        #expect(days(own: 9) == 9 && days(own: 9, Self.tiered) == 90)
-        #expect(days(own: 100, Self.tiered) == 100)
-        #expect(days(own: 9, Self.tiered.merging(["retention.ms": "\(Self.day)"]) { $1 }) == 1)
+        expectEqual(days(own: 9), 9)
+        expectEqual(days(own: 9, Self.tiered), 90)
+        expectEqual(days(own: 100, Self.tiered), 100)
+        expectEqual(days(own: 9, Self.tiered.merging(["retention.ms": "\(Self.day)"]) { $1 }), 1)
     }
 
     @Test mutating func `a limit of size on one node does not cut a tiered log`() {
         let own = ["log.retention.bytes": "5000"]
         declare(.bytes, ["5000", nil, nil])
-        #expect(effective(own).retentionBytes == 5_000)
-        #expect(effective(own, Self.tiered).retentionBytes == -1)
+        expectEqual(effective(own).retentionBytes, 5_000)
+        expectEqual(effective(own, Self.tiered).retentionBytes, -1)
         declare(.bytes, ["5000", "5000", nil])
-        #expect(effective(own, Self.tiered).retentionBytes == 5_000)
-        #expect(effective([:]).retentionBytes == -1)
+        expectEqual(effective(own, Self.tiered).retentionBytes, 5_000)
+        expectEqual(effective([:]).retentionBytes, -1)
     }
 
     @Test mutating func `a node without the cleanup policy does not expire compacted topics`() {
         // Before the nodes have declared it, too.
         #expect(effective(["log.cleanup.policy": "compact"], Self.tiered).retentionMilliseconds < 0)
         declare(.cleanupPolicy, [nil, nil, "compact"])
-        #expect(effective([:]).compaction == nil)
+        expectNil(effective([:]).compaction)
         declare(.cleanupPolicy, [nil, "compact", "compact"])
-        #expect(effective([:]).compaction?.alsoDeletes == false)
+        expectEqual(effective([:]).compaction?.alsoDeletes, false)
     }
 
     @Test mutating func `below level 3 a node goes by its own settings`() {
@@ -101,8 +104,9 @@ import Testing
 
     @Test func `each default but those of acts and offsets is the broker key of a topic's key`() {
         let keys = Set(TopicConfigurationKey.all.compactMap(\.brokerKey))
-        #expect(
-            RetentionDefault.allCases.filter { !keys.contains($0.brokerKey) } == [.undo, .offsets]
+        expectEqual(
+            RetentionDefault.allCases.filter { !keys.contains($0.brokerKey) },
+            [.undo, .offsets]
         )
     }
 }

@@ -3,6 +3,7 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import Security
+import TestSupport
 import Testing
 
 @Suite struct SecurityCommandTests {
@@ -52,19 +53,19 @@ import Testing
     @Test func `nothing is stored below level 2`() {
         var cluster = Cluster()
         let before = cluster.log.count
-        #expect(cluster.alter([.acl(Self.acl("a"))]) == [.invalidRequest])
+        expectEqual(cluster.alter([.acl(Self.acl("a"))]), [.invalidRequest])
         guard case .refused(let outcome) = cluster.run(Self.bootstrap("root")) else {
             Issue.record("a bootstrap user was created at level 1")
             return
         }
-        #expect(outcome.message?.contains("needs level 2") == true)
-        #expect(cluster.log.count == before)
+        expectEqual(outcome.message?.contains("needs level 2"), true)
+        expectEqual(cluster.log.count, before)
     }
 
     @Test func `records and commands are read as written, and refused when cut`() throws {
         for record in Self.records + [.bootstrapMark(user: "root", isSuperUser: true)] {
             let bytes = MetadataRecord.security(record).encoded()
-            #expect(try MetadataRecord(decoding: bytes) == .security(record))
+            try expectEqual(MetadataRecord(decoding: bytes), .security(record))
             for length in 0..<bytes.count {
                 #expect(throws: MalformedBytes.self) {
                     try MetadataRecord(decoding: bytes.prefix(length))
@@ -74,7 +75,7 @@ import Testing
         let alter = SecurityCommand.alter(changes: [Self.records, []], validateOnly: true)
         for request in [.security(alter), Self.bootstrap("root")] {
             let command = MetadataCommand(request, isRetry: true)
-            #expect(try MetadataCommand(decoding: command.encoded()) == command)
+            try expectEqual(MetadataCommand(decoding: command.encoded()), command)
         }
     }
 
@@ -90,15 +91,16 @@ import Testing
         let image = try MetadataImage(
             log: MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
         )
-        #expect(image.securityRecords == cluster.image.securityRecords)
-        #expect(image.securityRecordCount == 8 && cluster.image.securityRecordCount == 8)
-        #expect(image.users.names == ["alice", "former", "root"])
-        #expect(image.users.credentials(of: "alice") == [Self.credential(.sha512)])
-        #expect(image.users.names.filter(image.users.isBootstrapUser) == ["root"])
+        expectEqual(image.securityRecords, cluster.image.securityRecords)
+        expectEqual(image.securityRecordCount, 8)
+        expectEqual(cluster.image.securityRecordCount, 8)
+        expectEqual(image.users.names, ["alice", "former", "root"])
+        expectEqual(image.users.credentials(of: "alice"), [Self.credential(.sha512)])
+        expectEqual(image.users.names.filter(image.users.isBootstrapUser), ["root"])
         #expect(image.users.wasBootstrapped("former"))
-        #expect(image.acls.all == [Self.acl("b")])
-        #expect(image.quotas[Self.alice]?.all.map(\.value) == [0.5])
-        #expect(image.withoutUsers.securityRecords == Array(image.securityRecords.suffix(2)))
+        expectEqual(image.acls.all, [Self.acl("b")])
+        expectEqual(image.quotas[Self.alice]?.all.map(\.value), [0.5])
+        expectEqual(image.withoutUsers.securityRecords, Array(image.securityRecords.suffix(2)))
     }
 
     @Test func `a bootstrap user is created once, and is a super user until it is deleted`() {
@@ -107,7 +109,7 @@ import Testing
         cluster.alter([.credential(user: "root", Self.credential(fill: 9))])
         #expect(!cluster.image.users.isBootstrapUser("root"))
         for fill: UInt8 in [1, 5] { cluster.run(Self.bootstrap("root", fill: fill)) }
-        #expect(cluster.image.users.credential(of: "root", .sha256) == Self.credential(fill: 1))
+        expectEqual(cluster.image.users.credential(of: "root", .sha256), Self.credential(fill: 1))
         cluster.alter([
             .credential(user: "root", Self.credential(fill: 7)),
             .removeCredential(user: "root", .sha512),
@@ -126,7 +128,7 @@ import Testing
             .credential(user: "eve", Self.credential()),
             .bootstrapMark(user: "eve", isSuperUser: true),
         ])
-        #expect(codes == [.none, .invalidRequest])
+        expectEqual(codes, [.none, .invalidRequest])
         cluster.run(.security(.bootstrap(user: "eve", [Self.credential(.sha512)])))
         cluster.run(Self.bootstrap("ANONYMOUS"))
         #expect(!["eve", "ANONYMOUS"].contains(where: cluster.image.users.wasBootstrapped))
@@ -145,9 +147,9 @@ import Testing
         var cluster = cluster()
         let removal = [SecurityRecord.removeCredential(user: "alice", .sha256)]
         cluster.alter([.credential(user: "alice", Self.credential())])
-        #expect(cluster.alter(removal) == [.none])
-        #expect(cluster.alter(removal, isRetry: true) == [.none])
-        #expect(cluster.alter(removal) == [.resourceNotFound])
+        expectEqual(cluster.alter(removal), [.none])
+        expectEqual(cluster.alter(removal, isRetry: true), [.none])
+        expectEqual(cluster.alter(removal), [.resourceNotFound])
     }
 
     @Test func `unacceptable values are refused one by one`() {
@@ -160,20 +162,20 @@ import Testing
             .credential(user: "a", Self.credential(saltBytes: 0)),
             .credential(user: "a", Self.credential(saltBytes: 1_025)),
         ]
-        #expect(cluster.alter(credentials) == credentials.map { _ in .unacceptableCredential })
+        expectEqual(cluster.alter(credentials), credentials.map { _ in .unacceptableCredential })
         let others: [SecurityRecord] = [
             .acl(Self.acl("")), .acl(Self.acl(long)), .acl(Self.acl("a", of: long)),
             .acl(AclBinding(.allow, .anonymous, .alter, on: .cluster, "*")),
             .quota(Self.alice, .producerByteRate, .nan),
         ]
         let codes = cluster.alter(others + [.acl(Self.acl("a"))])
-        #expect(codes == others.map { _ in .invalidRequest } + [.none])
-        #expect(cluster.image.securityRecords == [.acl(Self.acl("a"))])
+        expectEqual(codes, others.map { _ in .invalidRequest } + [.none])
+        expectEqual(cluster.image.securityRecords, [.acl(Self.acl("a"))])
         let ids = ["x", "\u{f7ff}"].map { (letter: String) -> SecurityRecord in
             let id = String(repeating: letter, count: 32_767)
             return .acl(AclBinding(.allow, .anonymous, .read, on: .group, id))
         }
-        #expect(cluster.alter(ids) == [.none, .invalidRequest])
+        expectEqual(cluster.alter(ids), [.none, .invalidRequest])
     }
 
     @Test func `a change takes effect whole, and not at all if it is only validated`() {
@@ -182,7 +184,7 @@ import Testing
         let changes = [[good, .quota(Self.alice, .consumerByteRate, -1)], [good]]
         let before = cluster.log.count
         let result = cluster.run(.security(.alter(changes: changes, validateOnly: true)))
-        #expect(result.errorCodes == [.invalidRequest, .none])
+        expectEqual(result.errorCodes, [.invalidRequest, .none])
         cluster.run(.security(.alter(changes: [changes[0]], validateOnly: false)))
         #expect(cluster.image.quotas.isEmpty && cluster.log.count == before)
     }
@@ -197,12 +199,14 @@ import Testing
         let fitting =
             SecurityLimits.maxBytes / (MetadataRecord.security(user(0)).encoded().count - 2)
         let codes = cluster.alter((0...fitting).map { user($0) })
-        #expect(codes.firstIndex { $0 != .none } == fitting && codes.last == .policyViolation)
+        expectEqual(codes.firstIndex { $0 != .none }, fitting)
+        expectEqual(codes.last, .policyViolation)
         let removal = SecurityRecord.removeCredential(user: "10001" + padding, .sha512)
-        #expect(
-            cluster.alter([user(0, fill: 2), removal, user(fitting)]) == [.none, .none, .none]
+        expectEqual(
+            cluster.alter([user(0, fill: 2), removal, user(fitting)]),
+            [.none, .none, .none]
         )
-        #expect(cluster.alter([user(1)]) == [.policyViolation])
+        expectEqual(cluster.alter([user(1)]), [.policyViolation])
         cluster.run(Self.bootstrap(padding))
         #expect(cluster.image.users.isBootstrapUser(padding))
     }
@@ -212,32 +216,33 @@ import Testing
         let quotas = (0...QuotaTable.maxEntities).map {
             SecurityRecord.quota(QuotaEntity(user: .named("\($0)")), .producerByteRate, 1)
         }
-        #expect(cluster.alter(quotas).suffix(2) == [.none, .policyViolation])
+        expectEqual(cluster.alter(quotas).suffix(2), [.none, .policyViolation])
         let known = QuotaEntity(user: .named("0"))
-        #expect(cluster.alter([.quota(known, .consumerByteRate, 1)]) == [.none])
+        expectEqual(cluster.alter([.quota(known, .consumerByteRate, 1)]), [.none])
     }
 
     @Test func `the sample credential has the commonest shape and no stored byte`() {
         var cluster = cluster()
-        #expect(cluster.image.users.sampleCredential(.sha256) == nil)
+        expectNil(cluster.image.users.sampleCredential(.sha256))
         let rare = Self.credential(iterations: 8_192, saltBytes: 20)
         cluster.alter([.credential(user: "a", rare)])
         cluster.alter(["b", "c"].map { .credential(user: $0, Self.credential()) })
-        #expect(
-            cluster.image.users.sampleCredential(.sha256)?.salt == [UInt8](repeating: 0, count: 16)
+        expectEqual(
+            cluster.image.users.sampleCredential(.sha256)?.salt,
+            [UInt8](repeating: 0, count: 16)
         )
         cluster.alter([.credential(user: "b", rare)])
-        #expect(cluster.image.users.sampleCredential(.sha256)?.iterations == 8_192)
+        expectEqual(cluster.image.users.sampleCredential(.sha256)?.iterations, 8_192)
     }
 
     @Test func `clients wait while a restore commits the saved rules`() {
         var cluster = cluster()
         let restore = ClusterRestore(point: "1-1", epoch: 1, firstProducerID: 1)
         cluster.run(.bucket(.beginRestore(BucketClaim(incarnation: 2, token: .zero), restore)))
-        #expect(cluster.alter([.removeAcl(Self.acl("a"))]) == [.requestTimedOut])
+        expectEqual(cluster.alter([.removeAcl(Self.acl("a"))]), [.requestTimedOut])
         let step = BucketCommand.restoreConfigs([.security(.acl(Self.acl("a")))])
         cluster.run(.bucket(step))
-        #expect(cluster.image.acls.count == 1)
+        expectEqual(cluster.image.acls.count, 1)
         cluster.run(.bucket(.advanceRestore(to: .partitions)))
         cluster.alter([.removeAcl(Self.acl("a"))])
         cluster.run(.bucket(step))

@@ -1,6 +1,6 @@
 import Bytes
 import ClusterMetadata
-import TestSizes
+import TestSupport
 import Testing
 
 @Suite struct SnapshotTests {
@@ -17,14 +17,14 @@ import Testing
         var reader = MetadataSnapshotReader()
         for piece in pieces { _ = try reader.append(piece) }
         let restored = try reader.finish()
-        #expect(restored.position == Self.position)
+        expectEqual(restored.position, Self.position)
         return restored.image
     }
 
     @Test func `an empty image is one piece`() throws {
         let pieces = pieces(MetadataImage())
-        #expect(pieces.count == 1)
-        #expect(try restore(pieces).fingerprint == MetadataImage().fingerprint)
+        expectEqual(pieces.count, 1)
+        try expectEqual(restore(pieces).fingerprint, MetadataImage().fingerprint)
     }
 
     /// To replay all is to restore what was there at some point and replay the rest.
@@ -35,31 +35,32 @@ import Testing
         var whole = MetadataImage()
         for record in history.log[..<cut] { whole.replay(record) }
         var restored = try restore(pieces(whole))
-        #expect(restored.fingerprint == whole.fingerprint)
+        expectEqual(restored.fingerprint, whole.fingerprint)
         // The fingerprint is a snapshot itself: what both leave out shows only so.
         #expect(MetadataDelta(from: whole, to: restored).isEmpty)
-        #expect(restored.removedTopics == whole.removedTopics)
-        #expect(restored.brokers == whole.brokers && restored.brokerConfigs == whole.brokerConfigs)
-        #expect(restored.nextGroupID == whole.nextGroupID)
-        #expect(restored.nextProducerID == whole.nextProducerID)
-        #expect(restored.nextBrokerEpoch == whole.nextBrokerEpoch)
+        expectEqual(restored.removedTopics, whole.removedTopics)
+        expectEqual(restored.brokers, whole.brokers)
+        expectEqual(restored.brokerConfigs, whole.brokerConfigs)
+        expectEqual(restored.nextGroupID, whole.nextGroupID)
+        expectEqual(restored.nextProducerID, whole.nextProducerID)
+        expectEqual(restored.nextBrokerEpoch, whole.nextBrokerEpoch)
         for record in history.log[cut...] {
             whole.replay(record)
             // Read back from its bytes, as a log has it.
             restored.replay(try MetadataRecord(decoding: record.encoded()))
         }
-        #expect(restored.fingerprint == whole.fingerprint)
-        #expect(restored.loads == whole.loads.filter { restored.loads[$0.key] != nil })
-        #expect(whole.fingerprint == history.image.fingerprint)
-        #expect(restored.partitionCount == whole.partitionCount)
-        #expect(restored.groups.count == whole.groups.count)
+        expectEqual(restored.fingerprint, whole.fingerprint)
+        expectEqual(restored.loads, whole.loads.filter { restored.loads[$0.key] != nil })
+        expectEqual(whole.fingerprint, history.image.fingerprint)
+        expectEqual(restored.partitionCount, whole.partitionCount)
+        expectEqual(restored.groups.count, whole.groups.count)
         var names: [UInt64: String] = [:]
         for topic in restored.sortedTopics {
             for partition in topic.partitions { names[partition.groupID] = topic.name }
         }
-        #expect(names.count == restored.groups.count)
+        expectEqual(names.count, restored.groups.count)
         for (group, name) in names {
-            #expect(restored.groups[group].flatMap { restored.topicNames[$0.topicID] } == name)
+            expectEqual(restored.groups[group].flatMap { restored.topicNames[$0.topicID] }, name)
         }
     }
 
@@ -71,10 +72,10 @@ import Testing
         let snapshot = MetadataRecord.snapshot(of: image, at: Self.position)
         let rest = history.log[cut...]
         let begun = try MetadataImage(log: snapshot + rest)
-        #expect(begun.fingerprint == history.image.fingerprint)
+        expectEqual(begun.fingerprint, history.image.fingerprint)
         // Who has all of it already passes it over.
         let whole = try MetadataImage(log: history.log[..<cut] + snapshot + rest)
-        #expect(whole.fingerprint == history.image.fingerprint)
+        expectEqual(whole.fingerprint, history.image.fingerprint)
     }
 
     @Test func `a log that begins with a part of a snapshot is refused`() throws {
@@ -103,9 +104,9 @@ import Testing
         let pieces = pieces(cluster.image)
         #expect(pieces.count > 10)
         #expect(pieces.allSatisfy { $0.count < MetadataSnapshot.pieceBytes + 4_096 })
-        #expect(try restore(pieces).fingerprint == cluster.image.fingerprint)
+        try expectEqual(restore(pieces).fingerprint, cluster.image.fingerprint)
         let restored = try restore(pieces)
-        #expect(restored.topicConfusable(with: "topic_7") == "topic.7")
+        expectEqual(restored.topicConfusable(with: "topic_7"), "topic.7")
     }
 
     @Test func `pieces are taken once, in order, of one snapshot, and all of them`() throws {
@@ -126,12 +127,12 @@ import Testing
         var other = MetadataSnapshotWriter(cluster.image, at: .init(index: 78, term: 3))
         _ = other.next()
         let next = other.next()
-        let second = try #require(next)
+        let second = try unwrap(next)
         #expect(throws: MetadataSnapshotError.self) { try restore([pieces[0], second]) }
     }
 
     @Test func `any flipped bit is seen`() throws {
-        let piece = try #require(pieces(Workload.history(seed: 5, commands: 60).image).first)
+        let piece = try unwrap(pieces(Workload.history(seed: 5, commands: 60).image).first)
         for place in 0..<piece.count {
             var bytes = piece.array
             bytes[place] ^= 1 << UInt8(place % 8)

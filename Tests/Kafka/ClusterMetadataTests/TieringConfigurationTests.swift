@@ -1,5 +1,6 @@
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import ClusterMetadata
@@ -56,7 +57,7 @@ import Testing
     @Test func `without an object store it cannot be switched on`() {
         var cluster = Cluster(hasStore: false)
         #expect(cluster.create("t", [Self.enable: "true"]).contains("object.store.url"))
-        #expect(cluster.create("t", [Self.enable: "false"]) == "")
+        expectEqual(cluster.create("t", [Self.enable: "false"]), "")
         #expect(cluster.alter("t", [Self.enable: "TRUE"]).contains("object.store.url"))
         let error = #expect(throws: MetadataError.self) {
             try cluster.controller.alterBrokerConfigs(
@@ -64,60 +65,64 @@ import Testing
                 validateOnly: false
             )
         }
-        #expect(error?.message.contains("object.store.url") == true)
+        expectEqual(error?.message.contains("object.store.url"), true)
     }
 
     @Test func `the broker's own topics are never tiered`() {
         var cluster = Cluster(defaults: ["log.remote.storage.enable": "true"])
-        #expect(cluster.create("__consumer_offsets", [:]) == "")
+        expectEqual(cluster.create("__consumer_offsets", [:]), "")
         #expect(cluster.alter("__consumer_offsets", [Self.enable: "true"]).contains("never tiered"))
-        #expect(cluster.alter("__consumer_offsets", [Self.enable: "false"]) == "")
+        expectEqual(cluster.alter("__consumer_offsets", [Self.enable: "false"]), "")
     }
 
     @Test(arguments: ["bytes", "ms"])
     func `a local limit lies within the whole log's`(unit: String) {
         let (local, total) = ("local.retention.\(unit)", "retention.\(unit)")
         var cluster = Cluster()
-        #expect(cluster.create("t", [Self.enable: "true", total: "100", local: "100"]) == "")
+        expectEqual(cluster.create("t", [Self.enable: "true", total: "100", local: "100"]), "")
         #expect(cluster.alter("t", [local: "101"]).hasPrefix(local))
         #expect(cluster.alter("t", [local: "-1"]).hasPrefix(local))
         #expect(cluster.alter("t", [total: "99"]).hasPrefix(local))
-        #expect(cluster.alter("t", [total: "-1", local: "-1"]) == "")
-        #expect(cluster.alter("t", [local: "5"]) == "")
+        expectEqual(cluster.alter("t", [total: "-1", local: "-1"]), "")
+        expectEqual(cluster.alter("t", [local: "5"]), "")
         #expect(cluster.alter("t", ["remote.log.copy.disable": "true"]).contains("must be -2"))
-        #expect(cluster.alter("t", ["remote.log.copy.disable": "true", local: "-2"]) == "")
-        #expect(cluster.create("untiered", [total: "1", local: "2"]) == "")
+        expectEqual(cluster.alter("t", ["remote.log.copy.disable": "true", local: "-2"]), "")
+        expectEqual(cluster.create("untiered", [total: "1", local: "2"]), "")
     }
 
     @Test func `an inherited local limit refuses no topic`() {
         var cluster = Cluster(defaults: [
             "log.remote.storage.enable": "true", "log.local.retention.ms": "3600000",
         ])
-        #expect(cluster.create("t", ["retention.ms": "1000"]) == "")
+        expectEqual(cluster.create("t", ["retention.ms": "1000"]), "")
     }
 
     @Test(arguments: [[:], ["log.remote.storage.enable": "true"]])
     func `switching it off needs the consent to delete`(defaults: [String: String]) {
         var cluster = Cluster(defaults: defaults)
-        #expect(cluster.create("t", defaults.isEmpty ? [Self.enable: "true"] : [:]) == "")
+        expectEqual(cluster.create("t", defaults.isEmpty ? [Self.enable: "true"] : [:]), "")
         #expect(
             cluster.alter("t", [Self.enable: "false"]).contains("remote.log.delete.on.disable=true")
         )
         if defaults.isEmpty { #expect(cluster.alter("t", [Self.enable: nil]) != "") }
-        #expect(
-            cluster.alter("t", [Self.enable: "false", "remote.log.delete.on.disable": "true"]) == ""
+        expectEqual(
+            cluster.alter("t", [Self.enable: "false", "remote.log.delete.on.disable": "true"]),
+            ""
         )
     }
 
     @Test func `only a topic's own values delete its remote records`() {
         let consent = ["remote.log.delete.on.disable": "true"]
         let on = ["log.remote.storage.enable": "true"]
-        #expect(Self.tiering(consent, broker: on).mode == .uploading)
-        #expect(Self.tiering(consent, broker: [:]).mode == .notUploading)
-        #expect(Self.tiering([Self.enable: "false"], broker: on).mode == .notUploading)
-        #expect(Self.tiering(["remote.log.copy.disable": "true"], broker: on).mode == .notUploading)
+        expectEqual(Self.tiering(consent, broker: on).mode, .uploading)
+        expectEqual(Self.tiering(consent, broker: [:]).mode, .notUploading)
+        expectEqual(Self.tiering([Self.enable: "false"], broker: on).mode, .notUploading)
+        expectEqual(
+            Self.tiering(["remote.log.copy.disable": "true"], broker: on).mode,
+            .notUploading
+        )
         let off = consent.merging([Self.enable: "false"]) { $1 }
-        #expect(Self.tiering(off, broker: on).mode == .deletingRemote)
+        expectEqual(Self.tiering(off, broker: on).mode, .deletingRemote)
     }
 
     @Test(arguments: ["bytes", "ms"])
@@ -127,27 +132,28 @@ import Testing
         var held = Cluster(at: .level3)
         #expect(held.create("t", topic).contains("needs level 4"))
         var cluster = Cluster(at: .level4)
-        #expect(cluster.create("t", topic) == "")
+        expectEqual(cluster.create("t", topic), "")
         #expect(cluster.alter("t", [lag: "101"]).hasPrefix(lag))
         #expect(cluster.alter("t", [lag: "-2"]).hasPrefix(lag))
         #expect(cluster.alter("t", [local: "99"]).hasPrefix(lag))
-        #expect(cluster.alter("t", [local: "99", lag: "-1"]) == "")
+        expectEqual(cluster.alter("t", [local: "99", lag: "-1"]), "")
     }
 
     @Test func `a copy lag of 0 waits for nothing, and one of -1 for local retention`() {
         let (bytes, milliseconds) = ("remote.copy.lag.bytes", "remote.copy.lag.ms")
-        #expect(Self.tiering([bytes: "5"]).copyLag == nil)
-        #expect(Self.tiering([bytes: "0", milliseconds: "5"]).copyLag == nil)
+        expectNil(Self.tiering([bytes: "5"]).copyLag)
+        expectNil(Self.tiering([bytes: "0", milliseconds: "5"]).copyLag)
         let local = ["local.retention.ms": "9"]
         for inherited in ["-1", "10"] {
             let lag = Self.tiering(local, broker: ["log." + milliseconds: inherited]).copyLag
-            #expect(lag == .init(bytes: -1, milliseconds: 9))
+            expectEqual(lag, .init(bytes: -1, milliseconds: 9))
         }
     }
 
     @Test func `a local limit of -2 is the whole log's`() {
         let tiering = Self.tiering(["retention.bytes": "-7", "retention.ms": "9"])
-        #expect(tiering.localBytes == -1 && tiering.localMilliseconds == 9)
-        #expect(Self.tiering([:], broker: ["log.local.retention.bytes": "0"]).localBytes == 0)
+        expectEqual(tiering.localBytes, -1)
+        expectEqual(tiering.localMilliseconds, 9)
+        expectEqual(Self.tiering([:], broker: ["log.local.retention.bytes": "0"]).localBytes, 0)
     }
 }

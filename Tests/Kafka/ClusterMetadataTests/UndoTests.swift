@@ -1,6 +1,7 @@
 import Bytes
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import ClusterMetadata
@@ -35,22 +36,22 @@ import Testing
     }
 
     private mutating func undo(_ act: Int64, as name: String? = nil) {
-        #expect(cluster.run(.undo(.begin(act: act, name: name))).outcome == .done)
+        expectEqual(cluster.run(.undo(.begin(act: act, name: name))).outcome, .done)
         for each in acts where each >= act { cluster.run(.undo(.finish(act: each))) }
     }
 
     /// The log, its bytes and a snapshot all make the image that was decided.
     private func checkReplay() throws {
         let decoded = try cluster.log.map { try MetadataRecord(decoding: $0.encoded()) }
-        #expect(try MetadataImage(log: decoded).fingerprint == cluster.image.fingerprint)
+        try expectEqual(MetadataImage(log: decoded).fingerprint, cluster.image.fingerprint)
         let restored = try MetadataImage(
             log: MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
         )
-        #expect(restored.fingerprint == cluster.image.fingerprint)
-        #expect(restored.undo.all == cluster.image.undo.all)
-        #expect(
-            restored.storedTopics.map(\.directoryName)
-                == cluster.image.storedTopics.map(\.directoryName)
+        expectEqual(restored.fingerprint, cluster.image.fingerprint)
+        expectEqual(restored.undo.all, cluster.image.undo.all)
+        expectEqual(
+            restored.storedTopics.map(\.directoryName),
+            cluster.image.storedTopics.map(\.directoryName)
         )
     }
 
@@ -59,29 +60,32 @@ import Testing
         let before = cluster.image
         cluster.run(.deleteTopics([Cluster.id(1)]))
         let (image, name) = (cluster.image, MetadataImage.keptName(of: Cluster.id(1)))
-        #expect(image.topic("t") == nil && image.topic(name) == nil)
-        #expect(image.topic(Cluster.id(1)) == nil && image.group(of: name, 0) == nil)
+        expectNil(image.topic("t"))
+        expectNil(image.topic(name))
+        expectNil(image.topic(Cluster.id(1)))
+        expectNil(image.group(of: name, 0))
         #expect(image.allTopics.isEmpty && image.topicCount == 0 && image.topicNames.isEmpty)
-        #expect(image.allGroups == before.allGroups)
+        expectEqual(image.allGroups, before.allGroups)
         let delta = MetadataDelta(from: before, to: image)
-        #expect(delta.deletedTopics.map(\.name) == ["t"] && delta.renamedTopics.count == 1)
+        expectEqual(delta.deletedTopics.map(\.name), ["t"])
+        expectEqual(delta.renamedTopics.count, 1)
         #expect(delta.removedTopics.isEmpty && delta.removed(from: 1).isEmpty)
-        #expect(cluster.run(.deleteTopics([Cluster.id(1)]), isRetry: true).outcome == .done)
+        expectEqual(cluster.run(.deleteTopics([Cluster.id(1)]), isRetry: true).outcome, .done)
         try checkReplay()
     }
 
     @Test mutating func `a name that was used again is refused, and another is reserved`() throws {
         cluster.run(.deleteTopics([Cluster.id(1)]))
         cluster.create("t", number: 2)
-        #expect(cluster.image.topic("t")?.directoryName == "t~\(Cluster.id(2))")
-        #expect(cluster.run(.undo(.begin(act: 1, name: "t"))).code == .topicAlreadyExists)
+        expectEqual(cluster.image.topic("t")?.directoryName, "t~\(Cluster.id(2))")
+        expectEqual(cluster.run(.undo(.begin(act: 1, name: "t"))).code, .topicAlreadyExists)
         cluster.run(.undo(.begin(act: 1, name: "old")))
-        #expect(cluster.create("old", number: 3)?.code == .topicAlreadyExists)
+        expectEqual(cluster.create("old", number: 3)?.code, .topicAlreadyExists)
         try checkReplay()
         cluster.run(.undo(.finish(act: 1)))
-        let back = try #require(cluster.image.topic("old"))
+        let back = try unwrap(cluster.image.topic("old"))
         #expect(back.id == Cluster.id(1) && back.directoryName == "t" && acts.isEmpty)
-        #expect(cluster.image.groups[back.partitions[2].groupID]?.topic == "old")
+        expectEqual(cluster.image.groups[back.partitions[2].groupID]?.topic, "old")
         try checkReplay()
     }
 
@@ -94,14 +98,15 @@ import Testing
         #expect(acts == [1, 2] && !cluster.image.undo.isFinal(1))
         cluster.now = Self.day
         cluster.run(.undo(.expire))
-        #expect(acts == [2] && cluster.image.removedTopics == [Cluster.id(1)])
+        expectEqual(acts, [2])
+        expectEqual(cluster.image.removedTopics, [Cluster.id(1)])
         #expect(cluster.image.undo.isFinal(1) && !cluster.image.undo.isFinal(3))
     }
 
     @Test mutating func `with undo off, or below its level, nothing is kept`() {
         deleteRecords()
         setDefault("undo.retention.ms", "0")
-        #expect(deleteRecords() == .act(0))
+        expectEqual(deleteRecords(), .act(0))
         cluster.run(.deleteTopics([Cluster.id(1)]))
         #expect(acts.isEmpty && cluster.image.partitionCount == 0)
 
@@ -119,21 +124,23 @@ import Testing
         cluster.create("u", number: 2, partitions: 3)
         cluster.create("stays", number: 3, partitions: 3)
         cluster.run(.deleteTopics([Cluster.id(1), Cluster.id(2)]))
-        #expect(cluster.create("huge", number: 4, partitions: 8)?.code == .invalidPartitions)
-        #expect(acts == [1, 2])
-        #expect(cluster.create("new", number: 5, partitions: 4) == .done)
-        #expect(acts == [2] && cluster.image.undo.recentlyEnded.last?.ending == .partitionLimit)
+        expectEqual(cluster.create("huge", number: 4, partitions: 8)?.code, .invalidPartitions)
+        expectEqual(acts, [1, 2])
+        expectEqual(cluster.create("new", number: 5, partitions: 4), .done)
+        expectEqual(acts, [2])
+        expectEqual(cluster.image.undo.recentlyEnded.last?.ending, .partitionLimit)
         let growth = MetadataCommand.PartitionGrowth(topic: "new", count: 7)
-        #expect(cluster.run(.createPartitions([growth], validateOnly: true)).outcome == .done)
-        #expect(acts == [2])
-        #expect(cluster.run(.createPartitions([growth], validateOnly: false)).outcome == .done)
+        expectEqual(cluster.run(.createPartitions([growth], validateOnly: true)).outcome, .done)
+        expectEqual(acts, [2])
+        expectEqual(cluster.run(.createPartitions([growth], validateOnly: false)).outcome, .done)
         #expect(acts.isEmpty && cluster.image.partitionCount == 10)
     }
 
     @Test mutating func `one request's deletions are one act, and a day of them a bounded number`()
     {
-        #expect(
-            [1, 2, 3, 1].map { deleteRecords(on: $0) } == [.act(1), .act(1), .act(1), .act(2)]
+        expectEqual(
+            [1, 2, 3, 1].map { deleteRecords(on: $0) },
+            [.act(1), .act(1), .act(1), .act(2)]
         )
         for _ in 0..<2_880 {
             cluster.now += 30_000
@@ -150,13 +157,13 @@ import Testing
         set("retention.ms", "\(Self.day)")
         deleteRecords()
         set("retention.bytes", "7")
-        #expect(configuration?.retention == .init(act: 3, milliseconds: 30 * Self.day, bytes: -1))
+        expectEqual(configuration?.retention, .init(act: 3, milliseconds: 30 * Self.day, bytes: -1))
         try checkReplay()
         undo(2)
-        #expect(acts == [1])
-        #expect(cluster.image.topic("t")?.configs == ["retention.ms": "\(Self.day)"])
+        expectEqual(acts, [1])
+        expectEqual(cluster.image.topic("t")?.configs, ["retention.ms": "\(Self.day)"])
         undo(1)
-        #expect(cluster.image.topic("t")?.configs == ["retention.ms": "\(30 * Self.day)"])
+        expectEqual(cluster.image.topic("t")?.configs, ["retention.ms": "\(30 * Self.day)"])
         #expect(acts.isEmpty && configuration?.retention == nil)
     }
 
@@ -164,9 +171,9 @@ import Testing
         cluster.create("u", number: 2)
         set("retention.ms", "\(30 * Self.day)")
         setDefault("log.retention.ms", "7")
-        #expect(cluster.image.undo.all.map(\.topic) == ["u"])
+        expectEqual(cluster.image.undo.all.map(\.topic), ["u"])
         undo(1)
-        #expect(cluster.image.topic("u")?.configs == ["retention.ms": "\(7 * Self.day)"])
+        expectEqual(cluster.image.topic("u")?.configs, ["retention.ms": "\(7 * Self.day)"])
     }
 
     @Test mutating func `a majority's shorter setting is an act, and one node's is not`() {
@@ -177,23 +184,23 @@ import Testing
             let epoch = cluster.image.broker(node)?.epoch ?? 0
             cluster.run(.security(.declare(policy, node: node, epoch: epoch, members: 3)))
         }
-        #expect(configuration?.retention?.milliseconds == 7 * Self.day)
+        expectEqual(configuration?.retention?.milliseconds, 7 * Self.day)
     }
 
     @Test mutating func `turning compaction on makes a copy, which the undo names`() throws {
         set("cleanup.policy", "compact")
-        let copy = try #require(
+        let copy = try unwrap(
             configuration?.copies.first.flatMap { cluster.image.storedTopic($0) }
         )
         #expect(copy.isKept && copy.partitions.count == 3)
-        #expect(cluster.image.undoConfiguration(of: copy).copyOf == Cluster.id(1))
+        expectEqual(cluster.image.undoConfiguration(of: copy).copyOf, Cluster.id(1))
         setDefault("log.cleanup.policy", "compact")
-        #expect(acts == [1])
+        expectEqual(acts, [1])
         try checkReplay()
         undo(1, as: "before")
         for name in ["t", "before"] {
-            let topic = try #require(cluster.image.topic(name))
-            #expect(cluster.image.clusterConfiguration(of: topic).compaction == nil)
+            let topic = try unwrap(cluster.image.topic(name))
+            expectNil(cluster.image.clusterConfiguration(of: topic).compaction)
         }
     }
 
@@ -203,16 +210,16 @@ import Testing
         deleteRecords()
         deleteRecords()
         cluster.run(.undo(.purge(act: 3)))
-        #expect(cluster.image.undo.all.map(\.isPurging) == [true, true, true, false])
+        expectEqual(cluster.image.undo.all.map(\.isPurging), [true, true, true, false])
         #expect(cluster.image.partitionCount == 3 && cluster.image.undo.isFinal(3))
-        #expect(cluster.run(.undo(.begin(act: 3, name: nil))).code == .invalidRequest)
+        expectEqual(cluster.run(.undo(.begin(act: 3, name: nil))).code, .invalidRequest)
     }
 
     @Test mutating func `an undo never lowers a limit that was raised since, and makes no act`() {
         set("retention.ms", "7")
         set("retention.ms", "-1")
         undo(1)
-        #expect(cluster.image.topic("t")?.configs == ["retention.ms": "-1"])
+        expectEqual(cluster.image.topic("t")?.configs, ["retention.ms": "-1"])
         set("cleanup.policy", "compact")
         set("retention.ms", "7")
         undo(2)
@@ -223,10 +230,13 @@ import Testing
         set("retention.ms", "7")
         cluster.now += 1
         set("cleanup.policy", "compact,delete")
-        let copy = try #require(
+        let copy = try unwrap(
             configuration?.copies.first.flatMap { cluster.image.storedTopic($0) }
         )
-        #expect(cluster.image.clusterConfiguration(of: copy).retentionMilliseconds == 7 * Self.day)
+        expectEqual(
+            cluster.image.clusterConfiguration(of: copy).retentionMilliseconds,
+            7 * Self.day
+        )
     }
 
     @Test mutating func `one request that compacts and shortens is undone as one`() {
@@ -235,10 +245,11 @@ import Testing
         ]
         cluster.run(.alterTopicConfigs(topic: "t", changes, validateOnly: false))
         cluster.run(.undo(.begin(act: 2, name: "before")))
-        #expect(
-            cluster.image.undo.all.map(\.state) == [.undoing(name: nil), .undoing(name: "before")]
+        expectEqual(
+            cluster.image.undo.all.map(\.state),
+            [.undoing(name: nil), .undoing(name: "before")]
         )
-        #expect(cluster.image.topic("t")?.configs == [:])
+        expectEqual(cluster.image.topic("t")?.configs, [:])
     }
 
     @Test mutating func `a deletion is not final while a copy of its topic is returning`() {
@@ -246,7 +257,7 @@ import Testing
         cluster.run(.undo(.begin(act: 1, name: "before")))
         cluster.run(.deleteTopics([Cluster.id(1)]))
         cluster.run(.undo(.yield(act: 2)))
-        #expect(acts == [1, 2])
+        expectEqual(acts, [1, 2])
     }
 
     private static func marker(of producer: Int64) -> DeferredMarker {
@@ -263,11 +274,12 @@ import Testing
         try checkReplay()
         let snapshot = MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
         let restored = try MetadataImage(log: snapshot).undo.deferredMarkers(of: 1)
-        #expect(restored == [7, 8].map(Self.marker))
+        expectEqual(restored, [7, 8].map(Self.marker))
         cluster.run(.undo(.finish(act: 1, markers: 1)))
-        #expect(acts == [1])
+        expectEqual(acts, [1])
         cluster.run(.undo(.finish(act: 1, markers: 2)))
-        #expect(acts == [] && cluster.image.undo.deferredMarkers(of: 1) == [])
+        expectEqual(acts, [])
+        expectEqual(cluster.image.undo.deferredMarkers(of: 1), [])
         // Its coordinator must find the topic under its name instead.
         #expect(cluster.run(.undo(.deferMarker(act: 1, Self.marker(of: 9)))).outcome != .done)
     }
@@ -276,7 +288,7 @@ import Testing
         cluster.run(.deleteTopics([Cluster.id(1)]))
         let markers = (0...Int64(DeferredMarker.limit)).map(Self.marker)
         for marker in markers { cluster.run(.undo(.deferMarker(act: 1, marker))) }
-        #expect(cluster.image.undo.deferredMarkers(of: 1) == markers.dropLast())
+        expectEqual(cluster.image.undo.deferredMarkers(of: 1), markers.dropLast())
     }
 
     @Test func `commands keep their principal, and those without one their old bytes`() throws {
@@ -288,10 +300,10 @@ import Testing
         ]
         for undo in commands {
             var command = MetadataCommand(.undo(undo))
-            #expect(command.encoded().array.first == 0)
+            expectEqual(command.encoded().array.first, 0)
             command.principal = "User:alice"
-            #expect(try MetadataCommand(decoding: command.encoded()) == command)
+            try expectEqual(MetadataCommand(decoding: command.encoded()), command)
         }
-        #expect(try MetadataResult(decoding: MetadataResult.act(7).encoded()) == .act(7))
+        try expectEqual(MetadataResult(decoding: MetadataResult.act(7).encoded()), .act(7))
     }
 }

@@ -1,7 +1,7 @@
 import Coordinators
 import KafkaMessages
 import Platform
-import TestSizes
+import TestSupport
 import Testing
 
 private func topic(_ number: Int) -> KafkaUUID { KafkaUUID(high: 1, low: UInt64(number)) }
@@ -55,13 +55,17 @@ extension AssignmentInput {
     func `members without existing topics get an empty assignment`(assignor: Assignor) {
         #expect(assignor.assign(AssignmentInput([], counts: [3])).isEmpty)
         let members = [Member(id: "x", topics: []), Member(id: "y", topics: [a, topic(9)])]
-        #expect(assignor.assign(AssignmentInput(members, counts: [0, 4])) == ["x": [:], "y": [:]])
+        expectEqual(
+            assignor.assign(AssignmentInput(members, counts: [0, 4])),
+            ["x": [:], "y": [:]]
+        )
     }
 
     @Test func `range gives the same partitions of equally large topics to one member`() {
         let members = ["z", "x", "y"].map { Member(id: $0, topics: [a, b]) }
-        #expect(
-            Assignor.range.assign(AssignmentInput(members, counts: [5, 5])) == [
+        expectEqual(
+            Assignor.range.assign(AssignmentInput(members, counts: [5, 5])),
+            [
                 "x": [a: [0, 1], b: [0, 1]], "y": [a: [2, 3], b: [2, 3]], "z": [a: [4], b: [4]],
             ]
         )
@@ -72,9 +76,9 @@ extension AssignmentInput {
             Member(id: "x", topics: [a, a]), Member(id: "y", topics: [a, b]),
             Member(id: "z", topics: [b]),
         ]
-        #expect(
-            Assignor.range.assign(AssignmentInput(members, counts: [3, 1]))
-                == ["x": [a: [0, 1]], "y": [a: [2], b: [0]], "z": [:]]
+        expectEqual(
+            Assignor.range.assign(AssignmentInput(members, counts: [3, 1])),
+            ["x": [a: [0, 1]], "y": [a: [2], b: [0]], "z": [:]]
         )
     }
 
@@ -84,9 +88,9 @@ extension AssignmentInput {
             Member(id: "dynamic", topics: [a]), Member(id: two, instanceID: "2", topics: [a]),
             Member(id: one, instanceID: "1", topics: [a]),
         ]
-        #expect(
-            Assignor.range.assign(AssignmentInput(members, counts: [4]))
-                == [one: [a: [0, 1]], two: [a: [2]], "dynamic": [a: [3]]]
+        expectEqual(
+            Assignor.range.assign(AssignmentInput(members, counts: [4])),
+            [one: [a: [0, 1]], two: [a: [2]], "dynamic": [a: [3]]]
         )
     }
 
@@ -100,7 +104,7 @@ extension AssignmentInput {
             return Member(id: "m\(index)", topics: [a], current: [a: Array(start..<next)])
         }
         let target = Assignor.uniform.assign(AssignmentInput(members, counts: [next]))
-        for member in members { #expect(target[member.id] == member.current) }
+        for member in members { expectEqual(target[member.id], member.current) }
     }
 
     @Test func `uniform drops partitions that are gone, unsubscribed or claimed twice`() {
@@ -108,9 +112,9 @@ extension AssignmentInput {
             Member(id: "x", topics: [a], current: [a: [-1, 0, 0, 7], b: [0], topic(9): [0]]),
             Member(id: "y", topics: [a], current: [a: [0]]),
         ]
-        #expect(
-            Assignor.uniform.assign(AssignmentInput(members, counts: [2, 1]))
-                == ["x": [a: [0]], "y": [a: [1]]]
+        expectEqual(
+            Assignor.uniform.assign(AssignmentInput(members, counts: [2, 1])),
+            ["x": [a: [0]], "y": [a: [1]]]
         )
     }
 
@@ -120,7 +124,7 @@ extension AssignmentInput {
             Member(id: "y", topics: [a, b]),
         ]
         let target = Assignor.uniform.assign(AssignmentInput(members, counts: [4, 4]))
-        #expect(target["y"] == [a: [2, 3], b: [2, 3]])
+        expectEqual(target["y"], [a: [2, 3], b: [2, 3]])
     }
 
     @Test func `uniform passes load on through a member that subscribes to both topics`() {
@@ -129,7 +133,7 @@ extension AssignmentInput {
             Member(id: "y", topics: [a, b], current: [b: [0, 1, 2]]), Member(id: "z", topics: [b]),
         ]
         let target = Assignor.uniform.assign(AssignmentInput(members, counts: [6, 3]))
-        #expect(members.map { load(target[$0.id]) } == [4, 3, 2])
+        expectEqual(members.map { load(target[$0.id]) }, [4, 3, 2])
     }
 
     @Test func `500 members take 10,000 partitions from one in equal shares`() {
@@ -142,7 +146,7 @@ extension AssignmentInput {
         input.members += (1..<500).map { Member(id: "m\($0)", topics: topics) }
         let target = Assignor.uniform.assign(input)
         #expect(target.count == 500 && target.values.allSatisfy { load($0) == 20 })
-        #expect(input.moves(to: target) == 9980)
+        expectEqual(input.moves(to: target), 9980)
     }
 
     @Test(arguments: Assignor.allCases, [true, false])
@@ -160,13 +164,13 @@ extension AssignmentInput {
                 #expect(isComplete(target, for: input), place)
                 if assignor == .uniform {
                     #expect(isBalanced(target, for: input), place)
-                    if alike { #expect(input.moves(to: target) == fewestMoves(input), place) }
+                    if alike { expectEqual(input.moves(to: target), fewestMoves(input), place) }
                 }
                 input.members.shuffle(using: &random)
                 for index in input.members.indices { input.members[index].topics.reverse() }
-                #expect(assignor.assign(input) == target, place)
+                expectEqual(assignor.assign(input), target, place)
                 input.adopt(target)
-                #expect(assignor.assign(input) == target, place)
+                expectEqual(assignor.assign(input), target, place)
             }
         }
     }

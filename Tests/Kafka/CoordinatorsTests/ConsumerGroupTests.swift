@@ -4,6 +4,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import ServerDefaults
+import TestSupport
 import Testing
 
 private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
@@ -15,7 +16,7 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
     private func startRevocation() throws -> NamedPartitions {
         try coordinator.ask(.join("a"))
         try coordinator.ask(.join("b"))
-        return try #require(try coordinator.poll("a").assignment)
+        return try unwrap(try coordinator.poll("a").assignment)
     }
 
     // MARK: Reconciliation
@@ -24,12 +25,15 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
         throws
     {
         let joined = try coordinator.ask(.join("a"))
-        #expect(joined.code == ErrorCode.none && joined.member == "a")
-        #expect(joined.epoch == 2 && joined.interval == 5_000 && joined.assignment == all)
+        expectEqual(joined.code, ErrorCode.none)
+        expectEqual(joined.member, "a")
+        expectEqual(joined.epoch, 2)
+        expectEqual(joined.interval, 5_000)
+        expectEqual(joined.assignment, all)
         let written = coordinator.log.count
-        #expect(try coordinator.poll("a", owning: all).assignment == nil)
-        #expect(try coordinator.poll("a").epoch == 2)
-        #expect(coordinator.log.count == written)
+        try expectNil(coordinator.poll("a", owning: all).assignment)
+        try expectEqual(coordinator.poll("a").epoch, 2)
+        expectEqual(coordinator.log.count, written)
     }
 
     @Test func `records have Kafka's key types, in one write`() throws {
@@ -37,46 +41,46 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
         let token = coordinator.send(.join("a"))
         #expect(coordinator.isWaiting(token) && coordinator.underWay.count == 1)
         coordinator.commit()
-        #expect(coordinator.log.map { $0.key.array[1] } == [5, 3, 7, 6, 8])
-        #expect(coordinator.log[0].key.array == [0, 5, 0, 1, 103, 0, 1, 97])
+        expectEqual(coordinator.log.map { $0.key.array[1] }, [5, 3, 7, 6, 8])
+        expectEqual(coordinator.log[0].key.array, [0, 5, 0, 1, 103, 0, 1, 97])
         let assignment: ConsumerGroupCurrentMemberAssignmentValue =
-            try Embedded.decode(try #require(coordinator.log[4].value))
-        #expect(assignment.assignedPartitions.map(\.assignmentEpochs) == [[2, 2, 2, 2]])
+            try Embedded.decode(try unwrap(coordinator.log[4].value))
+        expectEqual(assignment.assignedPartitions.map(\.assignmentEpochs), [[2, 2, 2, 2]])
     }
 
     @Test func `a partition moves only after its owner has confirmed the revocation`() throws {
         let kept = try startRevocation()
-        #expect(kept["t"]?.count == 2)
-        #expect(try coordinator.described("a").memberEpoch == 2)
+        expectEqual(kept["t"]?.count, 2)
+        try expectEqual(coordinator.described("a").memberEpoch, 2)
         try coordinator.poll("a", owning: all)
         try coordinator.poll("a")
-        #expect(try coordinator.poll("b").assignment == nil)
-        #expect(try coordinator.described().groupState == "Reconciling")
-        #expect(try coordinator.poll("a", owning: kept).epoch == 3)
-        let moved = try #require(try coordinator.poll("b").assignment?["t"])
-        #expect((moved + (kept["t"] ?? [])).sorted() == [0, 1, 2, 3])
-        #expect(try coordinator.described().groupState == "Stable")
+        try expectNil(coordinator.poll("b").assignment)
+        try expectEqual(coordinator.described().groupState, "Reconciling")
+        try expectEqual(coordinator.poll("a", owning: kept).epoch, 3)
+        let moved = try unwrap(try coordinator.poll("b").assignment?["t"])
+        expectEqual((moved + (kept["t"] ?? [])).sorted(), [0, 1, 2, 3])
+        try expectEqual(coordinator.described().groupState, "Stable")
     }
 
     @Test func `a member that missed a response within its epoch gets the assignment again`() throws
     {
         let kept = try startRevocation()
-        #expect(try coordinator.poll("a").assignment == kept)
+        try expectEqual(coordinator.poll("a").assignment, kept)
         try coordinator.poll("a", owning: kept)
-        let granted = try #require(try coordinator.poll("b").assignment)
-        #expect(try coordinator.poll("b").assignment == granted)
-        #expect(try coordinator.poll("b", owning: [:]).assignment == granted)
-        #expect(try coordinator.poll("b", owning: granted).assignment == nil)
+        let granted = try unwrap(try coordinator.poll("b").assignment)
+        try expectEqual(coordinator.poll("b").assignment, granted)
+        try expectEqual(coordinator.poll("b", owning: [:]).assignment, granted)
+        try expectNil(coordinator.poll("b", owning: granted).assignment)
     }
 
     @Test func `a member that has not taken its assignment yet confirms no revocation`() throws {
         try coordinator.ask(.join("a"))
         try coordinator.ask(.join("b"))
-        let kept = try #require(try coordinator.poll("a", owning: [:]).assignment)
+        let kept = try unwrap(try coordinator.poll("a", owning: [:]).assignment)
         try coordinator.poll("a", owning: [:])
-        #expect(try coordinator.poll("b").assignment == nil)
+        try expectNil(coordinator.poll("b").assignment)
         try coordinator.poll("a", owning: kept)
-        #expect(try coordinator.poll("b").assignment?["t"]?.count == 2)
+        try expectEqual(coordinator.poll("b").assignment?["t"]?.count, 2)
     }
 
     // KAFKA-19974
@@ -84,26 +88,29 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
     {
         let kept = try startRevocation()
         let left = try coordinator.ask(Heartbeat(member: "a", epoch: 2, topics: []))
-        #expect(left.assignment == [:] && left.epoch == 2)
+        expectEqual(left.assignment, [:])
+        expectEqual(left.epoch, 2)
         try coordinator.poll("b")
         #expect(try coordinator.owned(by: "a") == all && coordinator.owned(by: "b") == [:])
         try coordinator.poll("a", owning: kept)
         try coordinator.poll("b")
-        #expect(try coordinator.owned(by: "b") == [:])
+        try expectEqual(coordinator.owned(by: "b"), [:])
         try coordinator.poll("a", owning: [:])
-        #expect(try coordinator.poll("b").assignment == all)
+        try expectEqual(coordinator.poll("b").assignment, all)
     }
 
     // KAFKA-20431
     @Test func `a description includes the partitions being revoked`() throws {
         let kept = try startRevocation()
         let member = try coordinator.described("a")
-        #expect(member.assignment.named == all && member.targetAssignment.named == kept)
-        #expect(member.memberType == 1 && member.subscribedTopicNames == ["t"])
+        expectEqual(member.assignment.named, all)
+        expectEqual(member.targetAssignment.named, kept)
+        expectEqual(member.memberType, 1)
+        expectEqual(member.subscribedTopicNames, ["t"])
         let group = try coordinator.described()
-        #expect(
-            group.groupEpoch == 3 && group.assignmentEpoch == 3 && group.assignorName == "uniform"
-        )
+        expectEqual(group.groupEpoch, 3)
+        expectEqual(group.assignmentEpoch, 3)
+        expectEqual(group.assignorName, "uniform")
     }
 
     // KAFKA-19862
@@ -117,34 +124,35 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
         let key = coordinator.log[4].key
         let places = coordinator.log.indices.filter { coordinator.log[$0].key == key }
         let dropped = Set(places.dropFirst().dropLast())
-        #expect(dropped.count == 2)
+        expectEqual(dropped.count, 2)
         let other = Coordinator.withTopic()
         other.loseLead()
         other.follow(
             coordinator.log.indices.filter { !dropped.contains($0) }.map { coordinator.log[$0] }
         )
         other.lead()
-        #expect(try other.described() == coordinator.described())
+        try expectEqual(other.described(), coordinator.described())
         // The moved partitions still count as b's.
         try other.ask(Heartbeat(member: "b", epoch: 3, topics: []))
         try other.poll("a")
-        #expect(try other.owned(by: "a") == kept)
+        try expectEqual(other.owned(by: "a"), kept)
         try other.poll("b", owning: [:])
-        #expect(try other.poll("a").assignment == all)
+        try expectEqual(other.poll("a").assignment, all)
     }
 
     @Test func `the previous epoch is accepted only with a subset of the assignment`() throws {
         let kept = try startRevocation()
-        #expect(try coordinator.poll("a", owning: kept).epoch == 3)
+        try expectEqual(coordinator.poll("a", owning: kept).epoch, 3)
         let again = try coordinator.ask(Heartbeat(member: "a", epoch: 2, owned: kept))
-        #expect(again.epoch == 3 && again.assignment == kept)
+        expectEqual(again.epoch, 3)
+        expectEqual(again.assignment, kept)
         for (epoch, owned) in [(2, all), (2, nil), (1, kept), (4, kept)]
             as [(Int32, NamedPartitions?)]
         {
             let refused = try coordinator.ask(Heartbeat(member: "a", epoch: epoch, owned: owned))
-            #expect(refused.code == .fencedMemberEpoch)
+            expectEqual(refused.code, .fencedMemberEpoch)
         }
-        #expect(try coordinator.ask(.join("a")).assignment == kept)
+        try expectEqual(coordinator.ask(.join("a")).assignment, kept)
     }
 
     @Test func `a target is computed at most once per interval, and members return when it is due`()
@@ -154,26 +162,29 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
         try coordinator.ask(.join("a"))
         coordinator.wait(300)
         let joined = try coordinator.ask(.join("b"))
-        #expect(joined.epoch == 2 && joined.assignment == [:] && joined.interval == 700)
-        #expect(try coordinator.described().groupState == "Assigning")
+        expectEqual(joined.epoch, 2)
+        expectEqual(joined.assignment, [:])
+        expectEqual(joined.interval, 700)
+        try expectEqual(coordinator.described().groupState, "Assigning")
         coordinator.wait(700)
         let next = try coordinator.poll("b")
-        #expect(next.epoch == 3 && next.interval == 5_000)
+        expectEqual(next.epoch, 3)
+        expectEqual(next.interval, 5_000)
     }
 
     @Test func `the assignment follows topics that appear, grow and are created again`() throws {
-        #expect(try coordinator.ask(.join("a", topics: ["u"])).assignment == [:])
+        try expectEqual(coordinator.ask(.join("a", topics: ["u"])).assignment, [:])
         coordinator.grow("u", to: 1)
-        #expect(try coordinator.poll("a").assignment == ["u": [0]])
+        try expectEqual(coordinator.poll("a").assignment, ["u": [0]])
         coordinator.grow("u", to: 2)
-        #expect(try coordinator.poll("a").assignment == ["u": [0, 1]])
+        try expectEqual(coordinator.poll("a").assignment, ["u": [0, 1]])
         let epoch = try coordinator.described().groupEpoch
         coordinator.grow("other", to: 1)
-        #expect(try coordinator.poll("a").epoch == epoch)
+        try expectEqual(coordinator.poll("a").epoch, epoch)
         coordinator.deleteTopic("u")
         coordinator.grow("u", to: 2)
-        #expect(try coordinator.poll("a").assignment == [:])
-        #expect(try coordinator.poll("a", owning: [:]).assignment == ["u": [0, 1]])
+        try expectEqual(coordinator.poll("a").assignment, [:])
+        try expectEqual(coordinator.poll("a", owning: [:]).assignment, ["u": [0, 1]])
     }
 
     // MARK: Timeouts and failures
@@ -182,10 +193,10 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
         try coordinator.ask(.join("a"))
         try coordinator.ask(.join("b"))
         coordinator.wait(44_950)
-        #expect(try coordinator.poll("b").assignment == nil)
+        try expectNil(coordinator.poll("b").assignment)
         coordinator.wait(50)
-        #expect(try coordinator.poll("b").assignment == all)
-        #expect(try coordinator.ask(Heartbeat(member: "a", epoch: 2)).code == .unknownMemberId)
+        try expectEqual(coordinator.poll("b").assignment, all)
+        try expectEqual(coordinator.ask(Heartbeat(member: "a", epoch: 2)).code, .unknownMemberId)
     }
 
     @Test func `a group has its own session timeout`() throws {
@@ -195,9 +206,9 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
         try coordinator.ask(.join("a"))
         try coordinator.ask(.join("b"))
         coordinator.wait(49_950)
-        #expect(try coordinator.poll("b").assignment == nil)
+        try expectNil(coordinator.poll("b").assignment)
         coordinator.wait(50)
-        #expect(try coordinator.poll("b").assignment == all)
+        try expectEqual(coordinator.poll("b").assignment, all)
     }
 
     @Test(arguments: [false, true])
@@ -208,9 +219,9 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
             coordinator.lead()
         }
         coordinator.wait(19_950)
-        #expect(try coordinator.poll("a", owning: all).code == ErrorCode.none)
+        try expectEqual(coordinator.poll("a", owning: all).code, ErrorCode.none)
         coordinator.wait(50)
-        #expect(try coordinator.poll("b").assignment == all)
+        try expectEqual(coordinator.poll("b").assignment, all)
     }
 
     @Test func `heartbeats wait for the write before them, and a failed write changes nothing`()
@@ -218,14 +229,14 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
     {
         coordinator.commitsAtOnce = false
         let tokens = [coordinator.send(.join("a")), coordinator.send(.join("b"))]
-        #expect(coordinator.underWay.count == 1)
+        expectEqual(coordinator.underWay.count, 1)
         coordinator.fail(.requestTimedOut)
-        #expect(try coordinator.result(tokens[0]).code == .coordinatorNotAvailable)
+        try expectEqual(coordinator.result(tokens[0]).code, .coordinatorNotAvailable)
         coordinator.commit()
-        #expect(try coordinator.result(tokens[1]).assignment == all)
+        try expectEqual(coordinator.result(tokens[1]).assignment, all)
         let waiting = [coordinator.send(.join("c")), coordinator.send(.join("d"))]
         coordinator.loseLead()
-        for token in waiting { #expect(try coordinator.result(token).code == .notCoordinator) }
+        for token in waiting { try expectEqual(coordinator.result(token).code, .notCoordinator) }
     }
 
     @Test func `a member whose join timed out and was committed has a session`() throws {
@@ -234,11 +245,11 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
         coordinator.commit(reporting: .requestTimedOut)
         coordinator.wait(45_000)
         coordinator.fail(.requestTimedOut)
-        #expect(try coordinator.described().members.count == 1)
+        try expectEqual(coordinator.described().members.count, 1)
         coordinator.commitsAtOnce = true
         coordinator.wait(1_000)
-        #expect(try coordinator.described().groupState == "Empty")
-        #expect(coordinator.shard.nextDeadline == .max)
+        try expectEqual(coordinator.described().groupState, "Empty")
+        expectEqual(coordinator.shard.nextDeadline, .max)
     }
 
     // MARK: Static members
@@ -249,16 +260,17 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
         try coordinator.settle("a", "b")
         let owned = try coordinator.owned(by: "a")
         let others = try coordinator.owned(by: "b")
-        #expect(try coordinator.ask(.join("x", instance: "i")).code == .unreleasedInstanceId)
-        #expect(try coordinator.ask(.join("a", instance: "i")).assignment == owned)
-        #expect(try coordinator.ask(Heartbeat(member: "a", epoch: -2, instance: "i")).epoch == -2)
-        #expect(try coordinator.poll("b", owning: others).assignment == nil)
-        #expect(try coordinator.ask(.join("b", instance: "i")).code == .invalidRequest)
+        try expectEqual(coordinator.ask(.join("x", instance: "i")).code, .unreleasedInstanceId)
+        try expectEqual(coordinator.ask(.join("a", instance: "i")).assignment, owned)
+        try expectEqual(coordinator.ask(Heartbeat(member: "a", epoch: -2, instance: "i")).epoch, -2)
+        try expectNil(coordinator.poll("b", owning: others).assignment)
+        try expectEqual(coordinator.ask(.join("b", instance: "i")).code, .invalidRequest)
         let back = try coordinator.ask(.join("x", instance: "i"))
-        #expect(back.assignment == owned && back.epoch == 3)
+        expectEqual(back.assignment, owned)
+        expectEqual(back.epoch, 3)
         let zombie = try coordinator.ask(Heartbeat(member: "a", epoch: 3, instance: "i"))
-        #expect(zombie.code == .fencedInstanceId)
-        #expect(try coordinator.described().members.map(\.memberId) == ["b", "x"])
+        expectEqual(zombie.code, .fencedInstanceId)
+        try expectEqual(coordinator.described().members.map(\.memberId), ["b", "x"])
     }
 
     // KAFKA-20434
@@ -271,7 +283,7 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
             )
         }
         try coordinator.settle("a", "b")
-        #expect(try coordinator.owned(by: "a").count == 1)
+        try expectEqual(coordinator.owned(by: "a").count, 1)
         for name in ["a", "b"] {
             try coordinator.ask(Heartbeat(member: name, epoch: -2, instance: name))
             try coordinator.ask(
@@ -279,8 +291,8 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
             )
         }
         try coordinator.settle("a2", "b2")
-        #expect(try coordinator.described().assignorName == "range")
-        #expect(try coordinator.owned(by: "a2") == ["u": [0], "v": [0]])
+        try expectEqual(coordinator.described().assignorName, "range")
+        try expectEqual(coordinator.owned(by: "a2"), ["u": [0], "v": [0]])
     }
 
     // MARK: Patterns
@@ -289,19 +301,20 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
         coordinator.grow("t1", to: 1)
         coordinator.grow("at1", to: 1)
         let joined = try coordinator.ask(.join("a", topics: nil, pattern: "t[0-9]"))
-        #expect(joined.assignment == [:] && joined.interval == 500)
+        expectEqual(joined.assignment, [:])
+        expectEqual(joined.interval, 500)
         coordinator.resolvePatterns()
-        #expect(try coordinator.poll("a").assignment == ["t1": [0]])
+        try expectEqual(coordinator.poll("a").assignment, ["t1": [0]])
         coordinator.wait(5_000)
         try coordinator.poll("a")
         #expect(coordinator.patternQueries.isEmpty)
         coordinator.grow("t2", to: 1)
         try coordinator.poll("a")
         coordinator.resolvePatterns()
-        #expect(try coordinator.poll("a").assignment == ["t1": [0], "t2": [0]])
-        #expect(try coordinator.replayed().describeConsumerGroup("g") == coordinator.described())
+        try expectEqual(coordinator.poll("a").assignment, ["t1": [0], "t2": [0]])
+        try expectEqual(coordinator.replayed().describeConsumerGroup("g"), coordinator.described())
         try coordinator.ask(Heartbeat(member: "a", epoch: -1))
-        #expect(coordinator.shard.recordCount == 2)
+        expectEqual(coordinator.shard.recordCount, 2)
     }
 
     @Test func `a pattern that nobody uses any more is not recorded`() throws {
@@ -309,7 +322,7 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
         try coordinator.ask(Heartbeat(member: "a", epoch: 1, pattern: ""))
         let written = coordinator.log.count
         coordinator.resolvePatterns()
-        #expect(coordinator.log.count == written)
+        expectEqual(coordinator.log.count, written)
     }
 
     @Test func `patterns are checked and limited`() throws {
@@ -321,8 +334,14 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
         for number in 0..<ConsumerGroupSettings.maxPatterns {
             try coordinator.ask(.join("m\(number)", topics: nil, pattern: "p\(number)"))
         }
-        #expect(try coordinator.ask(.join("a", topics: nil, pattern: "q")).code == .invalidRequest)
-        #expect(try coordinator.ask(.join("a", topics: nil, pattern: "p0")).code == ErrorCode.none)
+        try expectEqual(
+            coordinator.ask(.join("a", topics: nil, pattern: "q")).code,
+            .invalidRequest
+        )
+        try expectEqual(
+            coordinator.ask(.join("a", topics: nil, pattern: "p0")).code,
+            ErrorCode.none
+        )
     }
 
     // MARK: Refusals
@@ -341,16 +360,16 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
             let refused = try coordinator.ask(heartbeat)
             #expect(refused.code == .invalidRequest && refused.message != nil)
         }
-        #expect(try coordinator.ask(.join("a", assignor: "sticky")).code == .unsupportedAssignor)
-        #expect(try coordinator.ask(Heartbeat(member: "a", epoch: 1)).code == .groupIdNotFound)
+        try expectEqual(coordinator.ask(.join("a", assignor: "sticky")).code, .unsupportedAssignor)
+        try expectEqual(coordinator.ask(Heartbeat(member: "a", epoch: 1)).code, .groupIdNotFound)
         #expect(coordinator.log.isEmpty)
     }
 
     @Test func `version 0 is given a member id`() throws {
         var heartbeat = Heartbeat.join("")
         heartbeat.version = 0
-        let member = try #require(try coordinator.ask(heartbeat).member)
-        #expect(try coordinator.owned(by: member) == all)
+        let member = try unwrap(try coordinator.ask(heartbeat).member)
+        try expectEqual(coordinator.owned(by: member), all)
     }
 
     @Test func `members, groups and memory are limited`() throws {
@@ -358,57 +377,61 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
             ($0.consumer.maxSize, $0.maxGroups, $0.memberBytes) = (1, 1, 1_000)
         }
         let large = Heartbeat.join("a", topics: (0..<100).map { "topic-\($0)" })
-        #expect(try coordinator.ask(large).code == .coordinatorNotAvailable)
+        try expectEqual(coordinator.ask(large).code, .coordinatorNotAvailable)
         try coordinator.ask(.join("a", instance: "i"))
-        #expect(try coordinator.ask(.join("b")).code == .groupMaxSizeReached)
+        try expectEqual(coordinator.ask(.join("b")).code, .groupMaxSizeReached)
         try coordinator.ask(Heartbeat(member: "a", epoch: -2, instance: "i"))
-        #expect(try coordinator.ask(.join("b", instance: "i")).assignment == all)
+        try expectEqual(coordinator.ask(.join("b", instance: "i")).assignment, all)
         var other = Heartbeat.join("a")
         other.group = "h"
-        #expect(try coordinator.ask(other).code == .coordinatorNotAvailable)
+        try expectEqual(coordinator.ask(other).code, .coordinatorNotAvailable)
     }
 
     // MARK: Offsets
 
     @Test func `an older epoch commits only partitions that were the member's since then`() throws {
-        let kept = try #require(try startRevocation()["t"])
+        let kept = try unwrap(try startRevocation()["t"])
         let moved = [0, 1, 2, 3].filter { !kept.contains($0) }
-        #expect(try coordinator.commitCode(moved, member: "a", epoch: 2) == ErrorCode.none)
+        try expectEqual(coordinator.commitCode(moved, member: "a", epoch: 2), ErrorCode.none)
         try coordinator.poll("a", owning: ["t": kept])
-        #expect(try coordinator.commitCode(kept, member: "a", epoch: 2) == ErrorCode.none)
-        #expect(
-            try coordinator.commitCode(kept + moved, member: "a", epoch: 2) == .staleMemberEpoch
+        try expectEqual(coordinator.commitCode(kept, member: "a", epoch: 2), ErrorCode.none)
+        try expectEqual(
+            coordinator.commitCode(kept + moved, member: "a", epoch: 2),
+            .staleMemberEpoch
         )
         try coordinator.ask(Heartbeat(member: "b", epoch: -1))
-        #expect(try coordinator.poll("a").assignment == all)
+        try expectEqual(coordinator.poll("a").assignment, all)
         coordinator.restart()
         coordinator.lead()
-        #expect(try coordinator.commitCode(kept, member: "a", epoch: 2) == ErrorCode.none)
-        #expect(try coordinator.commitCode(moved, member: "a", epoch: 3) == .staleMemberEpoch)
-        #expect(try coordinator.commitCode(moved, member: "a", epoch: 4) == ErrorCode.none)
-        #expect(try coordinator.commitCode(kept, member: "a", epoch: 5) == .staleMemberEpoch)
-        #expect(try coordinator.commitCode(kept, member: "b", epoch: 3) == .unknownMemberId)
-        #expect(try coordinator.commitCode(kept, member: "", epoch: -1) == .unknownMemberId)
-        #expect(
-            try coordinator.commitCode(kept, member: "a", epoch: 4, version: 8)
-                == .unsupportedVersion
+        try expectEqual(coordinator.commitCode(kept, member: "a", epoch: 2), ErrorCode.none)
+        try expectEqual(coordinator.commitCode(moved, member: "a", epoch: 3), .staleMemberEpoch)
+        try expectEqual(coordinator.commitCode(moved, member: "a", epoch: 4), ErrorCode.none)
+        try expectEqual(coordinator.commitCode(kept, member: "a", epoch: 5), .staleMemberEpoch)
+        try expectEqual(coordinator.commitCode(kept, member: "b", epoch: 3), .unknownMemberId)
+        try expectEqual(coordinator.commitCode(kept, member: "", epoch: -1), .unknownMemberId)
+        try expectEqual(
+            coordinator.commitCode(kept, member: "a", epoch: 4, version: 8),
+            .unsupportedVersion
         )
     }
 
     @Test func `a fetch that names a member needs its epoch`() throws {
         try coordinator.ask(.join("a"))
         let check = { coordinator.shard.checkFetch(group: "g", member: $0, epoch: $1) }
-        #expect(check("", -1) == nil && check("a", 2) == nil)
-        #expect(check("a", 1) == .staleMemberEpoch && check("b", 2) == .unknownMemberId)
+        expectNil(check("", -1))
+        expectNil(check("a", 2))
+        expectEqual(check("a", 1), .staleMemberEpoch)
+        expectEqual(check("b", 2), .unknownMemberId)
     }
 
     @Test func `an empty group is deleted with all its records`() throws {
         try coordinator.ask(.join("a"))
-        #expect(try coordinator.commitCode([0], member: "a", epoch: 2) == ErrorCode.none)
-        #expect(try coordinator.deleted(coordinator.delete()) == .nonEmptyGroup)
+        try expectEqual(coordinator.commitCode([0], member: "a", epoch: 2), ErrorCode.none)
+        try expectEqual(coordinator.deleted(coordinator.delete()), .nonEmptyGroup)
         try coordinator.ask(Heartbeat(member: "a", epoch: -1))
-        #expect(coordinator.groupType == .consumer && coordinator.state() == "Dead")
-        #expect(try coordinator.deleted(coordinator.delete()) == ErrorCode.none)
+        expectEqual(coordinator.groupType, .consumer)
+        expectEqual(coordinator.state(), "Dead")
+        try expectEqual(coordinator.deleted(coordinator.delete()), ErrorCode.none)
         #expect(coordinator.shard.list().isEmpty && coordinator.replayed().recordCount == 0)
     }
 
@@ -420,11 +443,12 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
         try coordinator.ask(.join("a"))
         coordinator.pass(retention + 1)
         coordinator.take(coordinator.shard.expireOffsets())
-        #expect(coordinator.offset("t") == 5 && coordinator.offset("u") == nil)
+        expectEqual(coordinator.offset("t"), 5)
+        expectNil(coordinator.offset("u"))
         try coordinator.ask(Heartbeat(member: "a", epoch: -1))
         coordinator.pass(retention)
         coordinator.take(coordinator.shard.expireOffsets())
-        #expect(coordinator.offset("t") == 5)
+        expectEqual(coordinator.offset("t"), 5)
         coordinator.pass(1)
         coordinator.take(coordinator.shard.expireOffsets())
         #expect(coordinator.shard.list().isEmpty && coordinator.replayed().list().isEmpty)

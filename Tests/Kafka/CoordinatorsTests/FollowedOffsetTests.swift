@@ -2,6 +2,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @Suite struct FollowedOffsetTests {
@@ -60,20 +61,20 @@ import Testing
 
     @Test func `a position goes forward and back, and is deleted`() {
         for (old, new): (Int64?, Int64?) in [(nil, 900), (900, 100), (100, nil)] {
-            #expect(move(from: old, to: new) == .followed(.none))
-            #expect(group?.positions[place]?.offset == new)
+            expectEqual(move(from: old, to: new), .followed(.none))
+            expectEqual(group?.positions[place]?.offset, new)
         }
     }
 
     @Test func `an update of a group that has changed since it was read is refused`() {
         log.commit(8)
-        #expect(move(from: 5, to: 6) == .followed(.invalidUpdateVersion))
-        #expect(move(from: 8, to: 6, use: .hadMembers) == .followed(.invalidUpdateVersion))
+        expectEqual(move(from: 5, to: 6), .followed(.invalidUpdateVersion))
+        expectEqual(move(from: 8, to: 6, use: .hadMembers), .followed(.invalidUpdateVersion))
         log.commitsAtOnce = false
         log.commit(9)
-        #expect(move(from: 8, to: 6) == .followed(.invalidUpdateVersion))
+        expectEqual(move(from: 8, to: 6), .followed(.invalidUpdateVersion))
         log.flush()
-        #expect(log.offsets() == [9])
+        expectEqual(log.offsets(), [9])
     }
 
     @Test func `a commit that the link takes back can be undone, without an act per round`() {
@@ -84,24 +85,25 @@ import Testing
             log.commit(trial)
             move(from: trial, to: 300)
         }
-        #expect(log.acts.map(\.principal) == ["link:move"])
-        #expect(log.undo() == ErrorCode.none && log.offsets() == [800])
+        expectEqual(log.acts.map(\.principal), ["link:move"])
+        expectEqual(log.undo(), ErrorCode.none)
+        expectEqual(log.offsets(), [800])
     }
 
     @Test func `a position is due again before it expires`() {
         move(from: nil, to: 5)
-        #expect(group?.aged == [])
+        expectEqual(group?.aged, [])
         log.wall += PositionLog.day
-        #expect(group?.aged == [place])
+        expectEqual(group?.aged, [place])
         move(from: 5, to: 5)
-        #expect(group?.aged == [])
+        expectEqual(group?.aged, [])
     }
 
     @Test func `a member of a missing group is to join again only where it may come from a source`()
     {
-        #expect(Set(heartbeats()) == [ErrorCode.groupIdNotFound.rawValue])
+        expectEqual(Set(heartbeats()), [ErrorCode.groupIdNotFound.rawValue])
         let mirror = TopicMirror(linkID: KafkaUUID(high: 1, low: 1), sourceTopicID: .zero)
         log.image.replay(.link(.mirror(topicID: place.topic, mirror)))
-        #expect(Set(heartbeats()) == [ErrorCode.unknownMemberId.rawValue])
+        expectEqual(Set(heartbeats()), [ErrorCode.unknownMemberId.rawValue])
     }
 }

@@ -2,7 +2,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
-import TestSizes
+import TestSupport
 import Testing
 
 /// Many consumers that come and go, in virtual time.
@@ -52,7 +52,10 @@ import Testing
                 }
                 try expectRecovery()
             }
-            #expect(population.coordinator.groupType == (kind == .consumer ? .consumer : .classic))
+            expectEqual(
+                population.coordinator.groupType,
+                (kind == .consumer ? .consumer : .classic)
+            )
         }
     }
 
@@ -122,7 +125,7 @@ import Testing
     private func expectConsistentState(_ population: Population) throws {
         let coordinator = population.coordinator
         let snapshot = coordinator.shard.records(of: "g")
-        #expect(snapshot.count == coordinator.shard.recordCount)
+        expectEqual(snapshot.count, coordinator.shard.recordCount)
         // A truncated log begins anywhere, and ends with the snapshot.
         let suffix = coordinator.log.suffix(population.below(200))
         let loaded = coordinator.makeShard()
@@ -131,12 +134,13 @@ import Testing
         }
         let live = coordinator.shard.describeConsumerGroup("g")
         for shard in population.below(10) == 0 ? [loaded, coordinator.replayed()] : [loaded] {
-            #expect(shard.records(of: "g") == snapshot && shard.unknownRecords == 0)
-            #expect(shard.describeConsumerGroup("g") == live)
+            expectEqual(shard.records(of: "g"), snapshot)
+            expectEqual(shard.unknownRecords, 0)
+            expectEqual(shard.describeConsumerGroup("g"), live)
         }
         let owned = (live?.members ?? []).flatMap(\.assignment.topicPartitions).flatMap { topic in
             topic.partitions.map { TopicPartition(topic: topic.topicName, partition: $0) }
         }
-        #expect(Set(owned).count == owned.count)
+        expectEqual(Set(owned).count, owned.count)
     }
 }

@@ -2,6 +2,7 @@ import Bytes
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @Suite struct GroupLifecycleTests {
@@ -10,20 +11,21 @@ import Testing
     // MARK: Deleting
 
     @Test func `only a group without members can be deleted`() throws {
-        #expect(try coordinator.deleted(coordinator.delete()) == .groupIdNotFound)
+        try expectEqual(coordinator.deleted(coordinator.delete()), .groupIdNotFound)
         let member = try coordinator.formGroup([JoiningMember()])[0]
         coordinator.askToCommit([("t", 0, 5)], member: member.id, generation: 1)
-        #expect(try coordinator.deleted(coordinator.delete()) == .nonEmptyGroup)
+        try expectEqual(coordinator.deleted(coordinator.delete()), .nonEmptyGroup)
         coordinator.leave(member.id)
-        #expect(try coordinator.deleted(coordinator.delete()) == ErrorCode.none)
-        #expect(coordinator.state() == "Dead" && coordinator.offset("t") == nil)
+        try expectEqual(coordinator.deleted(coordinator.delete()), ErrorCode.none)
+        expectEqual(coordinator.state(), "Dead")
+        expectNil(coordinator.offset("t"))
         #expect(coordinator.replayed().list().isEmpty)
         #expect(coordinator.replayed().committedOffsets(group: "g").isEmpty)
     }
 
     @Test func `a group somebody is about to join is not deleted`() throws {
         coordinator.join(JoiningMember(version: 9))
-        #expect(try coordinator.deleted(coordinator.delete()) == .nonEmptyGroup)
+        try expectEqual(coordinator.deleted(coordinator.delete()), .nonEmptyGroup)
     }
 
     @Test func `a deletion that cannot be written deletes nothing`() throws {
@@ -31,8 +33,8 @@ import Testing
         coordinator.commitsAtOnce = false
         let token = coordinator.delete()
         coordinator.fail(.requestTimedOut)
-        #expect(try coordinator.deleted(token) == .coordinatorNotAvailable)
-        #expect(coordinator.offset("t") == 5)
+        try expectEqual(coordinator.deleted(token), .coordinatorNotAvailable)
+        expectEqual(coordinator.offset("t"), 5)
     }
 
     @Test func `an offset committed right after a deletion stays`() throws {
@@ -41,9 +43,9 @@ import Testing
         let deletion = coordinator.delete()
         let commit = coordinator.askToCommit([("t", 0, 6)])
         coordinator.commit()
-        #expect(try coordinator.deleted(deletion) == ErrorCode.none)
-        #expect(try coordinator.commitCodes(commit) == [ErrorCode.none])
-        #expect(coordinator.offset("t") == 6)
+        try expectEqual(coordinator.deleted(deletion), ErrorCode.none)
+        try expectEqual(coordinator.commitCodes(commit), [ErrorCode.none])
+        expectEqual(coordinator.offset("t"), 6)
         #expect(coordinator.replayed().committedOffset(group: "g", topic: "t", partition: 0) != nil)
     }
 
@@ -51,9 +53,10 @@ import Testing
         coordinator.askToCommit([("t", 0, 5)])
         coordinator.commitsAtOnce = false
         coordinator.askToCommit([("u", 0, 6)])
-        #expect(try coordinator.deleted(coordinator.delete()) == .nonEmptyGroup)
+        try expectEqual(coordinator.deleted(coordinator.delete()), .nonEmptyGroup)
         coordinator.commit()
-        #expect(coordinator.offset("t") == 5 && coordinator.offset("u") == 6)
+        expectEqual(coordinator.offset("t"), 5)
+        expectEqual(coordinator.offset("u"), 6)
         #expect(coordinator.replayed().committedOffset(group: "g", topic: "u", partition: 0) != nil)
     }
 
@@ -64,7 +67,7 @@ import Testing
         coordinator.delete()
         coordinator.askToCommit([("t", 0, 6)])
         coordinator.commit()
-        #expect(coordinator.offset("t") == 6)
+        expectEqual(coordinator.offset("t"), 6)
     }
 
     @Test func `a member that joins while its group is deleted stays`() throws {
@@ -73,35 +76,39 @@ import Testing
         let deletion = coordinator.delete()
         let joining = coordinator.join(JoiningMember())
         coordinator.commit()
-        #expect(try coordinator.deleted(deletion) == ErrorCode.none)
+        try expectEqual(coordinator.deleted(deletion), ErrorCode.none)
         let id = try coordinator.joined(joining).memberId
-        #expect(coordinator.memberIDs() == [id] && coordinator.offset("t") == nil)
+        expectEqual(coordinator.memberIDs(), [id])
+        expectNil(coordinator.offset("t"))
         coordinator.commitsAtOnce = true
         coordinator.sync(id, generation: 1, assigning: [id: "A"])
-        #expect(coordinator.state() == "Stable")
-        #expect(coordinator.replayed().describe("g").groupState == "Stable")
+        expectEqual(coordinator.state(), "Stable")
+        expectEqual(coordinator.replayed().describe("g").groupState, "Stable")
     }
 
     // MARK: Describing
 
     @Test func `a group is described in each of its states`() throws {
-        #expect(coordinator.shard.describe("g").groupState == "Dead")
+        expectEqual(coordinator.shard.describe("g").groupState, "Dead")
         let first = try coordinator.joined(coordinator.join(JoiningMember(client: "one"))).memberId
         var description = coordinator.shard.describe("g")
-        #expect(description.groupState == "CompletingRebalance" && description.protocolData == "")
+        expectEqual(description.groupState, "CompletingRebalance")
+        expectEqual(description.protocolData, "")
         try coordinator.syncAll([Member(id: first, generation: 1)])
         description = coordinator.shard.describe("g")
-        #expect(description.groupState == "Stable" && description.protocolData == "range")
-        #expect(description.protocolType == "consumer" && description.errorCode == 0)
-        #expect(description.members[0].clientId == "one")
-        #expect(description.members[0].clientHost == "/host")
-        #expect(description.members[0].memberMetadata == ByteSlice("r"))
-        #expect(description.members[0].memberAssignment == ByteSlice("of " + first))
+        expectEqual(description.groupState, "Stable")
+        expectEqual(description.protocolData, "range")
+        expectEqual(description.protocolType, "consumer")
+        expectEqual(description.errorCode, 0)
+        expectEqual(description.members[0].clientId, "one")
+        expectEqual(description.members[0].clientHost, "/host")
+        expectEqual(description.members[0].memberMetadata, ByteSlice("r"))
+        expectEqual(description.members[0].memberAssignment, ByteSlice("of " + first))
         coordinator.join(JoiningMember(instance: "i"))
         description = coordinator.shard.describe("g")
-        #expect(description.groupState == "PreparingRebalance")
-        #expect(description.members.map(\.groupInstanceId) == [nil, "i"])
-        #expect(description.members[0].memberAssignment == ByteSlice("of " + first))
+        expectEqual(description.groupState, "PreparingRebalance")
+        expectEqual(description.members.map(\.groupInstanceId), [nil, "i"])
+        expectEqual(description.members[0].memberAssignment, ByteSlice("of " + first))
         #expect(description.members.allSatisfy { $0.memberMetadata.isEmpty })
     }
 
@@ -110,14 +117,14 @@ import Testing
         coordinator.askToCommit([("t", 0, 5)], group: "c")
         coordinator.join(JoiningMember(group: "a", type: "connect"))
         let list = coordinator.shard.list()
-        #expect(list.map(\.id) == ["a", "b", "c"])
-        #expect(list.map(\.protocolType) == ["connect", "consumer", ""])
-        #expect(list.map(\.state) == [.completingRebalance, .stable, .empty])
+        expectEqual(list.map(\.id), ["a", "b", "c"])
+        expectEqual(list.map(\.protocolType), ["connect", "consumer", ""])
+        expectEqual(list.map(\.state), [.completingRebalance, .stable, .empty])
     }
 
     @Test func `a group whose only member never came back with its id is gone`() {
         coordinator.join(JoiningMember(version: 9))
-        #expect(coordinator.shard.list().count == 1)
+        expectEqual(coordinator.shard.list().count, 1)
         coordinator.wait(10_100)
         #expect(coordinator.shard.list().isEmpty && coordinator.shard.nextDeadline == .max)
     }
@@ -125,12 +132,12 @@ import Testing
     // MARK: Where a group belongs
 
     @Test func `groups are spread as Java hashes their names`() {
-        #expect(OffsetsPartitioner.partition(of: "", count: 50) == 0)
+        expectEqual(OffsetsPartitioner.partition(of: "", count: 50), 0)
         // "hello".hashCode() is 99162322, "my-group".hashCode() is -1906497762.
-        #expect(OffsetsPartitioner.partition(of: "hello", count: 50) == 22)
-        #expect(OffsetsPartitioner.partition(of: "my-group", count: 50) == 12)
+        expectEqual(OffsetsPartitioner.partition(of: "hello", count: 50), 22)
+        expectEqual(OffsetsPartitioner.partition(of: "my-group", count: 50), 12)
         // Its hash is the smallest 32-bit number, which has no absolute value.
-        #expect(OffsetsPartitioner.partition(of: "polygenelubricants", count: 50) == 0)
+        expectEqual(OffsetsPartitioner.partition(of: "polygenelubricants", count: 50), 0)
         #expect(OffsetsPartitioner.partition(of: "é😀", count: 7) >= 0)
     }
 }

@@ -1,6 +1,7 @@
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import Coordinators
@@ -30,11 +31,11 @@ import Testing
                     generation: member.generation,
                     instance: member.instance
                 )
-                #expect(try coordinator.commitCodes(commit) == [ErrorCode.none])
+                try expectEqual(coordinator.commitCodes(commit), [ErrorCode.none])
                 coordinator.heartbeat(member.id, generation: member.generation)
             }
             for member in members { coordinator.leave(member.id) }
-            #expect(coordinator.state() == "Empty")
+            expectEqual(coordinator.state(), "Empty")
         }
     }
 
@@ -57,12 +58,12 @@ import Testing
                     )
                 }
             }
-            #expect(try coordinator.described().groupState == "Stable")
+            try expectEqual(coordinator.described().groupState, "Stable")
             for _ in 0..<count {
-                #expect(try coordinator.joined(coordinator.joinClassic()).code == ErrorCode.none)
+                try expectEqual(coordinator.joined(coordinator.joinClassic()).code, ErrorCode.none)
             }
             for number in 0..<count { coordinator.send(Heartbeat(member: "m\(number)", epoch: -1)) }
-            #expect(coordinator.memberIDs().count == count)
+            expectEqual(coordinator.memberIDs().count, count)
         }
     }
 
@@ -71,10 +72,10 @@ import Testing
         var ids = try coordinator.formGroup(Array(repeating: JoiningMember(), count: 9)).map(\.id)
         for place in [0, 3, 0, 5, 2, 0, 1] {
             coordinator.leave(ids.remove(at: place))
-            #expect(coordinator.memberIDs() == ids)
+            expectEqual(coordinator.memberIDs(), ids)
         }
         let joins = ids.map { coordinator.join(JoiningMember(id: $0)) }
-        #expect(try coordinator.joined(joins[1]).leader == ids[0])
+        try expectEqual(coordinator.joined(joins[1]).leader, ids[0])
     }
 
     @Test func `a layered map and its copy change apart`() {
@@ -86,6 +87,7 @@ import Testing
         #expect(copy.all == [1: 1, 2: 2, 7: 7] && copy.count == 3 && copy[0] == nil)
         copy = LayeredMap()
         map[2] = 9
-        #expect(map.all == [0: 0, 2: 9] && map.count == 2)
+        expectEqual(map.all, [0: 0, 2: 9])
+        expectEqual(map.count, 2)
     }
 }

@@ -2,6 +2,7 @@ import Bytes
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @Suite struct GroupTimeTests {
@@ -9,13 +10,13 @@ import Testing
         let coordinator = Coordinator()
         let members = try coordinator.formGroup([JoiningMember(), JoiningMember()])
         coordinator.wait(9_000)
-        #expect(coordinator.heartbeat(members[0].id, generation: 2) == ErrorCode.none)
+        expectEqual(coordinator.heartbeat(members[0].id, generation: 2), ErrorCode.none)
         coordinator.wait(900)
-        #expect(coordinator.state() == "Stable")
+        expectEqual(coordinator.state(), "Stable")
         coordinator.wait(200)
-        #expect(coordinator.memberIDs() == [members[0].id])
-        #expect(coordinator.heartbeat(members[0].id, generation: 2) == .rebalanceInProgress)
-        #expect(coordinator.heartbeat(members[1].id, generation: 2) == .unknownMemberId)
+        expectEqual(coordinator.memberIDs(), [members[0].id])
+        expectEqual(coordinator.heartbeat(members[0].id, generation: 2), .rebalanceInProgress)
+        expectEqual(coordinator.heartbeat(members[1].id, generation: 2), .unknownMemberId)
     }
 
     @Test func `a commit counts as a heartbeat`() throws {
@@ -25,9 +26,9 @@ import Testing
             coordinator.wait(8_000)
             coordinator.askToCommit([("t", 0, Int64(offset))], member: member.id, generation: 1)
         }
-        #expect(coordinator.state() == "Stable")
+        expectEqual(coordinator.state(), "Stable")
         coordinator.wait(10_100)
-        #expect(coordinator.state() == "Empty")
+        expectEqual(coordinator.state(), "Empty")
     }
 
     @Test func `members that do not come back within the rebalance timeout are out`() throws {
@@ -38,9 +39,9 @@ import Testing
         coordinator.wait(19_900)
         #expect(coordinator.isWaiting(third))
         coordinator.wait(200)
-        #expect(try coordinator.joined(third).generationId == 3)
-        #expect(try coordinator.joined(third).leader == coordinator.joined(third).memberId)
-        #expect(coordinator.heartbeat(members[0].id, generation: 3) == .unknownMemberId)
+        try expectEqual(coordinator.joined(third).generationId, 3)
+        try expectEqual(coordinator.joined(third).leader, coordinator.joined(third).memberId)
+        expectEqual(coordinator.heartbeat(members[0].id, generation: 3), .unknownMemberId)
     }
 
     @Test func `a member whose client hangs up in its join has its session to come back`() throws {
@@ -67,11 +68,11 @@ import Testing
         let token = coordinator.join(back)
         for _ in 0..<10 {
             coordinator.wait(5_000)
-            #expect(coordinator.heartbeat(members[1].id, generation: 2) == .rebalanceInProgress)
+            expectEqual(coordinator.heartbeat(members[1].id, generation: 2), .rebalanceInProgress)
         }
         #expect(coordinator.isWaiting(token))
         coordinator.wait(10_100)
-        #expect(try coordinator.joined(token).generationId == 3)
+        try expectEqual(coordinator.joined(token).generationId, 3)
     }
 
     @Test func `version 0 waits for a rebalance as long as for a session`() throws {
@@ -83,7 +84,7 @@ import Testing
         coordinator.wait(5_000)
         coordinator.heartbeat(first, generation: 1)
         coordinator.wait(5_100)
-        #expect(try coordinator.joined(second).generationId == 2)
+        try expectEqual(coordinator.joined(second).generationId, 2)
     }
 
     @Test func `members that never sync are removed, those that did are asked to rejoin`() throws {
@@ -95,8 +96,8 @@ import Testing
         let follower = try coordinator.joined(token).memberId
         let sync = coordinator.sync(follower, generation: 2)
         coordinator.wait(20_100)
-        #expect(try coordinator.synced(sync).code == .rebalanceInProgress)
-        #expect(coordinator.memberIDs() == [follower])
+        try expectEqual(coordinator.synced(sync).code, .rebalanceInProgress)
+        expectEqual(coordinator.memberIDs(), [follower])
     }
 
     @Test func `a member asked to rejoin has a whole session to do it`() throws {
@@ -112,12 +113,12 @@ import Testing
             coordinator.heartbeat(leader, generation: 2)
             coordinator.wait(1_000)
         }
-        #expect(try coordinator.synced(sync).code == .rebalanceInProgress)
+        try expectEqual(coordinator.synced(sync).code, .rebalanceInProgress)
         coordinator.wait(5_000)
         #expect(coordinator.memberIDs().contains(follower))
         let back = coordinator.join(JoiningMember(id: follower, session: 6_000, rebalance: 20_000))
         coordinator.wait(20_000)
-        #expect(try coordinator.joined(back).code == ErrorCode.none)
+        try expectEqual(coordinator.joined(back).code, ErrorCode.none)
     }
 
     @Test func `a new group waits a little for more members`() throws {
@@ -126,7 +127,7 @@ import Testing
         coordinator.wait(2_900)
         #expect(coordinator.isWaiting(first))
         coordinator.wait(200)
-        #expect(try coordinator.joined(first).generationId == 1)
+        try expectEqual(coordinator.joined(first).generationId, 1)
     }
 
     @Test func `each newcomer prolongs the wait, up to the rebalance timeout`() throws {
@@ -141,21 +142,21 @@ import Testing
         coordinator.wait(1_900)
         #expect(tokens.allSatisfy { coordinator.isWaiting($0) })
         coordinator.wait(200)
-        for token in tokens { #expect(try coordinator.joined(token).generationId == 1) }
-        #expect(try coordinator.joined(tokens[0]).members.count == 5)
+        for token in tokens { try expectEqual(coordinator.joined(token).generationId, 1) }
+        try expectEqual(coordinator.joined(tokens[0]).members.count, 5)
     }
 
     @Test func `a new group whose members leave before it begins is empty again`() throws {
         let coordinator = Coordinator(delay: 3_000)
         let first = coordinator.join(JoiningMember())
-        let id = try #require(coordinator.memberIDs().first)
+        let id = try unwrap(coordinator.memberIDs().first)
         coordinator.wait(1_000)
         coordinator.leave(id)
-        #expect(try coordinator.joined(first).code == .unknownMemberId)
+        try expectEqual(coordinator.joined(first).code, .unknownMemberId)
         coordinator.wait(3_000)
-        #expect(coordinator.state() == "Empty")
+        expectEqual(coordinator.state(), "Empty")
         coordinator.wait(10_000)
-        #expect(coordinator.shard.nextDeadline == .max)
+        expectEqual(coordinator.shard.nextDeadline, .max)
     }
 
     @Test func `a group that is no longer empty does not wait for newcomers`() throws {
@@ -165,36 +166,36 @@ import Testing
         let id = try coordinator.joined(first).memberId
         let second = coordinator.join(JoiningMember())
         coordinator.join(JoiningMember(id: id))
-        #expect(try coordinator.joined(second).generationId == 2)
+        try expectEqual(coordinator.joined(second).generationId, 2)
     }
 
     @Test func `nothing waits for the clock when nobody is there`() throws {
         let coordinator = Coordinator()
-        #expect(coordinator.shard.nextDeadline == .max)
+        expectEqual(coordinator.shard.nextDeadline, .max)
         coordinator.askToCommit([("t", 0, 1)])
-        #expect(coordinator.shard.nextDeadline == .max)
+        expectEqual(coordinator.shard.nextDeadline, .max)
         let member = try coordinator.formGroup([JoiningMember()])[0]
         #expect(coordinator.shard.nextDeadline <= coordinator.now + 10_000)
         coordinator.leave(member.id)
         // A deadline that was put off or is gone is found so when it comes.
         coordinator.wait(10_000)
-        #expect(coordinator.shard.nextDeadline == .max)
+        expectEqual(coordinator.shard.nextDeadline, .max)
     }
 
     @Test func `a group is looked at when its first deadline comes, not before`() throws {
         let coordinator = Coordinator()
         let member = try coordinator.formGroup([JoiningMember()])[0]
         let first = coordinator.shard.nextDeadline
-        #expect(first == coordinator.now + 10_000)
+        expectEqual(first, coordinator.now + 10_000)
         coordinator.wait(9_000)
-        #expect(coordinator.heartbeat(member.id, generation: 1) == .some(.none))
-        #expect(coordinator.shard.nextDeadline == first)
+        expectEqual(coordinator.heartbeat(member.id, generation: 1), .some(.none))
+        expectEqual(coordinator.shard.nextDeadline, first)
         coordinator.wait(1_000)
-        #expect(coordinator.state() == "Stable")
-        #expect(coordinator.shard.nextDeadline == first + 9_000)
+        expectEqual(coordinator.state(), "Stable")
+        expectEqual(coordinator.shard.nextDeadline, first + 9_000)
         coordinator.wait(8_950)
-        #expect(coordinator.state() == "Stable")
+        expectEqual(coordinator.state(), "Stable")
         coordinator.wait(50)
-        #expect(coordinator.state() == "Empty")
+        expectEqual(coordinator.state(), "Empty")
     }
 }

@@ -2,6 +2,7 @@ import Bytes
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 /// What one client may cost the others.
@@ -14,7 +15,7 @@ import Testing
             count: 67_200
         )
         let token = coordinator.askToCommit(offsets, group: group)
-        #expect(try Set(coordinator.commitCodes(token)) == [.invalidCommitOffsetSize])
+        try expectEqual(Set(coordinator.commitCodes(token)), [.invalidCommitOffsetSize])
         #expect(coordinator.log.isEmpty && coordinator.shard.list().isEmpty)
     }
 
@@ -31,20 +32,20 @@ import Testing
         request.groupId = "g"
         request.topics = [topic]
         coordinator.perform { $0.deleteOffsets(request, token: $1, now: coordinator.now) }
-        #expect(coordinator.log.count == before + 1)
-        #expect(coordinator.offset("t") == nil)
+        expectEqual(coordinator.log.count, before + 1)
+        expectNil(coordinator.offset("t"))
     }
 
     @Test func `a member that says too much of itself is refused`() throws {
         let coordinator = Coordinator()
         var talkative = JoiningMember()
         talkative.protocols = (0...100).map { ("p\($0)", "") }
-        #expect(try coordinator.joined(coordinator.join(talkative)).code == .invalidRequest)
+        try expectEqual(coordinator.joined(coordinator.join(talkative)).code, .invalidRequest)
         talkative.protocols = [("range", String(repeating: "m", count: 1 << 20 + 1))]
-        #expect(try coordinator.joined(coordinator.join(talkative)).code == .invalidRequest)
+        try expectEqual(coordinator.joined(coordinator.join(talkative)).code, .invalidRequest)
         talkative.protocols.removeLast()
         talkative.protocols.append(("range", "m"))
-        #expect(try coordinator.joined(coordinator.join(talkative)).code == ErrorCode.none)
+        try expectEqual(coordinator.joined(coordinator.join(talkative)).code, ErrorCode.none)
     }
 
     @Test func `nobody may join while members take too much memory`() throws {
@@ -56,13 +57,13 @@ import Testing
         }
         let ids = try (0..<5).map { number in
             let response = try join("g\(number)")
-            #expect(response.code == ErrorCode.none)
+            expectEqual(response.code, ErrorCode.none)
             return response.memberId
         }
-        #expect(try join("h").code == .coordinatorNotAvailable)
+        try expectEqual(join("h").code, .coordinatorNotAvailable)
         #expect(!coordinator.shard.list().map(\.id).contains("h"))
-        #expect(coordinator.leave(ids[0], group: "g0") == ErrorCode.none)
-        #expect(try join("h").code == ErrorCode.none)
+        expectEqual(coordinator.leave(ids[0], group: "g0"), ErrorCode.none)
+        try expectEqual(join("h").code, ErrorCode.none)
     }
 
     @Test func `instance ids count as members' memory`() throws {
@@ -73,7 +74,7 @@ import Testing
                 coordinator.join(JoiningMember(group: group, instance: instance))
             ).code
         }
-        #expect(codes == [ErrorCode.none, ErrorCode.none, .coordinatorNotAvailable])
+        expectEqual(codes, [ErrorCode.none, ErrorCode.none, .coordinatorNotAvailable])
     }
 
     @Test func `a leader assigns no more than there is memory for`() throws {
@@ -88,7 +89,7 @@ import Testing
             return ErrorCode(rawValue: try coordinator.synced(token).errorCode)
         }
         let long = String(repeating: "a", count: 10_000)
-        #expect(try sync(long) == .coordinatorNotAvailable)
-        #expect(try sync(nil) == ErrorCode.none)
+        try expectEqual(sync(long), .coordinatorNotAvailable)
+        try expectEqual(sync(nil), ErrorCode.none)
     }
 }

@@ -1,5 +1,6 @@
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import Coordinators
@@ -29,39 +30,39 @@ import Testing
     @Test func `a position has no leader epoch, and only moves forward`() {
         for (offered, stored): (Int64, Int64) in [(5, 5), (9, 9), (7, 9)] {
             offer(offered)
-            #expect(coordinator.offset("t") == stored)
+            expectEqual(coordinator.offset("t"), stored)
         }
         let found = coordinator.shard.committedOffset(group: "g", topic: "t", partition: 0)
-        #expect(found?.leaderEpoch == -1)
+        expectEqual(found?.leaderEpoch, -1)
     }
 
     @Test func `scenario 70: a group that has moved is left alone, also after a restart`() throws {
         offer(5)
-        let member = try #require(coordinator.formGroup([JoiningMember()]).first)
+        let member = try unwrap(coordinator.formGroup([JoiningMember()]).first)
         coordinator.askToCommit([("t", 0, 8)], member: member.id, generation: member.generation)
         offer(20, wasPrimary: true)
-        #expect(coordinator.leave(member.id) == ErrorCode.none)
+        expectEqual(coordinator.leave(member.id), ErrorCode.none)
         coordinator.restart()
         #expect(try coordinator.commitCodes(offer(5)).isEmpty)
-        #expect(try coordinator.commitCodes(offer(20)) == [.nonEmptyGroup])
-        #expect(coordinator.offset("t") == 8)
+        try expectEqual(coordinator.commitCodes(offer(20)), [.nonEmptyGroup])
+        expectEqual(coordinator.offset("t"), 8)
     }
 
     @Test func `the groups of an old primary follow once they have no members`() throws {
-        let member = try #require(coordinator.formGroup([JoiningMember()]).first)
+        let member = try unwrap(coordinator.formGroup([JoiningMember()]).first)
         coordinator.askToCommit([("t", 0, 8)], member: member.id, generation: member.generation)
-        #expect(coordinator.leave(member.id) == ErrorCode.none)
+        expectEqual(coordinator.leave(member.id), ErrorCode.none)
         offer(20, wasPrimary: true)
-        #expect(coordinator.offset("t") == 20)
+        expectEqual(coordinator.offset("t"), 20)
     }
 
     @Test func `an unchanged position is written again only so that it does not expire`() {
         offer(5)
         let written = coordinator.log.count
         offer(5)
-        #expect(coordinator.log.count == written)
+        expectEqual(coordinator.log.count, written)
         coordinator.pass(2 * 3_600_000)
         offer(5)
-        #expect(coordinator.log.count == written + 1)
+        expectEqual(coordinator.log.count, written + 1)
     }
 }

@@ -2,6 +2,7 @@ import Bytes
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @Suite struct LeadershipTests {
@@ -23,10 +24,10 @@ import Testing
         let rejoin = coordinator.join(JoiningMember(group: "h"))
         let commit = coordinator.askToCommit([("t", 0, 5)], group: "i")
         coordinator.loseLead()
-        for sync in syncs { #expect(try coordinator.synced(sync).code == .notCoordinator) }
-        #expect(try coordinator.joined(join).code == ErrorCode.none)
-        #expect(try coordinator.joined(rejoin).code == .notCoordinator)
-        #expect(try coordinator.commitCodes(commit) == [.notCoordinator])
+        for sync in syncs { try expectEqual(coordinator.synced(sync).code, .notCoordinator) }
+        try expectEqual(coordinator.joined(join).code, ErrorCode.none)
+        try expectEqual(coordinator.joined(rejoin).code, .notCoordinator)
+        try expectEqual(coordinator.commitCodes(commit), [.notCoordinator])
         // The outcome of writes from before does not matter any more.
         coordinator.fail(.notLeaderOrFollower)
     }
@@ -39,11 +40,12 @@ import Testing
         coordinator.loseLead()
         coordinator.pass(100_000)
         coordinator.lead()
-        #expect(coordinator.offset("t") == 5 && coordinator.offset("t", group: "simple") == 6)
-        #expect(coordinator.shard.list().map(\.id) == ["g", "simple"])
-        #expect(coordinator.heartbeat(member.id, generation: 1) == ErrorCode.none)
+        expectEqual(coordinator.offset("t"), 5)
+        expectEqual(coordinator.offset("t", group: "simple"), 6)
+        expectEqual(coordinator.shard.list().map(\.id), ["g", "simple"])
+        expectEqual(coordinator.heartbeat(member.id, generation: 1), ErrorCode.none)
         let sync = coordinator.sync(member.id, generation: 1)
-        #expect(try coordinator.synced(sync).text == "of " + member.id)
+        try expectEqual(coordinator.synced(sync).text, "of " + member.id)
     }
 
     @Test func `what was under way when the lead was lost is forgotten`() throws {
@@ -52,11 +54,11 @@ import Testing
         coordinator.join(JoiningMember(version: 9))
         coordinator.loseLead()
         coordinator.lead()
-        #expect(coordinator.state() == "Stable")
-        #expect(coordinator.memberIDs() == members.map(\.id))
+        expectEqual(coordinator.state(), "Stable")
+        expectEqual(coordinator.memberIDs(), members.map(\.id))
         coordinator.join(JoiningMember(id: members[0].id))
         let second = coordinator.join(JoiningMember(id: members[1].id))
-        #expect(try coordinator.joined(second).generationId == 3)
+        try expectEqual(coordinator.joined(second).generationId, 3)
     }
 
     @Test func `a follower keeps up with what another coordinator writes`() throws {
@@ -66,8 +68,8 @@ import Testing
         coordinator.loseLead()
         coordinator.follow(other.log)
         coordinator.lead()
-        #expect(coordinator.offset("t") == 5)
-        #expect(coordinator.heartbeat(member.id, generation: 1) == ErrorCode.none)
+        expectEqual(coordinator.offset("t"), 5)
+        expectEqual(coordinator.heartbeat(member.id, generation: 1), ErrorCode.none)
     }
 
     @Test func `members have a whole session to find the new coordinator`() throws {
@@ -77,10 +79,10 @@ import Testing
         coordinator.pass(1_000_000)
         coordinator.lead()
         coordinator.wait(9_900)
-        #expect(coordinator.memberIDs() == members.map(\.id))
-        #expect(coordinator.heartbeat(members[0].id, generation: 2) == ErrorCode.none)
+        expectEqual(coordinator.memberIDs(), members.map(\.id))
+        expectEqual(coordinator.heartbeat(members[0].id, generation: 2), ErrorCode.none)
         coordinator.wait(200)
-        #expect(coordinator.memberIDs() == [members[0].id])
+        expectEqual(coordinator.memberIDs(), [members[0].id])
     }
 
     @Test func `records that cannot be read are counted and passed over`() {
@@ -95,7 +97,7 @@ import Testing
                 isLoading: true
             )
         }
-        #expect(coordinator.shard.unknownRecords == bad.count)
+        expectEqual(coordinator.shard.unknownRecords, bad.count)
         #expect(coordinator.shard.list().isEmpty)
     }
 }

@@ -2,6 +2,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import ServerDefaults
+import TestSupport
 import Testing
 
 @Suite struct MemoryShareTests {
@@ -24,16 +25,17 @@ import Testing
             Coordinator { $0.groupShare = share }, Coordinator { $0.groupShare = share }
         )
         let groups = try (0..<40).filter { try commit(one, "g\($0)") == success }
-        #expect(groups.count == 27)
-        #expect(try commit(other, "h") == .coordinatorNotAvailable)
+        expectEqual(groups.count, 27)
+        try expectEqual(commit(other, "h"), .coordinatorNotAvailable)
         let added = try (1..<20).map { try commit(one, "g0", partition: Int32($0)) }
         #expect(added[0] == success && added[18] == .invalidCommitOffsetSize)
-        #expect(try commit(one, "g1", metadata: 60) == success)
-        #expect(try commit(one, "g1", metadata: 4_000) == .invalidCommitOffsetSize)
+        try expectEqual(commit(one, "g1", metadata: 60), success)
+        try expectEqual(commit(one, "g1", metadata: 4_000), .invalidCommitOffsetSize)
         #expect(share.bytes <= share.limit)
         for group in groups { one.delete("g\(group)") }
-        #expect(share.bytes == 0 && one.shard.recordCount == 0)
-        #expect(try commit(other, "h") == success)
+        expectEqual(share.bytes, 0)
+        expectEqual(one.shard.recordCount, 0)
+        try expectEqual(commit(other, "h"), success)
     }
 
     @Test func `a log beyond the share loads whole, and its groups go on`() throws {
@@ -44,8 +46,8 @@ import Testing
         small.restart()
         small.lead()
         #expect(share.isFull && share.bytes == loaded && small.shard.list().count == 50)
-        #expect(try commit(small, "g49") == success)
-        #expect(try small.formGroup([JoiningMember(group: "g49")]).count == 1)
+        try expectEqual(commit(small, "g49"), success)
+        try expectEqual(small.formGroup([JoiningMember(group: "g49")]).count, 1)
     }
 
     @Test func `members of both protocols fill one share, in which a group still rebalances`()
@@ -60,7 +62,7 @@ import Testing
         )
         try coordinator.syncAll([Member(id: member.id, generation: again.generationId)], group: "c")
         coordinator.wait(60_000)
-        #expect(share.bytes == 0)
+        expectEqual(share.bytes, 0)
     }
 
     @Test func `new transactional ids wait for old ones to expire, and transactions go on`() throws
@@ -70,11 +72,11 @@ import Testing
         let request = TransactionRequest.initialize(timeoutMilliseconds: 1_000, current: nil)
         let codes = try (0..<70).map { try harness.call(request, for: "id\($0)").code }
         #expect(codes[40] == success && codes[69] == .policyViolation && !share.isFull)
-        #expect(try harness.call(.end(.commit, producer, .original)).code == success)
+        try expectEqual(harness.call(.end(.commit, producer, .original)).code, success)
         _ = try harness.begin(.epochPerTransaction)
         harness.pass(harness.settings.options.idExpiration)
         harness.removeExpired()
         harness.settle()
-        #expect(try harness.call(request, for: "id69").code == success)
+        try expectEqual(harness.call(request, for: "id69").code, success)
     }
 }

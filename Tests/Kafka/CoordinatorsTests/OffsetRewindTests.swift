@@ -1,6 +1,7 @@
 import KafkaMessages
 import KafkaProtocol
 import KafkaWire
+import TestSupport
 import Testing
 
 @testable import Coordinators
@@ -52,14 +53,14 @@ import Testing
     }
 
     @Test func `only the last commit counts, and only one of the same topic`() throws {
-        #expect(try rewound(commit(4), commit(12)) == [10])
-        #expect(try rewound(commit(12), commit(10)) == [])
-        #expect(try rewound(commit(12, topicID: KafkaUUID(high: 0, low: 2))) == [])
+        try expectEqual(rewound(commit(4), commit(12)), [10])
+        try expectEqual(rewound(commit(12), commit(10)), [])
+        try expectEqual(rewound(commit(12, topicID: KafkaUUID(high: 0, low: 2))), [])
     }
 
     @Test func `an open transaction's offset beyond the end yields to the committed one`() throws {
-        #expect(try rewound(commit(4), commit(12, inTransaction: true)) == [4])
-        #expect(try rewound(commit(12, inTransaction: true)) == [nil])
+        try expectEqual(rewound(commit(4), commit(12, inTransaction: true)), [4])
+        try expectEqual(rewound(commit(12, inTransaction: true)), [nil])
     }
 
     @Test(arguments: [true, false])
@@ -74,6 +75,6 @@ import Testing
             commit(12, inTransaction: true),
             marker.batch(timestamp: 0)
         )
-        #expect(found == (isCommitted ? [10] : []))
+        expectEqual(found, (isCommitted ? [10] : []))
     }
 }

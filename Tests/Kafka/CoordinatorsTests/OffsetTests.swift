@@ -2,6 +2,7 @@ import Bytes
 import KafkaMessages
 import KafkaProtocol
 import ServerDefaults
+import TestSupport
 import Testing
 
 @testable import Coordinators
@@ -31,34 +32,37 @@ import Testing
 
     @Test func `a consumer without a group commits, and finds what it committed`() throws {
         let token = coordinator.askToCommit([("t", 0, 5), ("u", 3, 6)], metadata: "note")
-        #expect(try coordinator.commitCodes(token) == [ErrorCode.none, ErrorCode.none])
+        try expectEqual(coordinator.commitCodes(token), [ErrorCode.none, ErrorCode.none])
         let shard = coordinator.shard
-        let found = try #require(shard.committedOffset(group: "g", topic: "t", partition: 0))
-        #expect(found.offset == 5 && found.leaderEpoch == 7)
-        #expect(found.metadata == "note" && found.commitTimestamp == coordinator.wall)
-        #expect(coordinator.offset("u", 3) == 6)
-        #expect(coordinator.offset("t", 1) == nil && coordinator.offset("x") == nil)
-        #expect(coordinator.offset("t", group: "h") == nil)
-        #expect(shard.committedOffsets(group: "g").map(\.topic) == ["t", "u"])
+        let found = try unwrap(shard.committedOffset(group: "g", topic: "t", partition: 0))
+        expectEqual(found.offset, 5)
+        expectEqual(found.leaderEpoch, 7)
+        expectEqual(found.metadata, "note")
+        expectEqual(found.commitTimestamp, coordinator.wall)
+        expectEqual(coordinator.offset("u", 3), 6)
+        expectNil(coordinator.offset("t", 1))
+        expectNil(coordinator.offset("x"))
+        expectNil(coordinator.offset("t", group: "h"))
+        expectEqual(shard.committedOffsets(group: "g").map(\.topic), ["t", "u"])
         #expect(shard.committedOffsets(group: "h").isEmpty)
-        #expect(coordinator.state() == "Empty")
+        expectEqual(coordinator.state(), "Empty")
     }
 
     @Test func `tools of any age can read what is committed, with the topic's id beside it`() throws
     {
         let id = KafkaUUID(high: 1, low: 2)
         coordinator.askToCommit([("t", 0, 5)], topicIDs: ["t": id])
-        let record = try #require(coordinator.log.last)
-        #expect(record.value.map { Array($0.array.prefix(2)) } == [0, 3])
-        #expect(record.headers.map(\.key) == ["topic.id"])
+        let record = try unwrap(coordinator.log.last)
+        expectEqual(record.value.map { Array($0.array.prefix(2)) }, [0, 3])
+        expectEqual(record.headers.map(\.key), ["topic.id"])
         let known = coordinator.replayed().committedOffset(group: "g", topic: "t", partition: 0)
-        #expect(known?.topicID == id)
+        expectEqual(known?.topicID, id)
     }
 
     @Test func `a later commit takes the place of the earlier, even when it goes back`() {
         for offset: Int64 in [10, 20, 3] {
             coordinator.askToCommit([("t", 0, offset)])
-            #expect(coordinator.offset("t") == offset)
+            expectEqual(coordinator.offset("t"), offset)
         }
     }
 
@@ -83,8 +87,8 @@ import Testing
         coordinator.commitsAtOnce = false
         let token = coordinator.askToCommit([("t", 0, 5)])
         coordinator.fail(cause)
-        #expect(try coordinator.commitCodes(token) == [reported])
-        #expect(coordinator.offset("t") == nil)
+        try expectEqual(coordinator.commitCodes(token), [reported])
+        expectNil(coordinator.offset("t"))
         #expect(coordinator.shard.list().isEmpty)
     }
 
@@ -95,12 +99,12 @@ import Testing
                 coordinator.askToCommit([("t", 0, 5)], member: id, generation: generation)
             )
         }
-        #expect(try codes(member.id, 1) == [ErrorCode.none])
-        #expect(try codes(member.id, 0) == [.illegalGeneration])
-        #expect(try codes(member.id, 2) == [.illegalGeneration])
-        #expect(try codes("x", 1) == [.unknownMemberId])
-        #expect(try codes("", -1) == [.unknownMemberId])
-        #expect(coordinator.offset("t") == 5)
+        try expectEqual(codes(member.id, 1), [ErrorCode.none])
+        try expectEqual(codes(member.id, 0), [.illegalGeneration])
+        try expectEqual(codes(member.id, 2), [.illegalGeneration])
+        try expectEqual(codes("x", 1), [.unknownMemberId])
+        try expectEqual(codes("", -1), [.unknownMemberId])
+        expectEqual(coordinator.offset("t"), 5)
     }
 
     @Test func `members still commit while the others rejoin, but not before they have synced`()
@@ -109,21 +113,21 @@ import Testing
         let member = try coordinator.formGroup([JoiningMember()])[0]
         let second = coordinator.join(JoiningMember())
         let during = coordinator.askToCommit([("t", 0, 5)], member: member.id, generation: 1)
-        #expect(try coordinator.commitCodes(during) == [ErrorCode.none])
+        try expectEqual(coordinator.commitCodes(during), [ErrorCode.none])
         coordinator.join(JoiningMember(id: member.id))
-        #expect(try coordinator.joined(second).generationId == 2)
+        try expectEqual(coordinator.joined(second).generationId, 2)
         let before = coordinator.askToCommit([("t", 0, 6)], member: member.id, generation: 2)
-        #expect(try coordinator.commitCodes(before) == [.rebalanceInProgress])
-        #expect(coordinator.offset("t") == 5)
+        try expectEqual(coordinator.commitCodes(before), [.rebalanceInProgress])
+        expectEqual(coordinator.offset("t"), 5)
     }
 
     @Test func `a generation of a group that is not there is illegal; no name is a name`() throws {
         let token = coordinator.askToCommit([("t", 0, 5)], member: "x", generation: 1)
-        #expect(try coordinator.commitCodes(token) == [.illegalGeneration])
+        try expectEqual(coordinator.commitCodes(token), [.illegalGeneration])
         #expect(coordinator.shard.list().isEmpty && coordinator.log.isEmpty)
         let unnamed = coordinator.askToCommit([("t", 0, 5)], group: "")
-        #expect(try coordinator.commitCodes(unnamed) == [ErrorCode.none])
-        #expect(coordinator.offset("t", group: "") == 5)
+        try expectEqual(coordinator.commitCodes(unnamed), [ErrorCode.none])
+        expectEqual(coordinator.offset("t", group: ""), 5)
     }
 
     @Test func `partitions are refused one by one`() throws {
@@ -132,18 +136,19 @@ import Testing
             [("t", 0, 5), ("u", 0, 6)],
             refused: [missing: .unknownTopicOrPartition]
         )
-        #expect(try coordinator.commitCodes(token) == [ErrorCode.none, .unknownTopicOrPartition])
-        #expect(coordinator.offset("t") == 5 && coordinator.offset("u") == nil)
+        try expectEqual(coordinator.commitCodes(token), [ErrorCode.none, .unknownTopicOrPartition])
+        expectEqual(coordinator.offset("t"), 5)
+        expectNil(coordinator.offset("u"))
     }
 
     @Test func `metadata has a limit`() throws {
         let limit = coordinator.settings.options.offsetMetadataMaxBytes
         let most = String(repeating: "x", count: limit)
         let fits = coordinator.askToCommit([("t", 0, 5)], metadata: most)
-        #expect(try coordinator.commitCodes(fits) == [ErrorCode.none])
+        try expectEqual(coordinator.commitCodes(fits), [ErrorCode.none])
         let tooMuch = coordinator.askToCommit([("t", 0, 6)], metadata: most + "x")
-        #expect(try coordinator.commitCodes(tooMuch) == [.offsetMetadataTooLarge])
-        #expect(coordinator.offset("t") == 5)
+        try expectEqual(coordinator.commitCodes(tooMuch), [.offsetMetadataTooLarge])
+        expectEqual(coordinator.offset("t"), 5)
     }
 
     // MARK: Deleting
@@ -178,11 +183,12 @@ import Testing
     @Test func `offsets of a group without members are deleted`() throws {
         coordinator.askToCommit([("t", 0, 5), ("u", 0, 6)])
         let response = try deleteOffsets(["t", "x"])
-        #expect(response.code == ErrorCode.none)
-        #expect(response.partitions == [ErrorCode.none, ErrorCode.none])
-        #expect(coordinator.offset("t") == nil && coordinator.offset("u") == 6)
-        #expect(coordinator.replayed().committedOffsets(group: "g").map(\.topic) == ["u"])
-        #expect(try deleteOffsets(["t"], group: "h").code == .groupIdNotFound)
+        expectEqual(response.code, ErrorCode.none)
+        expectEqual(response.partitions, [ErrorCode.none, ErrorCode.none])
+        expectNil(coordinator.offset("t"))
+        expectEqual(coordinator.offset("u"), 6)
+        expectEqual(coordinator.replayed().committedOffsets(group: "g").map(\.topic), ["u"])
+        try expectEqual(deleteOffsets(["t"], group: "h").code, .groupIdNotFound)
     }
 
     @Test func `offsets of a topic members subscribe to stay`() throws {
@@ -191,31 +197,33 @@ import Testing
             JoiningMember(protocols: [("range", try subscription(["t"]))])
         ])
         let response = try deleteOffsets(["t", "u"])
-        #expect(response.partitions == [.groupSubscribedToTopic, ErrorCode.none])
-        #expect(coordinator.offset("t") == 5 && coordinator.offset("u") == nil)
+        expectEqual(response.partitions, [.groupSubscribedToTopic, ErrorCode.none])
+        expectEqual(coordinator.offset("t"), 5)
+        expectNil(coordinator.offset("u"))
     }
 
     @Test func `a group whose subscriptions cannot be read keeps its offsets`() throws {
         coordinator.askToCommit([("t", 0, 5)])
         _ = try coordinator.formGroup([JoiningMember(type: "connect")])
-        #expect(try deleteOffsets(["t"]).code == .nonEmptyGroup)
-        #expect(coordinator.offset("t") == 5)
+        try expectEqual(deleteOffsets(["t"]).code, .nonEmptyGroup)
+        expectEqual(coordinator.offset("t"), 5)
     }
 
     @Test func `consumers whose subscriptions cannot be read may read any topic`() throws {
         coordinator.askToCommit([("t", 0, 5)])
         _ = try coordinator.formGroup([JoiningMember()])
-        #expect(try deleteOffsets(["t"]).partitions == [.groupSubscribedToTopic])
-        #expect(coordinator.offset("t") == 5)
+        try expectEqual(deleteOffsets(["t"]).partitions, [.groupSubscribedToTopic])
+        expectEqual(coordinator.offset("t"), 5)
     }
 
     @Test func `a deleted topic takes its offsets along`() {
         coordinator.askToCommit([("t", 0, 5), ("u", 0, 6)])
         coordinator.askToCommit([("t", 1, 7)], group: "h")
         coordinator.take(coordinator.shard.topicDeleted("t", id: .zero, now: coordinator.now))
-        #expect(coordinator.offset("t") == nil && coordinator.offset("t", 1, group: "h") == nil)
-        #expect(coordinator.offset("u") == 6)
-        #expect(coordinator.shard.list().map(\.id) == ["g"])
+        expectNil(coordinator.offset("t"))
+        expectNil(coordinator.offset("t", 1, group: "h"))
+        expectEqual(coordinator.offset("u"), 6)
+        expectEqual(coordinator.shard.list().map(\.id), ["g"])
     }
 
     // MARK: Expiry
@@ -227,10 +235,11 @@ import Testing
         coordinator.pass(6 * Self.day)
         coordinator.askToCommit([("u", 0, 6)])
         expire()
-        #expect(coordinator.offset("t") == 5)
+        expectEqual(coordinator.offset("t"), 5)
         coordinator.pass(Self.day + 1)
         expire()
-        #expect(coordinator.offset("t") == nil && coordinator.offset("u") == 6)
+        expectNil(coordinator.offset("t"))
+        expectEqual(coordinator.offset("u"), 6)
         coordinator.pass(6 * Self.day)
         expire()
         #expect(coordinator.shard.list().isEmpty)
@@ -244,12 +253,12 @@ import Testing
         let token = coordinator.askToCommit([("t", 0, 6)])
         expire()
         coordinator.commit()
-        #expect(try coordinator.commitCodes(token) == [ErrorCode.none])
-        #expect(coordinator.offset("t") == 6)
+        try expectEqual(coordinator.commitCodes(token), [ErrorCode.none])
+        expectEqual(coordinator.offset("t"), 6)
         coordinator.pass(7 * Self.day + 1)
         expire()
         coordinator.commit()
-        #expect(coordinator.offset("t") == nil)
+        expectNil(coordinator.offset("t"))
     }
 
     @Test func `offsets of a group live for the retention after its last member left`() throws {
@@ -257,18 +266,18 @@ import Testing
         coordinator.askToCommit([("t", 0, 5)], member: member.id, generation: 1)
         coordinator.pass(30 * Self.day)
         expire()
-        #expect(coordinator.offset("t") == 5)
+        expectEqual(coordinator.offset("t"), 5)
         coordinator.leave(member.id)
         coordinator.pass(7 * Self.day)
         expire()
-        #expect(coordinator.offset("t") == 5)
+        expectEqual(coordinator.offset("t"), 5)
         coordinator.restart()
         expire()
-        #expect(coordinator.offset("t") == 5)
+        expectEqual(coordinator.offset("t"), 5)
         coordinator.pass(1)
         expire()
-        #expect(coordinator.offset("t") == nil)
-        #expect(coordinator.state() == "Dead")
+        expectNil(coordinator.offset("t"))
+        expectEqual(coordinator.state(), "Dead")
         #expect(coordinator.replayed().list().isEmpty)
     }
 }

@@ -3,6 +3,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import ServerDefaults
+import TestSupport
 import Testing
 
 /// The responses that clients get while a group rebalances.
@@ -16,19 +17,19 @@ import Testing
             coordinator.shard.describe("g").members.map(\.memberAssignment)
         }
         coordinator.join(JoiningMember())
-        #expect(coordinator.state() == "PreparingRebalance")
-        #expect(assignments() == [ByteSlice("of " + first.id), ByteSlice()])
+        expectEqual(coordinator.state(), "PreparingRebalance")
+        expectEqual(assignments(), [ByteSlice("of " + first.id), ByteSlice()])
         coordinator.join(JoiningMember(id: first.id))
-        #expect(coordinator.state() == "CompletingRebalance")
+        expectEqual(coordinator.state(), "CompletingRebalance")
         coordinator.join(JoiningMember())
-        #expect(assignments().map(\.count) == [0, 0, 0])
+        expectEqual(assignments().map(\.count), [0, 0, 0])
     }
 
     @Test func `no protocol name is inconsistent before one is chosen`() throws {
         let coordinator = Coordinator(delay: 3_000)
         coordinator.join(JoiningMember())
         let token = coordinator.sync(coordinator.memberIDs()[0], generation: 0, protocol: "range")
-        #expect(try coordinator.synced(token).code == .rebalanceInProgress)
+        try expectEqual(coordinator.synced(token).code, .rebalanceInProgress)
     }
 
     @Test func `a full group takes back the member id it gave out`() throws {

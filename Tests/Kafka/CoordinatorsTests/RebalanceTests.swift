@@ -3,6 +3,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import ServerDefaults
+import TestSupport
 import Testing
 
 @Suite struct RebalanceTests {
@@ -10,30 +11,33 @@ import Testing
         let coordinator = Coordinator()
         let first = coordinator.join(JoiningMember(protocols: [("range", "one")]))
         let id = try coordinator.joined(first).memberId
-        #expect(try coordinator.joined(first).leader == id)
+        try expectEqual(coordinator.joined(first).leader, id)
 
         let second = coordinator.join(JoiningMember(protocols: [("range", "two")]))
         #expect(coordinator.isWaiting(second))
-        #expect(coordinator.heartbeat(id, generation: 1) == .rebalanceInProgress)
+        expectEqual(coordinator.heartbeat(id, generation: 1), .rebalanceInProgress)
         let again = coordinator.join(JoiningMember(id: id, protocols: [("range", "one")]))
 
         let leading = try coordinator.joined(again)
         let following = try coordinator.joined(second)
-        #expect(leading.generationId == 2 && following.generationId == 2)
-        #expect(leading.leader == id && following.leader == id)
-        #expect(leading.protocolName == "range" && leading.protocolType == "consumer")
-        #expect(leading.members.map(\.memberId) == [id, following.memberId])
-        #expect(leading.members.map(\.metadata) == [ByteSlice("one"), ByteSlice("two")])
+        expectEqual(leading.generationId, 2)
+        expectEqual(following.generationId, 2)
+        expectEqual(leading.leader, id)
+        expectEqual(following.leader, id)
+        expectEqual(leading.protocolName, "range")
+        expectEqual(leading.protocolType, "consumer")
+        expectEqual(leading.members.map(\.memberId), [id, following.memberId])
+        expectEqual(leading.members.map(\.metadata), [ByteSlice("one"), ByteSlice("two")])
         #expect(following.members.isEmpty)
 
         let waiting = coordinator.sync(following.memberId, generation: 2)
         #expect(coordinator.isWaiting(waiting))
         let assignments = [id: "A", following.memberId: "B"]
         let leads = coordinator.sync(id, generation: 2, assigning: assignments)
-        #expect(try coordinator.synced(leads).text == "A")
-        #expect(try coordinator.synced(waiting).text == "B")
-        #expect(coordinator.state() == "Stable")
-        #expect(coordinator.heartbeat(id, generation: 2) == ErrorCode.none)
+        try expectEqual(coordinator.synced(leads).text, "A")
+        try expectEqual(coordinator.synced(waiting).text, "B")
+        expectEqual(coordinator.state(), "Stable")
+        expectEqual(coordinator.heartbeat(id, generation: 2), ErrorCode.none)
     }
 
     @Test func `a group goes over from range to cooperative sticky, one member after the other`()
@@ -45,14 +49,14 @@ import Testing
 
         let upgraded = coordinator.join(JoiningMember(id: members[1].id, protocols: both))
         let old = coordinator.join(JoiningMember(id: members[0].id))
-        #expect(try coordinator.joined(upgraded).protocolName == "range")
-        #expect(try coordinator.joined(old).protocolName == "range")
+        try expectEqual(coordinator.joined(upgraded).protocolName, "range")
+        try expectEqual(coordinator.joined(old).protocolName, "range")
 
         let last = coordinator.join(JoiningMember(id: members[0].id, protocols: both))
         let other = coordinator.join(JoiningMember(id: members[1].id, protocols: both))
-        #expect(try coordinator.joined(last).protocolName == "cooperative-sticky")
-        #expect(try coordinator.joined(last).members.map(\.metadata) == [.init("c"), .init("c")])
-        #expect(try coordinator.joined(other).generationId == 4)
+        try expectEqual(coordinator.joined(last).protocolName, "cooperative-sticky")
+        try expectEqual(coordinator.joined(last).members.map(\.metadata), [.init("c"), .init("c")])
+        try expectEqual(coordinator.joined(other).generationId, 4)
     }
 
     @Test func `the protocol most members prefer wins`() throws {
@@ -63,7 +67,7 @@ import Testing
         let second = coordinator.join(JoiningMember(protocols: ba))
         coordinator.join(JoiningMember(protocols: ba))
         coordinator.join(JoiningMember(id: id, protocols: ab))
-        #expect(try coordinator.joined(second).protocolName == "b")
+        try expectEqual(coordinator.joined(second).protocolName, "b")
     }
 
     @Test func `a member must come back with the id it is given`() throws {
@@ -71,13 +75,13 @@ import Testing
         let first = try coordinator.joined(
             coordinator.join(JoiningMember(client: "app", version: 4))
         )
-        #expect(first.code == .memberIdRequired)
-        #expect(first.memberId == "app-1")
-        #expect(coordinator.state() == "Empty")
+        expectEqual(first.code, .memberIdRequired)
+        expectEqual(first.memberId, "app-1")
+        expectEqual(coordinator.state(), "Empty")
 
         let second = coordinator.join(JoiningMember(id: first.memberId, client: "app", version: 4))
-        #expect(try coordinator.joined(second).code == ErrorCode.none)
-        #expect(coordinator.memberIDs() == [first.memberId])
+        try expectEqual(coordinator.joined(second).code, ErrorCode.none)
+        expectEqual(coordinator.memberIDs(), [first.memberId])
     }
 
     @Test func `an id given out holds the join phase until it comes back or is given up`() throws {
@@ -88,8 +92,8 @@ import Testing
 
         let again = coordinator.join(JoiningMember(id: id))
         #expect(coordinator.isWaiting(again))
-        #expect(coordinator.leave(pending) == ErrorCode.none)
-        #expect(try coordinator.joined(again).generationId == 2)
+        expectEqual(coordinator.leave(pending), ErrorCode.none)
+        try expectEqual(coordinator.joined(again).generationId, 2)
     }
 
     @Test func `an id nobody comes back with lapses after a session`() throws {
@@ -101,77 +105,82 @@ import Testing
         coordinator.wait(9_900)
         #expect(coordinator.isWaiting(again))
         coordinator.wait(200)
-        #expect(try coordinator.joined(again).generationId == 2)
+        try expectEqual(coordinator.joined(again).generationId, 2)
         let late = coordinator.join(JoiningMember(id: pending, version: 9))
-        #expect(try coordinator.joined(late).code == .unknownMemberId)
+        try expectEqual(coordinator.joined(late).code, .unknownMemberId)
     }
 
     @Test func `an unknown member gets an error that says so`() throws {
         let coordinator = Coordinator()
-        #expect(
-            try coordinator.joined(coordinator.join(JoiningMember(id: "x"))).code
-                == .unknownMemberId
+        try expectEqual(
+            coordinator.joined(coordinator.join(JoiningMember(id: "x"))).code,
+            .unknownMemberId
         )
-        #expect(coordinator.heartbeat("x", generation: 1) == .unknownMemberId)
-        #expect(coordinator.leave("x") == .unknownMemberId)
-        #expect(
-            try coordinator.synced(coordinator.sync("x", generation: 1)).code == .unknownMemberId
+        expectEqual(coordinator.heartbeat("x", generation: 1), .unknownMemberId)
+        expectEqual(coordinator.leave("x"), .unknownMemberId)
+        try expectEqual(
+            coordinator.synced(coordinator.sync("x", generation: 1)).code,
+            .unknownMemberId
         )
 
         _ = try coordinator.formGroup([JoiningMember()])
-        #expect(
-            try coordinator.joined(coordinator.join(JoiningMember(id: "x"))).code
-                == .unknownMemberId
+        try expectEqual(
+            coordinator.joined(coordinator.join(JoiningMember(id: "x"))).code,
+            .unknownMemberId
         )
-        #expect(coordinator.heartbeat("x", generation: 1) == .unknownMemberId)
-        #expect(coordinator.leave("x") == .unknownMemberId)
-        #expect(
-            try coordinator.synced(coordinator.sync("x", generation: 1)).code == .unknownMemberId
+        expectEqual(coordinator.heartbeat("x", generation: 1), .unknownMemberId)
+        expectEqual(coordinator.leave("x"), .unknownMemberId)
+        try expectEqual(
+            coordinator.synced(coordinator.sync("x", generation: 1)).code,
+            .unknownMemberId
         )
-        #expect(coordinator.state() == "Stable")
+        expectEqual(coordinator.state(), "Stable")
     }
 
     @Test func `another generation is refused`() throws {
         let coordinator = Coordinator()
         let member = try coordinator.formGroup([JoiningMember()])[0]
         for generation: Int32 in [-1, 0, 2] {
-            #expect(coordinator.heartbeat(member.id, generation: generation) == .illegalGeneration)
+            expectEqual(
+                coordinator.heartbeat(member.id, generation: generation),
+                .illegalGeneration
+            )
             let token = coordinator.sync(member.id, generation: generation)
-            #expect(try coordinator.synced(token).code == .illegalGeneration)
+            try expectEqual(coordinator.synced(token).code, .illegalGeneration)
         }
     }
 
     @Test func `a member that shares no protocol, or is of another type, stays out`() throws {
         let coordinator = Coordinator()
         let nothing = coordinator.join(JoiningMember(protocols: []))
-        #expect(try coordinator.joined(nothing).code == .inconsistentGroupProtocol)
+        try expectEqual(coordinator.joined(nothing).code, .inconsistentGroupProtocol)
         let untyped = coordinator.join(JoiningMember(type: ""))
-        #expect(try coordinator.joined(untyped).code == .inconsistentGroupProtocol)
-        #expect(coordinator.state() == "Dead")
+        try expectEqual(coordinator.joined(untyped).code, .inconsistentGroupProtocol)
+        expectEqual(coordinator.state(), "Dead")
 
         let member = try coordinator.formGroup([JoiningMember()])[0]
         let other = coordinator.join(JoiningMember(protocols: [("sticky", "s")]))
-        #expect(try coordinator.joined(other).code == .inconsistentGroupProtocol)
+        try expectEqual(coordinator.joined(other).code, .inconsistentGroupProtocol)
         let connect = coordinator.join(JoiningMember(type: "connect"))
-        #expect(try coordinator.joined(connect).code == .inconsistentGroupProtocol)
+        try expectEqual(coordinator.joined(connect).code, .inconsistentGroupProtocol)
         let sync = coordinator.sync(member.id, generation: 1, protocol: "sticky")
-        #expect(try coordinator.synced(sync).code == .inconsistentGroupProtocol)
+        try expectEqual(coordinator.synced(sync).code, .inconsistentGroupProtocol)
         let typed = coordinator.sync(member.id, generation: 1, type: "connect")
-        #expect(try coordinator.synced(typed).code == .inconsistentGroupProtocol)
-        #expect(coordinator.state() == "Stable")
+        try expectEqual(coordinator.synced(typed).code, .inconsistentGroupProtocol)
+        expectEqual(coordinator.state(), "Stable")
     }
 
     @Test func `an empty name and a session out of bounds are refused`() throws {
         let coordinator = Coordinator()
-        #expect(
-            try coordinator.joined(coordinator.join(JoiningMember(group: ""))).code
-                == .invalidGroupId
+        try expectEqual(
+            coordinator.joined(coordinator.join(JoiningMember(group: ""))).code,
+            .invalidGroupId
         )
-        #expect(coordinator.heartbeat("x", generation: 1, group: "") == .invalidGroupId)
-        #expect(coordinator.leave("x", group: "") == .invalidGroupId)
+        expectEqual(coordinator.heartbeat("x", generation: 1, group: ""), .invalidGroupId)
+        expectEqual(coordinator.leave("x", group: ""), .invalidGroupId)
         for session: Int32 in [-1, 0, 5_999, 1_800_001] {
             let token = coordinator.join(JoiningMember(session: session))
-            #expect(try coordinator.joined(token).code == .invalidSessionTimeout)
+            try expectEqual(coordinator.joined(token).code, .invalidSessionTimeout)
         }
         #expect(coordinator.shard.list().isEmpty)
     }
@@ -181,13 +190,13 @@ import Testing
         let members = try coordinator.formGroup([JoiningMember(), JoiningMember()])
         for version: Int16 in [3, 9] {
             let third = coordinator.join(JoiningMember(version: version))
-            #expect(try coordinator.joined(third).code == .groupMaxSizeReached)
+            try expectEqual(coordinator.joined(third).code, .groupMaxSizeReached)
         }
         let fixed = coordinator.join(JoiningMember(instance: "i"))
-        #expect(try coordinator.joined(fixed).code == .groupMaxSizeReached)
+        try expectEqual(coordinator.joined(fixed).code, .groupMaxSizeReached)
         coordinator.join(JoiningMember(id: members[0].id))
         let back = coordinator.join(JoiningMember(id: members[1].id))
-        #expect(try coordinator.joined(back).code == ErrorCode.none)
+        try expectEqual(coordinator.joined(back).code, ErrorCode.none)
     }
 
     /// An id whose owner never learned of it must not keep that one out.
@@ -195,35 +204,36 @@ import Testing
         let coordinator = Coordinator { $0.options.maxGroupSize = 2 }
         let ids = try (0..<3).map { _ in
             let response = try coordinator.joined(coordinator.join(JoiningMember(version: 9)))
-            #expect(response.code == .memberIdRequired)
+            expectEqual(response.code, .memberIdRequired)
             return response.memberId
         }
         for id in ids.prefix(2) { coordinator.join(JoiningMember(id: id, version: 9)) }
         let last = coordinator.join(JoiningMember(id: ids[2], version: 9))
-        #expect(try coordinator.joined(last).code == .groupMaxSizeReached)
-        #expect(coordinator.memberIDs() == Array(ids.prefix(2)))
+        try expectEqual(coordinator.joined(last).code, .groupMaxSizeReached)
+        expectEqual(coordinator.memberIDs(), Array(ids.prefix(2)))
     }
 
     @Test func `there are only so many groups`() throws {
         let coordinator = Coordinator { $0.maxGroups = 1 }
         coordinator.join(JoiningMember())
         let other = coordinator.join(JoiningMember(group: "h"))
-        #expect(try coordinator.joined(other).code == .coordinatorNotAvailable)
+        try expectEqual(coordinator.joined(other).code, .coordinatorNotAvailable)
         let commit = coordinator.askToCommit([("t", 0, 1)], group: "h")
-        #expect(try coordinator.commitCodes(commit) == [.coordinatorNotAvailable])
+        try expectEqual(coordinator.commitCodes(commit), [.coordinatorNotAvailable])
     }
 
     @Test func `a member that leaves starts a rebalance, the last one empties the group`() throws {
         let coordinator = Coordinator()
         let members = try coordinator.formGroup([JoiningMember(), JoiningMember()])
-        #expect(coordinator.leave(members[0].id) == ErrorCode.none)
-        #expect(coordinator.heartbeat(members[1].id, generation: 2) == .rebalanceInProgress)
+        expectEqual(coordinator.leave(members[0].id), ErrorCode.none)
+        expectEqual(coordinator.heartbeat(members[1].id, generation: 2), .rebalanceInProgress)
         let back = try coordinator.joined(coordinator.join(JoiningMember(id: members[1].id)))
-        #expect(back.leader == members[1].id && back.generationId == 3)
+        expectEqual(back.leader, members[1].id)
+        expectEqual(back.generationId, 3)
 
-        #expect(coordinator.leave(members[1].id) == ErrorCode.none)
-        #expect(coordinator.state() == "Empty")
-        #expect(coordinator.replayed().describe("g").groupState == "Empty")
+        expectEqual(coordinator.leave(members[1].id), ErrorCode.none)
+        expectEqual(coordinator.state(), "Empty")
+        expectEqual(coordinator.replayed().describe("g").groupState, "Empty")
     }
 
     @Test func `a follower that repeats its join in a stable group gets the current state`() throws
@@ -232,12 +242,12 @@ import Testing
         let members = try coordinator.formGroup([JoiningMember(), JoiningMember()])
         let repeated = try coordinator.joined(coordinator.join(JoiningMember(id: members[1].id)))
         #expect(repeated.generationId == 2 && repeated.members.isEmpty)
-        #expect(coordinator.state() == "Stable")
+        expectEqual(coordinator.state(), "Stable")
         let changed = coordinator.join(
             JoiningMember(id: members[1].id, protocols: [("range", "new")])
         )
         #expect(coordinator.isWaiting(changed))
-        #expect(coordinator.state() == "PreparingRebalance")
+        expectEqual(coordinator.state(), "PreparingRebalance")
     }
 
     @Test func `a leader that joins again asks for a rebalance`() throws {
@@ -246,7 +256,7 @@ import Testing
         let again = coordinator.join(JoiningMember(id: members[0].id))
         #expect(coordinator.isWaiting(again))
         coordinator.join(JoiningMember(id: members[1].id))
-        #expect(try coordinator.joined(again).generationId == 3)
+        try expectEqual(coordinator.joined(again).generationId, 3)
     }
 
     @Test func `the same join sent twice gets two responses, the first a retriable error`()
@@ -256,9 +266,9 @@ import Testing
         let members = try coordinator.formGroup([JoiningMember(), JoiningMember()])
         let first = coordinator.join(JoiningMember(id: members[0].id))
         let second = coordinator.join(JoiningMember(id: members[0].id))
-        #expect(try coordinator.joined(first).code == .rebalanceInProgress)
+        try expectEqual(coordinator.joined(first).code, .rebalanceInProgress)
         coordinator.join(JoiningMember(id: members[1].id))
-        #expect(try coordinator.joined(second).code == ErrorCode.none)
+        try expectEqual(coordinator.joined(second).code, ErrorCode.none)
     }
 
     @Test func `the assignment is returned only once it is written`() throws {
@@ -267,9 +277,9 @@ import Testing
         coordinator.commitsAtOnce = false
         let token = coordinator.sync(id, generation: 1, assigning: [id: "A"])
         #expect(coordinator.isWaiting(token))
-        #expect(coordinator.state() == "CompletingRebalance")
+        expectEqual(coordinator.state(), "CompletingRebalance")
         coordinator.commit()
-        #expect(try coordinator.synced(token).text == "A")
+        try expectEqual(coordinator.synced(token).text, "A")
     }
 
     @Test func `an assignment that cannot be written fails the sync and starts again`() throws {
@@ -278,8 +288,8 @@ import Testing
         coordinator.commitsAtOnce = false
         let token = coordinator.sync(id, generation: 1, assigning: [id: "A"])
         coordinator.fail(.notLeaderOrFollower)
-        #expect(try coordinator.synced(token).code == .notCoordinator)
-        #expect(coordinator.state() == "PreparingRebalance")
+        try expectEqual(coordinator.synced(token).code, .notCoordinator)
+        expectEqual(coordinator.state(), "PreparingRebalance")
     }
 
     @Test func `an assignment overtaken by a rebalance is not returned`() throws {
@@ -288,19 +298,19 @@ import Testing
         coordinator.commitsAtOnce = false
         let sync = coordinator.sync(id, generation: 1, assigning: [id: "A"])
         let other = coordinator.join(JoiningMember())
-        #expect(try coordinator.synced(sync).code == .rebalanceInProgress)
+        try expectEqual(coordinator.synced(sync).code, .rebalanceInProgress)
         let again = coordinator.join(JoiningMember(id: id))
         coordinator.commit()
-        #expect(coordinator.state() == "CompletingRebalance")
-        #expect(try coordinator.joined(again).generationId == 2)
-        #expect(try coordinator.joined(other).generationId == 2)
+        expectEqual(coordinator.state(), "CompletingRebalance")
+        try expectEqual(coordinator.joined(again).generationId, 2)
+        try expectEqual(coordinator.joined(other).generationId, 2)
     }
 
     @Test func `names of the greatest length that is taken fit into the log`() throws {
         let coordinator = Coordinator()
         let longer = String(repeating: "n", count: 32_768)
         let refused = try coordinator.joined(coordinator.join(JoiningMember(group: longer)))
-        #expect(refused.errorCode == ErrorCode.invalidGroupId.rawValue)
+        expectEqual(refused.errorCode, ErrorCode.invalidGroupId.rawValue)
         let long = String(repeating: "n", count: 32_767)
         var newMember = JoiningMember(
             group: long,
@@ -316,6 +326,6 @@ import Testing
         let id = try coordinator.joined(fixed).memberId
         #expect(id.utf8.count <= Int(Int16.max))
         coordinator.sync(id, generation: 2, group: long, instance: long, assigning: [id: "A"])
-        #expect(coordinator.replayed().describe(long).members.map(\.memberId) == [id])
+        expectEqual(coordinator.replayed().describe(long).members.map(\.memberId), [id])
     }
 }

@@ -3,7 +3,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import ServerDefaults
-import TestSizes
+import TestSupport
 import Testing
 
 /// Members, offsets, failures and changes of the lead in random order.
@@ -167,7 +167,7 @@ private final class RandomRun {
         // Generations count anew once a group is deleted; the protocol then may differ.
         let key = "\(group)/\(response.generationId)/\(response.leader)"
         if let earlier = reported[key], earlier.leader == response.leader {
-            #expect(earlier.protocolName == response.protocolName)
+            expectEqual(earlier.protocolName, response.protocolName)
         }
         reported[key] = (response.leader, response.protocolName)
     }
@@ -181,10 +181,10 @@ private final class RandomRun {
             let now = live.describe(group)
             let then = replayed.describe(group)
             switch now.groupState {
-            case "Stable": #expect(now == then)
+            case "Stable": expectEqual(now, then)
             // Nobody has joined yet, so nothing was written.
             case "Empty": #expect(["Empty", "Dead"].contains(then.groupState))
-            case "Dead": #expect(then.groupState == "Dead")
+            case "Dead": expectEqual(then.groupState, "Dead")
             // A rebalance under way is not in the log.
             default: #expect(then.groupState != "PreparingRebalance")
             }
@@ -198,10 +198,10 @@ private final class RandomRun {
     ) {
         let mine = live.committedOffsets(group: group)
         let other = replayed.committedOffsets(group: group)
-        #expect(mine.map(\.topic) == other.map(\.topic))
+        expectEqual(mine.map(\.topic), other.map(\.topic))
         for (left, right) in zip(mine, other) {
-            #expect(left.partitions.map(\.partition) == right.partitions.map(\.partition))
-            #expect(left.partitions.map(\.offset) == right.partitions.map(\.offset))
+            expectEqual(left.partitions.map(\.partition), right.partitions.map(\.partition))
+            expectEqual(left.partitions.map(\.offset), right.partitions.map(\.offset))
         }
     }
 
@@ -214,8 +214,8 @@ private final class RandomRun {
         coordinator.commit()
         try readResponses()
         #expect(joins.isEmpty && syncs.isEmpty)
-        #expect(coordinator.shard.nextDeadline == .max)
-        for group in coordinator.shard.list() { #expect(group.state == .empty) }
+        expectEqual(coordinator.shard.nextDeadline, .max)
+        for group in coordinator.shard.list() { expectEqual(group.state, .empty) }
         try expectReplayEqualsLive()
     }
 }
@@ -255,9 +255,9 @@ struct DrawnNumbers {
         let before = coordinator.shard.describe("g")
         coordinator.restart()
         coordinator.lead()
-        #expect(coordinator.shard.describe("g") == before)
-        #expect(coordinator.offset("t") == 5)
-        #expect(coordinator.heartbeat(members[1].id, generation: 2) == ErrorCode.none)
+        expectEqual(coordinator.shard.describe("g"), before)
+        expectEqual(coordinator.offset("t"), 5)
+        expectEqual(coordinator.heartbeat(members[1].id, generation: 2), ErrorCode.none)
         let back = try coordinator.joined(
             coordinator.join(JoiningMember(instance: "a", version: 9))
         )

@@ -1,4 +1,5 @@
 import KafkaMessages
+import TestSupport
 import Testing
 
 @testable import Coordinators
@@ -33,12 +34,12 @@ import Testing
             )
             #expect(sizes[0] >= 1 && sizes[sizes.count - 1] - sizes[0] <= 1, "\(shares)")
             #expect(shares.allSatisfy { Set($0).count == $0.count }, "\(shares)")
-            #expect(assign(partitions, current: shares) == shares)
+            expectEqual(assign(partitions, current: shares), shares)
         }
     }
 
     @Test func `a new member takes only its own share from the others`() {
-        #expect(assign(6, current: [[0, 2, 4], [1, 3, 5], []]) == [[0, 2], [1, 3], [4, 5]])
+        expectEqual(assign(6, current: [[0, 2, 4], [1, 3, 5], []]), [[0, 2], [1, 3], [4, 5]])
     }
 
     @Test func `members get only their topics, and the remainders are spread`() {
@@ -50,8 +51,9 @@ import Testing
             [topics[0]: [0, 1, 2], topics[1]: [0, 1, 2], topics[2]: [0]],
             to: members
         )
-        #expect(
-            shares.map { share in topics.map { share[$0]?.count ?? 0 } } == [
+        expectEqual(
+            shares.map { share in topics.map { share[$0]?.count ?? 0 } },
+            [
                 [2, 1, 1], [1, 2, 0],
             ]
         )

@@ -2,6 +2,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @Suite struct ShareGroupTests {
@@ -17,15 +18,16 @@ import Testing
         let intents = coordinator.respondToShareCalls {
             $0.partition == 1 ? .none : .notLeaderOrFollower
         }
-        #expect(intents.map(\.start) == [.latest, .latest])
+        expectEqual(intents.map(\.start), [.latest, .latest])
         let half = try coordinator.shareHeartbeat("a", epoch: joined.epoch)
         #expect(half.assignment == ["t": [1]] && half.epoch > joined.epoch)
         coordinator.wait(100)
-        #expect(coordinator.respondToShareCalls() == [intents[0]])
+        expectEqual(coordinator.respondToShareCalls(), [intents[0]])
         let whole = try coordinator.shareHeartbeat("a", epoch: half.epoch)
-        #expect(whole.assignment == ["t": [0, 1]] && whole.interval == 5_000)
+        expectEqual(whole.assignment, ["t": [0, 1]])
+        expectEqual(whole.interval, 5_000)
         let written = coordinator.log.count
-        #expect(try coordinator.shareHeartbeat("a", epoch: whole.epoch).assignment == nil)
+        try expectNil(coordinator.shareHeartbeat("a", epoch: whole.epoch).assignment)
         #expect(coordinator.log.count == written && coordinator.shareCalls.isEmpty)
     }
 
@@ -34,7 +36,7 @@ import Testing
         let token = coordinator.resetShares([0: 5])
         #expect(coordinator.shareCalls.isEmpty)
         coordinator.fail(.requestTimedOut)
-        #expect(try coordinator.shareCodes(token) == [.coordinatorNotAvailable])
+        try expectEqual(coordinator.shareCodes(token), [.coordinatorNotAvailable])
         #expect(coordinator.shareCalls.isEmpty && coordinator.shard.list().isEmpty)
     }
 
@@ -45,10 +47,12 @@ import Testing
         for (name, epoch) in zip(names, epochs) {
             try coordinator.shareHeartbeat(name, epoch: epoch)
         }
-        let group = try #require(coordinator.shard.shares.describe("g"))
+        let group = try unwrap(coordinator.shard.shares.describe("g"))
         let held = group.members.map { $0.assignment.topicPartitions.flatMap(\.partitions) }
-        #expect(held.count { $0 == [0] } == 10 && held.count { $0 == [1] } == 10)
-        #expect(group.groupState == "Stable" && group.assignmentEpoch == group.groupEpoch)
+        expectEqual(held.count { $0 == [0] }, 10)
+        expectEqual(held.count { $0 == [1] }, 10)
+        expectEqual(group.groupState, "Stable")
+        expectEqual(group.assignmentEpoch, group.groupEpoch)
     }
 
     // Scenario 28: KAFKA-20742.
@@ -59,9 +63,8 @@ import Testing
         coordinator.grow("u", to: 1)
         try coordinator.shareHeartbeat("a", epoch: joined.epoch, topics: ["t", "u"])
         let intents = coordinator.respondToShareCalls()
-        #expect(
-            intents.map(\.partition) == [2, 0] && intents.map(\.start) == [.earliest, .latest]
-        )
+        expectEqual(intents.map(\.partition), [2, 0])
+        expectEqual(intents.map(\.start), [.earliest, .latest])
     }
 
     @Test func `a reset of one partition leaves the others to the group's configuration`() throws {
@@ -71,7 +74,10 @@ import Testing
         _ = coordinator.resetShares([0: 7])
         coordinator.respondToShareCalls()
         try coordinator.shareHeartbeat("a")
-        #expect(coordinator.respondToShareCalls().map(\.start) == [.duration(milliseconds: 60_000)])
+        expectEqual(
+            coordinator.respondToShareCalls().map(\.start),
+            [.duration(milliseconds: 60_000)]
+        )
     }
 
     // Scenario 33: KAFKA-20183.
@@ -79,7 +85,7 @@ import Testing
         let names = ["a:b", "a:b:", "a:b:0"]
         for name in names { try coordinator.startShareGroup(name) }
         coordinator.failOver(to: 2)
-        #expect(coordinator.shard.list().map(\.id) == names)
+        expectEqual(coordinator.shard.list().map(\.id), names)
         #expect(names.allSatisfy { coordinator.startedShares(of: $0) == [[0, 1]] })
         #expect(coordinator.shard.unknownRecords == 0 && coordinator.shareCalls.isEmpty)
     }
@@ -91,9 +97,9 @@ import Testing
         coordinator.failOver(to: 2)
         coordinator.wait(44_000)
         try coordinator.shareHeartbeat("alive", epoch: alive.epoch)
-        #expect(members == ["alive", "dead"])
+        expectEqual(members, ["alive", "dead"])
         coordinator.wait(1_100)
-        #expect(members == ["alive"])
+        expectEqual(members, ["alive"])
     }
 
     @Test func `a removal whose write fails is tried again`() throws {
@@ -102,9 +108,9 @@ import Testing
         coordinator.wait(45_100)
         coordinator.fail(.requestTimedOut)
         coordinator.commitsAtOnce = true
-        #expect(members == ["a"])
+        expectEqual(members, ["a"])
         coordinator.wait(1_100)
-        #expect(members == [])
+        expectEqual(members, [])
     }
 
     @Test func `a new coordinator repeats the intents in their old epoch, and moves no partition`()
@@ -113,12 +119,12 @@ import Testing
         try coordinator.shareHeartbeat("a")
         let first = coordinator.shareCalls.flatMap(\.intents)
         coordinator.failOver(to: 2)
-        #expect(coordinator.respondToShareCalls() == first)
+        expectEqual(coordinator.respondToShareCalls(), first)
         let b = try coordinator.shareHeartbeat("b")
         let a = try coordinator.shareHeartbeat("a")
         coordinator.failOver(to: 3)
-        #expect(try coordinator.shareHeartbeat("b", epoch: b.epoch).assignment == nil)
-        #expect(try coordinator.shareHeartbeat("a", epoch: a.epoch).assignment == nil)
+        try expectNil(coordinator.shareHeartbeat("b", epoch: b.epoch).assignment)
+        try expectNil(coordinator.shareHeartbeat("a", epoch: a.epoch).assignment)
     }
 
     @Test func `a lost response is repeated, and other epochs are fenced`() throws {
@@ -126,12 +132,17 @@ import Testing
         coordinator.respondToShareCalls()
         let lost = try coordinator.shareHeartbeat("a", epoch: joined.epoch)
         let again = try coordinator.shareHeartbeat("a", epoch: joined.epoch)
-        #expect(again.epoch == lost.epoch && again.assignment == ["t": [0, 1]])
-        #expect(
-            try coordinator.shareHeartbeat("a", epoch: lost.epoch + 1).code == .fencedMemberEpoch
+        expectEqual(again.epoch, lost.epoch)
+        expectEqual(again.assignment, ["t": [0, 1]])
+        try expectEqual(
+            coordinator.shareHeartbeat("a", epoch: lost.epoch + 1).code,
+            .fencedMemberEpoch
         )
-        #expect(try coordinator.shareHeartbeat("b", epoch: 1).code == .unknownMemberId)
-        #expect(try coordinator.shareHeartbeat("a", epoch: 1, group: "h").code == .groupIdNotFound)
+        try expectEqual(coordinator.shareHeartbeat("b", epoch: 1).code, .unknownMemberId)
+        try expectEqual(
+            coordinator.shareHeartbeat("a", epoch: 1, group: "h").code,
+            .groupIdNotFound
+        )
     }
 
     @Test func `assignments keep their interval, but an unsubscribed topic goes at once`() throws {
@@ -139,22 +150,24 @@ import Testing
         try coordinator.startShareGroup()
         let a = try coordinator.shareHeartbeat("a")
         let b = try coordinator.shareHeartbeat("b")
-        #expect(a.assignment == ["t": [0, 1]] && b.assignment == [:] && b.interval == 1_000)
-        #expect(try coordinator.shareHeartbeat("a", epoch: a.epoch, topics: []).assignment == [:])
+        expectEqual(a.assignment, ["t": [0, 1]])
+        expectEqual(b.assignment, [:])
+        expectEqual(b.interval, 1_000)
+        try expectEqual(coordinator.shareHeartbeat("a", epoch: a.epoch, topics: []).assignment, [:])
         coordinator.wait(1_000)
-        #expect(try coordinator.shareHeartbeat("b", epoch: b.epoch).assignment == ["t": [0, 1]])
+        try expectEqual(coordinator.shareHeartbeat("b", epoch: b.epoch).assignment, ["t": [0, 1]])
     }
 
     @Test func `bad heartbeats and members beyond the limit are refused`() throws {
-        #expect(try coordinator.shareHeartbeat("").code == .invalidRequest)
-        #expect(try coordinator.shareHeartbeat("a", topics: []).code == .invalidRequest)
-        #expect(try coordinator.shareHeartbeat("a", epoch: -2).code == .invalidRequest)
+        try expectEqual(coordinator.shareHeartbeat("").code, .invalidRequest)
+        try expectEqual(coordinator.shareHeartbeat("a", topics: []).code, .invalidRequest)
+        try expectEqual(coordinator.shareHeartbeat("a", epoch: -2).code, .invalidRequest)
         let long = String(repeating: "g", count: 256)
-        #expect(try coordinator.shareHeartbeat("a", group: long).code == .invalidGroupId)
+        try expectEqual(coordinator.shareHeartbeat("a", group: long).code, .invalidGroupId)
         #expect(coordinator.log.isEmpty)
         for number in 0..<200 { try coordinator.shareHeartbeat("m\(number)") }
-        #expect(try coordinator.shareHeartbeat("late").code == .groupMaxSizeReached)
-        #expect(try coordinator.shareHeartbeat("m7").code == ErrorCode.none)
+        try expectEqual(coordinator.shareHeartbeat("late").code, .groupMaxSizeReached)
+        try expectEqual(coordinator.shareHeartbeat("m7").code, ErrorCode.none)
     }
 
     @Test func `groups and members are charged to their memory, and refused beyond it`() throws {
@@ -163,8 +176,9 @@ import Testing
             ($0.groupShare, $0.memberShare) = (groups, members)
         }
         coordinator.grow("wide", to: 100)
-        #expect(
-            try coordinator.shareHeartbeat("a", topics: ["wide"]).code == .coordinatorNotAvailable
+        try expectEqual(
+            coordinator.shareHeartbeat("a", topics: ["wide"]).code,
+            .coordinatorNotAvailable
         )
         try coordinator.shareHeartbeat("a")
         coordinator.respondToShareCalls()
@@ -173,7 +187,9 @@ import Testing
         try coordinator.shareHeartbeat("a", epoch: -1)
         coordinator.perform { $0.delete("g", token: $1, now: coordinator.now) }
         coordinator.respondToShareCalls()
-        #expect(groups.bytes == 0 && members.bytes == 0 && coordinator.shard.recordCount == 0)
+        expectEqual(groups.bytes, 0)
+        expectEqual(members.bytes, 0)
+        expectEqual(coordinator.shard.recordCount, 0)
     }
 
     @Test func `an id belongs to one type of group, even while that is empty`() throws {
@@ -190,7 +206,7 @@ import Testing
         (join.groupId, join.protocolType, join.sessionTimeoutMs) = ("g", "consumer", 10_000)
         join.protocols = [.init()]
         let joining = coordinator.perform { $0.join(join, client, token: $1, now: coordinator.now) }
-        #expect(try coordinator.joined(joining).code == .inconsistentGroupProtocol)
+        try expectEqual(coordinator.joined(joining).code, .inconsistentGroupProtocol)
 
         var heartbeat = ConsumerGroupHeartbeatRequest()
         (heartbeat.groupId, heartbeat.memberId, heartbeat.rebalanceTimeoutMs) = ("g", "c", 10_000)
@@ -204,7 +220,7 @@ import Testing
                 #_sourceLocation
             )
         else { throw Coordinator.WrongReply() }
-        #expect(refused.errorCode == ErrorCode.groupIdNotFound.rawValue)
+        expectEqual(refused.errorCode, ErrorCode.groupIdNotFound.rawValue)
 
         var commit = OffsetCommitRequest()
         (commit.groupId, commit.topics) = ("g", [.init()])
@@ -214,18 +230,18 @@ import Testing
         }
         guard case .offsetCommit(let response) = try coordinator.reply(committing, #_sourceLocation)
         else { throw Coordinator.WrongReply() }
-        #expect(response.topics[0].partitions[0].errorCode == ErrorCode.groupIdNotFound.rawValue)
+        expectEqual(response.topics[0].partitions[0].errorCode, ErrorCode.groupIdNotFound.rawValue)
 
         coordinator.pass(100 * 86_400_000)
         coordinator.take(
             coordinator.shard.removeExpired(image: coordinator.image, now: coordinator.now)
         )
-        #expect(coordinator.shard.list() == [summary])
-        #expect(coordinator.shard.describe("g").groupState == "Dead")
+        expectEqual(coordinator.shard.list(), [summary])
+        expectEqual(coordinator.shard.describe("g").groupState, "Dead")
 
         commit.groupId = "h"
         coordinator.perform { $0.commitOffsets(commit, token: $1, now: coordinator.now) }
-        #expect(try coordinator.shareHeartbeat("a", group: "h").code == .groupIdNotFound)
+        try expectEqual(coordinator.shareHeartbeat("a", group: "h").code, .groupIdNotFound)
     }
 
     @Test func `a snapshot says all that the log does`() throws {
@@ -235,13 +251,10 @@ import Testing
         let records = coordinator.shard.records(of: "g")
         let other = Coordinator.forShares()
         other.follow(records.reversed())
-        #expect(
-            records.count == coordinator.shard.recordCount
-                && other.shard.records(of: "g") == records
-        )
+        expectEqual(records.count, coordinator.shard.recordCount)
+        expectEqual(other.shard.records(of: "g"), records)
         other.lead()
-        #expect(
-            other.startedShares() == [[0]] && other.respondToShareCalls().map(\.partition) == [1]
-        )
+        expectEqual(other.startedShares(), [[0]])
+        expectEqual(other.respondToShareCalls().map(\.partition), [1])
     }
 }

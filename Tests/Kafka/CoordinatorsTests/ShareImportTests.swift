@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import Coordinators
 import KafkaProtocol
+import TestSupport
 import Testing
 
 /// A link's imports of delivery state.
@@ -11,7 +12,7 @@ import Testing
 
     private func importStart(_ start: Int64, inEpoch epoch: Int32) throws -> ReplyToken {
         let delivery = ImportedDelivery(
-            topicID: try #require(coordinator.image.topic("t")).id,
+            topicID: try unwrap(coordinator.image.topic("t")).id,
             partition: 0,
             state: SavedDelivery(start: start, progress: ByteSlice([1, 2]))
         )
@@ -29,28 +30,28 @@ import Testing
     @Test func `an import creates the group, and a later one may go back`() throws {
         for start: Int64 in [9, 4] {
             let token = try importStart(start, inEpoch: epoch)
-            #expect(coordinator.shard.shares.use(of: "g")?.isChanging == true)
+            expectEqual(coordinator.shard.shares.use(of: "g")?.isChanging, true)
             let intents = coordinator.respondToShareCalls()
-            #expect(intents.map(\.start) == [.offset(start)])
-            #expect(intents.map(\.progress) == [ByteSlice([1, 2])])
+            expectEqual(intents.map(\.start), [.offset(start)])
+            expectEqual(intents.map(\.progress), [ByteSlice([1, 2])])
             #expect(try coordinator.shareCodes(token).allSatisfy { $0 == ErrorCode.none })
         }
-        #expect(coordinator.shard.shares.use(of: "g") == ShareGroupUse())
+        expectEqual(coordinator.shard.shares.use(of: "g"), ShareGroupUse())
     }
 
     @Test func `an import does not land after a worker has come and gone`() throws {
         let seen = epoch
         try coordinator.shareHeartbeat("worker")
         coordinator.respondToShareCalls()
-        #expect(try coordinator.shareCodes(importStart(9, inEpoch: epoch)) == [.nonEmptyGroup])
+        try expectEqual(coordinator.shareCodes(importStart(9, inEpoch: epoch)), [.nonEmptyGroup])
         try coordinator.shareHeartbeat("worker", epoch: -1)
-        #expect(try coordinator.shareCodes(importStart(9, inEpoch: seen)) == [.fencedStateEpoch])
+        try expectEqual(coordinator.shareCodes(importStart(9, inEpoch: seen)), [.fencedStateEpoch])
         #expect(coordinator.respondToShareCalls().isEmpty)
     }
 
     @Test func `workers of another topic do not hold an import back`() throws {
         try coordinator.shareHeartbeat("worker", topics: ["promoted"])
         _ = try importStart(9, inEpoch: epoch)
-        #expect(coordinator.respondToShareCalls().map(\.start) == [.offset(9)])
+        expectEqual(coordinator.respondToShareCalls().map(\.start), [.offset(9)])
     }
 }

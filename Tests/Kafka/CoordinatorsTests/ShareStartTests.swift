@@ -3,6 +3,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import ServerDefaults
+import TestSupport
 import Testing
 
 /// Where share groups start without members.
@@ -23,21 +24,22 @@ import Testing
         coordinator.grow("t", to: 4)
         coordinator.grow("other", to: 1)
         noticeTopics()
-        #expect(starts() == [2: .earliest, 3: .earliest])
-        #expect(coordinator.startedShares() == [[0, 1, 2, 3]])
+        expectEqual(starts(), [2: .earliest, 3: .earliest])
+        expectEqual(coordinator.startedShares(), [[0, 1, 2, 3]])
         let records = coordinator.log.count
         noticeTopics()
         coordinator.failOver(to: 2)
-        #expect(coordinator.log.count == records && coordinator.shard.nextDeadline == .max)
+        expectEqual(coordinator.log.count, records)
+        expectEqual(coordinator.shard.nextDeadline, .max)
     }
 
     @Test func `a new or restored coordinator finds the partitions that were added before`() throws
     {
         try coordinator.startShareGroup()
-        let saved = try #require(coordinator.shard.offsetsSnapshot.shareGroups.first)
+        let saved = try unwrap(coordinator.shard.offsetsSnapshot.shareGroups.first)
         coordinator.grow("t", to: 3)
         coordinator.failOver(to: 2)
-        #expect(starts() == [2: .earliest])
+        expectEqual(starts(), [2: .earliest])
 
         // The point has the topic as it was before its second partition.
         let restored = Coordinator.forShares(partitions: 1)
@@ -45,9 +47,8 @@ import Testing
         restored.grow("t", to: 2)
         restored.lead(epoch: 100_000)
         let intents = restored.respondToShareCalls() + restored.respondToShareCalls()
-        #expect(
-            intents.map(\.partition) == [0, 1] && intents.map(\.start) == [.earliest, .earliest]
-        )
+        expectEqual(intents.map(\.partition), [0, 1])
+        expectEqual(intents.map(\.start), [.earliest, .earliest])
     }
 
     @Test func `a start that could not be written is tried again`() throws {
@@ -57,9 +58,9 @@ import Testing
         noticeTopics()
         coordinator.fail(.notEnoughReplicas)
         coordinator.commitsAtOnce = true
-        #expect(starts() == [:])
+        expectEqual(starts(), [:])
         coordinator.wait(1_000)
-        #expect(starts() == [2: .earliest])
+        expectEqual(starts(), [2: .earliest])
     }
 
     @Test(arguments: ["latest", "earliest"])
@@ -70,38 +71,38 @@ import Testing
             .entityConfig(.group("g"), key: "share.auto.offset.reset", value: reset)
         )
         _ = coordinator.resetShares([0: 5])
-        #expect(starts() == [0: .offset(5)])
-        #expect(starts() == (reset == "earliest" ? [1: .earliest] : [:]))
+        expectEqual(starts(), [0: .offset(5)])
+        expectEqual(starts(), (reset == "earliest" ? [1: .earliest] : [:]))
         coordinator.grow("t", to: 3)
         noticeTopics()
-        #expect(starts() == [2: .earliest])
+        expectEqual(starts(), [2: .earliest])
     }
 
     @Test func `offsets that are half deleted do not come back`() throws {
         try coordinator.startShareGroup()
         coordinator.grow("t", to: 3)
         noticeTopics()
-        #expect(starts() == [2: .earliest])
+        expectEqual(starts(), [2: .earliest])
         _ = coordinator.deleteShares(of: ["t"])
         coordinator.respondToShareCalls { $0.partition == 2 ? .none : .notLeaderOrFollower }
         noticeTopics()
         coordinator.wait(1_000)
-        #expect(coordinator.respondToShareCalls().map(\.start) == [nil, nil])
+        expectEqual(coordinator.respondToShareCalls().map(\.start), [nil, nil])
         #expect(coordinator.startedShares() == [] && coordinator.shareCalls.isEmpty)
     }
 
     @Test func `a mirror's partitions are left to its link until the promotion`() throws {
         try coordinator.startShareGroup()
-        let id = try #require(coordinator.image.topic("t")).id
+        let id = try unwrap(coordinator.image.topic("t")).id
         var mirror = TopicMirror(linkID: KafkaUUID(high: 1, low: 1), sourceTopicID: .zero)
         coordinator.image.replay(.link(.mirror(topicID: id, mirror)))
         coordinator.grow("t", to: 3)
         noticeTopics()
-        #expect(starts() == [:])
+        expectEqual(starts(), [:])
         mirror.state = .promoted(PromotionResult(time: 0, isForced: true, partitions: []))
         coordinator.image.replay(.link(.mirror(topicID: id, mirror)))
         noticeTopics()
-        #expect(starts() == [2: .earliest])
+        expectEqual(starts(), [2: .earliest])
     }
 
     @Test func `a group without members outlasts the retention of offsets`() throws {
@@ -110,7 +111,7 @@ import Testing
         coordinator.take(
             coordinator.shard.removeExpired(image: coordinator.image, now: coordinator.now)
         )
-        #expect(coordinator.startedShares() == [[0, 1]])
+        expectEqual(coordinator.startedShares(), [[0, 1]])
     }
 
     @Test(arguments: [false, true])
@@ -126,7 +127,7 @@ import Testing
             log.run { $0.shares.heartbeat(request, client, token: $1, now: 0) }
         }
         heartbeat(epoch: 0)
-        #expect(log.intents.map(\.start) == [.latest, .latest])
+        expectEqual(log.intents.map(\.start), [.latest, .latest])
         log.confirmIntents()
         heartbeat(epoch: -1)
 
@@ -138,9 +139,9 @@ import Testing
         } else {
             log.run { shard, _ in shard.shares.topicsGrew(now: 0) }
         }
-        #expect(log.intents.map(\.start) == [.earliest, .earliest])
+        expectEqual(log.intents.map(\.start), [.earliest, .earliest])
         log.confirmIntents()
-        #expect(log.shard.shares.startedPartitions(of: "g") == [new: [0, 1]])
+        expectEqual(log.shard.shares.startedPartitions(of: "g"), [new: [0, 1]])
 
         var request = DeleteShareGroupOffsetsRequest()
         (request.groupId, request.topics) = ("g", [.init()])
@@ -148,7 +149,7 @@ import Testing
         log.run { $0.shares.deleteOffsets(request, token: $1, now: 0) }
         log.confirmIntents()
         log.failOver()
-        #expect(log.shard.shares.startedPartitions(of: "g") == [:])
-        #expect(log.shard.shares.use(of: "g")?.isChanging == false)
+        expectEqual(log.shard.shares.startedPartitions(of: "g"), [:])
+        expectEqual(log.shard.shares.use(of: "g")?.isChanging, false)
     }
 }

@@ -2,6 +2,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 /// Resets, deletions and restores of the delivery state of share groups.
@@ -20,8 +21,8 @@ import Testing
             let token = coordinator.resetShares([0: 5])
             #expect(coordinator.isWaiting(token))
             let intents = coordinator.respondToShareCalls()
-            #expect(intents.map(\.start) == [.offset(5)])
-            #expect(try coordinator.shareCodes(token) == [ErrorCode.none])
+            expectEqual(intents.map(\.start), [.offset(5)])
+            try expectEqual(coordinator.shareCodes(token), [ErrorCode.none])
             epochs.append(intents[0].stateEpoch)
         }
         try reset()
@@ -33,35 +34,36 @@ import Testing
         let next = Coordinator.forShares()
         next.lead(epoch: 2)
         epochs.append(try next.startShareGroup()[0].stateEpoch)
-        #expect(epochs == Set(epochs).sorted())
+        expectEqual(epochs, Set(epochs).sorted())
     }
 
     @Test func `the confirmation of an older reset does not count for a newer one`() throws {
         let (first, second) = (coordinator.resetShares([0: 5]), coordinator.resetShares([0: 9]))
-        #expect(coordinator.respondToShareCalls().map(\.start) == [.offset(5)])
+        expectEqual(coordinator.respondToShareCalls().map(\.start), [.offset(5)])
         #expect(coordinator.isWaiting(second) && coordinator.startedShares() == [])
-        #expect(coordinator.respondToShareCalls().map(\.start) == [.offset(9)])
-        #expect(
-            try coordinator.shareCodes(first) + coordinator.shareCodes(second) == [
+        expectEqual(coordinator.respondToShareCalls().map(\.start), [.offset(9)])
+        try expectEqual(
+            coordinator.shareCodes(first) + coordinator.shareCodes(second),
+            [
                 ErrorCode.none, ErrorCode.none,
             ]
         )
     }
 
     @Test func `of two imports that saw the same start, the second does not move it back`() throws {
-        let topic = try #require(coordinator.image.topic("t")).id
+        let topic = try unwrap(coordinator.image.topic("t")).id
         func version(_ index: Int32) -> ShareCoordinator.StateVersion? {
             coordinator.shard.shares.stateVersion(of: "g", in: [(topic, index)])
         }
-        let (seen, other) = (try #require(version(0)), try #require(version(1)))
+        let (seen, other) = (try unwrap(version(0)), try unwrap(version(1)))
         let first = coordinator.resetShares([0: 100], ifUnchangedSince: seen)
-        #expect(version(0) == nil)
+        expectNil(version(0))
         let second = coordinator.resetShares([0: 50], ifUnchangedSince: seen)
-        #expect(coordinator.respondToShareCalls().map(\.start) == [.offset(100)])
-        #expect(try coordinator.shareCodes(first) == [ErrorCode.none])
-        #expect(try coordinator.shareCodes(second) == [.fencedStateEpoch])
+        expectEqual(coordinator.respondToShareCalls().map(\.start), [.offset(100)])
+        try expectEqual(coordinator.shareCodes(first), [ErrorCode.none])
+        try expectEqual(coordinator.shareCodes(second), [.fencedStateEpoch])
         _ = coordinator.resetShares([1: 7], ifUnchangedSince: other)
-        #expect(coordinator.respondToShareCalls().map(\.start) == [.offset(7)])
+        expectEqual(coordinator.respondToShareCalls().map(\.start), [.offset(7)])
     }
 
     @Test func `a reset that no leader confirms times out, and still takes effect`() throws {
@@ -74,26 +76,28 @@ import Testing
             coordinator.wait(50)
         }
         #expect(attempts < 25)
-        #expect(
-            try coordinator.shareCodes(token) == [
+        try expectEqual(
+            coordinator.shareCodes(token),
+            [
                 ErrorCode.none, .requestTimedOut, .unknownTopicOrPartition,
                 .unknownTopicOrPartition,
             ]
         )
         coordinator.wait(1_000)
         coordinator.respondToShareCalls()
-        #expect(coordinator.startedShares() == [[0, 1]])
+        expectEqual(coordinator.startedShares(), [[0, 1]])
     }
 
     @Test func `a group with members is neither reset nor deleted`() throws {
-        #expect(
-            try coordinator.shareCodes(coordinator.deleteShares(of: ["t"])) == [.groupIdNotFound]
+        try expectEqual(
+            coordinator.shareCodes(coordinator.deleteShares(of: ["t"])),
+            [.groupIdNotFound]
         )
         try coordinator.shareHeartbeat("a")
         for token in [
             coordinator.resetShares([0: 1]), coordinator.deleteShares(of: ["t"]), deleteGroup(),
         ] {
-            #expect(try coordinator.shareCodes(token) == [.nonEmptyGroup])
+            try expectEqual(coordinator.shareCodes(token), [.nonEmptyGroup])
         }
     }
 
@@ -101,10 +105,10 @@ import Testing
         try coordinator.startShareGroup()
         let token = coordinator.deleteShares(of: ["t", "other"])
         let joined = try coordinator.shareHeartbeat("a")
-        #expect(joined.assignment == [:])
+        expectEqual(joined.assignment, [:])
         let deletions = coordinator.respondToShareCalls()
-        #expect(deletions.map(\.start) == [nil, nil])
-        #expect(try coordinator.shareCodes(token) == [ErrorCode.none, .unknownTopicOrPartition])
+        expectEqual(deletions.map(\.start), [nil, nil])
+        try expectEqual(coordinator.shareCodes(token), [ErrorCode.none, .unknownTopicOrPartition])
         try coordinator.shareHeartbeat("a", epoch: joined.epoch)
         let starts = coordinator.respondToShareCalls()
         #expect(
@@ -116,20 +120,20 @@ import Testing
     @Test func `a group goes only after its delivery state, also across a failover`() throws {
         try coordinator.startShareGroup()
         let token = deleteGroup()
-        #expect(try coordinator.shareHeartbeat("a").code == .coordinatorLoadInProgress)
+        try expectEqual(coordinator.shareHeartbeat("a").code, .coordinatorLoadInProgress)
         coordinator.failOver(to: 2)
-        #expect(try coordinator.shareCodes(token) == [.notCoordinator])
+        try expectEqual(coordinator.shareCodes(token), [.notCoordinator])
         let again = deleteGroup()
         #expect(coordinator.isWaiting(again) && coordinator.shard.list().count == 1)
-        #expect(coordinator.respondToShareCalls().map(\.start) == [nil, nil])
-        #expect(try coordinator.shareCodes(again) == [ErrorCode.none])
+        expectEqual(coordinator.respondToShareCalls().map(\.start), [nil, nil])
+        try expectEqual(coordinator.shareCodes(again), [ErrorCode.none])
         #expect(coordinator.shard.list().isEmpty && coordinator.replayed().recordCount == 0)
     }
 
     @Test func `a deleted topic is forgotten, and ends the wait for its leaders`() throws {
         try coordinator.startShareGroup()
         let token = coordinator.resetShares([0: 1])
-        let id = try #require(coordinator.image.topic("t")).id
+        let id = try unwrap(coordinator.image.topic("t")).id
         coordinator.deleteTopic("t")
         coordinator.take(coordinator.shard.topicDeleted("t", id: id, now: coordinator.now))
         #expect(!coordinator.isWaiting(token) && coordinator.shard.recordCount == 1)
@@ -162,25 +166,25 @@ import Testing
     {
         for topics in [["t"], ["unknown"]] {
             let refused = try coordinator.shareHeartbeat("a", topics: topics, inDoubt: true)
-            #expect(refused.code == .coordinatorNotAvailable)
+            expectEqual(refused.code, .coordinatorNotAvailable)
         }
         #expect(coordinator.shareCalls.isEmpty && coordinator.shard.recordCount == 0)
         try coordinator.startShareGroup()
-        #expect(try coordinator.shareHeartbeat("a", inDoubt: true).assignment == ["t": [0, 1]])
+        try expectEqual(coordinator.shareHeartbeat("a", inDoubt: true).assignment, ["t": [0, 1]])
     }
 
     @Test func `a start that was unconfirmed at the cut skips no restored record`() throws {
         _ = coordinator.resetShares([0: -1, 1: 5])
         let asked = coordinator.respondToShareCalls { _ in .notLeaderOrFollower }
-        #expect(asked.map(\.start) == [.latest, .offset(5)])
-        let saved = try #require(coordinator.shard.offsetsSnapshot.shareGroups.first)
+        expectEqual(asked.map(\.start), [.latest, .offset(5)])
+        let saved = try unwrap(coordinator.shard.offsetsSnapshot.shareGroups.first)
         let restored = Coordinator.forShares()
         restored.follow(saved.records(in: restored.image))
         restored.lead(epoch: 100_000)
         let repeated = restored.respondToShareCalls()
-        #expect(repeated.map(\.start) == [.earliest, .offset(5)])
+        expectEqual(repeated.map(\.start), [.earliest, .offset(5)])
         // A partition that was captured after its start ignores the same epoch.
-        #expect(repeated.map(\.stateEpoch) == asked.map(\.stateEpoch))
+        expectEqual(repeated.map(\.stateEpoch), asked.map(\.stateEpoch))
     }
 
     @Test func `a restored group checks each partition in its old epoch, and has no members`()
@@ -188,7 +192,7 @@ import Testing
     {
         try coordinator.shareHeartbeat("a")
         let epoch = coordinator.respondToShareCalls()[0].stateEpoch
-        let saved = try #require(coordinator.shard.offsetsSnapshot.shareGroups.first)
+        let saved = try unwrap(coordinator.shard.offsetsSnapshot.shareGroups.first)
         let restored = Coordinator.forShares()
         restored.follow(
             try SavedShareGroup(id: saved.id, encodedTopics: saved.encodedTopics).records(
@@ -197,14 +201,11 @@ import Testing
         )
         restored.lead(epoch: 100_000)
         let checks = restored.respondToShareCalls { $0.partition == 0 ? .none : .fencedStateEpoch }
-        #expect(
-            checks.map(\.stateEpoch) == [epoch, epoch]
-                && checks.map(\.start) == [.earliest, .earliest]
-        )
+        expectEqual(checks.map(\.stateEpoch), [epoch, epoch])
+        expectEqual(checks.map(\.start), [.earliest, .earliest])
         restored.wait(100)
-        #expect(restored.respondToShareCalls().map { $0.stateEpoch >> 32 } == [100_000])
-        #expect(
-            restored.startedShares() == [[0, 1]] && restored.shard.list().map(\.members) == [0]
-        )
+        expectEqual(restored.respondToShareCalls().map { $0.stateEpoch >> 32 }, [100_000])
+        expectEqual(restored.startedShares(), [[0, 1]])
+        expectEqual(restored.shard.list().map(\.members), [0])
     }
 }

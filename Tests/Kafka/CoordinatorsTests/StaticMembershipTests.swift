@@ -2,6 +2,7 @@ import Bytes
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 /// KIP-345: a member with an instance id keeps its place over restarts.
@@ -16,42 +17,43 @@ import Testing
         let response = try coordinator.joined(
             coordinator.join(JoiningMember(instance: "a", version: 9))
         )
-        #expect(response.code == ErrorCode.none)
+        expectEqual(response.code, ErrorCode.none)
         #expect(response.memberId.hasPrefix("a-"))
-        #expect(response.members.map(\.groupInstanceId) == ["a"])
+        expectEqual(response.members.map(\.groupInstanceId), ["a"])
     }
 
     @Test func `a restarted member takes its place without a rebalance`() throws {
         let members = try pair()
         let token = coordinator.join(JoiningMember(instance: "b", version: 9))
         let back = try coordinator.joined(token)
-        #expect(back.code == ErrorCode.none && back.generationId == 2)
+        expectEqual(back.code, ErrorCode.none)
+        expectEqual(back.generationId, 2)
         #expect(back.memberId != members[1].id)
         #expect(back.leader == members[0].id && back.members.isEmpty)
-        #expect(coordinator.state() == "Stable")
-        #expect(coordinator.heartbeat(members[0].id, generation: 2) == ErrorCode.none)
+        expectEqual(coordinator.state(), "Stable")
+        expectEqual(coordinator.heartbeat(members[0].id, generation: 2), ErrorCode.none)
         let sync = coordinator.sync(back.memberId, generation: 2, instance: "b")
-        #expect(try coordinator.synced(sync).text == "of " + members[1].id)
+        try expectEqual(coordinator.synced(sync).text, "of " + members[1].id)
     }
 
     @Test func `the member in whose place another came is fenced`() throws {
         let old = try pair()[1]
         let new = try coordinator.joined(coordinator.join(JoiningMember(instance: "b"))).memberId
-        #expect(coordinator.heartbeat(old.id, generation: 2, instance: "b") == .fencedInstanceId)
+        expectEqual(coordinator.heartbeat(old.id, generation: 2, instance: "b"), .fencedInstanceId)
         let sync = coordinator.sync(old.id, generation: 2, instance: "b")
-        #expect(try coordinator.synced(sync).code == .fencedInstanceId)
+        try expectEqual(coordinator.synced(sync).code, .fencedInstanceId)
         let join = coordinator.join(JoiningMember(id: old.id, instance: "b"))
-        #expect(try coordinator.joined(join).code == .fencedInstanceId)
+        try expectEqual(coordinator.joined(join).code, .fencedInstanceId)
         let commit = coordinator.askToCommit(
             [("t", 0, 1)],
             member: old.id,
             generation: 2,
             instance: "b"
         )
-        #expect(try coordinator.commitCodes(commit) == [.fencedInstanceId])
-        #expect(coordinator.leave(old.id, instance: "b") == .fencedInstanceId)
-        #expect(coordinator.heartbeat(new, generation: 2, instance: "b") == ErrorCode.none)
-        #expect(coordinator.heartbeat(new, generation: 2, instance: "c") == .unknownMemberId)
+        try expectEqual(coordinator.commitCodes(commit), [.fencedInstanceId])
+        expectEqual(coordinator.leave(old.id, instance: "b"), .fencedInstanceId)
+        expectEqual(coordinator.heartbeat(new, generation: 2, instance: "b"), ErrorCode.none)
+        expectEqual(coordinator.heartbeat(new, generation: 2, instance: "c"), .unknownMemberId)
     }
 
     @Test func `who restarted in a rebalance is known to the next coordinator`() throws {
@@ -59,17 +61,18 @@ import Testing
         let token = coordinator.join(JoiningMember(instance: "b", protocols: [("range", "new")]))
         coordinator.join(JoiningMember(id: members[0].id, instance: "a"))
         let back = try coordinator.joined(token)
-        #expect(back.code == ErrorCode.none && back.generationId == 3)
+        expectEqual(back.code, ErrorCode.none)
+        expectEqual(back.generationId, 3)
         // Before anybody had an assignment.
         coordinator.loseLead()
         coordinator.lead()
         let heartbeat = coordinator.heartbeat(back.memberId, generation: 3, instance: "b")
-        #expect(heartbeat == .illegalGeneration)
+        expectEqual(heartbeat, .illegalGeneration)
         let join = coordinator.join(JoiningMember(id: back.memberId, instance: "b"))
         coordinator.join(
             JoiningMember(id: members[0].id, instance: "a", protocols: [("range", "new")])
         )
-        #expect(try coordinator.joined(join).code == ErrorCode.none)
+        try expectEqual(coordinator.joined(join).code, ErrorCode.none)
     }
 
     @Test(arguments: [false, true])
@@ -81,8 +84,8 @@ import Testing
         #expect(coordinator.isWaiting(token))
         if fails { coordinator.fail(.requestTimedOut) } else { coordinator.commit() }
         let response = try coordinator.joined(token)
-        #expect(response.code == (fails ? .coordinatorNotAvailable : ErrorCode.none))
-        #expect(response.memberId.isEmpty == fails)
+        expectEqual(response.code, (fails ? .coordinatorNotAvailable : ErrorCode.none))
+        expectEqual(response.memberId.isEmpty, fails)
     }
 
     @Test func `the new id is returned only once it is written`() throws {
@@ -101,7 +104,7 @@ import Testing
         coordinator.commitsAtOnce = false
         let token = coordinator.join(JoiningMember(instance: "b"))
         coordinator.fail(.notLeaderOrFollower)
-        #expect(try coordinator.joined(token).code == .notCoordinator)
+        try expectEqual(coordinator.joined(token).code, .notCoordinator)
     }
 
     @Test func `a restarted leader of version 9 skips assigning, an older one is no leader`()
@@ -112,16 +115,16 @@ import Testing
         #expect(new.skipAssignment && new.leader == new.memberId && new.members.count == 2)
         let old = try coordinator.joined(coordinator.join(JoiningMember(instance: "a", version: 5)))
         #expect(!old.skipAssignment && old.leader == new.memberId && old.members.isEmpty)
-        #expect(coordinator.state() == "Stable")
+        expectEqual(coordinator.state(), "Stable")
     }
 
     @Test func `a restarted member that subscribes to something else starts a rebalance`() throws {
         let members = try pair()
         let token = coordinator.join(JoiningMember(instance: "b", protocols: [("range", "new")]))
         #expect(coordinator.isWaiting(token))
-        #expect(coordinator.heartbeat(members[0].id, generation: 2) == .rebalanceInProgress)
+        expectEqual(coordinator.heartbeat(members[0].id, generation: 2), .rebalanceInProgress)
         coordinator.join(JoiningMember(id: members[0].id, instance: "a"))
-        #expect(try coordinator.joined(token).generationId == 3)
+        try expectEqual(coordinator.joined(token).generationId, 3)
     }
 
     @Test func `an instance that joins twice at once fences its first join`() throws {
@@ -129,11 +132,11 @@ import Testing
         coordinator.join(JoiningMember(id: members[0].id, instance: "a"))
         let third = coordinator.join(JoiningMember(instance: "c"))
         let again = coordinator.join(JoiningMember(instance: "c"))
-        #expect(try coordinator.joined(third).code == .fencedInstanceId)
+        try expectEqual(coordinator.joined(third).code, .fencedInstanceId)
         #expect(coordinator.isWaiting(again))
         coordinator.join(JoiningMember(id: members[1].id, instance: "b"))
-        #expect(try coordinator.joined(again).code == ErrorCode.none)
-        #expect(coordinator.memberIDs().count == 3)
+        try expectEqual(coordinator.joined(again).code, ErrorCode.none)
+        expectEqual(coordinator.memberIDs().count, 3)
     }
 
     @Test func `an instance that restarts while it waits for its part fences its sync`() throws {
@@ -146,16 +149,16 @@ import Testing
             instance: "b"
         )
         coordinator.join(JoiningMember(instance: "b"))
-        #expect(try coordinator.synced(waiting).code == .fencedInstanceId)
-        #expect(coordinator.state() == "PreparingRebalance")
+        try expectEqual(coordinator.synced(waiting).code, .fencedInstanceId)
+        expectEqual(coordinator.state(), "PreparingRebalance")
     }
 
     @Test func `an administrator removes an instance by its name alone`() throws {
         let members = try pair()
-        #expect(coordinator.leave("", instance: "x") == .unknownMemberId)
-        #expect(coordinator.leave("", instance: "b") == ErrorCode.none)
-        #expect(coordinator.memberIDs() == [members[0].id])
-        #expect(coordinator.state() == "PreparingRebalance")
+        expectEqual(coordinator.leave("", instance: "x"), .unknownMemberId)
+        expectEqual(coordinator.leave("", instance: "b"), ErrorCode.none)
+        expectEqual(coordinator.memberIDs(), [members[0].id])
+        expectEqual(coordinator.state(), "PreparingRebalance")
     }
 
     @Test func `a static member that misses a rebalance keeps its place until its session ends`()
@@ -174,19 +177,19 @@ import Testing
         let token = coordinator.join(newMember)
         coordinator.wait(6_100)
         let response = try coordinator.joined(token)
-        #expect(response.members.map(\.groupInstanceId) == ["a", "b"])
+        expectEqual(response.members.map(\.groupInstanceId), ["a", "b"])
         coordinator.sync(
             members[0].id,
             generation: 3,
             instance: "a",
             assigning: [members[0].id: ""]
         )
-        #expect(coordinator.state() == "Stable")
+        expectEqual(coordinator.state(), "Stable")
         for _ in 0..<30 {
             coordinator.wait(1_000)
             coordinator.heartbeat(members[0].id, generation: 3, instance: "a")
         }
-        #expect(coordinator.memberIDs() == [members[0].id])
+        expectEqual(coordinator.memberIDs(), [members[0].id])
     }
 
     @Test func `a rebalance nobody comes to waits for the static members' sessions`() throws {
@@ -196,9 +199,9 @@ import Testing
         ])
         coordinator.leave("", instance: "b")
         coordinator.wait(12_500)
-        #expect(coordinator.state() == "PreparingRebalance")
-        #expect(coordinator.memberIDs() == [members[0].id])
+        expectEqual(coordinator.state(), "PreparingRebalance")
+        expectEqual(coordinator.memberIDs(), [members[0].id])
         coordinator.wait(20_000)
-        #expect(coordinator.state() == "Empty")
+        expectEqual(coordinator.state(), "Empty")
     }
 }

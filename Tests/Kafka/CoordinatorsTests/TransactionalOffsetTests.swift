@@ -1,7 +1,7 @@
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
-import TestSizes
+import TestSupport
 import Testing
 
 /// A shard whose log has transactional records and markers, and can be rewritten and truncated.
@@ -125,15 +125,16 @@ extension GroupCoordinatorShard {
     // KAFKA-17507
     @Test func `an offset is unstable until its marker, and visible with it`() {
         log.commit(5)
-        #expect(log.commit(9, by: 1) == ErrorCode.none)
-        #expect(log.shard.offset() == 5 && log.shard.unstable == [0])
+        expectEqual(log.commit(9, by: 1), ErrorCode.none)
+        expectEqual(log.shard.offset(), 5)
+        expectEqual(log.shard.unstable, [0])
         log.end(1, .commit)
         #expect(log.shard.offset() == 9 && log.shard.unstable.isEmpty)
     }
 
     @Test func `an aborted offset leaves nothing, not even its group`() {
         log.commit(9, by: 1)
-        #expect(log.shard.snapshotKeys == ["g"])
+        expectEqual(log.shard.snapshotKeys, ["g"])
         log.end(1, .abort)
         #expect(log.shard.offset() == nil && log.shard.snapshotKeys.isEmpty)
     }
@@ -146,16 +147,16 @@ extension GroupCoordinatorShard {
         log.commit(10, partition: 2, by: 1)
         log.wall += Self.month
         log.take(log.shard.expireOffsets())
-        #expect([0, 1, 2].map(log.shard.offset) == [5, nil, nil])
+        expectEqual([0, 1, 2].map(log.shard.offset), [5, nil, nil])
         log.end(1, .commit)
         for shard in [log.shard, log.restarted()] {
-            #expect([0, 1, 2].map(shard.offset) == [9, nil, 10])
+            expectEqual([0, 1, 2].map(shard.offset), [9, nil, 10])
         }
     }
 
     @Test func `a deleted group loses its pending offsets too`() {
         log.commit(9, by: 1)
-        #expect(log.take(log.shard.delete("g", token: ReplyToken(2), now: 0)) == [.delete(0)])
+        expectEqual(log.take(log.shard.delete("g", token: ReplyToken(2), now: 0)), [.delete(0)])
         log.end(1, .commit)
         #expect(log.shard.offset() == nil && log.restarted().snapshotKeys.isEmpty)
     }
@@ -166,7 +167,8 @@ extension GroupCoordinatorShard {
         log.commit(9, by: 1)
         log.rewrite { if markerIsFirst { log.end(1, .commit) } }
         if !markerIsFirst { log.end(1, .commit) }
-        #expect(log.shard.offset() == 9 && log.restarted().offset() == 9)
+        expectEqual(log.shard.offset(), 9)
+        expectEqual(log.restarted().offset(), 9)
     }
 
     // Redpanda #31483
@@ -203,8 +205,8 @@ extension GroupCoordinatorShard {
                 let partitions: [Int32] = [0, 1, 2]
                 let found: [Int64?] = partitions.map { shard.offset($0) }
                 let expected: [Int64?] = partitions.map { committed[$0] }
-                #expect(found == expected)
-                #expect(shard.unstable == Set(pending.values.flatMap(\.keys)))
+                expectEqual(found, expected)
+                expectEqual(shard.unstable, Set(pending.values.flatMap(\.keys)))
             }
         }
     }
@@ -221,12 +223,12 @@ extension GroupCoordinatorShard {
         let client = GroupClient(clientID: "c", host: "/h", version: 2)
         log.take(log.shard.join(join, client, token: ReplyToken(2), now: 0))
         log.take(log.shard.expire(now: 3_000))
-        #expect(log.shard.describe("g").members.map(\.memberId) == ["c-m"])
-        #expect(log.commit(1) == .unknownMemberId)
-        #expect(log.commit(2, by: 1) == ErrorCode.none)
-        #expect(log.commit(3, by: 1, member: "c-m", generation: 0) == .illegalGeneration)
-        #expect(log.commit(4, by: 1, member: "gone", generation: 1) == .unknownMemberId)
+        expectEqual(log.shard.describe("g").members.map(\.memberId), ["c-m"])
+        expectEqual(log.commit(1), .unknownMemberId)
+        expectEqual(log.commit(2, by: 1), ErrorCode.none)
+        expectEqual(log.commit(3, by: 1, member: "c-m", generation: 0), .illegalGeneration)
+        expectEqual(log.commit(4, by: 1, member: "gone", generation: 1), .unknownMemberId)
         log.end(1, .commit)
-        #expect(log.shard.offset() == 2)
+        expectEqual(log.shard.offset(), 2)
     }
 }

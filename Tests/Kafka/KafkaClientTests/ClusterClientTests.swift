@@ -6,6 +6,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Security
+import TestSupport
 import Testing
 
 struct ClusterClientTests {
@@ -19,14 +20,15 @@ struct ClusterClientTests {
     @Test func `the highest common version is used, and none is an error`() throws {
         brokers.maxVersions[.metadata] = 6
         _ = try brokers.run { try await $0.metadata() }
-        #expect(brokers.calls(of: .metadata).map(\.version) == [6])
+        expectEqual(brokers.calls(of: .metadata).map(\.version), [6])
         brokers.maxVersions[.metadata] = 3
-        #expect(failureOfMetadata()?.description.contains("in versions 0...3") == true)
+        expectEqual(failureOfMetadata()?.description.contains("in versions 0...3"), true)
     }
 
     @Test func `a bootstrap address that refuses is passed over`() throws {
-        #expect(
-            try brokers.run(bootstrap: [1, 9092]) { try await $0.metadata() }.brokers.count == 3
+        try expectEqual(
+            brokers.run(bootstrap: [1, 9092]) { try await $0.metadata() }.brokers.count,
+            3
         )
     }
 
@@ -41,8 +43,8 @@ struct ClusterClientTests {
         let response = try brokers.run {
             try await $0.send(ListGroupsRequest(), to: .controller) { [$0.errorCode] }
         }
-        #expect(response.errorCode == 0)
-        #expect(brokers.calls(of: .listGroups).map(\.node) == [0, 2])
+        expectEqual(response.errorCode, 0)
+        expectEqual(brokers.calls(of: .listGroups).map(\.node), [0, 2])
     }
 
     @Test(arguments: [Int16(3), 4]) func `a coordinator is found in either form`(
@@ -62,7 +64,7 @@ struct ClusterClientTests {
             return .message(response)
         }
         _ = try brokers.run { try await $0.send(ListGroupsRequest(), to: .group("g")) }
-        #expect(brokers.calls(of: .listGroups).map(\.node) == [1])
+        expectEqual(brokers.calls(of: .listGroups).map(\.node), [1])
     }
 
     @Test func `an unresponsive broker times out without holding back the others' results`() throws
@@ -77,7 +79,7 @@ struct ClusterClientTests {
             SocketAddress(host: "n1", port: 9092),
             request: .listGroups
         )
-        #expect(results == (0..<40).map { $0 == 5 ? .failure(unresponsive) : .success(.init()) })
+        expectEqual(results, (0..<40).map { $0 == 5 ? .failure(unresponsive) : .success(.init()) })
     }
 
     @Test func `other protocols, a cut response and a huge one are named`() {
@@ -95,9 +97,9 @@ struct ClusterClientTests {
         ]
         for (bytes, expected) in cases {
             brokers.script = { _ in .raw(bytes) }
-            #expect(failureOfMetadata() == expected)
+            expectEqual(failureOfMetadata(), expected)
         }
-        #expect(brokers.calls.count == cases.count, "a first contact is not retried")
+        expectEqual(brokers.calls.count, cases.count, "a first contact is not retried")
     }
 
     @Test func `damaged metadata gives routes or an error`() throws {
@@ -135,8 +137,8 @@ struct ClusterClientTests {
             }
             return echoes
         }
-        #expect(echoes == [ByteSlice("one"), ByteSlice("two")])
-        #expect(brokers.calls(of: .apiVersions).count == 1)
+        expectEqual(echoes, [ByteSlice("one"), ByteSlice("two")])
+        expectEqual(brokers.calls(of: .apiVersions).count, 1)
     }
 
     @Test func `a broker that cannot sign with the credential is refused`() {
@@ -153,7 +155,7 @@ struct ClusterClientTests {
             response.authBytes = ByteSlice(nonce.map { "r=\($0)x,s=c2FsdA==,i=4096" } ?? forged)
             return .message(response)
         }
-        #expect(failureOfMetadata()?.description.contains("signature is wrong") == true)
+        expectEqual(failureOfMetadata()?.description.contains("signature is wrong"), true)
         #expect(brokers.calls(of: .metadata).isEmpty)
     }
 }

@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 /// Three simulated brokers, n0 to n2, whose responses a test writes; topic `t` has one partition.
@@ -69,7 +70,7 @@ final class MockBrokers: @unchecked Sendable {
     ) throws -> Value {
         let platform = SimulatedPlatform(simulation, host: "client", files: clientFiles)
         defer { platform.end() }
-        return try #require(platform.run(for: .seconds(200)) { try await body(platform) }).get()
+        return try unwrap(platform.run(for: .seconds(200)) { try await body(platform) }).get()
     }
 
     var now: Int64 { nodes[0].clock.monotonicNanoseconds }
@@ -89,7 +90,7 @@ final class MockBrokers: @unchecked Sendable {
         var frames = ResponseReader(capacity: 4096, limit: 1 << 24)
         while try await frames.receive(from: socket) {
             while let frame = try frames.next() {
-                let api = try #require(APIKey(rawValue: frame.loadBigEndian(at: 0)))
+                let api = try unwrap(APIKey(rawValue: frame.loadBigEndian(at: 0)))
                 let version: Int16 = frame.loadBigEndian(at: 2)
                 var reader = ByteReader(frame)
                 var header = ResponseHeader()

@@ -1,6 +1,7 @@
 import KafkaClient
 import KafkaProtocol
 import Synchronization
+import TestSupport
 import Testing
 
 @Suite struct OffsetBoundsTests {
@@ -20,7 +21,7 @@ import Testing
                 return [0: .success(-1)]
             }
         }
-        #expect(bounds == [0: .success(OffsetBounds(start: 2, end: 5, atTime: 5))])
+        expectEqual(bounds, [0: .success(OffsetBounds(start: 2, end: 5, atTime: 5))])
     }
 
     @Test func `a partition that has failed is not asked again`() async {
@@ -31,7 +32,7 @@ import Testing
             let offset: Int64 = position == .earliest ? 0 : position == .latest ? 9 : 4
             return [0: .success(offset), 1: .failure(error)].filter { partitions.contains($0.key) }
         }
-        #expect(asked.withLock { $0 } == [[0, 1], [0], [0]])
-        #expect(bounds == [0: .success(.init(start: 0, end: 9, atTime: 4)), 1: .failure(error)])
+        expectEqual(asked.withLock { $0 }, [[0, 1], [0], [0]])
+        expectEqual(bounds, [0: .success(.init(start: 0, end: 9, atTime: 4)), 1: .failure(error)])
     }
 }

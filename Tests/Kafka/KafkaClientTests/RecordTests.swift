@@ -4,6 +4,7 @@ import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 struct RecordTests {
@@ -15,7 +16,7 @@ struct RecordTests {
         ("a-little-bit-long-string", -985_981_536), ("a-little-bit-longer-string", -1_486_304_829),
     ])
     func `keys hash as in Kafka`(key: String, hash: Int32) {
-        #expect(Partitioner.murmur2(ByteSlice(key)) == hash)
+        expectEqual(Partitioner.murmur2(ByteSlice(key)), hash)
     }
 
     // MARK: Producing
@@ -30,7 +31,7 @@ struct RecordTests {
 
     private func batch(in call: MockBrokers.Call) throws -> RecordBatch {
         let data = try call.request(ProduceRequest.self).topicData[0].partitionData[0]
-        return try RecordBatch.validated(#require(data.records?.joined()))
+        return try RecordBatch.validated(unwrap(data.records?.joined()))
     }
 
     private func produce(_ rounds: [Int]) throws -> Int {
@@ -50,9 +51,9 @@ struct RecordTests {
             brokers.leader = 1
             return call.node == 0 ? .raw([]) : produced(.none)
         }
-        #expect(try produce([3, 2]) == 5)
+        try expectEqual(produce([3, 2]), 5)
         let batches = try brokers.calls(of: .produce).map(batch)
-        #expect(batches.map(\.baseSequence) == [0, 0, 3])
+        expectEqual(batches.map(\.baseSequence), [0, 0, 3])
         #expect(batches[0] == batches[1] && batches[0].producerID == 7)
     }
 
@@ -64,15 +65,15 @@ struct RecordTests {
             sequences.append(try batch(in: call).baseSequence)
             return produced(.none)
         }
-        #expect(try produce([5]) == 5)
-        #expect(sequences == [0, 2, 4])
+        try expectEqual(produce([5]), 5)
+        expectEqual(sequences, [0, 2, 4])
     }
 
     @Test(arguments: [ErrorCode.notEnoughReplicas, .messageTooLarge])
     func `an error that lasts ends the producer`(code: ErrorCode) {
         brokers.settings.retryTimeout = .seconds(1)
         brokers.script = { $0.api == .produce ? produced(code) : nil }
-        #expect(#expect(throws: ClientError.self) { try produce([4]) }?.code == code)
+        expectEqual(#expect(throws: ClientError.self) { try produce([4]) }?.code, code)
     }
 
     // MARK: Fetching
@@ -122,14 +123,14 @@ struct RecordTests {
             data(1), marker(1, .commit), data(1), data(2), data(-1), marker(1, .abort), data(1),
             marker(2, .abort), marker(1, .commit),
         ])
-        #expect(try offsets(bytes, aborted: [(2, 3), (1, 2)]) == [0, 4, 6])
-        #expect(try offsets(bytes) == [0, 2, 3, 4, 6])
+        try expectEqual(offsets(bytes, aborted: [(2, 3), (1, 2)]), [0, 4, 6])
+        try expectEqual(offsets(bytes), [0, 2, 3, 4, 6])
     }
 
     @Test func `a range may begin and end inside batches, and a cut batch waits`() throws {
         let bytes = log([data(-1, count: 3), data(-1, count: 3)])
-        #expect(try offsets(bytes, in: 2..<4) == [2, 3])
-        #expect(try offsets(bytes.dropLast()) == [0, 1, 2])
+        try expectEqual(offsets(bytes, in: 2..<4), [2, 3])
+        try expectEqual(offsets(bytes.dropLast()), [0, 1, 2])
     }
 
     @Test func `a damaged record is an error`() {
@@ -182,6 +183,6 @@ struct RecordTests {
             }
             return events
         }
-        #expect(events == ["0..<2", "2", "3"])
+        expectEqual(events, ["0..<2", "2", "3"])
     }
 }

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import KafkaClient
@@ -8,17 +9,17 @@ import Testing
 
     @Test func `letters that were sent alone survive a commit, and move the position`() throws {
         var progress = RequeueProgress(of: partition, in: 10..<100, nil)
-        for offset: Int64 in [40, 11, 10] { progress = try #require(progress.adding(offset)) }
+        for offset: Int64 in [40, 11, 10] { progress = try unwrap(progress.adding(offset)) }
         #expect(progress.commit == (12, "sent:28"))
         let read = RequeueProgress(of: partition, in: 20..<100, progress.commit)
-        #expect((19..<100).filter(read.isDone) == [19, 40])
+        expectEqual((19..<100).filter(read.isDone), [19, 40])
     }
 
     @Test func `a letter is refused once the metadata is full`() {
         let full = "sent:" + [String](repeating: "2", count: 2_046).joined(separator: ",")
         let progress = RequeueProgress(of: partition, in: 0..<10_000, (0, full))
-        #expect(progress.commit.metadata == full)
-        #expect(progress.adding(9_000) == nil)
+        expectEqual(progress.commit.metadata, full)
+        expectNil(progress.adding(9_000))
     }
 
     @Test(arguments: [
@@ -30,6 +31,6 @@ import Testing
     }
 
     @Test func `a position beyond the end is of an earlier topic`() {
-        #expect(RequeueProgress(of: partition, in: 0..<3, (5, "sent:1")).rest == 0..<3)
+        expectEqual(RequeueProgress(of: partition, in: 0..<3, (5, "sent:1")).rest, 0..<3)
     }
 }

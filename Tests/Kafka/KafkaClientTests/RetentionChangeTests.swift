@@ -1,5 +1,6 @@
 import KafkaClient
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @Suite struct RetentionChangeTests {
@@ -8,36 +9,38 @@ import Testing
     ]
 
     @Test func `a value is spoken with its unit`() {
-        #expect(
-            ConfigUnits.change(of: "retention.ms", from: "604800000", to: "7")
-                == "retention.ms becomes 7 milliseconds, was 7 days"
+        expectEqual(
+            ConfigUnits.change(of: "retention.ms", from: "604800000", to: "7"),
+            "retention.ms becomes 7 milliseconds, was 7 days"
         )
-        #expect(ConfigUnits.spoken("5400000", of: "retention.ms") == "1 hour 30 minutes")
-        #expect(ConfigUnits.spoken("-1", of: "retention.bytes") == "unlimited")
-        #expect(ConfigUnits.spoken("1024", of: "retention.bytes") == "1KiB")
-        #expect(ConfigUnits.spoken("7", of: "retention.bytes") == "7 bytes")
-        #expect(ConfigUnits.spoken("7", of: "min.insync.replicas") == "7")
+        expectEqual(ConfigUnits.spoken("5400000", of: "retention.ms"), "1 hour 30 minutes")
+        expectEqual(ConfigUnits.spoken("-1", of: "retention.bytes"), "unlimited")
+        expectEqual(ConfigUnits.spoken("1024", of: "retention.bytes"), "1KiB")
+        expectEqual(ConfigUnits.spoken("7", of: "retention.bytes"), "7 bytes")
+        expectEqual(ConfigUnits.spoken("7", of: "min.insync.replicas"), "7")
     }
 
     @Test func `only a lower limit that applies deletes more`() {
-        #expect(RetentionChange(from: old, applying: ["retention.ms": "-1"]) == nil)
+        expectNil(RetentionChange(from: old, applying: ["retention.ms": "-1"]))
         let compacted = old.merging(["cleanup.policy": "compact"]) { $1 }
-        #expect(RetentionChange(from: compacted, applying: ["retention.ms": "7"]) == nil)
+        expectNil(RetentionChange(from: compacted, applying: ["retention.ms": "7"]))
         let both = RetentionChange(from: compacted, applying: ["cleanup.policy": "compact, delete"])
-        #expect(both?.maxAge == 604_800_000 && both?.startsCompaction == false)
+        expectEqual(both?.maxAge, 604_800_000)
+        expectEqual(both?.startsCompaction, false)
     }
 
     @Test func `the stricter limit decides, and an unknown partition is not counted as empty`()
         throws
     {
         let values = ["retention.ms": "7", "retention.bytes": "250"]
-        let change = try #require(RetentionChange(from: old, applying: values))
+        let change = try unwrap(RetentionChange(from: old, applying: values))
         var loss = RecordLoss()
         loss.add(OffsetBounds(start: 0, end: 100, atTime: 10), bytes: 1000, under: change)
         loss.add(OffsetBounds(start: 5, end: 10), bytes: 10, under: change)
         loss.add(OffsetBounds(start: 0, end: 9), bytes: nil, under: change)
-        #expect(
-            loss.sentences == [
+        expectEqual(
+            loss.sentences,
+            [
                 "About 80 records would go.", "The records of 1 partition could not be counted.",
             ]
         )

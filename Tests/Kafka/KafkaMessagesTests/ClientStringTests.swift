@@ -1,5 +1,6 @@
 import Bytes
 import KafkaMessages
+import TestSupport
 import Testing
 
 @Suite struct ClientStringTests {
@@ -28,7 +29,7 @@ import Testing
         try writer.writeString(text, flexible: false)
         var reader = ByteReader(writer.finishContiguous())
         let length = Int(try reader.readInt16())
-        #expect(length == reader.remaining)
+        expectEqual(length, reader.remaining)
         return try reader.readSlice(length).array
     }
 
@@ -37,23 +38,23 @@ import Testing
         var strings: Set<String> = []
         for bytes in sequences {
             let text = try decode(bytes)
-            #expect(try encode(text) == bytes)
-            #expect(text.wireByteCount == bytes.count)
-            #expect(text.isValidUTF8OnWire == (String(validating: bytes, as: UTF8.self) != nil))
+            try expectEqual(encode(text), bytes)
+            expectEqual(text.wireByteCount, bytes.count)
+            expectEqual(text.isValidUTF8OnWire, (String(validating: bytes, as: UTF8.self) != nil))
             strings.insert(text)
         }
-        #expect(strings.count == sequences.count)
+        expectEqual(strings.count, sequences.count)
     }
 
     @Test func `the longest string may have no valid byte`() throws {
         let bytes = [UInt8](repeating: 0xff, count: Int(Int16.max))
-        #expect(try encode(decode(bytes)) == bytes)
+        try expectEqual(encode(decode(bytes)), bytes)
     }
 
     @Test func `for display, invalid bytes are replaced and all else is as it was sent`() throws {
         let text = try decode(Array("שלום e\u{301}".utf8) + [0xfc])
         let shown = Array("שלום e\u{301}\u{fffd}".utf8)
-        #expect(Array(text.wireText.utf8) == shown)
-        #expect(try text.replacingInvalidUTF8 == decode(shown))
+        expectEqual(Array(text.wireText.utf8), shown)
+        try expectEqual(text.replacingInvalidUTF8, decode(shown))
     }
 }

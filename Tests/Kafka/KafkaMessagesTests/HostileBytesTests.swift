@@ -1,5 +1,6 @@
 import Bytes
 import KafkaMessages
+import TestSupport
 import Testing
 
 /// Bytes that lie throw: they never stop the program, and never make it take memory for nothing.
@@ -124,9 +125,9 @@ import Testing
         func count() throws -> Int? {
             try reader.readCount(flexible: false, elementBytes: 1, nullable: false, field: "f")
         }
-        #expect(try count() == 2)
-        #expect(try reader.readTaggedFields().count == 2)
-        #expect(reader.elementsLeft == 1)
+        try expectEqual(count(), 2)
+        try expectEqual(reader.readTaggedFields().count, 2)
+        expectEqual(reader.elementsLeft, 1)
         #expect(throws: MalformedBytes.invalidLength(2)) { try count() }
     }
 

@@ -1,12 +1,13 @@
 import Bytes
 import KafkaMessages
+import TestSupport
 import Testing
 
 /// Every message in every version comes back as it was written.
 @Suite struct RoundTripTests {
     @Test func `every message of the catalog has a sample`() {
-        #expect(Subject.all.count == MessageCatalog.all.count)
-        #expect(Set(Subject.all.map { $0.type.name }).count == MessageCatalog.all.count)
+        expectEqual(Subject.all.count, MessageCatalog.all.count)
+        expectEqual(Set(Subject.all.map { $0.type.name }).count, MessageCatalog.all.count)
         for key in APIKey.allCases {
             #expect(!key.validVersions.isEmpty)
         }
@@ -27,8 +28,8 @@ import Testing
             let sample = M.sample(version: version, leavesOut: leavesOut)
             let bytes = try sample.encoded(version: version)
             let back = try M.decoded(bytes, version: version)
-            #expect(back == sample, "\(M.name) \(version)")
-            #expect(try back.encoded(version: version) == bytes, "\(M.name) \(version)")
+            expectEqual(back, sample, "\(M.name) \(version)")
+            try expectEqual(back.encoded(version: version), bytes, "\(M.name) \(version)")
         }
     }
 
@@ -38,7 +39,7 @@ import Testing
             for version in M.validVersions {
                 let bytes = try M().encoded(version: version)
                 let back = try M.decoded(bytes, version: version)
-                #expect(back == M(), "\(M.name) \(version)")
+                expectEqual(back, M(), "\(M.name) \(version)")
             }
         }
         try roundTrip(subject.type)
@@ -81,7 +82,7 @@ import Testing
         request.topics = nil
         #expect(throws: EncodingError.self) { try request.encoded(version: 0) }
         let bytes = try request.encoded(version: 1)
-        #expect(try MetadataRequest.decoded(bytes, version: 1).topics == nil)
+        try expectNil(MetadataRequest.decoded(bytes, version: 1).topics)
         #expect(throws: MalformedBytes.unexpectedNull(field: "Topics")) {
             try MetadataRequest.decoded(ByteSlice([0xff, 0xff, 0xff, 0xff]), version: 0)
         }

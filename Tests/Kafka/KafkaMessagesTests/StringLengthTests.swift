@@ -1,5 +1,6 @@
 import Bytes
 import KafkaMessages
+import TestSupport
 import Testing
 
 /// The protocol gives a string's length 15 bits; in compact form more could be written.
@@ -14,7 +15,7 @@ import Testing
 
     @Test func `a compact string may be as long as any other`() throws {
         var reader = ByteReader(try request(groupBytes: 32_767))
-        #expect(try HeartbeatRequest(from: &reader, version: 4).groupId.utf8.count == 32_767)
+        try expectEqual(HeartbeatRequest(from: &reader, version: 4).groupId.utf8.count, 32_767)
     }
 
     @Test func `a longer compact string is refused`() throws {

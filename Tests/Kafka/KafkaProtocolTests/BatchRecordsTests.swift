@@ -1,5 +1,6 @@
 import Bytes
 import Compression
+import TestSupport
 import Testing
 
 @testable import KafkaProtocol
@@ -35,28 +36,35 @@ import Testing
         let removed: [Int64] = [100, 105, 109]
         let thinned = try Self.thin(batch, removing: removed)
         #expect(try RecordBatch.framed(thinned.bytes).isIntact)
-        #expect(thinned.baseOffset == Offset(100) && thinned.lastOffset == Offset(109))
-        #expect(thinned.partitionLeaderEpoch == LeaderEpoch(9) && thinned.compression == codec)
-        #expect(thinned.producerID == 7 && thinned.producerEpoch == 3)
-        #expect(thinned.baseSequence == 40 && thinned.lastSequence == 49)
-        #expect(thinned.maxTimestamp == 1_004)
+        expectEqual(thinned.baseOffset, Offset(100))
+        expectEqual(thinned.lastOffset, Offset(109))
+        expectEqual(thinned.partitionLeaderEpoch, LeaderEpoch(9))
+        expectEqual(thinned.compression, codec)
+        expectEqual(thinned.producerID, 7)
+        expectEqual(thinned.producerEpoch, 3)
+        expectEqual(thinned.baseSequence, 40)
+        expectEqual(thinned.lastSequence, 49)
+        expectEqual(thinned.maxTimestamp, 1_004)
         let expected = try batch.records().filter { !removed.contains($0.offset.rawValue) }
-        #expect(try thinned.records() == expected)
-        #expect(try Self.thin(thinned, removing: [101]).records() == Array(expected.dropFirst()))
+        try expectEqual(thinned.records(), expected)
+        try expectEqual(Self.thin(thinned, removing: [101]).records(), Array(expected.dropFirst()))
     }
 
     @Test(arguments: Codec.allCases)
     func `a batch that loses nothing is not copied`(codec: Codec) throws {
         let batch = Self.batch(codec)
-        #expect(try Self.thin(batch, removing: []).bytes.start == batch.bytes.start)
+        try expectEqual(Self.thin(batch, removing: []).bytes.start, batch.bytes.start)
     }
 
     @Test(arguments: Codec.allCases)
     func `a batch that loses everything is a bare header`(codec: Codec) throws {
         let empty = try Self.thin(Self.batch(codec), removing: Array(100..<110))
         #expect(empty.bytes.count == RecordBatch.headerBytes && empty.isIntact)
-        #expect(empty.recordCount == 0 && empty.codec == 0 && empty.maxTimestamp == -1)
-        #expect(empty.lastOffset == Offset(109) && empty.lastSequence == 49)
+        expectEqual(empty.recordCount, 0)
+        expectEqual(empty.codec, 0)
+        expectEqual(empty.maxTimestamp, -1)
+        expectEqual(empty.lastOffset, Offset(109))
+        expectEqual(empty.lastSequence, 49)
     }
 
     @Test func `the broker's time stays the time of every record`() throws {
@@ -64,7 +72,7 @@ import Testing
         batch.setLogAppendTime(5_000)
         let thinned = try Self.thin(batch, removing: [105])
         #expect(thinned.usesLogAppendTime)
-        #expect(try thinned.records().map(\.timestamp) == Array(repeating: 5_000, count: 9))
+        try expectEqual(thinned.records().map(\.timestamp), Array(repeating: 5_000, count: 9))
     }
 
     @Test func `records that the header contradicts are not read`() {
@@ -98,15 +106,15 @@ import Testing
                 return error
             }
         }
-        #expect(error([("a", 10), ("", 10)]) == nil)
-        let keyless = try #require(error([("a", 10), (nil, 10), (nil, 99)]))
-        #expect(keyless.errorCode == .invalidRecord)
-        #expect(keyless.rejectedRecords?.map(\.index) == [1, 2])
+        expectNil(error([("a", 10), ("", 10)]))
+        let keyless = try unwrap(error([("a", 10), (nil, 10), (nil, 99)]))
+        expectEqual(keyless.errorCode, .invalidRecord)
+        expectEqual(keyless.rejectedRecords?.map(\.index), [1, 2])
         let mixed = error([(nil, 10), ("a", 10), ("a", 99), ("a", 98)])?.rejectedRecords ?? []
-        #expect(mixed.map(\.index) == [0, 2, 3])
-        #expect(mixed.map(\.reason) == [.missingKey, .timestamp, .timestamp])
+        expectEqual(mixed.map(\.index), [0, 2, 3])
+        expectEqual(mixed.map(\.reason), [.missingKey, .timestamp, .timestamp])
         let many = error(Array(repeating: (nil, 10), count: RejectedRecord.limit + 1))
-        #expect(many?.rejectedRecords?.count == RejectedRecord.limit)
-        #expect(error([(nil, 10), ("a", 99)])?.errorCode == .invalidTimestamp)
+        expectEqual(many?.rejectedRecords?.count, RejectedRecord.limit)
+        expectEqual(error([(nil, 10), ("a", 99)])?.errorCode, .invalidTimestamp)
     }
 }

@@ -1,4 +1,5 @@
 import Bytes
+import TestSupport
 import Testing
 
 @testable import KafkaProtocol
@@ -9,10 +10,10 @@ import Testing
     }
 
     @Test func `lengths from the shortest request to the limit pass`() throws {
-        #expect(try check([0, 0, 0, 8]) == 8)
-        #expect(try check([0, 0, 1, 0], limit: 256) == 256)
-        #expect(try check([0x7f, 0xff, 0xff, 0xff], limit: .max) == Int(Int32.max))
-        #expect(try check([0, 0, 0, 20, 0xff, 0xff]) == 20, "what follows is not looked at")
+        try expectEqual(check([0, 0, 0, 8]), 8)
+        try expectEqual(check([0, 0, 1, 0], limit: 256), 256)
+        try expectEqual(check([0x7f, 0xff, 0xff, 0xff], limit: .max), Int(Int32.max))
+        try expectEqual(check([0, 0, 0, 20, 0xff, 0xff]), 20, "what follows is not looked at")
     }
 
     @Test func `a length beyond the limit is refused`() {
@@ -45,20 +46,20 @@ import Testing
         let errors: [FrameLengthError] = [
             .http, .tls, .tooShort(3), .tooLong(9, limit: 8), .cutShort,
         ]
-        #expect(Set(errors.map(\.description)).count == errors.count)
+        expectEqual(Set(errors.map(\.description)).count, errors.count)
     }
 }
 
 @Suite struct ErrorCodeTests {
     @Test func `codes are those of the protocol guide, without a gap`() {
-        #expect(ErrorCode.allCases.map(\.rawValue) == Array(-1...133))
-        #expect(ErrorCode.none.rawValue == 0)
-        #expect(ErrorCode.unknownServerError.rawValue == -1)
-        #expect(ErrorCode.notLeaderOrFollower.rawValue == 6)
-        #expect(ErrorCode.outOfOrderSequenceNumber.rawValue == 45)
-        #expect(ErrorCode.fencedLeaderEpoch.rawValue == 74)
-        #expect(ErrorCode.producerFenced.rawValue == 90)
-        #expect(ErrorCode.unknownTopicId.rawValue == 100)
+        expectEqual(ErrorCode.allCases.map(\.rawValue), Array(-1...133))
+        expectEqual(ErrorCode.none.rawValue, 0)
+        expectEqual(ErrorCode.unknownServerError.rawValue, -1)
+        expectEqual(ErrorCode.notLeaderOrFollower.rawValue, 6)
+        expectEqual(ErrorCode.outOfOrderSequenceNumber.rawValue, 45)
+        expectEqual(ErrorCode.fencedLeaderEpoch.rawValue, 74)
+        expectEqual(ErrorCode.producerFenced.rawValue, 90)
+        expectEqual(ErrorCode.unknownTopicId.rawValue, 100)
     }
 
     @Test func `a number that is no code is none of them, least of all success`() {
@@ -68,11 +69,11 @@ import Testing
     }
 
     @Test func `names are as Kafka's tools print them`() {
-        #expect(ErrorCode.none.name == "NONE")
-        #expect(ErrorCode.notLeaderOrFollower.name == "NOT_LEADER_OR_FOLLOWER")
-        #expect(ErrorCode.unknownTopicOrPartition.name == "UNKNOWN_TOPIC_OR_PARTITION")
-        #expect(ErrorCode.invalidTopicException.name == "INVALID_TOPIC_EXCEPTION")
-        #expect(Set(ErrorCode.allCases.map(\.name)).count == ErrorCode.allCases.count)
+        expectEqual(ErrorCode.none.name, "NONE")
+        expectEqual(ErrorCode.notLeaderOrFollower.name, "NOT_LEADER_OR_FOLLOWER")
+        expectEqual(ErrorCode.unknownTopicOrPartition.name, "UNKNOWN_TOPIC_OR_PARTITION")
+        expectEqual(ErrorCode.invalidTopicException.name, "INVALID_TOPIC_EXCEPTION")
+        expectEqual(Set(ErrorCode.allCases.map(\.name)).count, ErrorCode.allCases.count)
     }
 
     @Test func `success and mistakes of the client are not to be tried again`() {
@@ -103,15 +104,16 @@ import Testing
 @Suite struct NumberTests {
     @Test func `offsets and epochs are ordered as their numbers`() {
         #expect(Offset(1) < Offset(2) && Offset(-1) < .zero)
-        #expect(Offset(5) + 3 == Offset(8) && Offset(5) - 3 == Offset(2))
+        expectEqual(Offset(5) + 3, Offset(8))
+        expectEqual(Offset(5) - 3, Offset(2))
         #expect(LeaderEpoch.none < LeaderEpoch(0))
-        #expect("\(Offset(7)) \(LeaderEpoch(3))" == "7 3")
+        expectEqual("\(Offset(7)) \(LeaderEpoch(3))", "7 3")
     }
 
     @Test func `partitions are ordered by topic, then by number`() {
         let places = [("b", 0), ("a", 10), ("a", 2)].map {
             TopicPartition(topic: $0.0, partition: $0.1)
         }
-        #expect(places.sorted().map(\.description) == ["a-2", "a-10", "b-0"])
+        expectEqual(places.sorted().map(\.description), ["a-2", "a-10", "b-0"])
     }
 }

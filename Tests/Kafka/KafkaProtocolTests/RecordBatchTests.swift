@@ -1,5 +1,6 @@
 import Bytes
 import Platform
+import TestSupport
 import Testing
 
 @testable import KafkaProtocol
@@ -18,10 +19,12 @@ import Testing
     @Test func `a batch that is right is let in as it is`() throws {
         let made = BatchFixture.batch(records: 5)
         let batch = try RecordBatch.validated(made.bytes)
-        #expect(batch.bytes.start == made.bytes.start)
-        #expect(batch.recordCount == 5 && batch.lastOffsetDelta == 4)
-        #expect(batch.baseTimestamp == 1_000 && batch.maxTimestamp == 1_004)
-        #expect(batch.checksum == BatchFixture.checksum(of: made.bytes))
+        expectEqual(batch.bytes.start, made.bytes.start)
+        expectEqual(batch.recordCount, 5)
+        expectEqual(batch.lastOffsetDelta, 4)
+        expectEqual(batch.baseTimestamp, 1_000)
+        expectEqual(batch.maxTimestamp, 1_004)
+        expectEqual(batch.checksum, BatchFixture.checksum(of: made.bytes))
         #expect(!batch.hasProducer && !batch.isControl && !batch.isTransactional)
         #expect(batch.codec == 0 && !batch.usesLogAppendTime)
     }
@@ -42,9 +45,9 @@ import Testing
     @Test(arguments: [Int32.min, -1, 0, 48, Int32.max])
     func `a length that cannot be is refused`(length: Int32) {
         let bytes = BatchFixture.altered { $0.patchBigEndian(length, at: 8) }
-        #expect(failure(bytes) == .length(length))
+        expectEqual(failure(bytes), .length(length))
         // As in Kafka, which finds no batch at all where the length is one that a message can have.
-        #expect(failure(bytes)?.errorCode == (length < 14 ? .corruptMessage : .invalidRecord))
+        expectEqual(failure(bytes)?.errorCode, (length < 14 ? .corruptMessage : .invalidRecord))
     }
 
     @Test func `a length one byte off is refused`() {
@@ -57,14 +60,14 @@ import Testing
     @Test(arguments: [0, 1, 3, -1] as [Int8])
     func `message formats other than 2 are refused`(magic: Int8) {
         let bytes = BatchFixture.altered { $0.patchBigEndian(magic, at: 16) }
-        #expect(failure(bytes) == .magic(magic))
-        #expect(failure(bytes)?.errorCode == .invalidRecord)
+        expectEqual(failure(bytes), .magic(magic))
+        expectEqual(failure(bytes)?.errorCode, .invalidRecord)
     }
 
     @Test func `an old message set shorter than a header is recognized by its magic`() {
-        #expect(
-            failure(BatchFixture.altered { $0.patchBigEndian(Int8(1), at: 16) }.prefix(34))
-                == .magic(1)
+        expectEqual(
+            failure(BatchFixture.altered { $0.patchBigEndian(Int8(1), at: 16) }.prefix(34)),
+            .magic(1)
         )
     }
 
@@ -93,8 +96,8 @@ import Testing
             $0.patchBigEndian(records, at: 57)
             $0.patchBigEndian(delta, at: 23)
         }
-        #expect(failure(bytes) == .counts(records: records, lastOffsetDelta: delta))
-        #expect(failure(bytes)?.errorCode == .invalidRecord)
+        expectEqual(failure(bytes), .counts(records: records, lastOffsetDelta: delta))
+        expectEqual(failure(bytes)?.errorCode, .invalidRecord)
     }
 
     @Test func `more records than the bytes could hold are refused`() {
@@ -102,27 +105,27 @@ import Testing
             $0.patchBigEndian(Int32.max, at: 57)
             $0.patchBigEndian(Int32.max - 1, at: 23)
         }
-        #expect(failure(bytes) == .counts(records: .max, lastOffsetDelta: .max - 1))
+        expectEqual(failure(bytes), .counts(records: .max, lastOffsetDelta: .max - 1))
     }
 
     @Test func `codecs up to zstd pass, others do not`() {
         for codec in Int16(1)...4 {
             let bytes = BatchFixture.altered { $0.patchBigEndian(codec, at: 21) }
-            #expect(failure(bytes) == nil)
+            expectNil(failure(bytes))
         }
         for codec in Int16(5)...7 {
             let bytes = BatchFixture.altered { $0.patchBigEndian(codec, at: 21) }
-            #expect(failure(bytes) == .codec(Int(codec)))
-            #expect(failure(bytes)?.errorCode == .unsupportedCompressionType)
+            expectEqual(failure(bytes), .codec(Int(codec)))
+            expectEqual(failure(bytes)?.errorCode, .unsupportedCompressionType)
         }
     }
 
     @Test func `control and transactional batches are refused`() {
         let control = BatchFixture.altered { $0.patchBigEndian(Int16(0x20), at: 21) }
-        #expect(failure(control) == .control)
+        expectEqual(failure(control), .control)
         let transactional = BatchFixture.altered { $0.patchBigEndian(Int16(0x10), at: 21) }
-        #expect(failure(transactional) == .transactional)
-        #expect(failure(transactional)?.errorCode == .transactionalIdAuthorizationFailed)
+        expectEqual(failure(transactional), .transactional)
+        expectEqual(failure(transactional)?.errorCode, .transactionalIdAuthorizationFailed)
         #expect(throws: InvalidBatch.transactionalWithoutProducer) {
             try RecordBatch.validated(transactional, allowsTransactional: true)
         }
@@ -130,17 +133,17 @@ import Testing
 
     @Test func `two batches in one are refused`() {
         let one = BatchFixture.batch().bytes
-        #expect(failure(ByteSlice(one.array + one.array)) == .severalBatches)
-        #expect(failure(ByteSlice(one.array + [0])) == .severalBatches)
+        expectEqual(failure(ByteSlice(one.array + one.array)), .severalBatches)
+        expectEqual(failure(ByteSlice(one.array + [0])), .severalBatches)
     }
 
     @Test func `a producer without epoch or sequence is refused`() {
         let whole = BatchFixture.batch(producerID: 7, producerEpoch: 0, baseSequence: 0)
-        #expect(failure(whole.bytes) == nil)
+        expectNil(failure(whole.bytes))
         let noEpoch = BatchFixture.batch(producerID: 7, producerEpoch: -1, baseSequence: 0)
-        #expect(failure(noEpoch.bytes) == .producer(epoch: -1, sequence: 0))
+        expectEqual(failure(noEpoch.bytes), .producer(epoch: -1, sequence: 0))
         let noSequence = BatchFixture.batch(producerID: 7, producerEpoch: 0, baseSequence: -1)
-        #expect(failure(noSequence.bytes) == .producer(epoch: 0, sequence: -1))
+        expectEqual(failure(noSequence.bytes), .producer(epoch: 0, sequence: -1))
     }
 
     @Test func `a changed byte is detected or harmless, and never stops the program`() {
@@ -167,10 +170,12 @@ import Testing
         let before = made.checksum
         made.assign(baseOffset: Offset(1 << 40), leaderEpoch: LeaderEpoch(77))
         let batch = try RecordBatch.validated(made.bytes)
-        #expect(batch.baseOffset == Offset(1 << 40) && batch.partitionLeaderEpoch.rawValue == 77)
-        #expect(batch.lastOffset == Offset(1 << 40 + 3) && batch.nextOffset == Offset(1 << 40 + 4))
+        expectEqual(batch.baseOffset, Offset(1 << 40))
+        expectEqual(batch.partitionLeaderEpoch.rawValue, 77)
+        expectEqual(batch.lastOffset, Offset(1 << 40 + 3))
+        expectEqual(batch.nextOffset, Offset(1 << 40 + 4))
         #expect(batch.checksum == before && batch.isIntact)
-        #expect(try batch.records().map(\.offset.rawValue) == (0..<4).map { 1 << 40 + $0 })
+        try expectEqual(batch.records().map(\.offset.rawValue), (0..<4).map { 1 << 40 + $0 })
     }
 
     @Test func `log append time stamps every record and makes the CRC right again`() throws {
@@ -178,8 +183,8 @@ import Testing
         made.setLogAppendTime(99_000)
         let batch = try RecordBatch.validated(made.bytes)
         #expect(batch.usesLogAppendTime && batch.maxTimestamp == 99_000)
-        #expect(batch.checksum == BatchFixture.checksum(of: made.bytes))
-        #expect(try batch.records().map(\.timestamp) == [99_000, 99_000, 99_000])
+        expectEqual(batch.checksum, BatchFixture.checksum(of: made.bytes))
+        try expectEqual(batch.records().map(\.timestamp), [99_000, 99_000, 99_000])
     }
 
     @Test func `damage on a disk is seen`() {
@@ -196,10 +201,10 @@ import Testing
             producerEpoch: 0,
             baseSequence: .max - 1
         )
-        #expect(batch.lastSequence == 1)
-        #expect(RecordBatch.sequence(.max, plus: 1) == 0)
-        #expect(RecordBatch.sequence(.max, plus: .max) == Int32.max - 1)
-        #expect(RecordBatch.sequence(5, plus: 3) == 8)
+        expectEqual(batch.lastSequence, 1)
+        expectEqual(RecordBatch.sequence(.max, plus: 1), 0)
+        expectEqual(RecordBatch.sequence(.max, plus: .max), Int32.max - 1)
+        expectEqual(RecordBatch.sequence(5, plus: 3), 8)
     }
 
     @Test func `a batch at the front of others is framed by its own length`() throws {
@@ -207,8 +212,8 @@ import Testing
         let two = BatchFixture.batch(records: 2).bytes
         let both = ByteSlice(one.array + two.array)
         let first = try RecordBatch.framed(both)
-        #expect(first.bytes == one)
-        #expect(try RecordBatch.framed(both.dropFirst(first.bytes.count)).bytes == two)
+        expectEqual(first.bytes, one)
+        try expectEqual(RecordBatch.framed(both.dropFirst(first.bytes.count)).bytes, two)
     }
 
     @Test func `numbers as large as they can be do not stop the program`() throws {
@@ -219,6 +224,6 @@ import Testing
         }
         let batch = try RecordBatch.validated(bytes)
         #expect(batch.lastOffset < batch.baseOffset && batch.nextOffset < batch.baseOffset)
-        #expect(try batch.records().count == 3)
+        try expectEqual(batch.records().count, 3)
     }
 }

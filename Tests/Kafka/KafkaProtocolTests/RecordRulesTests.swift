@@ -1,6 +1,7 @@
 import Bytes
 import Compression
 import Platform
+import TestSupport
 import Testing
 
 @testable import KafkaProtocol
@@ -56,7 +57,8 @@ import Testing
         let before = sent.bytes.copied()
         let rules = RecordRules(compressor: Compressor(codec, level: 1))
         let stored = try rules.check(sent, with: RecordDecoder()).batch
-        #expect(stored.bytes == before && stored.bytes.start == sent.bytes.start)
+        expectEqual(stored.bytes, before)
+        expectEqual(stored.bytes.start, sent.bytes.start)
     }
 
     @Test(arguments: Codec.allCases, [-1, 6, 1 << 50] as [Int64])
@@ -64,13 +66,13 @@ import Testing
         let right = batch([5, 9, 7], codec)
         let sent = BatchFixture.altered(right) { $0.patchBigEndian(stated, at: 35) }
         let stored = try RecordRules().check(.validated(sent), with: RecordDecoder()).batch
-        #expect(stored == right)
+        expectEqual(stored, right)
     }
 
     @Test(arguments: Codec.allCases) func `malformed records are refused`(codec: Codec) {
         func record(_ delta: UInt8) -> [UInt8] { [12, 0, 0, delta * 2, 1, 1, 0] }
         let two = record(0) + record(1)
-        #expect(error(batch(records: two, count: 2, codec)) == nil)
+        expectNil(error(batch(records: two, count: 2, codec)))
         let bad: [([UInt8], Int32)] = [
             (two, 1), (two, 3), (two, .max), (two + [0], 2), (Array(two.dropLast()), 2),
             (record(0) + record(0), 2), (record(1) + record(2), 2),
@@ -80,14 +82,14 @@ import Testing
         ]
         for (records, count) in bad {
             let found = error(batch(records: records, count: count, codec))
-            #expect(found?.errorCode == .invalidRecord, "\(records) as \(count)")
+            expectEqual(found?.errorCode, .invalidRecord, "\(records) as \(count)")
         }
     }
 
     @Test func `a header key need not be text`() throws {
         let sent = batch(records: [18, 0, 0, 0, 1, 1, 2, 2, 0xff, 0], count: 1, .none)
-        #expect(error(sent) == nil)
-        #expect(try sent.records()[0].headers.map(\.key) == ["\u{fffd}"])
+        expectNil(error(sent))
+        try expectEqual(sent.records()[0].headers.map(\.key), ["\u{fffd}"])
     }
 
     @Test(arguments: compressed)
@@ -97,8 +99,8 @@ import Testing
         let bad = (0..<whole.count).map { Array(whole[..<$0]) } + [whole + [0], whole + whole]
         for bytes in bad {
             let sent = good.replacingPayload(with: ByteSlice(bytes), codec: codec)
-            #expect(error(sent, RecordRules(), decoder)?.errorCode == .invalidRecord)
-            #expect(error(good, RecordRules(), decoder) == nil, "after \(bytes.count) bytes")
+            expectEqual(error(sent, RecordRules(), decoder)?.errorCode, .invalidRecord)
+            expectNil(error(good, RecordRules(), decoder), "after \(bytes.count) bytes")
         }
     }
 
@@ -106,14 +108,14 @@ import Testing
     func `a payload in another codec than stated is refused`(real: Codec, stated: Codec) {
         let good = batch([1, 2, 3], real)
         let sent = good.replacingPayload(with: payload(good), codec: stated)
-        #expect(error(sent)?.errorCode == (real == stated ? nil : .invalidRecord))
+        expectEqual(error(sent)?.errorCode, (real == stated ? nil : .invalidRecord))
     }
 
     @Test func `snappy is read raw as well as framed`() throws {
         let framed = batch([1, 2, 3], .snappy)
         let raw = framed.replacingPayload(with: payload(framed).dropFirst(20), codec: .snappy)
-        #expect(error(raw) == nil)
-        #expect(try raw.records() == framed.records())
+        expectNil(error(raw))
+        try expectEqual(raw.records(), framed.records())
     }
 
     @Test func `linked LZ4 blocks are refused, as the Java client cannot read them`() {
@@ -121,26 +123,26 @@ import Testing
         var bytes = payload(good).array
         bytes[4] &= ~0x20
         let found = error(good.replacingPayload(with: ByteSlice(bytes), codec: .lz4))
-        #expect(found == .payload("the payload is not valid lz4: its blocks must be independent"))
+        expectEqual(found, .payload("the payload is not valid lz4: its blocks must be independent"))
     }
 
     @Test(arguments: compressed, [1_000, 3 << 20])
     func `decompression ends at its limit`(codec: Codec, valueBytes: Int) throws {
         let sent = batch([1], codec, valueBytes: valueBytes)
         let size = try RecordRules().check(sent, with: RecordDecoder()).records.count
-        #expect(error(sent, RecordRules(), RecordDecoder(limit: size)) == nil)
+        expectNil(error(sent, RecordRules(), RecordDecoder(limit: size)))
         let found = error(sent, RecordRules(), RecordDecoder(limit: size - 1))
-        #expect(found == .decompressedTooLarge(limit: size - 1))
+        expectEqual(found, .decompressedTooLarge(limit: size - 1))
     }
 
     @Test(arguments: Codec.allCases) func `every timestamp is checked`(codec: Codec) {
         let rules = RecordRules(timestamps: 100...200)
-        #expect(error(batch([100, -1, 200], codec), rules) == nil)
+        expectNil(error(batch([100, -1, 200], codec), rules))
         for outside in [99, 201, -2] as [Int64] {
             let found = error(batch([150, outside, 150], codec), rules)
-            #expect(found?.description.contains("\(outside), outside 100 to 200") == true)
-            #expect(found?.errorCode == .invalidTimestamp)
-            #expect(found?.rejectedRecords == [RejectedRecord(index: 1, reason: .timestamp)])
+            expectEqual(found?.description.contains("\(outside), outside 100 to 200"), true)
+            expectEqual(found?.errorCode, .invalidTimestamp)
+            expectEqual(found?.rejectedRecords, [RejectedRecord(index: 1, reason: .timestamp)])
         }
     }
 
@@ -148,8 +150,8 @@ import Testing
         let right = batch([5, 9], .none)
         let claimed = RecordBatch(committed: right.bytes.copied())
         claimed.setLogAppendTime(77)
-        #expect(error(claimed, RecordRules(timestamps: nil)) == .logAppendTime)
-        #expect(try RecordRules().check(claimed, with: RecordDecoder()).batch == right)
+        expectEqual(error(claimed, RecordRules(timestamps: nil)), .logAppendTime)
+        try expectEqual(RecordRules().check(claimed, with: RecordDecoder()).batch, right)
     }
 
     @Test(arguments: Codec.allCases, Codec.allCases)
@@ -157,15 +159,15 @@ import Testing
         let original = batch(Array(1...3_000), sent)
         let rules = RecordRules(compressor: Compressor(wanted))
         let stored = try rules.check(original, with: RecordDecoder()).batch
-        #expect(stored.compression == wanted)
-        #expect(try RecordBatch.validated(stored.bytes).records() == original.records())
+        expectEqual(stored.compression, wanted)
+        try expectEqual(RecordBatch.validated(stored.bytes).records(), original.records())
     }
 
     @Test func `the size limit holds for the recompressed batch too`() {
         let sent = batch([1], .zstd, valueBytes: 10_000)
-        #expect(error(sent, RecordRules(maxBatchBytes: 1_000)) == nil)
+        expectNil(error(sent, RecordRules(maxBatchBytes: 1_000)))
         let rules = RecordRules(compressor: Compressor(.none), maxBatchBytes: 1_000)
-        #expect(error(sent, rules)?.errorCode == .messageTooLarge)
+        expectEqual(error(sent, rules)?.errorCode, .messageTooLarge)
     }
 
     @Test(

@@ -1,4 +1,5 @@
 import Bytes
+import TestSupport
 import Testing
 
 @testable import KafkaProtocol
@@ -15,20 +16,23 @@ import Testing
             headers: [(key: "h", value: ByteSlice([1, 2])), (key: "", value: nil)],
             timestamp: 9_000
         )
-        #expect(builder.count == 3)
+        expectEqual(builder.count, 3)
         let size = builder.byteCount
         let batch = builder.finish()
-        #expect(batch.bytes.count == size)
+        expectEqual(batch.bytes.count, size)
         let checked = try RecordBatch.validated(batch.bytes)
-        #expect(checked.baseTimestamp == 5_000 && checked.maxTimestamp == 9_000)
-        #expect(checked.baseOffset == .zero && checked.partitionLeaderEpoch == .none)
+        expectEqual(checked.baseTimestamp, 5_000)
+        expectEqual(checked.maxTimestamp, 9_000)
+        expectEqual(checked.baseOffset, .zero)
+        expectEqual(checked.partitionLeaderEpoch, .none)
         let records = try checked.records()
-        #expect(records.map(\.offset.rawValue) == [0, 1, 2])
-        #expect(records.map(\.timestamp) == [5_000, 4_000, 9_000])
-        #expect(records.map(\.key) == [ByteSlice("k"), nil, ByteSlice()])
+        expectEqual(records.map(\.offset.rawValue), [0, 1, 2])
+        expectEqual(records.map(\.timestamp), [5_000, 4_000, 9_000])
+        expectEqual(records.map(\.key), [ByteSlice("k"), nil, ByteSlice()])
         #expect(records[1].value == nil && records[2].value?.count == 5_000)
-        #expect(
-            records[2].headers == [
+        expectEqual(
+            records[2].headers,
+            [
                 Record.Header(key: "h", value: ByteSlice([1, 2])),
                 Record.Header(key: "", value: nil),
             ]
@@ -49,17 +53,17 @@ import Testing
         expected += [0, 0, 1, 2, 3, 4, 5, 6, 0, 0, 1, 2, 3, 4, 5, 6]
         expected += [0, 0, 0, 0, 0, 0, 0, 0x11, 0, 0x22, 0, 0, 0, 0x33, 0, 0, 0, 1]
         expected += [16, 0, 0, 0, 1, 4, 0x61, 0x62, 0]
-        #expect(bytes.array == expected)
-        #expect(bytes.loadBigEndian(at: 17, as: UInt32.self) == BatchFixture.checksum(of: bytes))
+        expectEqual(bytes.array, expected)
+        expectEqual(bytes.loadBigEndian(at: 17, as: UInt32.self), BatchFixture.checksum(of: bytes))
     }
 
     @Test func `the shortest record takes seven bytes`() throws {
         // Length 6: attributes, timestamp, offset, null key, null value, no headers.
         let shortest: [UInt8] = [12, 0, 0, 0, 1, 1, 0]
         let batch = try RecordBatch.validated(BatchFixture.batch(records: shortest, count: 1))
-        #expect(try batch.records().count == 1)
+        try expectEqual(batch.records().count, 1)
         let three = BatchFixture.batch(records: shortest + shortest + shortest, count: 3)
-        #expect(try RecordBatch.validated(three).records().count == 3)
+        try expectEqual(RecordBatch.validated(three).records().count, 3)
     }
 
     @Test func `keys and values share the memory of the batch`() throws {
@@ -74,7 +78,7 @@ import Testing
     func `records of a compressed batch are not read as if they were plain`(codec: Int16) throws {
         let bytes = BatchFixture.altered { $0.patchBigEndian(codec, at: 21) }
         let batch = try RecordBatch.validated(bytes)
-        #expect(batch.codec == Int(codec))
+        expectEqual(batch.codec, Int(codec))
         #expect(throws: InvalidBatch.self) { try batch.records() }
     }
 

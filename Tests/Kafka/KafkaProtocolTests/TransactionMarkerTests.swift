@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @Suite struct TransactionMarkerTests {
@@ -13,9 +14,9 @@ import Testing
         let batch = marker.batch(timestamp: 1_000)
         #expect(batch.isIntact && batch.attributes == 0x30 && batch.baseSequence == -1)
         let records = try batch.records()
-        #expect(records.map(\.key) == [ByteSlice([0, 0, 0, outcome == .commit ? 1 : 0])])
-        #expect(records.map(\.value) == [ByteSlice([0, 0, 0, 0, 1, 2])])
-        #expect(TransactionMarker(batch) == marker)
+        expectEqual(records.map(\.key), [ByteSlice([0, 0, 0, outcome == .commit ? 1 : 0])])
+        expectEqual(records.map(\.value), [ByteSlice([0, 0, 0, 0, 1, 2])])
+        expectEqual(TransactionMarker(batch), marker)
     }
 
     @Test func `a user's record with a marker's bytes is no marker`() {

@@ -1,5 +1,6 @@
 import JSONParsing
 import SchemaRegistry
+import TestSupport
 import Testing
 
 @Suite struct `Adopting the log of another registry` {
@@ -34,20 +35,20 @@ import Testing
     @Test(arguments: [0, 1, 50])
     func `a record that lost a race counts for nothing`(first: Int) {
         let registry = TestRegistry(Self.race(from: first))
-        #expect(registry.served("/schemas/ids/1") == Self.string)
-        #expect(registry.served("/subjects/a/versions/1") == Self.string)
-        #expect(registry.served("/schemas/ids/2") == Self.bytes)
-        #expect(registry.core.statistics.warnings.count == 0)
+        expectEqual(registry.served("/schemas/ids/1"), Self.string)
+        expectEqual(registry.served("/subjects/a/versions/1"), Self.string)
+        expectEqual(registry.served("/schemas/ids/2"), Self.bytes)
+        expectEqual(registry.core.statistics.warnings.count, 0)
 
         // The loser goes with the winner, and what is written here counts after compaction.
         registry.ask("DELETE /subjects/a/versions/2")
         registry.ask("DELETE /subjects/a/versions/1")
         registry.ask("DELETE /subjects/a/versions/1?permanent=true")
-        #expect(registry.register("b", avro()) == 3)
+        expectEqual(registry.register("b", avro()), 3)
         let compacted = registry.compacted
-        #expect(compacted.served("/schemas/ids/1") == "40403")
-        #expect(compacted.ask("GET /subjects").text == #"["b"]"#)
-        #expect(compacted.core.statistics.warnings.count == 0)
+        expectEqual(compacted.served("/schemas/ids/1"), "40403")
+        expectEqual(compacted.ask("GET /subjects").text, #"["b"]"#)
+        expectEqual(compacted.core.statistics.warnings.count, 0)
     }
 
     @Test func `a lost record that no attempt replaced is kept and named, and keeps its id`() {
@@ -56,14 +57,14 @@ import Testing
             Self.version("b", id: 2, Self.bytes, seq: 0),
         ])
         #expect(registry.core.repairs.allSatisfy { $0.value != nil })
-        #expect(registry.register("b", Self.bytes) == 3)
+        expectEqual(registry.register("b", Self.bytes), 3)
         let named = registry.core.statistics.warnings.named
-        #expect(named.map { $0.hasPrefix("subject 'b', version 1, id 2: ") } == [true])
+        expectEqual(named.map { $0.hasPrefix("subject 'b', version 1, id 2: ") }, [true])
         registry.ask("PUT /mode?force=true", #"{"mode":"IMPORT"}"#)
-        #expect(registry.code("POST /subjects/c/versions", body(avro(), #""id":2"#)) == 42205)
-        #expect(registry.register("b", Self.bytes, #""id":2"#) == 2)
-        #expect(registry.served("/schemas/ids/2") == Self.bytes)
-        #expect(registry.core.statistics.warnings.count == 0)
+        expectEqual(registry.code("POST /subjects/c/versions", body(avro(), #""id":2"#)), 42205)
+        expectEqual(registry.register("b", Self.bytes, #""id":2"#), 2)
+        expectEqual(registry.served("/schemas/ids/2"), Self.bytes)
+        expectEqual(registry.core.statistics.warnings.count, 0)
     }
 
     @Test func `the subject of a lost record does not get the winner's schema for its id`() {
@@ -71,25 +72,26 @@ import Testing
             Self.version("a", id: 1, Self.string, seq: 0),
             Self.version("b", id: 1, Self.bytes, seq: 0),
         ])
-        #expect(registry.served("/schemas/ids/1?subject=a") == Self.string)
-        #expect(registry.served("/schemas/ids/1?subject=b") == "42201")
+        expectEqual(registry.served("/schemas/ids/1?subject=a"), Self.string)
+        expectEqual(registry.served("/schemas/ids/1?subject=b"), "42201")
         registry.append([Self.version("b", id: 2, Self.bytes, seq: 2)])
-        #expect(registry.core.statistics.warnings.count == 0)
+        expectEqual(registry.core.statistics.warnings.count, 0)
     }
 
     @Test func `a record that may have lost is named, and keeps its id`() {
         let registry = TestRegistry()
         registry.append(Self.version("a", id: 7, Self.string, seq: 3), at: 4)
-        #expect(registry.served("/schemas/ids/7") == "40403")
-        #expect(
-            registry.core.statistics.warnings.named == [
+        expectEqual(registry.served("/schemas/ids/7"), "40403")
+        expectEqual(
+            registry.core.statistics.warnings.named,
+            [
                 "subject 'a', version 1, id 7: the record at offset 4 is ignored, since its seq is another offset"
             ]
         )
-        #expect(registry.register("b", avro()) == 8)
+        expectEqual(registry.register("b", avro()), 8)
         registry.ask("PUT /mode/a", #"{"mode":"IMPORT"}"#)
-        #expect(registry.register("a", Self.string, #""id":7"#) == 7)
-        #expect(registry.core.statistics.warnings.count == 0)
+        expectEqual(registry.register("a", Self.string, #""id":7"#), 7)
+        expectEqual(registry.core.statistics.warnings.count, 0)
     }
 
     @Test func `the settings and deletions of Redpanda have their effect`() {
@@ -103,37 +105,37 @@ import Testing
             Self.version("a", id: 1, Self.string, seq: 0), config(1, "NONE"), config(1, "FORWARD"),
             record(#"{"keytype":"DELETE_SUBJECT","seq":3,"subject":"a"}"#, #"{"subject":"a"}"#),
         ])
-        #expect(registry.ask("GET /config")["compatibilityLevel"]?.stringValue == "NONE")
-        #expect(registry.ask("GET /subjects?deletedOnly=true").text == #"["a"]"#)
+        expectEqual(registry.ask("GET /config")["compatibilityLevel"]?.stringValue, "NONE")
+        expectEqual(registry.ask("GET /subjects?deletedOnly=true").text, #"["a"]"#)
         // A tombstone has the seq of the record that it removes.
         registry.append([config(1, nil)])
-        #expect(registry.ask("GET /config")["compatibilityLevel"]?.stringValue == "BACKWARD")
-        #expect(registry.core.statistics.warnings.count == 0)
+        expectEqual(registry.ask("GET /config")["compatibilityLevel"]?.stringValue, "BACKWARD")
+        expectEqual(registry.core.statistics.warnings.count, 0)
     }
 
     @Test func `an id with two schemas is served only for a subject`() {
         let registry = TestRegistry([
             Self.version("a", id: 1, Self.string), Self.version("b", id: 1, Self.bytes),
         ])
-        #expect(registry.served("/schemas/ids/1") == "42201")
-        #expect(registry.served("/schemas/ids/1?subject=c") == "42201")
-        #expect(registry.served("/schemas/ids/1?subject=a") == Self.string)
-        #expect(registry.served("/schemas/ids/1?subject=b") == Self.bytes)
-        #expect(registry.core.statistics.warnings.count == 2)
+        expectEqual(registry.served("/schemas/ids/1"), "42201")
+        expectEqual(registry.served("/schemas/ids/1?subject=c"), "42201")
+        expectEqual(registry.served("/schemas/ids/1?subject=a"), Self.string)
+        expectEqual(registry.served("/schemas/ids/1?subject=b"), Self.bytes)
+        expectEqual(registry.core.statistics.warnings.count, 2)
         // Confluent's leader takes the second back.
         registry.append([record(schemaKey("b", 1), nil)])
-        #expect(registry.served("/schemas/ids/1") == Self.string)
-        #expect(registry.core.statistics.warnings.count == 0)
+        expectEqual(registry.served("/schemas/ids/1"), Self.string)
+        expectEqual(registry.core.statistics.warnings.count, 0)
     }
 
     @Test func `a version that gets another schema under its id is refused until it is restored`() {
         let first = Self.version("a", id: 1, #"{"type":"fixed","name":"F","size":1}"#)
         let registry = TestRegistry([first, Self.version("a", id: 1, Self.bytes)])
-        #expect(registry.served("/schemas/ids/1?subject=a") == "42201")
+        expectEqual(registry.served("/schemas/ids/1?subject=a"), "42201")
         let sorted = #"{"name": "F", "size": 1, "type": "fixed"}"#
         registry.append([Self.version("a", id: 1, sorted)])
-        #expect(registry.served("/schemas/ids/1") == sorted)
-        #expect(registry.core.statistics.warnings.count == 0)
+        expectEqual(registry.served("/schemas/ids/1"), sorted)
+        expectEqual(registry.core.statistics.warnings.count, 0)
     }
 
     @Test func `of the schemas that Redpanda gave an id, the last is served`() {
@@ -141,7 +143,7 @@ import Testing
             Self.version("a", id: 1, Self.string, seq: 0),
             Self.version("b", id: 1, Self.bytes, seq: 1),
         ])
-        #expect(registry.served("/schemas/ids/1") == Self.bytes)
+        expectEqual(registry.served("/schemas/ids/1"), Self.bytes)
     }
 
     @Test func `the health names each schema that cannot be served in full`() {
@@ -163,12 +165,13 @@ import Testing
         let versions = ["a", "b", "c", "d", "e"].enumerated().map {
             "subject '\($1)', version 1, id \($0 + 1)"
         }
-        #expect(names == versions + ["subject 'f'"])
+        expectEqual(names, versions + ["subject 'f'"])
         registry.register("r", avro())
-        #expect(registry.core.statistics.warnings.count == 5)
+        expectEqual(registry.core.statistics.warnings.count, 5)
         registry.append((1...20).map { record("noise \($0)", "") })
         let warnings = registry.core.statistics.warnings
-        #expect(warnings.count == 25 && warnings.named.count == 10)
+        expectEqual(warnings.count, 25)
+        expectEqual(warnings.named.count, 10)
     }
 
     @Test func `the highest id of an adopted context outlives its deletion`() {
@@ -177,9 +180,9 @@ import Testing
             Self.version("a", id: 1, Self.string, #","deleted":true"#),
             record(#"{"keytype":"CLEAR_SUBJECT","subject":":.c:"}"#, "{}"),
         ])
-        #expect(registry.ask("GET /subjects?deleted=true").text == #"["a"]"#)
+        expectEqual(registry.ask("GET /subjects?deleted=true").text, #"["a"]"#)
         let repairs = registry.core.repairs
-        #expect(TestRegistry(repairs).register(":.c:b", avro()) == 10)
+        expectEqual(TestRegistry(repairs).register(":.c:b", avro()), 10)
         registry.append(repairs)
         #expect(registry.core.repairs.isEmpty)
     }

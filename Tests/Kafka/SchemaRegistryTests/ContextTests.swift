@@ -2,6 +2,7 @@ import JSONParsing
 import SchemaRegistry
 import Schemas
 import Security
+import TestSupport
 import Testing
 
 extension TestRegistry {
@@ -42,17 +43,18 @@ extension TestRegistry {
     ])
     func `a request gets its own context's schema or an error`(path: String, expected: String) {
         for node in [registry, registry.compacted] {
-            #expect(
-                node.served(path) == ["price": price, "heat": heat][expected, default: expected]
+            expectEqual(
+                node.served(path),
+                ["price": price, "heat": heat][expected, default: expected]
             )
         }
     }
 
     @Test func `a subject that several contexts have is not guessed`() {
-        #expect(registry.register(":.farm:heat-value", avro("other")) == 1)
-        #expect(registry.served("/schemas/ids/1?subject=heat-value") == "42201")
-        #expect(registry.served("/subjects/heat-value/versions/1") == "40401")
-        #expect(registry.code("POST /subjects/heat-value", body(heat)) == 40401)
+        expectEqual(registry.register(":.farm:heat-value", avro("other")), 1)
+        expectEqual(registry.served("/schemas/ids/1?subject=heat-value"), "42201")
+        expectEqual(registry.served("/subjects/heat-value/versions/1"), "40401")
+        expectEqual(registry.code("POST /subjects/heat-value", body(heat)), 40401)
     }
 
     @Test func `only an id that its subject has is served from an old state`() throws {
@@ -62,26 +64,26 @@ extension TestRegistry {
     }
 
     @Test func `lists cover the contexts that their prefix names`() {
-        #expect(registry.ask("GET /contexts").text == #"[".",".plant"]"#)
-        #expect(registry.ask("GET /contexts?contextPrefix=.p").text == #"[".plant"]"#)
-        #expect(registry.ask("GET /subjects").text == #"[":.plant:heat-value","prices-value"]"#)
+        expectEqual(registry.ask("GET /contexts").text, #"[".",".plant"]"#)
+        expectEqual(registry.ask("GET /contexts?contextPrefix=.p").text, #"[".plant"]"#)
+        expectEqual(registry.ask("GET /subjects").text, #"[":.plant:heat-value","prices-value"]"#)
         for path in [
             "/contexts/.plant/subjects", "/subjects?subjectPrefix=:*:h",
             "/subjects?subjectPrefix=:.pl",
         ] {
-            #expect(registry.ask("GET \(path)").text == #"[":.plant:heat-value"]"#)
+            expectEqual(registry.ask("GET \(path)").text, #"[":.plant:heat-value"]"#)
         }
-        #expect(registry.ask("GET /contexts/./subjects").text == #"["prices-value"]"#)
-        #expect(registry.ask("GET /schemas").arrayValue?.count == 1)
-        #expect(registry.ask("GET /schemas?subjectPrefix=:*:").arrayValue?.count == 2)
+        expectEqual(registry.ask("GET /contexts/./subjects").text, #"["prices-value"]"#)
+        expectEqual(registry.ask("GET /schemas").arrayValue?.count, 1)
+        expectEqual(registry.ask("GET /schemas?subjectPrefix=:*:").arrayValue?.count, 2)
     }
 
     @Test func `a schema has one GUID, and an id in each context`() throws {
-        #expect(registry.register(":.plant:prices-value", price) == 2)
-        let guid = try #require(registry.ask("GET /schemas/ids/1")["guid"]?.stringValue)
-        #expect(
-            registry.ask("GET /schemas/guids/\(guid)/ids").text
-                == #"[{"context":".","id":1},{"context":".plant","id":2}]"#
+        expectEqual(registry.register(":.plant:prices-value", price), 2)
+        let guid = try unwrap(registry.ask("GET /schemas/ids/1")["guid"]?.stringValue)
+        expectEqual(
+            registry.ask("GET /schemas/guids/\(guid)/ids").text,
+            #"[{"context":".","id":1},{"context":".plant","id":2}]"#
         )
     }
 
@@ -92,76 +94,76 @@ extension TestRegistry {
         func written(_ path: String) -> String? {
             registry.ask("GET \(path)")["references"]?.arrayValue?.first?["subject"]?.stringValue
         }
-        #expect(registry.register(":.plant:a", #"["R"]"#, referring(to: "prices-value")) == nil)
-        #expect(registry.register(":.plant:a", #"["R"]"#, referring(to: "heat-value")) == 2)
-        #expect(registry.register(":.plant:b", #"["R"]"#, referring(to: ":.:prices-value")) == 3)
-        #expect(registry.code("DELETE /subjects/prices-value") == 42206)
+        expectNil(registry.register(":.plant:a", #"["R"]"#, referring(to: "prices-value")))
+        expectEqual(registry.register(":.plant:a", #"["R"]"#, referring(to: "heat-value")), 2)
+        expectEqual(registry.register(":.plant:b", #"["R"]"#, referring(to: ":.:prices-value")), 3)
+        expectEqual(registry.code("DELETE /subjects/prices-value"), 42206)
         let path = "/schemas/ids/2?subject=:.plant:a"
-        #expect(written(path) == "heat-value")
-        #expect(written(path + "&referenceFormat=qualified") == ":.plant:heat-value")
+        expectEqual(written(path), "heat-value")
+        expectEqual(written(path + "&referenceFormat=qualified"), ":.plant:heat-value")
         registry.register("heat-value", price)
-        #expect(written(path) == ":.plant:heat-value")
-        #expect(written("/contexts/.plant/schemas/ids/2") == "heat-value")
+        expectEqual(written(path), ":.plant:heat-value")
+        expectEqual(written("/contexts/.plant/schemas/ids/2"), "heat-value")
     }
 
     @Test func `a context that is deleted and compacted gives out no id again`() {
         let key = #"{"keytype":"CONTEXT","tenant":"default","context":".plant","magic":0}"#
         #expect(registry.log.contains(record(key, #"{"tenant":"default","context":".plant"}"#)))
         registry.ask("DELETE /subjects/:.plant:heat-value")
-        #expect(registry.code("DELETE /contexts/.plant") == 42211)
+        expectEqual(registry.code("DELETE /contexts/.plant"), 42211)
         registry.ask("DELETE /subjects/:.plant:heat-value?permanent=true")
-        #expect(registry.code("DELETE /contexts/.plant") == nil)
+        expectNil(registry.code("DELETE /contexts/.plant"))
         let compacted = registry.compacted
-        #expect(compacted.ask("GET /contexts").text == #"["."]"#)
-        #expect(compacted.register(":.plant:heat-value", price) == 2)
-        #expect(compacted.register(":.new:a", price) == 1)
+        expectEqual(compacted.ask("GET /contexts").text, #"["."]"#)
+        expectEqual(compacted.register(":.plant:heat-value", price), 2)
+        expectEqual(compacted.register(":.new:a", price), 1)
     }
 
     @Test func `after a loss every context skips, also one that was lost`() throws {
-        #expect(registry.register(":.plant:b", price) == 2)
+        expectEqual(registry.register(":.plant:b", price), 2)
         registry.losses.incarnation = 1
-        let skip = try #require(registry.core.skip(after: registry.losses))
+        let skip = try unwrap(registry.core.skip(after: registry.losses))
         // Release 0.3.0 reads this key, and its id.
         let key = #"{"keytype":"NOOP","subject":"__chronik_highest_id","magic":0}"#
-        #expect(skip == record(key, #"{"id":100002,"floor":100002,"incarnation":1}"#))
-        #expect(registry.register(":.plant:c", avro("c")) == 100_003)
+        expectEqual(skip, record(key, #"{"id":100002,"floor":100002,"incarnation":1}"#))
+        expectEqual(registry.register(":.plant:c", avro("c")), 100_003)
         registry.ask("DELETE /subjects/prices-value")
         registry.ask("DELETE /subjects/prices-value?permanent=true")
         let old = TestRegistry([record(key, #"{"id":100002,"incarnation":1}"#)])
         for node in [registry.compacted, old] {
-            #expect(node.register(":.lost:a", price) == 100_003)
-            #expect(node.register("a", avro("a")) == 100_003)
+            expectEqual(node.register(":.lost:a", price), 100_003)
+            expectEqual(node.register("a", avro("a")), 100_003)
         }
     }
 
     @Test func `a context needs feature level 4, and there is a limit`() {
         registry.allowsLevel4 = false
-        #expect(registry.code("POST /subjects/:.plant:b/versions", body(price)) == 42205)
-        #expect(registry.code("PUT /config/:.__GLOBAL:", #"{"compatibility":"NONE"}"#) == 42205)
-        #expect(registry.code("PUT /config/:.:", #"{"compatibility":"NONE"}"#) == nil)
-        #expect(registry.register(":.plant:heat-value", heat) == 1)
+        expectEqual(registry.code("POST /subjects/:.plant:b/versions", body(price)), 42205)
+        expectEqual(registry.code("PUT /config/:.__GLOBAL:", #"{"compatibility":"NONE"}"#), 42205)
+        expectNil(registry.code("PUT /config/:.:", #"{"compatibility":"NONE"}"#))
+        expectEqual(registry.register(":.plant:heat-value", heat), 1)
         registry.allowsLevel4 = true
         registry.append(
             (3...1_000).map { record(#"{"keytype":"CONTEXT","context":".\#($0)"}"#, "{}") }
         )
-        #expect(registry.code("POST /subjects/:.more:a/versions", body(price)) == 42205)
-        #expect(registry.register(":.plant:b", price) == 2)
+        expectEqual(registry.code("POST /subjects/:.more:a/versions", body(price)), 42205)
+        expectEqual(registry.register(":.plant:b", price), 2)
     }
 
     @Test func `an alias redirects requests, but not the config`() {
         registry.ask("PUT /config/oven-value", #"{"alias":":.plant:heat-value"}"#)
-        #expect(registry.served("/subjects/oven-value/versions/1") == heat)
-        #expect(registry.served("/schemas/ids/1?subject=oven-value") == heat)
-        #expect(registry.register("oven-value", avro("degrees", "x")) == 2)
-        #expect(registry.ask("GET /subjects/:.plant:heat-value/versions").text == "[1,2]")
+        expectEqual(registry.served("/subjects/oven-value/versions/1"), heat)
+        expectEqual(registry.served("/schemas/ids/1?subject=oven-value"), heat)
+        expectEqual(registry.register("oven-value", avro("degrees", "x")), 2)
+        expectEqual(registry.ask("GET /subjects/:.plant:heat-value/versions").text, "[1,2]")
         #expect(registry.ask("GET /config/oven-value")["alias"] != nil)
         let listed = registry.ask("GET /schemas?subjectPrefix=oven&aliases=true&latestOnly=true")
-        #expect(listed.arrayValue?.map { $0["aliases"]?.text } == [#"["oven-value"]"#])
+        expectEqual(listed.arrayValue?.map { $0["aliases"]?.text }, [#"["oven-value"]"#])
     }
 
     @Test func `an alias does not change what an id of the subject means`() throws {
         registry.ask("PUT /config/prices-value", #"{"alias":":.plant:heat-value"}"#)
-        #expect(registry.served("/schemas/ids/1?subject=prices-value") == "42201")
+        expectEqual(registry.served("/schemas/ids/1?subject=prices-value"), "42201")
         #expect(throws: RegistryError.self) {
             try registry.core.complete {
                 try registry.core.schema(.id(1), subject: "prices-value", registry.access)
@@ -180,14 +182,14 @@ extension TestRegistry {
 
     @Test func `an alias does not change what a reference means`() {
         let alias = #"{"alias":":.plant:heat-value"}"#
-        #expect(registry.register("top", user, referring(to: "prices-value")) == 2)
-        #expect(registry.code("PUT /config/prices-value", alias) == 42206)
+        expectEqual(registry.register("top", user, referring(to: "prices-value")), 2)
+        expectEqual(registry.code("PUT /config/prices-value", alias), 42206)
         registry.append([record(#"{"keytype":"CONFIG","subject":"prices-value","magic":0}"#, alias)]
         )
-        #expect(registry.core.statistics.warnings.named.first?.hasPrefix("subject 'top'") == true)
-        #expect(registry.register("top", user, referring(to: "prices-value")) == 2)
+        expectEqual(registry.core.statistics.warnings.named.first?.hasPrefix("subject 'top'"), true)
+        expectEqual(registry.register("top", user, referring(to: "prices-value")), 2)
         let other = body(user, referring(to: "prices-value"))
-        #expect(registry.code("POST /subjects/other/versions", other) == 42201)
+        expectEqual(registry.code("POST /subjects/other/versions", other), 42201)
     }
 
     @Test func `a reference names its context to a client of another`() throws {
@@ -195,35 +197,35 @@ extension TestRegistry {
             "POST /subjects/top/versions",
             body(user, referring(to: "prices-value"))
         )
-        let guid = try #require(top["guid"]?.stringValue)
+        let guid = try unwrap(top["guid"]?.stringValue)
         let subjects = ["", "/contexts/.", "/contexts/.plant"].map {
             registry.ask("GET \($0)/schemas/guids/\(guid)")["references"]?.arrayValue?
                 .first?["subject"]?.stringValue
         }
-        #expect(subjects == ["prices-value", "prices-value", ":.:prices-value"])
+        expectEqual(subjects, ["prices-value", "prices-value", ":.:prices-value"])
     }
 
     @Test func `a reference in another Unicode form keeps its context`() {
         registry.register("\u{e9}", price)
-        #expect(registry.register(":.plant:u", user, referring(to: ":.:e\u{301}")) == 2)
+        expectEqual(registry.register(":.plant:u", user, referring(to: ":.:e\u{301}")), 2)
         let resolved = registry.compacted.served("/subjects/:.plant:u/versions/1?format=resolved")
-        #expect(resolved?.contains("cents") == true)
+        expectEqual(resolved?.contains("cents"), true)
     }
 
     @Test func `writing out references needs their ACLs`() {
         registry.register("middle", user, referring(to: "prices-value"))
         registry.register("top", #"["null","U"]"#, referring(to: "middle", name: "U"))
         registry.access = RegistryAccess { $0.name != "prices" }
-        #expect(registry.code("GET /subjects/top/versions/1") == nil)
-        #expect(registry.code("GET /subjects/top/versions/1?format=resolved") == 40301)
+        expectNil(registry.code("GET /subjects/top/versions/1"))
+        expectEqual(registry.code("GET /subjects/top/versions/1?format=resolved"), 40301)
     }
 
     @Test func `a read-only registry gets no context that has no mode`() {
         registry.ask("PUT /mode", #"{"mode":"READONLY"}"#)
-        #expect(registry.code("POST /subjects/:.new:a/versions", body(price)) == 42205)
-        #expect(registry.register(":.plant:a", price) == 2)
+        expectEqual(registry.code("POST /subjects/:.new:a/versions", body(price)), 42205)
+        expectEqual(registry.register(":.plant:a", price), 2)
         registry.ask("PUT /mode/:.new:", #"{"mode":"READWRITE"}"#)
-        #expect(registry.register(":.new:a", price) == 1)
+        expectEqual(registry.register(":.new:a", price), 1)
     }
 
     @Test func `neither a context nor an alias leads past a topic's ACLs`() {
@@ -237,11 +239,11 @@ extension TestRegistry {
             "DELETE /contexts/.mine", "DELETE /config/:.mine:", "DELETE /mode/:.__GLOBAL:",
             "POST /subjects/:.new:mine-value/versions",
         ] {
-            #expect(registry.code(line, body(price)) == 40301, "\(line)")
+            expectEqual(registry.code(line, body(price)), 40301, "\(line)")
         }
-        #expect(registry.register(":.own:mine-key", price) == 1)
-        #expect(registry.ask("GET /contexts").text == #"[".",".own"]"#)
-        #expect(registry.ask("GET /schemas?aliases=true").text == "[]")
+        expectEqual(registry.register(":.own:mine-key", price), 1)
+        expectEqual(registry.ask("GET /contexts").text, #"[".",".own"]"#)
+        expectEqual(registry.ask("GET /schemas?aliases=true").text, "[]")
     }
 
     @Test func `a topic admits the ids of one context, and those of its alias`() {

@@ -1,5 +1,6 @@
 import JSONParsing
 import SchemaRegistry
+import TestSupport
 import Testing
 
 @Suite struct `Parsing and comparing in jobs` {
@@ -47,19 +48,19 @@ import Testing
         let parsed = registry.core.statistics.parsedSchemas
         replay(added.records)
         for path in ["schemas/ids/1", "schemas/ids/2", "schemas", "subjects/large/versions/1"] {
-            #expect(try jobs("GET", path) == [])
+            try expectEqual(jobs("GET", path), [])
         }
-        #expect(registry.core.statistics.parsedSchemas == parsed)
+        expectEqual(registry.core.statistics.parsedSchemas, parsed)
         for path in ["subjects/small", "subjects/small/versions"] {
-            #expect(try Set(jobs("POST", path, avro("a"))) == [.smallParse])
+            try expectEqual(Set(jobs("POST", path, avro("a"))), [.smallParse])
         }
-        #expect(registry.core.nextIndexJob()?.kind == .largeParse)
+        expectEqual(registry.core.nextIndexJob()?.kind, .largeParse)
     }
 
     @Test func `a new schema gets the id of an equal one that has not been parsed yet`() throws {
         let added = try registry.decide("POST /subjects/one/versions", body(avro("a")))
         replay(added.records)
-        #expect(registry.register("other", " " + avro("a")) == 1)
+        expectEqual(registry.register("other", " " + avro("a")), 1)
     }
 
     @Test func `a comparison is large if an earlier version is`() throws {
@@ -74,7 +75,7 @@ import Testing
         registry.register("s", avro())
         #expect(try jobs("POST", path, avro("a"), knowing: findings).contains(.smallComparison))
         registry.register("other", avro("b"))
-        #expect(try jobs("POST", path, avro("a"), knowing: findings) == [])
+        try expectEqual(jobs("POST", path, avro("a"), knowing: findings), [])
         // Another schema under the same version number.
         registry.ask("DELETE /subjects/s")
         registry.ask("DELETE /subjects/s?permanent=true")
@@ -82,7 +83,7 @@ import Testing
         let error = #expect(throws: RegistryError.self) {
             try jobs("POST", path, avro("a"), knowing: findings)
         }
-        #expect(error?.code == 409)
+        expectEqual(error?.code, 409)
     }
 
     @Test func `a verdict does not hold at another level`() throws {
@@ -93,7 +94,7 @@ import Testing
         let error = #expect(throws: RegistryError.self) {
             try jobs("POST", path, #""long""#, knowing: findings)
         }
-        #expect(error?.code == 409)
+        expectEqual(error?.code, 409)
     }
 
     @Test func `a comparison parses each version once, and keeps none that is large`() throws {
@@ -102,7 +103,7 @@ import Testing
         for number in 0..<8 { registry.register("s", Self.large("f\(number)")) }
         let before = registry.core.statistics.parsedSchemas
         let verdict = registry.ask("POST /compatibility/subjects/s/versions", body(avro("g")))
-        #expect(verdict["is_compatible"]?.boolValue == true)
+        expectEqual(verdict["is_compatible"]?.boolValue, true)
         // Besides them, the request's schema as it was sent and as it is printed.
         #expect((9...10).contains(registry.core.statistics.parsedSchemas - before))
     }
@@ -111,6 +112,6 @@ import Testing
         registry.register("s", Self.large("a"))
         let small = TestRegistry(registry.log, memoryBytes: 1 << 20)
         small.ask("DELETE /subjects/s")
-        #expect(small.core.statistics.parsedSchemas == 1)
+        expectEqual(small.core.statistics.parsedSchemas, 1)
     }
 }

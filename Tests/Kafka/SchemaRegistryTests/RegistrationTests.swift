@@ -1,5 +1,6 @@
 import JSONParsing
 import SchemaRegistry
+import TestSupport
 import Testing
 
 private func rules(_ listed: String...) -> String {
@@ -31,21 +32,24 @@ private func ruleNames(_ version: ExactJSON) -> [String]? {
         #"{"migrationRules":[\#(rule("r"))]}"#, #"{"domainRule":[]}"#, "[]",
     ])
     func `a malformed rule is refused`(ruleSet: String) {
-        #expect(post(body(avro(), #""ruleSet":\#(ruleSet)"#))["error_code"]?.integerValue == 42210)
+        expectEqual(
+            post(body(avro(), #""ruleSet":\#(ruleSet)"#))["error_code"]?.integerValue,
+            42210
+        )
         #expect(registry.log.isEmpty)
     }
 
     @Test func `a stored malformed rule is neither passed on nor dropped`() {
         let mistyped = #""ruleSet":\#(rules(rule("r", #""type":"ENCRYPT","kind":"TRANSFROM""#)))"#
         registry.append([record(schemaKey("a", 1), body(avro(), #""id":1,\#(mistyped)"#))])
-        #expect(
-            registry.register("a", avro()) == 1 && registry.register("a", avro(), mistyped) == 1
-        )
+        expectEqual(registry.register("a", avro()), 1)
+        expectEqual(registry.register("a", avro(), mistyped), 1)
         let message = post(body(avro("x")))["message"]?.stringValue ?? ""
         #expect(message.contains("TRANSFROM") && message.contains("version 1"))
         post(#"{"ruleSet":\#(rules(rule("r", #""type":"ENCRYPT""#)))}"#)
         let third = post(body(avro("x")))
-        #expect(third["version"]?.integerValue == 3 && ruleNames(third) == ["r"])
+        expectEqual(third["version"]?.integerValue, 3)
+        expectEqual(ruleNames(third), ["r"])
     }
 
     @Test func `the GUID is Confluent's, and spelling makes no other schema`() {
@@ -54,11 +58,11 @@ private func ruleNames(_ version: ExactJSON) -> [String]? {
         let first = post(
             body(#""int""#, #""metadata":\#(metadata),"ruleSet":\#(rules(rule("r", more)))"#)
         )
-        #expect(first["guid"]?.stringValue == "86269ba0-507d-2342-5a97-eb79b12ccbc3")
+        expectEqual(first["guid"]?.stringValue, "86269ba0-507d-2342-5a97-eb79b12ccbc3")
         let served =
             #""metadata":\#(first["metadata"]?.text ?? ""),"ruleSet":\#(first["ruleSet"]?.text ?? "")"#
         #expect(served.contains(#""kind":"TRANSFORM","mode":"WRITEREAD""#))
-        #expect(registry.register("b", #""int""#, served) == 1)
+        expectEqual(registry.register("b", #""int""#, served), 1)
     }
 
     @Test func `defaults come under a version's own, and overrides over them`() {
@@ -75,19 +79,21 @@ private func ruleNames(_ version: ExactJSON) -> [String]? {
         let own =
             #""metadata":{"properties":{"b":"own","c":"own"}},"ruleSet":\#(rules(rule("own")))"#
         let second = post(body(avro(), own))
-        #expect(
-            second["metadata"]?["properties"]?.text == #"{"a":"default","b":"own","c":"override"}"#
+        expectEqual(
+            second["metadata"]?["properties"]?.text,
+            #"{"a":"default","b":"own","c":"override"}"#
         )
-        #expect(ruleNames(second) == ["first", "own", "last"])
-        #expect(registry.register("a", avro(), own) == 2 && registry.register("a", avro()) == 2)
+        expectEqual(ruleNames(second), ["first", "own", "last"])
+        expectEqual(registry.register("a", avro(), own), 2)
+        expectEqual(registry.register("a", avro()), 2)
     }
 
     @Test func `a schema without rules gets the id that has none`() {
         post(body(avro()))
         let second = post(#"{"ruleSet":\#(rules(rule("r")))}"#)
         #expect(second["id"]?.integerValue == 2 && second["schema"]?.stringValue == avro())
-        #expect(registry.register("a", avro()) == 1)
-        #expect(registry.code("POST /subjects/b/versions", #"{"metadata":{}}"#) == 42201)
+        expectEqual(registry.register("a", avro()), 1)
+        expectEqual(registry.code("POST /subjects/b/versions", #"{"metadata":{}}"#), 42201)
     }
 
     @Test(arguments: ["ENCRYPT", "ENCRYPT_PAYLOAD"])
@@ -97,11 +103,11 @@ private func ruleNames(_ version: ExactJSON) -> [String]? {
         let ruleSet = #""ruleSet":\#(rules(rule("r", #""type":"\#(type)""#)))"#
         post(body(avro()))
         post(body(avro(), ruleSet))
-        #expect(registry.register("a", avro()) == 2)
+        expectEqual(registry.register("a", avro()), 2)
         post(#"{"metadata":{"tags":{"R.x":["PII"]}}}"#)
         for more in ["", ruleSet] {
-            #expect(registry.register("a", avro(), more) == 3)
-            #expect(registry.ask("POST /subjects/a", body(avro(), more))["id"]?.integerValue == 3)
+            expectEqual(registry.register("a", avro(), more), 3)
+            expectEqual(registry.ask("POST /subjects/a", body(avro(), more))["id"]?.integerValue, 3)
         }
     }
 
@@ -112,13 +118,13 @@ private func ruleNames(_ version: ExactJSON) -> [String]? {
         post(body(avro()))
         post(body(avro("x")))
         let again = body(avro(), #""version":-1"#)
-        #expect(number(post(again)) == "3")
-        #expect(post(again)["version"]?.integerValue == 3)
-        #expect(number(post(body(avro("y")))) == "4")
-        #expect(post(body(avro("y")))["version"]?.integerValue == 4)
-        #expect(post(body(avro(), #""version":9"#))["error_code"]?.integerValue == 42201)
+        expectEqual(number(post(again)), "3")
+        expectEqual(post(again)["version"]?.integerValue, 3)
+        expectEqual(number(post(body(avro("y")))), "4")
+        expectEqual(post(body(avro("y")))["version"]?.integerValue, 4)
+        expectEqual(post(body(avro(), #""version":9"#))["error_code"]?.integerValue, 42201)
         let second = body(avro("x"), #""metadata":{"properties":{"confluent:version":"2"}}"#)
-        #expect(registry.ask("POST /subjects/a", second)["version"]?.integerValue == 2)
+        expectEqual(registry.ask("POST /subjects/a", second)["version"]?.integerValue, 2)
     }
 
     @Test func `tags are added, propagated and removed`() {
@@ -129,18 +135,19 @@ private func ruleNames(_ version: ExactJSON) -> [String]? {
             version["schema"]?.stringValue?.contains(#""confluent:tags":["PII"]"#)
         }
         let missing = body(avro("x"), tags("schemaTagsToAdd", "y"))
-        #expect(registry.code("POST /subjects/a/versions", missing) == 42201)
+        expectEqual(registry.code("POST /subjects/a/versions", missing), 42201)
         let ruleSet = #""ruleSet":\#(rules(rule("old"), rule("kept")))"#
-        #expect(isTagged(post(body(avro("x"), tags("schemaTagsToAdd") + "," + ruleSet))) == true)
-        #expect(isTagged(post(body(avro("x", "y"), #""propagateSchemaTags":true"#))) == true)
+        expectEqual(isTagged(post(body(avro("x"), tags("schemaTagsToAdd") + "," + ruleSet))), true)
+        expectEqual(isTagged(post(body(avro("x", "y"), #""propagateSchemaTags":true"#))), true)
         let change = #"""
             {"newVersion":3,\#(tags("tagsToRemove")),"rulesToRemove":["old"],
              "rulesToMerge":\#(rules(rule("new")))}
             """#
         for _ in 1...2 {
             let third = registry.ask("POST /subjects/a/versions/2/tags", change)
-            #expect(third["version"]?.integerValue == 3 && isTagged(third) == false)
-            #expect(ruleNames(third) == ["kept", "new"])
+            expectEqual(third["version"]?.integerValue, 3)
+            expectEqual(isTagged(third), false)
+            expectEqual(ruleNames(third), ["kept", "new"])
         }
     }
 
@@ -148,9 +155,9 @@ private func ruleNames(_ version: ExactJSON) -> [String]? {
         let guid = "00000000-0000-0000-0000-000000000001"
         registry.ask("PUT /mode", #"{"mode":"IMPORT"}"#)
         post(body(avro(), #""id":5,"guid":"\#(guid)","ruleSet":{"later":1}"#))
-        #expect(registry.ask("GET /schemas/guids/\(guid)")["ruleSet"]?.text == #"{"later":1}"#)
+        expectEqual(registry.ask("GET /schemas/guids/\(guid)")["ruleSet"]?.text, #"{"later":1}"#)
         let other = body(avro("x"), #""id":6,"guid":"\#(guid)""#)
-        #expect(registry.code("POST /subjects/a/versions", other) == 42205)
+        expectEqual(registry.code("POST /subjects/a/versions", other), 42205)
     }
 }
 
@@ -169,23 +176,24 @@ private func ruleNames(_ version: ExactJSON) -> [String]? {
     @Test func `a schema with its references written out finds the version that has them`() {
         registry.register("a", typeA)
         registry.register("b", typeB)
-        #expect(registry.register("o", order(#""A""#, #""B""#), references) == 3)
+        expectEqual(registry.register("o", order(#""A""#, #""B""#), references), 3)
         let whole = order(typeA, typeB)
         for node in [registry, registry.compacted] {
-            #expect(node.ask("POST /subjects/o", body(whole))["id"]?.integerValue == 3)
-            #expect(node.register("o", whole) == 3)
-            #expect(node.ask("GET /subjects/o/versions").text == "[1]")
+            expectEqual(node.ask("POST /subjects/o", body(whole))["id"]?.integerValue, 3)
+            expectEqual(node.register("o", whole), 3)
+            expectEqual(node.ask("GET /subjects/o/versions").text, "[1]")
         }
-        #expect(
-            registry.code("POST /subjects/o", body(order(typeA, avro("z", name: "B")))) == 40403
+        expectEqual(
+            registry.code("POST /subjects/o", body(order(typeA, avro("z", name: "B")))),
+            40403
         )
-        #expect(registry.register("o", order(typeA, #""B""#), references) == 3)
-        #expect(registry.register("other", whole) == 4)
+        expectEqual(registry.register("o", order(typeA, #""B""#), references), 3)
+        expectEqual(registry.register("other", whole), 4)
 
         // Release 0.3.0 made a second version of it, whose id is in records.
         registry.append([record(schemaKey("o", 2), body(whole, #""id":4"#))])
-        #expect(registry.register("o", whole) == 4)
-        #expect(registry.register("o", order(#""A""#, #""B""#), references) == 3)
+        expectEqual(registry.register("o", whole), 4)
+        expectEqual(registry.register("o", order(#""A""#, #""B""#), references), 3)
     }
 
     @Test func `a reference is in its schema's context, and a GUID names one meaning`() {
@@ -196,7 +204,7 @@ private func ruleNames(_ version: ExactJSON) -> [String]? {
             registry.register(":.\(context):b", typeB)
             let sent = body(order(#""A""#, #""B""#), references)
             let version = registry.ask("POST /subjects/:.\(context):o/versions", sent)
-            #expect(version["id"]?.integerValue == 3)
+            expectEqual(version["id"]?.integerValue, 3)
             return version["guid"]?.stringValue
         }
         #expect(guids[0] == guids[1] && guids[0] != guids[2])

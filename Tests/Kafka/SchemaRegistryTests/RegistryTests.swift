@@ -2,6 +2,7 @@ import JSONParsing
 import SchemaRegistry
 import Schemas
 import Security
+import TestSupport
 import Testing
 
 @Suite struct `Registering schemas` {
@@ -9,12 +10,12 @@ import Testing
 
     @Test func `scenario 73: an unknown route's 404 has the error shape`() {
         let error = registry.ask("GET /associations/resources/-/orders")
-        #expect(error.text == #"{"error_code":404,"message":"HTTP 404 Not Found"}"#)
-        #expect(registry.code("PUT /subjects") == 405)
-        #expect(registry.code("GET /subjects/a/versions/0") == 42202)
-        #expect(registry.code("GET /subjects/:.other:/versions") == 42208)
-        #expect(registry.code("POST /subjects/a/versions", "[") == 400)
-        #expect(registry.code("POST /subjects/a/versions", body("{")) == 42201)
+        expectEqual(error.text, #"{"error_code":404,"message":"HTTP 404 Not Found"}"#)
+        expectEqual(registry.code("PUT /subjects"), 405)
+        expectEqual(registry.code("GET /subjects/a/versions/0"), 42202)
+        expectEqual(registry.code("GET /subjects/:.other:/versions"), 42208)
+        expectEqual(registry.code("POST /subjects/a/versions", "["), 400)
+        expectEqual(registry.code("POST /subjects/a/versions", body("{")), 42201)
     }
 
     @Test func `scenario 74: concurrent writers never share an id`() throws {
@@ -22,18 +23,18 @@ import Testing
         let first = try registry.decide("POST /subjects/a/versions", body(avro("x")))
         let stale = try other.decide("POST /subjects/b/versions", body(avro("y")))
         // Deciding reserves nothing. The log takes one; the other writer replays it and decides again.
-        #expect(first.response["id"]?.text == stale.response["id"]?.text)
+        expectEqual(first.response["id"]?.text, stale.response["id"]?.text)
         other.append(first.records)
-        #expect(other.register("b", avro("y")) == 2)
-        #expect(other.register("c", avro("x")) == 1)
+        expectEqual(other.register("b", avro("y")), 2)
+        expectEqual(other.register("c", avro("x")), 1)
     }
 
     @Test func `scenario 79: text with a map is found by its descriptor`() throws {
         let text = "syntax = \"proto3\"; package p; message M { map<string, int32> counts = 1; }"
         let type = #""schemaType":"PROTOBUF""#
-        #expect(registry.register("a%2fb", text, type) == 1)
+        expectEqual(registry.register("a%2fb", text, type), 1)
         let served = registry.ask("GET /schemas/ids/1?format=serialized")
-        let descriptor = try #require(served["schema"]?.stringValue)
+        let descriptor = try unwrap(served["schema"]?.stringValue)
         #expect(!descriptor.contains("message M"))
         let found = registry.ask("POST /subjects/a%2fb", body(descriptor, type))
         #expect(found["id"]?.integerValue == 1 && found["subject"]?.stringValue == "a%2fb")
@@ -44,16 +45,16 @@ import Testing
         let guid = "095d71cf-1255-6b9d-5e33-0ad575b3df5d"
         let value =
             #"{"subject":"a","version":1,"id":1,"guid":"\#(guid)","schema":"\"string\"","deleted":false}"#
-        #expect(registry.log == [record(schemaKey("a", 1), value)])
-        #expect(registry.ask("GET /schemas/guids/\(guid)")["id"]?.integerValue == 1)
+        expectEqual(registry.log, [record(schemaKey("a", 1), value)])
+        expectEqual(registry.ask("GET /schemas/guids/\(guid)")["id"]?.integerValue, 1)
     }
 
     @Test func `an incompatible schema is refused with the field and the reason`() throws {
         registry.register("a", avro("x"))
         let strict = body(#"{"type":"record","name":"R","fields":[{"name":"y","type":"int"}]}"#)
         let error = registry.ask("POST /subjects/a/versions", strict)
-        let message = try #require(error["message"]?.stringValue)
-        #expect(error["error_code"]?.integerValue == 409)
+        let message = try unwrap(error["message"]?.stringValue)
+        expectEqual(error["error_code"]?.integerValue, 409)
         #expect(message.contains("/y") && message.contains("MISSING_DEFAULT"))
         let test = registry.ask(
             "POST /compatibility/subjects/a/versions/latest?verbose=True",
@@ -62,11 +63,11 @@ import Testing
         #expect(
             test["is_compatible"]?.boolValue == false && test["messages"]?.arrayValue?.count == 1
         )
-        #expect(registry.code("GET /config/a") == 40408)
-        #expect(registry.code("PUT /config/a", #"{"compatibility":"SOME"}"#) == 42203)
+        expectEqual(registry.code("GET /config/a"), 40408)
+        expectEqual(registry.code("PUT /config/a", #"{"compatibility":"SOME"}"#), 42203)
         registry.ask("PUT /config/a", #"{"compatibility":"none"}"#)
-        #expect(registry.ask("GET /config/a").text == #"{"compatibilityLevel":"NONE"}"#)
-        #expect(registry.ask("POST /subjects/a/versions", strict)["version"]?.integerValue == 2)
+        expectEqual(registry.ask("GET /config/a").text, #"{"compatibilityLevel":"NONE"}"#)
+        expectEqual(registry.ask("POST /subjects/a/versions", strict)["version"]?.integerValue, 2)
     }
 
     @Test func `a transitive level compares with every version`() {
@@ -75,23 +76,23 @@ import Testing
         let changed =
             #"{"type":"record","name":"R","fields":[{"name":"x","type":"string","default":""}]}"#
         registry.ask("PUT /config", #"{"compatibility":"BACKWARD_TRANSITIVE"}"#)
-        #expect(registry.code("POST /subjects/a/versions", body(changed)) == 409)
+        expectEqual(registry.code("POST /subjects/a/versions", body(changed)), 409)
         registry.ask("DELETE /config")
-        #expect(registry.register("a", changed) == 3)
+        expectEqual(registry.register("a", changed), 3)
     }
 
     @Test func `an import keeps its id and text, and overwrites nothing`() {
         let text = #"{ "type": "int" }"#
-        #expect(registry.code("POST /subjects/a/versions", body(text, #""id":7"#)) == 42205)
+        expectEqual(registry.code("POST /subjects/a/versions", body(text, #""id":7"#)), 42205)
         registry.ask("PUT /mode", #"{"mode":"IMPORT"}"#)
-        #expect(registry.register("a", text, #""id":7,"version":3"#) == 7)
-        #expect(registry.ask("GET /subjects/a/versions/3")["schema"]?.stringValue == text)
-        #expect(registry.code("POST /subjects/b/versions", body(avro(), #""id":7"#)) == 42205)
+        expectEqual(registry.register("a", text, #""id":7,"version":3"#), 7)
+        expectEqual(registry.ask("GET /subjects/a/versions/3")["schema"]?.stringValue, text)
+        expectEqual(registry.code("POST /subjects/b/versions", body(avro(), #""id":7"#)), 42205)
         let taken = body(avro(), #""id":8,"version":3"#)
-        #expect(registry.code("POST /subjects/a/versions", taken) == 42205)
+        expectEqual(registry.code("POST /subjects/a/versions", taken), 42205)
         registry.ask("PUT /mode", #"{"mode":"READWRITE"}"#)
-        #expect(registry.register("b", avro()) == 8)
-        #expect(registry.code("PUT /mode", #"{"mode":"IMPORT"}"#) == 42205)
+        expectEqual(registry.register("b", avro()), 8)
+        expectEqual(registry.code("PUT /mode", #"{"mode":"IMPORT"}"#), 42205)
     }
 
     @Test(arguments: [true, false])
@@ -99,34 +100,34 @@ import Testing
         registry.register("a", avro())
         if !isMirrored { registry.ask("PUT /mode", #"{"mode":"READONLY"}"#) }
         registry.isMirrored = isMirrored
-        #expect(registry.register("a", avro()) == 1)
-        #expect(registry.code("POST /subjects/a/versions", body(avro("x"))) == 42205)
-        #expect(registry.code("DELETE /subjects/a") == 42205)
-        #expect(registry.ask("GET /mode").text == #"{"mode":"READONLY"}"#)
+        expectEqual(registry.register("a", avro()), 1)
+        expectEqual(registry.code("POST /subjects/a/versions", body(avro("x"))), 42205)
+        expectEqual(registry.code("DELETE /subjects/a"), 42205)
+        expectEqual(registry.ask("GET /mode").text, #"{"mode":"READONLY"}"#)
     }
 
     @Test func `a version inherits rules, and other rules make another schema`() {
         registry.register("a", avro(), #""ruleSet":{"enableAt":"ALL"}"#)
-        #expect(registry.register("a", avro()) == 1)
-        #expect(registry.register("b", avro()) == 2)
-        #expect(registry.register("a", avro("x")) == 3)
-        #expect(registry.ask("GET /schemas/ids/3")["ruleSet"]?.text == #"{"enableAt":"ALL"}"#)
+        expectEqual(registry.register("a", avro()), 1)
+        expectEqual(registry.register("b", avro()), 2)
+        expectEqual(registry.register("a", avro("x")), 3)
+        expectEqual(registry.ask("GET /schemas/ids/3")["ruleSet"]?.text, #"{"enableAt":"ALL"}"#)
     }
 
     @Test func `a full registry refuses schemas until some are deleted`() {
         let small = TestRegistry(memoryBytes: 1_000)
         small.register("a", avro())
-        #expect(small.code("POST /subjects/b/versions", body(avro("x"))) == 42205)
+        expectEqual(small.code("POST /subjects/b/versions", body(avro("x"))), 42205)
         small.ask("DELETE /subjects/a")
         small.ask("DELETE /subjects/a?permanent=true")
-        #expect(small.register("b", avro("x")) == 2)
+        expectEqual(small.register("b", avro("x")), 2)
     }
 
     @Test func `a look-up parses no stored schema`() {
         for number in 0..<200 { registry.register("s\(number)", avro("f\(number)")) }
         _ = registry.core.takeAdmissionChanges()
         let before = registry.core.statistics.parsedSchemas
-        #expect(registry.ask("POST /subjects/s77", body(avro("f77")))["id"]?.integerValue == 78)
+        expectEqual(registry.ask("POST /subjects/s77", body(avro("f77")))["id"]?.integerValue, 78)
         #expect(registry.core.statistics.parsedSchemas - before <= 2)
     }
 
@@ -154,65 +155,65 @@ import Testing
         let value = #"{"id":1,"schema":"\"int\"","deleted":false}"#
         registry.append([record(other, value)])
         registry.ask("DELETE /subjects/a/versions/1")
-        #expect(registry.ask("DELETE /subjects/a/versions/1?permanent=true").text == "1")
-        #expect(registry.compacted.ask("GET /subjects?deleted=true").text == "[]")
+        expectEqual(registry.ask("DELETE /subjects/a/versions/1?permanent=true").text, "1")
+        expectEqual(registry.compacted.ask("GET /subjects?deleted=true").text, "[]")
 
         // Another registry has deleted it under one spelling only.
         let adopted = TestRegistry([record(other, value), record(schemaKey("a", 1), nil)])
         adopted.append(adopted.core.repairs)
         #expect(adopted.core.repairs.isEmpty)
-        #expect(adopted.compacted.ask("GET /subjects?deleted=true").text == "[]")
-        #expect(adopted.compacted.register("b", avro()) == 2)
+        expectEqual(adopted.compacted.ask("GET /subjects?deleted=true").text, "[]")
+        expectEqual(adopted.compacted.register("b", avro()), 2)
     }
 
     @Test func `scenario 76: an id resolves when only its soft deletion survives compaction`() {
         registry.register("a", avro())
         registry.ask("DELETE /subjects/a/versions/latest")
         let compacted = registry.compacted
-        #expect(compacted.log.count == 1)
-        #expect(compacted.ask("GET /schemas/ids/1")["schema"]?.stringValue == avro())
-        #expect(compacted.code("GET /subjects/a/versions/1") == 40401)
+        expectEqual(compacted.log.count, 1)
+        expectEqual(compacted.ask("GET /schemas/ids/1")["schema"]?.stringValue, avro())
+        expectEqual(compacted.code("GET /subjects/a/versions/1"), 40401)
     }
 
     @Test func `scenario 77: a subject that is registered, deleted and registered is listed`() {
         registry.register("a", avro())
-        #expect(registry.ask("DELETE /subjects/a").text == "[1]")
-        #expect(registry.register("a", avro()) == 1)
+        expectEqual(registry.ask("DELETE /subjects/a").text, "[1]")
+        expectEqual(registry.register("a", avro()), 1)
         for node in [registry, registry.compacted] {
-            #expect(node.ask("GET /subjects").text == #"["a"]"#)
-            #expect(node.ask("GET /subjects/a/versions").text == "[2]")
-            #expect(node.ask("GET /subjects/a/versions?deleted=true").text == "[1,2]")
+            expectEqual(node.ask("GET /subjects").text, #"["a"]"#)
+            expectEqual(node.ask("GET /subjects/a/versions").text, "[2]")
+            expectEqual(node.ask("GET /subjects/a/versions?deleted=true").text, "[1,2]")
         }
     }
 
     @Test func `a permanent deletion needs a soft one, and frees no id`() {
         registry.register("a", avro())
-        #expect(registry.code("DELETE /subjects/a?permanent=true") == 40405)
-        #expect(registry.code("DELETE /subjects/a/versions/1?permanent=true") == 40407)
+        expectEqual(registry.code("DELETE /subjects/a?permanent=true"), 40405)
+        expectEqual(registry.code("DELETE /subjects/a/versions/1?permanent=true"), 40407)
         registry.ask("DELETE /subjects/a")
-        #expect(registry.code("DELETE /subjects/a") == 40404)
-        #expect(registry.code("DELETE /subjects/a/versions/1") == 40406)
+        expectEqual(registry.code("DELETE /subjects/a"), 40404)
+        expectEqual(registry.code("DELETE /subjects/a/versions/1"), 40406)
         registry.ask("DELETE /subjects/a?permanent=true")
         let compacted = registry.compacted
-        #expect(compacted.code("GET /schemas/ids/1") == 40403)
-        #expect(compacted.register("a", avro("x")) == 2)
-        #expect(compacted.compacted.ask("GET /subjects/a/versions").text == "[1]")
+        expectEqual(compacted.code("GET /schemas/ids/1"), 40403)
+        expectEqual(compacted.register("a", avro("x")), 2)
+        expectEqual(compacted.compacted.ask("GET /subjects/a/versions").text, "[1]")
     }
 
     @Test func `what a schema refers to stays for as long as its id resolves`() throws {
         let references = #""references":[{"name":"R","subject":"a","version":1}]"#
-        #expect(registry.code("POST /subjects/b/versions", body(#"["R"]"#, references)) == 42201)
+        expectEqual(registry.code("POST /subjects/b/versions", body(#"["R"]"#, references)), 42201)
         registry.register("a", avro())
-        #expect(registry.register("b", #"["R"]"#, references) == 2)
-        #expect(registry.ask("GET /subjects/a/versions/1/referencedby").text == "[2]")
-        #expect(registry.code("DELETE /subjects/a") == 42206)
+        expectEqual(registry.register("b", #"["R"]"#, references), 2)
+        expectEqual(registry.ask("GET /subjects/a/versions/1/referencedby").text, "[2]")
+        expectEqual(registry.code("DELETE /subjects/a"), 42206)
         registry.ask("DELETE /subjects/b")
-        #expect(registry.ask("DELETE /subjects/a/versions/1").text == "1")
-        #expect(registry.code("DELETE /subjects/a?permanent=true") == 42206)
+        expectEqual(registry.ask("DELETE /subjects/a/versions/1").text, "1")
+        expectEqual(registry.code("DELETE /subjects/a?permanent=true"), 42206)
         // Compaction has left the reference behind the schema that uses it.
         let core = registry.compacted.core
         let resolved = try core.complete { try core.schema(.id(2), registry.access) }
-        #expect(resolved.schema.references.map(\.name) == ["R"])
+        expectEqual(resolved.schema.references.map(\.name), ["R"])
     }
 
     @Test func `an adopted log keeps what is not understood, and its ids`() throws {
@@ -221,11 +222,11 @@ import Testing
             record(schemaKey(":.other:a", 1), #"{"id":9,"schema":"\"int\""}"#),
             record(#"{"keytype":"CONTEXT","magic":0}"#, "{}"), record("noise", "noise"),
         ])
-        #expect(registry.core.statistics.skippedRecords == 2)
-        #expect(registry.register("b", avro()) == 5)
-        #expect(registry.register(":.other:b", avro()) == 10)
+        expectEqual(registry.core.statistics.skippedRecords, 2)
+        expectEqual(registry.register("b", avro()), 5)
+        expectEqual(registry.register(":.other:b", avro()), 10)
         registry.ask("DELETE /subjects/a/versions/1")
-        let rewritten = String(decoding: try #require(registry.log.last?.value), as: UTF8.self)
+        let rewritten = String(decoding: try unwrap(registry.log.last?.value), as: UTF8.self)
         #expect(rewritten.hasSuffix(#""schema":"{ }","ts":1.50,"deleted":true}"#))
     }
 }
@@ -261,33 +262,34 @@ import Testing
         operation: AclOperation
     ) {
         registry.access = RegistryAccess { $0.operation != operation || $0.name != "open" }
-        #expect(registry.code(line, body) == 40301)
+        expectEqual(registry.code(line, body), 40301)
         registry.access = RegistryAccess { $0.operation == operation && $0.name == "open" }
-        #expect(registry.code(line, body) == nil)
+        expectNil(registry.code(line, body))
     }
 
     @Test func `another Unicode form of a name does not reach its subject`() {
         registry.register("Keys", avro())
         registry.register("caf\u{E9}", avro())
-        #expect(registry.code("DELETE /subjects/\u{212A}eys") == 42208)
-        #expect(registry.code("DELETE /subjects/cafe\u{301}") == 42208)
+        expectEqual(registry.code("DELETE /subjects/\u{212A}eys"), 42208)
+        expectEqual(registry.code("DELETE /subjects/cafe\u{301}"), 42208)
     }
 
     @Test func `other subjects are not listed, read or referred to`() {
         registry.access = RegistryAccess { $0.type == .topic && $0.name == "open" }
-        #expect(registry.ask("GET /subjects").text == #"["open-value"]"#)
-        #expect(registry.ask("GET /schemas").arrayValue?.count == 1)
+        expectEqual(registry.ask("GET /subjects").text, #"["open-value"]"#)
+        expectEqual(registry.ask("GET /schemas").arrayValue?.count, 1)
         let error = registry.ask("GET /schemas/ids/2/subjects").text
         #expect(error.contains("40301") && !error.contains("secret"))
         let stolen = body(
             #"["S"]"#,
             #""references":[{"name":"S","subject":"secret-value","version":1}]"#
         )
-        #expect(registry.code("POST /subjects/open-value/versions", stolen) == 40301)
-        #expect(registry.code("PUT /config", #"{"compatibility":"NONE"}"#) == 40301)
+        expectEqual(registry.code("POST /subjects/open-value/versions", stolen), 40301)
+        expectEqual(registry.code("PUT /config", #"{"compatibility":"NONE"}"#), 40301)
         registry.ask("PUT /mode/open-key", #"{"mode":"IMPORT"}"#)
-        #expect(
-            registry.code("POST /subjects/open-key/versions", body(avro(), #""id":9"#)) == 40301
+        expectEqual(
+            registry.code("POST /subjects/open-key/versions", body(avro(), #""id":9"#)),
+            40301
         )
     }
 }
@@ -295,43 +297,43 @@ import Testing
 @Suite struct `After a restore or a lost response` {
     @Test func `no restored cluster gives out the ids of a lost one`() {
         let original = TestRegistry()
-        #expect(original.register("a", avro("x")) == 1)
+        expectEqual(original.register("a", avro("x")), 1)
         let (second, third) = (TestRegistry(original.log), TestRegistry(original.log))
         (second.losses.incarnation, third.losses.incarnation) = (2, 3)
-        #expect(second.register("b", avro("x")) == 1)
-        #expect(second.register("c", avro("y")) == 200_002)
-        #expect(third.register("c", avro("z")) == 300_002)
+        expectEqual(second.register("b", avro("x")), 1)
+        expectEqual(second.register("c", avro("y")), 200_002)
+        expectEqual(third.register("c", avro("z")), 300_002)
 
         // The gap is left once, also after a permanent deletion and compaction.
-        #expect(second.code("DELETE /subjects/c") == nil)
-        #expect(second.code("DELETE /subjects/c?permanent=true") == nil)
+        expectNil(second.code("DELETE /subjects/c"))
+        expectNil(second.code("DELETE /subjects/c?permanent=true"))
         let (restarted, fourth) = (second.compacted, second.compacted)
         (restarted.losses.incarnation, fourth.losses.incarnation) = (2, 4)
-        #expect(restarted.register("d", avro("z")) == 200_003)
-        #expect(fourth.register("d", avro("z")) == 400_003)
+        expectEqual(restarted.register("d", avro("z")), 200_003)
+        expectEqual(fourth.register("d", avro("z")), 400_003)
     }
 
     @Test func `a failover skips ids once, wherever the log goes next`() throws {
         let primary = TestRegistry()
-        #expect(primary.register("a", avro("x")) == 1)
+        expectEqual(primary.register("a", avro("x")), 1)
         let standby = TestRegistry(primary.log)
         standby.losses.events = ["failover-1-west"]
-        standby.append([try #require(standby.core.skip(after: standby.losses))])
-        #expect(standby.core.skip(after: standby.losses) == nil)
+        standby.append([try unwrap(standby.core.skip(after: standby.losses))])
+        expectNil(standby.core.skip(after: standby.losses))
 
         // A planned switch back, to a cluster that knows of no loss.
-        let first = try #require(standby.compacted.register("b", avro("y")))
+        let first = try unwrap(standby.compacted.register("b", avro("y")))
         #expect((100_002...1_000_002).contains(first))
         let restarted = standby.compacted
         restarted.losses = standby.losses
-        #expect(restarted.register("b", avro("y")) == first)
-        #expect(restarted.code("DELETE /subjects/b") == nil)
-        #expect(restarted.code("DELETE /subjects/b?permanent=true") == nil)
-        #expect(restarted.register("c", avro("z")) == first + 1)
+        expectEqual(restarted.register("b", avro("y")), first)
+        expectNil(restarted.code("DELETE /subjects/b"))
+        expectNil(restarted.code("DELETE /subjects/b?permanent=true"))
+        expectEqual(restarted.register("c", avro("z")), first + 1)
 
         restarted.losses.events = ["recovery-1-west", "failover-1-west"]
-        #expect(try #require(restarted.register("d", avro("w"))) > first + 100_000)
-        #expect(restarted.core.skip(after: restarted.losses) == nil)
+        #expect(try unwrap(restarted.register("d", avro("w"))) > first + 100_000)
+        expectNil(restarted.core.skip(after: restarted.losses))
     }
 
     @Test func `a failover that has lost the skip of an earlier one gives other ids`() {
@@ -342,7 +344,7 @@ import Testing
             standby.losses.events = ["failover-\(time)-west"]
             return standby.register("b", avro("y"))
         }
-        #expect(Set(ids).count == 20)
+        expectEqual(Set(ids).count, 20)
     }
 
     @Test func `a deletion of the latest version is not repeated on the one before`() throws {

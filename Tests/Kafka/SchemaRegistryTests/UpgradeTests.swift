@@ -1,6 +1,7 @@
 import JSONParsing
 import SchemaRegistry
 import Schemas
+import TestSupport
 import Testing
 
 @Suite struct `What the previous release stored and accepted` {
@@ -27,9 +28,9 @@ import Testing
         registry.register("old", Self.inline(), Self.protobuf)
         registry.register("old", Self.inline("int32 z = 2;"), Self.protobuf)
         registry.register("latest", Self.inline(), Self.protobuf)
-        #expect(registry.register("old", Self.writtenOut, Self.protobuf) == 1)
-        #expect(registry.ask("GET /subjects/old/versions").text == "[1,2]")
-        #expect(registry.register("latest", Self.writtenOut, Self.protobuf) == 3)
+        expectEqual(registry.register("old", Self.writtenOut, Self.protobuf), 1)
+        expectEqual(registry.ask("GET /subjects/old/versions").text, "[1,2]")
+        expectEqual(registry.register("latest", Self.writtenOut, Self.protobuf), 3)
     }
 
     @Test(arguments: ["IMPORT", "READONLY"])
@@ -37,43 +38,45 @@ import Testing
         let registry = TestRegistry()
         registry.register("a", Self.inline(), Self.protobuf)
         registry.ask("PUT /mode/a?force=true", #"{"mode":"\#(mode)"}"#)
-        #expect(registry.register("a", Self.writtenOut, Self.protobuf) == 1)
+        expectEqual(registry.register("a", Self.writtenOut, Self.protobuf), 1)
     }
 
     @Test func `a descriptor is stored without newer options until feature level 4`() {
         let registry = TestRegistry()
         registry.allowsLevel4 = false
-        for _ in 1...2 { #expect(registry.register("a", Self.redacted, Self.protobuf) == 1) }
-        #expect(registry.served("/schemas/ids/1")?.contains("string a = 1;") == true)
+        for _ in 1...2 { expectEqual(registry.register("a", Self.redacted, Self.protobuf), 1) }
+        expectEqual(registry.served("/schemas/ids/1")?.contains("string a = 1;"), true)
         // Release 0.3.0 refused the option in a text.
         let text = #"syntax = "proto3"; message M { string a = 1 [debug_redact = true]; }"#
-        #expect(registry.code("POST /subjects/b/versions", body(text, Self.protobuf)) == 42205)
+        expectEqual(registry.code("POST /subjects/b/versions", body(text, Self.protobuf)), 42205)
         registry.allowsLevel4 = true
-        #expect(registry.register("a", Self.redacted, Self.protobuf) == 2)
-        #expect(registry.served("/schemas/ids/2")?.contains("debug_redact") == true)
+        expectEqual(registry.register("a", Self.redacted, Self.protobuf), 2)
+        expectEqual(registry.served("/schemas/ids/2")?.contains("debug_redact"), true)
     }
 
     @Test func `a record without a GUID has that of the release, and Confluent's`() throws {
         let (string, metadata) = (#""string""#, #""metadata":{"properties":{"o":"x"}}"#)
         let new = TestRegistry().ask("POST /subjects/a/versions", body(string, metadata))
         let guids = [
-            "df89a8a8-8916-9471-740c-3ad9ff57df1f", try #require(new["guid"]?.stringValue),
+            "df89a8a8-8916-9471-740c-3ad9ff57df1f", try unwrap(new["guid"]?.stringValue),
         ]
         let registry = TestRegistry([
             record(schemaKey("a-value", 1), body(string, #""id":1,\#(metadata)"#))
         ])
-        #expect(registry.ask("GET /schemas/ids/1")["guid"]?.stringValue == guids[0])
-        #expect(registry.core.takeAdmissionChanges().reduce(0) { $0 + $1.count } == 3)
+        expectEqual(registry.ask("GET /schemas/ids/1")["guid"]?.stringValue, guids[0])
+        expectEqual(registry.core.takeAdmissionChanges().reduce(0) { $0 + $1.count }, 3)
         registry.ask("DELETE /subjects/a-value/versions/1")
-        for guid in guids { #expect(registry.compacted.served("/schemas/guids/\(guid)") == string) }
+        for guid in guids {
+            expectEqual(registry.compacted.served("/schemas/guids/\(guid)"), string)
+        }
         registry.ask("DELETE /subjects/a-value/versions/1?permanent=true")
-        for guid in guids { #expect(registry.served("/schemas/guids/\(guid)") == "40403") }
+        for guid in guids { expectEqual(registry.served("/schemas/guids/\(guid)"), "40403") }
     }
 
     @Test(arguments: ["{}", #"{"Schema":"\"int\""}"#, #"{"schema":"","version":0,"ruleSet":null}"#])
     func `a body that asks for nothing gets no id`(json: String) {
         let registry = TestRegistry()
         registry.register("a", avro())
-        #expect(registry.code("POST /subjects/a/versions", json) == 42201)
+        expectEqual(registry.code("POST /subjects/a/versions", json), 42201)
     }
 }

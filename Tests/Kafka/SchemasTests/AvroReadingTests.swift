@@ -1,4 +1,5 @@
 import Schemas
+import TestSupport
 import Testing
 
 private func color(_ more: String = "") -> String {
@@ -18,7 +19,7 @@ struct AvroReadingTests {
         (pair(color(), color(#","doc":"again""#)), pair(color(), #""Color""#)),
     ])
     func `what Java reads is stored plainly`(text: String, stored: String) throws {
-        #expect(try avro(text).text == stored)
+        try expectEqual(avro(text).text, stored)
     }
 
     @Test(arguments: [
@@ -27,7 +28,7 @@ struct AvroReadingTests {
         (pair(color(), color(#","x":1"#)), "at /b: Color is defined twice"),
     ])
     func `what Java refuses is refused`(text: String, message: String) {
-        #expect(refusal { try avro(text) }?.description.hasPrefix(message) == true)
+        expectEqual(refusal { try avro(text) }?.description.hasPrefix(message), true)
     }
 
     @Test(arguments: [80, 1000])
@@ -36,7 +37,7 @@ struct AvroReadingTests {
             avroRecord(#"{"name":"f","type":"R\#(($0 + 1) % length)"}"#, name: "R\($0)")
         }
         let error = refusal { try avro("[\(chain.joined(separator: ","))]") }
-        #expect(error?.reason.contains("deeper than 200 levels") == true)
+        expectEqual(error?.reason.contains("deeper than 200 levels"), true)
     }
 
     @Test func `references written out are the schema of a generated class`() throws {
@@ -49,9 +50,9 @@ struct AvroReadingTests {
         let form = try avro(generated).resolvedCanonicalForm()
         for text in [pair(#""n.Load""#, #""n.Load""#), generated] {
             let schema = try avro(text, ["n.Load": load])
-            #expect(schema.text == pair(#""n.Load""#, #""n.Load""#))
-            #expect(try schema.text(as: .resolved) == generated)
-            #expect(try schema.resolvedCanonicalForm() == form)
+            expectEqual(schema.text, pair(#""n.Load""#, #""n.Load""#))
+            try expectEqual(schema.text(as: .resolved), generated)
+            try expectEqual(schema.resolvedCanonicalForm(), form)
         }
         let javaString = try avro(#"{"type":"string","avro.java.string":"String"}"#)
         #expect(
@@ -73,7 +74,7 @@ struct AvroReadingTests {
         isValid: Bool
     ) throws {
         let schema = try avro(avroRecord(#"{"name":"f","type":\#(type),"default":\#(value)}"#))
-        #expect(refusal { try schema.validate() }?.place == (isValid ? nil : "/f"))
+        expectEqual(refusal { try schema.validate() }?.place, (isValid ? nil : "/f"))
     }
 
     @Test func `tags are added and removed by path`() throws {
@@ -84,17 +85,17 @@ struct AvroReadingTests {
             TaggedEntity(.field, path: "m.Person.ssn", tags: ["PII"]),
         ]
         let tagged = try avro(plain.text(after: entities.map { .add($0) }))
-        #expect(try tagged.taggedEntities() == entities)
-        #expect(try tagged.text(after: entities.map { .remove($0) }) == plain.text)
+        try expectEqual(tagged.taggedEntities(), entities)
+        try expectEqual(tagged.text(after: entities.map { .remove($0) }), plain.text)
         let short = TaggedEntity(.field, path: "Person.ssn", tags: ["PII"])
-        #expect(try tagged.text(after: [.add(short)]) == tagged.text)
+        try expectEqual(tagged.text(after: [.add(short)]), tagged.text)
         for path in ["n.R.q", "x.Person.ssn", "p", ""] {
             let change = TagChange.add(TaggedEntity(.field, path: path, tags: ["A"]))
-            #expect(refusal { try plain.text(after: [change]) }?.kind == .invalidSchema)
+            expectEqual(refusal { try plain.text(after: [change]) }?.kind, .invalidSchema)
         }
         let user = try avro(#"["n.R"]"#, ["n.R": tagged])
-        #expect(try user.taggedEntities() == entities)
-        #expect(refusal { try user.text(after: [.remove(entities[0])]) }?.kind == .invalidSchema)
+        try expectEqual(user.taggedEntities(), entities)
+        expectEqual(refusal { try user.text(after: [.remove(entities[0])]) }?.kind, .invalidSchema)
         #expect(plain.hasTopLevelField("p") && !plain.hasTopLevelField("ssn"))
     }
 }

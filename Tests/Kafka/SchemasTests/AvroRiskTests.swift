@@ -1,4 +1,5 @@
 import Schemas
+import TestSupport
 import Testing
 
 private func decimal(_ precision: Int, _ scale: Int, _ base: String = #""bytes""#) -> String {
@@ -75,10 +76,10 @@ struct AvroRiskTests {
             )
         }
         let (read, written) = (try schema(reader), try schema(writer))
-        #expect(try read.errors(reading: written) == [])
+        try expectEqual(read.errors(reading: written), [])
         let found = try read.risks(reading: written).map { "\($0.rule) \($0.path)" }
-        #expect(found == [risk].compactMap { $0 })
-        #expect(try written.risks(reading: written) == [])
+        expectEqual(found, [risk].compactMap { $0 })
+        try expectEqual(written.risks(reading: written), [])
     }
 
     @Test(arguments: [
@@ -88,11 +89,11 @@ struct AvroRiskTests {
     ])
     func `a default that a reader cannot use is incompatible`(type: String, value: String) throws {
         let reader = try avro(avroRecord(#"{"name":"f","type":\#(type),"default":\#(value)}"#))
-        #expect(
-            try reader.errors(reading: avro(avroRecord("")))
-                == ["READER_FIELD_MISSING_DEFAULT_VALUE /f"]
+        try expectEqual(
+            reader.errors(reading: avro(avroRecord(""))),
+            ["READER_FIELD_MISSING_DEFAULT_VALUE /f"]
         )
-        #expect(try reader.errors(reading: reader) == [])
+        try expectEqual(reader.errors(reading: reader), [])
     }
 
     @Test(arguments: [
@@ -102,13 +103,13 @@ struct AvroRiskTests {
     func `a default that only Java's reader can use is a risk`(type: String, value: String) throws {
         let reader = try avro(avroRecord(#"{"name":"f","type":\#(type),"default":\#(value)}"#))
         let writer = try avro(avroRecord(""))
-        #expect(try reader.errors(reading: writer) == [])
-        #expect(try reader.risks(reading: writer).map(\.rule) == ["UNUSABLE_DEFAULT"])
+        try expectEqual(reader.errors(reading: writer), [])
+        try expectEqual(reader.risks(reading: writer).map(\.rule), ["UNUSABLE_DEFAULT"])
     }
 
     @Test func `a field that names two of the writer's is incompatible`() throws {
         let reader = try avro(avroRecord(#"{"name":"a","type":"int","aliases":["b"]}"#))
         let writer = try avro(avroRecord(#"{"name":"a","type":"int"},{"name":"b","type":"int"}"#))
-        #expect(try reader.errors(reading: writer) == ["AMBIGUOUS_ALIAS /a"])
+        try expectEqual(reader.errors(reading: writer), ["AMBIGUOUS_ALIAS /a"])
     }
 }

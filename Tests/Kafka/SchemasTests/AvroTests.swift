@@ -1,4 +1,5 @@
 import Schemas
+import TestSupport
 import Testing
 
 func avro(
@@ -35,10 +36,10 @@ extension Schema {
 
 struct AvroTests {
     @Test func `scenario 80: a primitive written as an object comes back as its name`() throws {
-        #expect(try avro(#"{ "type": "string" }"#).text == #""string""#)
-        #expect(try avro(#"{"type":"string"}"#).canonicalForm == avro(#""string""#).canonicalForm)
+        try expectEqual(avro(#"{ "type": "string" }"#).text, #""string""#)
+        try expectEqual(avro(#"{"type":"string"}"#).canonicalForm, avro(#""string""#).canonicalForm)
         let date = #"{"type":"int","logicalType":"date"}"#
-        #expect(try avro(date).text == date)
+        try expectEqual(avro(date).text, date)
     }
 
     @Test func `scenario 78: recursive Avro schemas are compared`() throws {
@@ -47,8 +48,8 @@ struct AvroTests {
                 avroRecord(#"{"name":"next","type":["null","R"]},{"name":"n","type":"\#(type)"}"#)
             )
         }
-        #expect(try list("long").errors(reading: list("int")) == [])
-        #expect(try list("int").errors(reading: list("long")) == ["TYPE_MISMATCH /n"])
+        try expectEqual(list("long").errors(reading: list("int")), [])
+        try expectEqual(list("int").errors(reading: list("long")), ["TYPE_MISMATCH /n"])
     }
 
     @Test
@@ -60,9 +61,9 @@ struct AvroTests {
         let schema = try avro(avroRecord(field, name: "n.R"))
         let start =
             #"{"type":"record","name":"R","namespace":"n","fields":[{"name":"f","type":"double","default":0.12345678901234567890,"#
-        #expect(schema.text == start + #""z":1,"a":{"y":"\u0000","x":2}}]}"#)
-        #expect(schema.normalizedText == start + #""a":{"x":2,"y":"\u0000"},"z":1}]}"#)
-        #expect(schema.recordName == "n.R")
+        expectEqual(schema.text, start + #""z":1,"a":{"y":"\u0000","x":2}}]}"#)
+        expectEqual(schema.normalizedText, start + #""a":{"x":2,"y":"\u0000"},"z":1}]}"#)
+        expectEqual(schema.recordName, "n.R")
     }
 
     @Test func `schemas that differ only in the spelling of a letter are different`() throws {
@@ -77,10 +78,10 @@ struct AvroTests {
         let car = try avro(avroRecord(#"{"name":"c","type":\#(color)}"#, name: "Car"))
         let bus = try avro(avroRecord(#"{"name":"c","type":\#(color)}"#, name: "Bus"))
         let vehicles = try avro(#"["Car","Bus"]"#, ["Car": car, "Bus": bus])
-        #expect(vehicles.text == #"["Car","Bus"]"#)
-        #expect(try vehicles.decode([2, 0]).json == #"{"Bus":{"c":"RED"}}"#)
-        #expect(try avro(#""Color""#, ["all": vehicles]).encode(#""RED""#) == [0])
-        #expect(refusal { try avro(#"["Car"]"#) }?.kind == .invalidSchema)
+        expectEqual(vehicles.text, #"["Car","Bus"]"#)
+        try expectEqual(vehicles.decode([2, 0]).json, #"{"Bus":{"c":"RED"}}"#)
+        try expectEqual(avro(#""Color""#, ["all": vehicles]).encode(#""RED""#), [0])
+        expectEqual(refusal { try avro(#"["Car"]"#) }?.kind, .invalidSchema)
     }
 
     @Test(arguments: [
@@ -99,7 +100,7 @@ struct AvroTests {
     ])
     func `an invalid schema is refused with the place`(text: String, message: String) {
         let error = refusal { try avro(text) }
-        #expect(error?.description.hasPrefix(message) == true, "\(String(describing: error))")
+        expectEqual(error?.description.hasPrefix(message), true, "\(String(describing: error))")
     }
 
     @Test func `each incompatibility names its field`() throws {
@@ -114,13 +115,14 @@ struct AvroTests {
         let new = try order(
             #"{"name":"price","type":["null","float"]},{"name":"tax","type":"int"}"#
         )
-        #expect(
-            try new.errors(reading: old) == [
+        try expectEqual(
+            new.errors(reading: old),
+            [
                 "MISSING_UNION_BRANCH /lines/*/price",
                 "READER_FIELD_MISSING_DEFAULT_VALUE /lines/*/tax",
             ]
         )
-        #expect(try Schema(.json, text: "{}").errors(reading: old) == ["SCHEMA_TYPE_CHANGED /"])
+        try expectEqual(Schema(.json, text: "{}").errors(reading: old), ["SCHEMA_TYPE_CHANGED /"])
     }
 
     @Test func `a level decides the directions and the versions that count`() throws {
@@ -131,8 +133,9 @@ struct AvroTests {
         let found = try CompatibilityLevel.allCases.map { level in
             try level.violations(of: new, against: versions).map { "\($0.direction) \($0.index)" }
         }
-        #expect(
-            found == [
+        expectEqual(
+            found,
+            [
                 [], [], ["backward 0"], ["forward 1"], ["forward 1"], ["forward 1"], ["forward 1"],
             ]
         )
@@ -166,8 +169,8 @@ struct AvroTests {
         json: String,
         payload: [UInt8]
     ) throws {
-        #expect(try avro(text).decode(payload[...]).json == json)
-        #expect(try avro(text).encode(json) == payload)
+        try expectEqual(avro(text).decode(payload[...]).json, json)
+        try expectEqual(avro(text).encode(json), payload)
     }
 
     @Test func `a document may leave out defaults and the names of branches, but no more`() throws {
@@ -176,14 +179,14 @@ struct AvroTests {
                 #"{"name":"a","type":["null","int"]},{"name":"b","type":"string","default":"x"}"#
             )
         )
-        #expect(try schema.encode(#"{"a":1}"#) == [2, 2, 2, 0x78])
+        try expectEqual(schema.encode(#"{"a":1}"#), [2, 2, 2, 0x78])
         for (json, message) in [
             ("{}", "at /a: the field is missing and has no default"),
             (#"{"a":1,"c":1}"#, "at /c: R has no such field"),
             (#"{"a":2147483648}"#, "at /a: expected int, found 2147483648"),
             (#"{"a":1.5}"#, "at /a: expected int, found 1.5"),
         ] {
-            #expect(refusal { try schema.encode(json) }?.description == message)
+            expectEqual(refusal { try schema.encode(json) }?.description, message)
         }
         let money = try avro(#"{"type":"bytes","logicalType":"decimal","precision":4,"scale":2}"#)
         #expect(
@@ -196,11 +199,11 @@ struct AvroTests {
         throws
     {
         let schema = try avro(avroRecord(#"{"name":"a","type":{"type":"array","items":"string"}}"#))
-        #expect(try schema.decode([1, 4, 2, 0x61, 0]).json == #"{"a":["a"]}"#)
+        try expectEqual(schema.decode([1, 4, 2, 0x61, 0]).json, #"{"a":["a"]}"#)
         for payload: [UInt8] in [[4, 0, 2, 0xff, 0], [4, 0, 0x7e], [4, 0, 1], [4, 0]] {
-            #expect(refusal { try schema.decode(payload[...]) }?.place == "/a/1")
+            expectEqual(refusal { try schema.decode(payload[...]) }?.place, "/a/1")
         }
-        #expect(refusal { try schema.decode([0, 0]) }?.kind == .invalidData)
+        expectEqual(refusal { try schema.decode([0, 0]) }?.kind, .invalidData)
     }
 
     @Test func `a small input cannot cause unbounded work`() throws {
@@ -210,13 +213,13 @@ struct AvroTests {
             refusal { try avro(text).decode(payload[...], limits: limits) }?.reason
         }
         let many: [UInt8] = [0xfe, 0xff, 0xff, 0xff, 0x0f]
-        #expect(
-            reason(#"{"type":"array","items":"null"}"#, many)
-                == "more than 100 array items take no bytes"
+        expectEqual(
+            reason(#"{"type":"array","items":"null"}"#, many),
+            "more than 100 array items take no bytes"
         )
-        #expect(
-            reason(avroRecord(#"{"name":"r","type":"R"}"#), [])
-                == "the nesting is deeper than 200 levels"
+        expectEqual(
+            reason(avroRecord(#"{"name":"r","type":"R"}"#), []),
+            "the nesting is deeper than 200 levels"
         )
         let doubling = (1...40).reduce(avroRecord("", name: "R0")) {
             avroRecord(
@@ -224,12 +227,15 @@ struct AvroTests {
                 name: "R\($1)"
             )
         }
-        #expect(reason(doubling, []) == "the work takes more than 5000 steps")
-        #expect(try avro(doubling).incompatibilities(reading: avro(doubling), limits: limits) == [])
+        expectEqual(reason(doubling, []), "the work takes more than 5000 steps")
+        try expectEqual(
+            avro(doubling).incompatibilities(reading: avro(doubling), limits: limits),
+            []
+        )
         limits.outputBytes = 100
-        #expect(reason(doubling, []) == "the payload takes more than 100 bytes as JSON")
+        expectEqual(reason(doubling, []), "the payload takes more than 100 bytes as JSON")
         let huge =
             #"{"type":"fixed","name":"F","size":2147483647,"logicalType":"decimal","precision":1}"#
-        #expect(refusal { try avro(huge).encode("1") }?.kind == .limitExceeded)
+        expectEqual(refusal { try avro(huge).encode("1") }?.kind, .limitExceeded)
     }
 }

@@ -1,4 +1,5 @@
 import Schemas
+import TestSupport
 import Testing
 
 private let money = #"{"type":"bytes","logicalType":"decimal","precision":10,"scale":2}"#
@@ -31,8 +32,8 @@ struct AvroValueTests {
     func `a value that would change is refused with its field`(type: String, json: String) throws {
         let schema = try avro(avroRecord(#"{"name":"f","type":\#(type)}"#))
         let error = refusal { try schema.encode(#"{"f":\#(json)}"#) }
-        #expect(error?.kind == .invalidData)
-        #expect(error?.place == "/f")
+        expectEqual(error?.kind, .invalidData)
+        expectEqual(error?.place, "/f")
     }
 
     @Test(arguments: [
@@ -59,13 +60,13 @@ struct AvroValueTests {
     func `a value is stored as what it says`(type: String, json: String, printed: String) throws {
         let schema = try avro(type)
         let payload = try schema.encode(json)
-        #expect(try schema.decode(payload[...]).json == printed)
-        #expect(try schema.encode(printed) == payload)
+        try expectEqual(schema.decode(payload[...]).json, printed)
+        try expectEqual(schema.encode(printed), payload)
     }
 
     @Test func `a big-decimal is its integer's bytes and its scale`() throws {
-        #expect(try avro(bigDecimal).encode("1.50") == [8, 4, 0, 150, 4])
-        #expect(try avro(bigDecimal).encode("1.2e4") == [6, 2, 12, 5])
+        try expectEqual(avro(bigDecimal).encode("1.50"), [8, 4, 0, 150, 4])
+        try expectEqual(avro(bigDecimal).encode("1.2e4"), [6, 2, 12, 5])
     }
 
     /// What follows `"type":` in a field.
@@ -81,7 +82,7 @@ struct AvroValueTests {
         )
         func record(_ value: String) -> String { #"{"f":\#(value),"g":"12.50"}"# }
         for typed in ["12.50", "-1e10", "+1,25", "5 EUR"] {
-            #expect(refusal { try schema.encode(record("\"\(typed)\"")) }?.place == "/f")
+            expectEqual(refusal { try schema.encode(record("\"\(typed)\"")) }?.place, "/f")
         }
         for value in [#"{"hex":"31322e3530"}"#, #""0Abcd""#] {
             let payload = try schema.encode(record(value))
@@ -98,14 +99,14 @@ struct AvroValueTests {
     func `bytes that release 0.3.0 printed as a string stay one`(type: String, json: String) throws
     {
         let schema = try avro(type)
-        #expect(try schema.decode(schema.encode(json)[...]).json == json)
+        try expectEqual(schema.decode(schema.encode(json)[...]).json, json)
     }
 
     @Test func `a decimal's default that looks like a number is not filled in`() throws {
         func schema(_ value: String) throws -> Schema {
             try avro(avroRecord(#"{"name":"f","type":\#(money),"default":\#(value)}"#))
         }
-        #expect(try schema(#""\u0000""#).encode("{}") == [2, 0])
-        #expect(refusal { try schema(#""0.00""#).encode("{}") }?.place == "/f")
+        try expectEqual(schema(#""\u0000""#).encode("{}"), [2, 0])
+        expectEqual(refusal { try schema(#""0.00""#).encode("{}") }?.place, "/f")
     }
 }

@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Schemas
@@ -14,19 +15,19 @@ struct BoundedWorkTests {
     @Test func `a long run of combining marks is refused where strings are compared`() throws {
         let most = "a" + String(repeating: "\u{301}\u{316}", count: 50)
         let (allowed, refused) = ("\"\(most)\(most)\"", "\"\(most)\u{301}\"")
-        #expect(refusal { try Schema(.avro, text: refused) }?.kind == .limitExceeded)
-        #expect(refusal { try Schema(.json, text: "{\(refused):1}") }?.kind == .limitExceeded)
+        expectEqual(refusal { try Schema(.avro, text: refused) }?.kind, .limitExceeded)
+        expectEqual(refusal { try Schema(.json, text: "{\(refused):1}") }?.kind, .limitExceeded)
         let avro = try Schema(.avro, text: #""string""#)
-        #expect(try avro.decode(avro.encode(allowed)[...]).json == allowed)
-        #expect(refusal { try avro.encode(refused) }?.kind == .limitExceeded)
+        try expectEqual(avro.decode(avro.encode(allowed)[...]).json, allowed)
+        expectEqual(refusal { try avro.encode(refused) }?.kind, .limitExceeded)
         let named = [SchemaReference(name: refused, schema: avro)]
-        #expect(
-            refusal { try Schema(.avro, text: #""int""#, references: named) }?.kind
-                == .limitExceeded
+        expectEqual(
+            refusal { try Schema(.avro, text: #""int""#, references: named) }?.kind,
+            .limitExceeded
         )
         let protobuf = try Schema(.protobuf, text: #"syntax = "proto3"; message M {}"#)
-        #expect(refusal { try protobuf.encode("{\(refused):1}") }?.kind == .limitExceeded)
-        #expect(try Schema(.json, text: "{}").decode(Array(refused.utf8)[...]).json == refused)
+        expectEqual(refusal { try protobuf.encode("{\(refused):1}") }?.kind, .limitExceeded)
+        try expectEqual(Schema(.json, text: "{}").decode(Array(refused.utf8)[...]).json, refused)
     }
 
     @Test func `an Any names its type by bytes`() throws {
@@ -60,6 +61,6 @@ struct BoundedWorkTests {
         var limits = SchemaLimits.standard
         limits.steps = 20_000
         let error = refusal { try read.incompatibilities(reading: written, limits: limits) }
-        #expect(error?.reason == "the work takes more than 20000 steps")
+        expectEqual(error?.reason, "the work takes more than 20000 steps")
     }
 }

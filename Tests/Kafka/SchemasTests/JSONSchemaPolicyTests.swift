@@ -1,4 +1,5 @@
 import Schemas
+import TestSupport
 import Testing
 
 private let text = "{'type':'string'}"
@@ -32,9 +33,9 @@ struct JSONSchemaPolicyTests {
         failure: String
     ) throws {
         let (writer, reader) = (try json(old), try json(new))
-        #expect(try reader.errors(reading: writer) == [failure])
-        #expect(try reader.incompatibilities(reading: writer, policy: .lenient) == [])
-        #expect(try names(reader.risks(reading: writer)) == [failure])
+        try expectEqual(reader.errors(reading: writer), [failure])
+        try expectEqual(reader.incompatibilities(reading: writer, policy: .lenient), [])
+        try expectEqual(names(reader.risks(reading: writer)), [failure])
     }
 
     @Test(arguments: [
@@ -69,7 +70,7 @@ struct JSONSchemaPolicyTests {
         failure: String
     ) throws {
         let found = try json(new).incompatibilities(reading: json(old), policy: .lenient)
-        #expect(names(found) == [failure])
+        expectEqual(names(found), [failure])
         #expect(try !names(json(new).risks(reading: json(old))).contains(failure))
     }
 
@@ -100,11 +101,11 @@ struct JSONSchemaPolicyTests {
         document: String
     ) throws {
         let (writer, reader) = (try json(old), try json(new))
-        #expect(try reader.errors(reading: writer) == [])
-        #expect(try names(reader.risks(reading: writer)) == [risk])
-        #expect(refusal { try writer.encode(quoted(document)) } == nil)
-        #expect(refusal { try reader.encode(quoted(document)) }?.kind == .invalidData)
-        #expect(try reader.risks(reading: json(new)) == [])
+        try expectEqual(reader.errors(reading: writer), [])
+        try expectEqual(names(reader.risks(reading: writer)), [risk])
+        expectNil(refusal { try writer.encode(quoted(document)) })
+        expectEqual(refusal { try reader.encode(quoted(document)) }?.kind, .invalidData)
+        try expectEqual(reader.risks(reading: json(new)), [])
     }
 
     @Test(arguments: [
@@ -113,8 +114,8 @@ struct JSONSchemaPolicyTests {
         ("{'oneOf':[{'const':1},\(text)]}", "{'oneOf':[{'const':1},\(text),{'enum':[2,3]}]}"),
     ])
     func `a branch that cannot overlap is no risk`(old: String, new: String) throws {
-        #expect(try json(new).errors(reading: json(old)) == [])
-        #expect(try json(new).risks(reading: json(old)) == [])
+        try expectEqual(json(new).errors(reading: json(old)), [])
+        try expectEqual(json(new).risks(reading: json(old)), [])
     }
 
     @Test func `properties that are alike share a subschema`() throws {
@@ -124,7 +125,7 @@ struct JSONSchemaPolicyTests {
         let wide =
             "{'properties':{\(properties.joined(separator: ",")),'n':{'type':'string','maxLength':1}}}"
         let schema = try Schema(.json, text: quoted(wide), limits: limits)
-        #expect(refusal { try schema.encode(#"{"p7":"ab","p999":1}"#) }?.place == "/p999")
-        #expect(refusal { try schema.encode(#"{"n":"ab"}"#) }?.place == "/n")
+        expectEqual(refusal { try schema.encode(#"{"p7":"ab","p999":1}"#) }?.place, "/p999")
+        expectEqual(refusal { try schema.encode(#"{"n":"ab"}"#) }?.place, "/n")
     }
 }

@@ -1,4 +1,5 @@
 import Schemas
+import TestSupport
 import Testing
 
 struct JSONSchemaReferenceTests {
@@ -18,11 +19,11 @@ struct JSONSchemaReferenceTests {
 
     @Test func `a dynamic reference depends on the way to it`() throws {
         let (numbers, integers) = (try lists(second: "number"), try lists(second: "integer"))
-        #expect(refusal { try numbers.encode(#"{"a":["x"],"b":[1]}"#) } == nil)
-        #expect(refusal { try numbers.encode(#"{"a":[1]}"#) }?.place == "/a/0")
-        #expect(refusal { try numbers.encode(#"{"b":["x"]}"#) }?.place == "/b/0")
-        #expect(try numbers.errors(reading: integers) == [])
-        #expect(try integers.errors(reading: numbers) == ["TYPE_NARROWED /b/*"])
+        expectNil(refusal { try numbers.encode(#"{"a":["x"],"b":[1]}"#) })
+        expectEqual(refusal { try numbers.encode(#"{"a":[1]}"#) }?.place, "/a/0")
+        expectEqual(refusal { try numbers.encode(#"{"b":["x"]}"#) }?.place, "/b/0")
+        try expectEqual(numbers.errors(reading: integers), [])
+        try expectEqual(integers.errors(reading: numbers), ["TYPE_NARROWED /b/*"])
     }
 
     @Test func `a recursive reference leads to the outermost recursive anchor`() throws {
@@ -36,8 +37,8 @@ struct JSONSchemaReferenceTests {
             "{\(draft),'properties':{'any':{'$ref':'tree'},'short':{'$ref':'short'}}}",
             ["short": short]
         )
-        #expect(refusal { try both.encode(#"{"any":[[1,2]],"short":[[1]]}"#) } == nil)
-        #expect(refusal { try both.encode(#"{"short":[[1,2]]}"#) }?.place == "/short/0")
+        expectNil(refusal { try both.encode(#"{"any":[[1,2]],"short":[[1]]}"#) })
+        expectEqual(refusal { try both.encode(#"{"short":[[1,2]]}"#) }?.place, "/short/0")
     }
 
     @Test func `a schema with too many dynamic scopes is served, and gives no verdict`() throws {
@@ -52,9 +53,9 @@ struct JSONSchemaReferenceTests {
         let text =
             "{\(draft2020),'$ref':'a0','$defs':{\(levels.joined())'a':{'$id':'a20'},'b':{'$id':'b20'}}}"
         let schema = try Schema(.json, text: quoted(text), limits: limits)
-        #expect(refusal { try schema.validate() }?.kind == .limitExceeded)
-        #expect(refusal { try schema.encode("1") }?.kind == .limitExceeded)
-        #expect(refusal { try schema.errors(reading: json("{}")) }?.kind == .limitExceeded)
+        expectEqual(refusal { try schema.validate() }?.kind, .limitExceeded)
+        expectEqual(refusal { try schema.encode("1") }?.kind, .limitExceeded)
+        expectEqual(refusal { try schema.errors(reading: json("{}")) }?.kind, .limitExceeded)
     }
 
     @Test func `only a value that reaches a meta-schema cannot be checked`() throws {
@@ -62,13 +63,13 @@ struct JSONSchemaReferenceTests {
             try json("{'properties':{'s':{'$ref':'\(uri)'}}}")
         }
         let schema = try form("http://json-schema.org/draft-07/schema#")
-        #expect(refusal { try schema.encode(#"{"t":1}"#) } == nil)
-        #expect(refusal { try schema.encode(#"{"s":{}}"#) }?.kind == .limitExceeded)
-        #expect(try form("https://json-schema.org/draft-07/schema").errors(reading: schema) == [])
-        #expect(try json("{}").errors(reading: schema) == [])
+        expectNil(refusal { try schema.encode(#"{"t":1}"#) })
+        expectEqual(refusal { try schema.encode(#"{"s":{}}"#) }?.kind, .limitExceeded)
+        try expectEqual(form("https://json-schema.org/draft-07/schema").errors(reading: schema), [])
+        try expectEqual(json("{}").errors(reading: schema), [])
         let newer = try form("https://json-schema.org/draft/2020-12/schema")
-        #expect(try newer.errors(reading: schema) == ["META_SCHEMA_ADDED /s"])
-        #expect(refusal { try form("https://json-schema.org/other") }?.kind == .invalidSchema)
+        try expectEqual(newer.errors(reading: schema), ["META_SCHEMA_ADDED /s"])
+        expectEqual(refusal { try form("https://json-schema.org/other") }?.kind, .invalidSchema)
     }
 
     @Test(arguments: [
@@ -80,8 +81,8 @@ struct JSONSchemaReferenceTests {
     ])
     func `what Confluent's parser tolerates is read`(text: String) throws {
         for schema in [try json(text), try Schema(.json, text: json(text).text)] {
-            #expect(refusal { try schema.encode("2") } == nil)
-            #expect(refusal { try schema.encode("1") }?.kind == .invalidData)
+            expectNil(refusal { try schema.encode("2") })
+            expectEqual(refusal { try schema.encode("1") }?.kind, .invalidData)
         }
     }
 
@@ -93,6 +94,6 @@ struct JSONSchemaReferenceTests {
         "{\(draft2020),'$defs':{'a':{'type':'text'}}}",
     ])
     func `no keyword is dropped in silence`(text: String) {
-        #expect(refusal { try json(text) }?.kind == .invalidSchema)
+        expectEqual(refusal { try json(text) }?.kind, .invalidSchema)
     }
 }

@@ -1,4 +1,5 @@
 import Schemas
+import TestSupport
 import Testing
 
 struct JSONSchemaTagTests {
@@ -35,10 +36,10 @@ struct JSONSchemaTagTests {
         path: String
     ) throws {
         let (schema, entity) = (try json(text), TaggedEntity(kind, path: path, tags: ["PII"]))
-        #expect(try schema.taggedEntities() == [entity])
+        try expectEqual(schema.taggedEntities(), [entity])
         let plain = try Schema(.json, text: schema.text(after: [.remove(entity)]))
         #expect(!plain.text.contains("confluent:tags"))
-        #expect(try plain.text(after: [.add(entity), .add(entity)]) == schema.text)
+        try expectEqual(plain.text(after: [.add(entity), .add(entity)]), schema.text)
     }
 
     @Test(arguments: [
@@ -47,17 +48,17 @@ struct JSONSchemaTagTests {
     func `a path that names no field is refused`(path: String) throws {
         let schema = try json("{'oneOf':[{}],\(Self.tagged)}")
         let change = TagChange.add(TaggedEntity(.field, path: path, tags: ["X"]))
-        #expect(refusal { try schema.text(after: [change]) }?.kind == .invalidSchema)
+        expectEqual(refusal { try schema.text(after: [change]) }?.kind, .invalidSchema)
     }
 
     @Test func `mistyped tags are refused only in a new schema`() throws {
         let schema = try json("{'properties':{'p':{'confluent:tags':'PII'}}}")
-        #expect(refusal { try schema.validate() }?.place == "confluent:tags")
+        expectEqual(refusal { try schema.validate() }?.place, "confluent:tags")
         try json("{'$ref':'old',\(Self.tag)}", ["old": schema]).validate()
     }
 
     @Test func `only the document's own properties are top-level fields`() throws {
         let schema = try json("{'properties':{'a':{\(Self.tagged)}}}")
-        #expect(["a", "p", "properties"].map(schema.hasTopLevelField) == [true, false, false])
+        expectEqual(["a", "p", "properties"].map(schema.hasTopLevelField), [true, false, false])
     }
 }

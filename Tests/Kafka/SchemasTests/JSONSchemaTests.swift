@@ -1,4 +1,5 @@
 import Schemas
+import TestSupport
 import Testing
 
 /// Single quotes stand for double ones.
@@ -27,20 +28,20 @@ struct JSONSchemaTests {
                     + "'children':{'items':{'oneOf':[{'type':'null'},{'$ref':'#/definitions/t'}]}}}}}}"
             )
         }
-        #expect(try tree("number").errors(reading: tree("integer")) == [])
-        #expect(try tree("integer").errors(reading: tree("number")).first == "TYPE_NARROWED /n")
+        try expectEqual(tree("number").errors(reading: tree("integer")), [])
+        try expectEqual(tree("integer").errors(reading: tree("number")).first, "TYPE_NARROWED /n")
     }
 
     @Test func `the stored text keeps the order and the digits`() throws {
         let schema = try json("{ 'title': 'T', 'maximum': 18446744073709551615 }")
-        #expect(schema.text == quoted("{'title':'T','maximum':18446744073709551615}"))
-        #expect(schema.normalizedText == quoted("{'maximum':18446744073709551615,'title':'T'}"))
-        #expect(schema.recordName == "T")
-        #expect(
-            try schema.decode(Array(" 18446744073709551615".utf8)[...]).json
-                == "18446744073709551615"
+        expectEqual(schema.text, quoted("{'title':'T','maximum':18446744073709551615}"))
+        expectEqual(schema.normalizedText, quoted("{'maximum':18446744073709551615,'title':'T'}"))
+        expectEqual(schema.recordName, "T")
+        try expectEqual(
+            schema.decode(Array(" 18446744073709551615".utf8)[...]).json,
+            "18446744073709551615"
         )
-        #expect(refusal { try schema.encode("18446744073709551616") }?.kind == .invalidData)
+        expectEqual(refusal { try schema.encode("18446744073709551616") }?.kind, .invalidData)
     }
 
     /// A schema, a document that fits, one that does not, and the place of its violation.
@@ -75,13 +76,13 @@ struct JSONSchemaTests {
         place: String
     ) throws {
         let schema = try json(text)
-        #expect(try schema.encode(quoted(valid)) == Array(quoted(valid).utf8))
+        try expectEqual(schema.encode(quoted(valid)), Array(quoted(valid).utf8))
         let error = refusal { try schema.encode(quoted(invalid)) }
         #expect(
             error?.kind == .invalidData && error?.place == place,
             "\(String(describing: error))"
         )
-        #expect(try schema.errors(reading: json(text)) == [])
+        try expectEqual(schema.errors(reading: json(text)), [])
     }
 
     /// A looser schema, a tighter one, and why the tighter one cannot read the other.
@@ -129,20 +130,20 @@ struct JSONSchemaTests {
         ),
     ])
     func `constraints may only loosen`(loose: String, tight: String, failure: String) throws {
-        #expect(try json(loose).errors(reading: json(tight)) == [])
-        #expect(try json(tight).errors(reading: json(loose)).first == failure)
+        try expectEqual(json(loose).errors(reading: json(tight)), [])
+        try expectEqual(json(tight).errors(reading: json(loose)).first, failure)
     }
 
     @Test func `unevaluated items beside another subschema's items can be read`() throws {
         let schema = try json("{\(draft2020),'items':{},'allOf':[{'unevaluatedItems':false}]}")
-        #expect(try schema.errors(reading: schema) == [])
+        try expectEqual(schema.errors(reading: schema), [])
     }
 
     @Test func `a required property with a default may be added to a closed object`() throws {
         let new = try json(
             "{'properties':{'a':{'type':'string','default':''}},'required':['a'],\(closed)}"
         )
-        #expect(try new.errors(reading: json("{\(closed)}")) == [])
+        try expectEqual(new.errors(reading: json("{\(closed)}")), [])
     }
 
     @Test func `a ref finds the registry's references, and nothing else`() throws {
@@ -157,10 +158,10 @@ struct JSONSchemaTests {
                 ["customer.json": customer]
             )
         }
-        #expect(refusal { try order("integer").encode(#"[{"id":"x"}]"#) }?.place == "/0/id")
-        #expect(try order("integer").errors(reading: order("string")) == ["TYPE_CHANGED /*/id"])
+        expectEqual(refusal { try order("integer").encode(#"[{"id":"x"}]"#) }?.place, "/0/id")
+        try expectEqual(order("integer").errors(reading: order("string")), ["TYPE_CHANGED /*/id"])
         for target in ["https://shop.invalid/a.json", "#/definitions/none", "#none"] {
-            #expect(refusal { try json("{'$ref':'\(target)'}") }?.place == "$ref \(target)")
+            expectEqual(refusal { try json("{'$ref':'\(target)'}") }?.place, "$ref \(target)")
         }
     }
 
@@ -171,12 +172,12 @@ struct JSONSchemaTests {
         ("{'pattern':'('}", "/pattern"), ("{'required':true}", "/required"),
     ])
     func `an invalid schema is refused with the place`(text: String, place: String) {
-        #expect(refusal { try json(text) }?.place == place)
+        expectEqual(refusal { try json(text) }?.place, place)
     }
 
     @Test func `what cannot be checked is neither valid nor invalid`() throws {
         for text in ["{'not':{'pattern':'^(?!a)'}}", "{'not':{'$ref':'#'}}"] {
-            #expect(refusal { try json(text).encode(#""b""#) }?.kind == .limitExceeded)
+            expectEqual(refusal { try json(text).encode(#""b""#) }?.kind, .limitExceeded)
         }
         var limits = SchemaLimits.standard
         limits.steps = 5000
@@ -184,20 +185,21 @@ struct JSONSchemaTests {
             "'\($0)':{'allOf':[{'$ref':'#/d/\($0 + 1)'},{'$ref':'#/d/\($0 + 1)'}]},"
         }
         let doubling = try json("{'$ref':'#/d/0','d':{\(levels.joined())'40':{}}}")
-        #expect(
-            refusal { try doubling.encode(json: [0x31], limits: limits) }?.kind == .limitExceeded
+        expectEqual(
+            refusal { try doubling.encode(json: [0x31], limits: limits) }?.kind,
+            .limitExceeded
         )
     }
 
     @Test func `a chain of refs is followed to the limit of depth and no further`() throws {
         let links = (0..<1000).map { "'\($0)':{'properties':{'a':{'$ref':'#/d/\($0 + 1)'}}}," }
         let chain = try json("{'$ref':'#/d/0','d':{\(links.joined())'1000':{}}}")
-        #expect(
-            refusal { try chain.incompatibilities(reading: chain) }?.reason
-                == "the nesting is deeper than 200 levels"
+        expectEqual(
+            refusal { try chain.incompatibilities(reading: chain) }?.reason,
+            "the nesting is deeper than 200 levels"
         )
         let deep =
             String(repeating: #"{"a":"#, count: 150) + "1" + String(repeating: "}", count: 150)
-        #expect(try chain.encode(deep) == Array(deep.utf8))
+        try expectEqual(chain.encode(deep), Array(deep.utf8))
     }
 }

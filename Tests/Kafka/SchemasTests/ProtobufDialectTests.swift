@@ -1,4 +1,5 @@
 import Schemas
+import TestSupport
 import Testing
 
 private func proto3(_ body: String, _ references: [SchemaReference] = []) throws -> Schema {
@@ -33,11 +34,11 @@ struct ProtobufIndexTests {
         ] {
             let again = try Schema(.protobuf, text: text)
             #expect(again.text.contains("message LabelsEntry {") && again.warning == nil)
-            #expect(try index(of: "M.A", in: text) == 1)
+            try expectEqual(index(of: "M.A", in: text), 1)
         }
-        #expect(try writtenOut.decode([0, 10, 3, 10, 1, 107]).json == #"{"labels":{"k":""}}"#)
+        try expectEqual(writtenOut.decode([0, 10, 3, 10, 1, 107]).json, #"{"labels":{"k":""}}"#)
         #expect(writtenOut.canonicalForm != inline.canonicalForm)
-        #expect(writtenOut.formerCanonicalForms() == [inline.canonicalForm])
+        expectEqual(writtenOut.formerCanonicalForms(), [inline.canonicalForm])
     }
 
     @Test func `a text with a map counts as Java does, in every form, and warns`() throws {
@@ -46,10 +47,10 @@ struct ProtobufIndexTests {
             inline.text, inline.normalizedText, try inline.text(as: .serialized), retagged,
             try inline.text(as: .ignoreExtensions),
         ] {
-            #expect(try index(of: "M.A", in: text) == 0)
+            try expectEqual(index(of: "M.A", in: text), 0)
         }
-        #expect(inline.ambiguousMessages == ["p.M.A", "p.M.B"])
-        #expect(inline.warning?.contains("p.M.A") == true)
+        expectEqual(inline.ambiguousMessages, ["p.M.A", "p.M.B"])
+        expectEqual(inline.warning?.contains("p.M.A"), true)
     }
 
     @Test func `a text that release 0.3.0 stored keeps its count`() throws {
@@ -73,17 +74,18 @@ struct ProtobufIndexTests {
             stored, schema.text, schema.normalizedText, String(stored.dropLast()),
             stored.replacing("\n", with: "\r\n"),
         ] {
-            #expect(try index(of: "M.A", in: text) == 1)
+            try expectEqual(index(of: "M.A", in: text), 1)
         }
-        #expect(schema.ambiguousMessages == ["M.A"])
+        expectEqual(schema.ambiguousMessages, ["M.A"])
         for text in [
-            try #require(schema.textOfNewVersion), stored + "// A comment.\n",
+            try unwrap(schema.textOfNewVersion), stored + "// A comment.\n",
             stored.replacing("  ", with: "    "), stored.replacing("\n\n", with: "\n"),
             stored.replacing("string>", with: "A>"),
         ] {
-            #expect(try index(of: "M.A", in: text) == 0)
+            try expectEqual(index(of: "M.A", in: text), 0)
         }
-        #expect(inline.textOfNewVersion == nil && writtenOut.textOfNewVersion == nil)
+        expectNil(inline.textOfNewVersion)
+        expectNil(writtenOut.textOfNewVersion)
     }
 
     @Test func `indexes with two meanings name both, and the one that fits first`() throws {
@@ -91,32 +93,32 @@ struct ProtobufIndexTests {
             let decoded = try inline.decode(payload)
             return [decoded.messageName, decoded.otherMessageName]
         }
-        #expect(try names([4, 0, 0]) == ["p.M.A", nil])
-        #expect(try names([4, 0, 4]) == ["p.M.B", nil])
-        #expect(try names([4, 0, 2]) == ["p.M.B", "p.M.A"])
-        #expect(try names([4, 0, 2, 10, 1, 120]) == ["p.M.A", "p.M.B"])
-        #expect(refusal { try writtenOut.decode([4, 0, 0]) }?.kind == .invalidData)
+        try expectEqual(names([4, 0, 0]), ["p.M.A", nil])
+        try expectEqual(names([4, 0, 4]), ["p.M.B", nil])
+        try expectEqual(names([4, 0, 2]), ["p.M.B", "p.M.A"])
+        try expectEqual(names([4, 0, 2, 10, 1, 120]), ["p.M.A", "p.M.B"])
+        expectEqual(refusal { try writtenOut.decode([4, 0, 0]) }?.kind, .invalidData)
     }
 
     @Test func `only a text that writes entries out changes for a normalizing client`() throws {
-        #expect(try writtenOut.textOfNormalizingClient() == inline.text)
-        #expect(try inline.textOfNormalizingClient() == nil)
+        try expectEqual(writtenOut.textOfNormalizingClient(), inline.text)
+        try expectNil(inline.textOfNormalizingClient())
         let descriptor = try Schema(.protobuf, text: writtenOut.text(as: .serialized))
-        #expect(try descriptor.textOfNormalizingClient() == nil)
+        try expectNil(descriptor.textOfNormalizingClient())
     }
 
     @Test func `a map after the nested messages is unambiguous`() throws {
         let schema = try proto3("message M { \(nested) map<string, string> labels = 1; }")
-        #expect(schema.warning == nil)
-        #expect(try Schema(.protobuf, text: schema.text(as: .serialized)).text == schema.text)
+        expectNil(schema.warning)
+        try expectEqual(Schema(.protobuf, text: schema.text(as: .serialized)).text, schema.text)
         // Confluent's registry prints fields before nested messages.
-        #expect(schema.formerCanonicalForms() == [inline.canonicalForm])
+        expectEqual(schema.formerCanonicalForms(), [inline.canonicalForm])
     }
 
     @Test func `a file that only exports another has that one's messages`() throws {
         let schema = try proto3(#"import public "m";"#, [.init(name: "m", schema: writtenOut)])
         #expect(schema.recordName == "p.M" && schema.hasTopLevelField("labels"))
-        #expect(try schema.decode([4, 0, 4, 8, 1]).messageName == "p.M.B")
+        try expectEqual(schema.decode([4, 0, 4, 8, 1]).messageName, "p.M.B")
     }
 }
 
@@ -149,8 +151,8 @@ struct ProtobufDialectTests {
         let schema = try proto3(body)
         try schema.validate()
         #expect(schema.text.contains(part))
-        #expect(schema.needsLevel4 == isNew)
-        #expect(try Schema(.protobuf, text: "\u{feff}" + schema.text).text == schema.text)
+        expectEqual(schema.needsLevel4, isNew)
+        try expectEqual(Schema(.protobuf, text: "\u{feff}" + schema.text).text, schema.text)
     }
 
     @Test func `a schema with similar field names can be imported and encoded`() throws {
@@ -161,16 +163,16 @@ struct ProtobufDialectTests {
             #"import "v"; message M { V v = 1; E e = 2; }"#,
             [.init(name: "v", schema: base)]
         )
-        #expect(try schema.encode(#"{"v":{"a_b":0,"ab":1},"e":"Z"}"#) == [0, 10, 2, 16, 1])
-        #expect(refusal { try base.encode(#"{"aB":1}"#) }?.reason.contains("a__b") == true)
-        #expect(refusal { try proto3("message M { required int32 a = 1; }") }?.place == "p.M.a")
+        try expectEqual(schema.encode(#"{"v":{"a_b":0,"ab":1},"e":"Z"}"#), [0, 10, 2, 16, 1])
+        expectEqual(refusal { try base.encode(#"{"aB":1}"#) }?.reason.contains("a__b"), true)
+        expectEqual(refusal { try proto3("message M { required int32 a = 1; }") }?.place, "p.M.a")
     }
 
     @Test func `a wrong option is served, but named and refused as new`() throws {
         let schema = try proto3(#"message M { string a = 1 [(confluent.field_meta).tag = "x"]; }"#)
         #expect(schema.text.contains(#"{ tag: "x" }"#))
-        #expect(schema.warning?.contains("p.M.a") == true)
-        #expect(refusal { try schema.validate() }?.place == "p.M.a")
+        expectEqual(schema.warning?.contains("p.M.a"), true)
+        expectEqual(refusal { try schema.validate() }?.place, "p.M.a")
     }
 
     @Test func `Confluent's printer writes a default of bytes without quotes`() throws {
@@ -197,7 +199,7 @@ struct ProtobufDialectTests {
     ])
     func `what proto3 forbids is served, but refused as new`(body: String) throws {
         let schema = try proto3(body)
-        #expect(refusal { try schema.validate() }?.reason.contains("must be zero") == true)
+        expectEqual(refusal { try schema.validate() }?.reason.contains("must be zero"), true)
     }
 
     @Test func `a schema's own option in the package confluent adds no import`() throws {
@@ -210,10 +212,8 @@ struct ProtobufDialectTests {
 
     @Test func `a misspelled option gets a warning`() throws {
         let schema = try proto3("message M { repeated int32 a = 1 [pakced = true]; }")
-        #expect(schema.warning?.contains("pakced") == true)
-        #expect(
-            try proto3("message M { int32 a = 1 [debug_redact = true, (x) = 1]; }").warning == nil
-        )
+        expectEqual(schema.warning?.contains("pakced"), true)
+        try expectNil(proto3("message M { int32 a = 1 [debug_redact = true, (x) = 1]; }").warning)
     }
 
     @Test func `tags are listed and changed by Confluent's paths`() throws {
@@ -232,15 +232,16 @@ struct ProtobufDialectTests {
             .remove(.init(.field, path: "M.a", tags: ["X"])),
         ])
         #expect(text.contains(#"{ doc: "d" tags: "Y" }"#))
-        #expect(
-            try Schema(.protobuf, text: text).taggedEntities() == [
+        try expectEqual(
+            Schema(.protobuf, text: text).taggedEntities(),
+            [
                 .init(.field, path: "M.a", tags: ["Y"]), .init(.record, path: "M.N", tags: ["N"]),
                 .init(.field, path: "M.N.b", tags: ["B", "C"]),
             ]
         )
         for path in ["M", "io.confluent.M.a", "M.N.other.b"] {
             let change = TagChange.add(.init(.field, path: path, tags: ["T"]))
-            #expect(refusal { try schema.text(after: [change]) }?.kind == .invalidSchema)
+            expectEqual(refusal { try schema.text(after: [change]) }?.kind, .invalidSchema)
         }
         #expect(schema.hasTopLevelField("a") && !schema.hasTopLevelField("b"))
     }
@@ -284,18 +285,18 @@ struct ProtobufExactnessTests {
         (#"{"price":{"value":"1E-3"}}"#, "/price/value"),
     ])
     func `a value that would change is refused with its field`(json: String, place: String) {
-        #expect(refusal { try schema.encode(json) }?.place == place)
+        expectEqual(refusal { try schema.encode(json) }?.place, place)
     }
 
     @Test func `a decimal whose Base64 looks like a number is printed with its sign`() throws {
         let json = try schema.decode([0, 42, 5, 10, 3, 0xd7, 0x6e, 0x74]).json
-        #expect(try schema.encode(json) == [0, 42, 6, 10, 4, 0xff, 0xd7, 0x6e, 0x74])
+        try expectEqual(schema.encode(json), [0, 42, 6, 10, 4, 0xff, 0xd7, 0x6e, 0x74])
         let signed = try schema.decode([0, 42, 5, 10, 3, 0xfb, 0x5d, 0xb9]).json
-        #expect(try schema.encode(signed) == [0, 42, 6, 10, 4, 0xff, 0xfb, 0x5d, 0xb9])
+        try expectEqual(schema.encode(signed), [0, 42, 6, 10, 4, 0xff, 0xfb, 0x5d, 0xb9])
     }
 
     @Test func `fields that the JSON leaves out are counted`() throws {
-        #expect(try schema.decode([0, 32, 1]).omittedFields == 0)
-        #expect(try schema.decode([0, 8, 1, 58, 2, 120, 1]).omittedFields == 2)
+        try expectEqual(schema.decode([0, 32, 1]).omittedFields, 0)
+        try expectEqual(schema.decode([0, 8, 1, 58, 2, 120, 1]).omittedFields, 2)
     }
 }

@@ -1,4 +1,5 @@
 import Schemas
+import TestSupport
 import Testing
 
 struct ProtobufRiskTests {
@@ -33,7 +34,7 @@ struct ProtobufRiskTests {
         new: String,
         errors: [String]
     ) throws {
-        #expect(try schema(new).errors(reading: schema(old)) == errors)
+        try expectEqual(schema(new).errors(reading: schema(old)), errors)
     }
 
     @Test func `an imported message may move to another package`() throws {
@@ -50,9 +51,10 @@ struct ProtobufRiskTests {
             )
         }
         let old = try user("x.v1", "int32")
-        #expect(try user("y", "int64").errors(reading: old) == [])
-        #expect(
-            try user("y", "float").errors(reading: old) == [
+        try expectEqual(user("y", "int64").errors(reading: old), [])
+        try expectEqual(
+            user("y", "float").errors(reading: old),
+            [
                 "FIELD_SCALAR_KIND_CHANGED /x.v1.A.B/v"
             ]
         )
@@ -63,8 +65,8 @@ struct ProtobufRiskTests {
             try schema("optional \(type) a = 1;", syntax: "proto2")
                 .errors(reading: schema("required \(type) a = 1;", syntax: "proto2"))
         }
-        #expect(try errors("string") == [])
-        #expect(try errors("int32") == ["FIELD_NUMERIC_LABEL_CHANGED /M/a"])
+        try expectEqual(errors("string"), [])
+        try expectEqual(errors("int32"), ["FIELD_NUMERIC_LABEL_CHANGED /M/a"])
     }
 
     @Test(
@@ -100,8 +102,8 @@ struct ProtobufRiskTests {
         risks: [String]
     ) throws {
         let (writer, reader) = (try schema(old), try schema(new))
-        #expect(try reader.errors(reading: writer) == [])
-        #expect(try reader.risks(reading: writer).map { "\($0.rule) \($0.path)" } == risks)
-        #expect(try writer.risks(reading: schema(old)) == [])
+        try expectEqual(reader.errors(reading: writer), [])
+        try expectEqual(reader.risks(reading: writer).map { "\($0.rule) \($0.path)" }, risks)
+        try expectEqual(writer.risks(reading: schema(old)), [])
     }
 }

@@ -1,4 +1,5 @@
 import Schemas
+import TestSupport
 import Testing
 
 private func proto(
@@ -17,18 +18,19 @@ struct ProtobufSchemaTests {
     @Test func `scenario 79: a text with a map is found by its descriptor`() throws {
         let text = try proto("package p; message M { map<string, M> by_id = 1; } // a comment")
         let descriptor = try Schema(.protobuf, text: text.text(as: .serialized))
-        #expect(descriptor.canonicalForm == text.canonicalForm)
-        #expect(descriptor.recordName == "p.M")
-        #expect(
-            descriptor.text == """
-                syntax = "proto3";
-                package p;
+        expectEqual(descriptor.canonicalForm, text.canonicalForm)
+        expectEqual(descriptor.recordName, "p.M")
+        expectEqual(
+            descriptor.text,
+            """
+            syntax = "proto3";
+            package p;
 
-                message M {
-                  map<string, .p.M> by_id = 1;
-                }
+            message M {
+              map<string, .p.M> by_id = 1;
+            }
 
-                """
+            """
         )
         let spelledOut = try proto(
             """
@@ -36,7 +38,7 @@ struct ProtobufSchemaTests {
             message ByIdEntry { option map_entry = true; string key = 1; M value = 2; } }
             """
         )
-        #expect(spelledOut.canonicalForm == text.canonicalForm)
+        expectEqual(spelledOut.canonicalForm, text.canonicalForm)
     }
 
     @Test func `normalizing sorts imports, options and fields, and never messages`() throws {
@@ -51,7 +53,7 @@ struct ProtobufSchemaTests {
             "\(date)\(money)\(go)\(java) message A { bool a = 1; bool b = 2; } message B {}"
         )
         #expect(one.text != two.text)
-        #expect(one.normalizedText == two.normalizedText)
+        expectEqual(one.normalizedText, two.normalizedText)
         #expect(
             try proto("message A {} message B {}").canonicalForm
                 != proto("message B {} message A {}").canonicalForm
@@ -64,13 +66,15 @@ struct ProtobufSchemaTests {
         )
         for text in [schema.text, schema.normalizedText, try schema.text(as: .serialized)] {
             let again = try Schema(.protobuf, text: text)
-            #expect(
-                try again.encode(json: Array(#"{"n":5}"#.utf8), messageName: "B.C") == [
+            try expectEqual(
+                again.encode(json: Array(#"{"n":5}"#.utf8), messageName: "B.C"),
+                [
                     4, 2, 0, 8, 5,
                 ]
             )
-            #expect(
-                try again.decode([4, 2, 0, 8, 5]) == .init(json: #"{"n":5}"#, messageName: "B.C")
+            try expectEqual(
+                again.decode([4, 2, 0, 8, 5]),
+                .init(json: #"{"n":5}"#, messageName: "B.C")
             )
         }
     }
@@ -80,17 +84,17 @@ struct ProtobufSchemaTests {
             #"message M { string s = 1 [(confluent.field_meta).tags = "PII"]; }"#
         )
         #expect(schema.text.contains(#"[(confluent.field_meta) = { tags: "PII" }]"#))
-        #expect(try Schema(.protobuf, text: schema.text(as: .serialized)).text == schema.text)
+        try expectEqual(Schema(.protobuf, text: schema.text(as: .serialized)).text, schema.text)
     }
 
     @Test func `imports come from references, also indirect ones, and never from files`() throws {
         let base = try proto("package b; message Id { int32 n = 1; }")
         let middle = try proto(#"import public "b.proto";"#, ["b.proto": base])
         let top = try proto(#"import "m.proto"; message M { b.Id id = 1; }"#, ["m.proto": middle])
-        #expect(try top.decode([0, 10, 2, 8, 7]).json == #"{"id":{"n":7}}"#)
+        try expectEqual(top.decode([0, 10, 2, 8, 7]).json, #"{"id":{"n":7}}"#)
         for path in ["b.proto", "proto/raft_rpc.proto", "google/protobuf/none.proto"] {
             let body = "import weak \"\(path)\"; message M { b.Id id = 1; }"
-            #expect(refusal { try proto(body) }?.place == "import \(path)")
+            expectEqual(refusal { try proto(body) }?.place, "import \(path)")
         }
     }
 
@@ -104,19 +108,20 @@ struct ProtobufSchemaTests {
                 )
             ]
         )
-        #expect(try schema.decode([0, 10, 2, 8, 3]).json == #"{"d":"3s"}"#)
+        try expectEqual(schema.decode([0, 10, 2, 8, 3]).json, #"{"d":"3s"}"#)
     }
 
     @Test func `an invalid schema is refused with its place`() {
-        #expect(refusal { try proto("\nmessage M { int32 = 1; }") }?.place == "line 2, column 19")
-        #expect(refusal { try proto("message M { Missing m = 1; }") }?.place == "M.m")
-        #expect(
+        expectEqual(refusal { try proto("\nmessage M { int32 = 1; }") }?.place, "line 2, column 19")
+        expectEqual(refusal { try proto("message M { Missing m = 1; }") }?.place, "M.m")
+        expectEqual(
             refusal { try Schema(.protobuf, text: #"edition = "2023";"#) }?.reason.contains(
                 "editions"
-            ) == true
+            ),
+            true
         )
         for text in ["", "AAAA", "{}", "\0"] {
-            #expect(refusal { try Schema(.protobuf, text: text) }?.kind == .invalidSchema)
+            expectEqual(refusal { try Schema(.protobuf, text: text) }?.kind, .invalidSchema)
         }
     }
 
@@ -138,7 +143,7 @@ struct ProtobufSchemaTests {
             "message M { extensions 1" + many(500) { ", \($0 + 1)" } + " [(o) = {"
                 + many(9000) { _ in "a;" } + "}]; }",
         ] {
-            #expect(refusal { try proto(body) }?.kind == .limitExceeded, "\(body.prefix(30))")
+            expectEqual(refusal { try proto(body) }?.kind, .limitExceeded, "\(body.prefix(30))")
         }
     }
 
@@ -149,7 +154,7 @@ struct ProtobufSchemaTests {
                     let schema = try proto(
                         #"import "google/type/color.proto"; message M { google.type.Color c\#(number) = 1; }"#
                     )
-                    #expect(try schema.decode([0, 10, 0]).json == #"{"c\#(number)":{}}"#)
+                    try expectEqual(schema.decode([0, 10, 0]).json, #"{"c\#(number)":{}}"#)
                 }
             }
             try await group.waitForAll()
@@ -202,16 +207,17 @@ struct ProtobufCompatibilityTests {
         func schema(_ body: String) throws -> Schema {
             try proto("package p; message M { \(body) } message N {} enum E { Z = 0; }")
         }
-        #expect(try schema(new).errors(reading: schema(old)) == [failure].compactMap { $0 })
+        try expectEqual(schema(new).errors(reading: schema(old)), [failure].compactMap { $0 })
     }
 
     @Test func `a required field can be neither added nor removed, and the package stays`() throws {
         let without = try proto("message M {}", syntax: "proto2")
         let with = try proto("message M { required int32 a = 1; }", syntax: "proto2")
-        #expect(try with.errors(reading: without) == ["REQUIRED_FIELD_ADDED /M/a"])
-        #expect(try without.errors(reading: with) == ["REQUIRED_FIELD_REMOVED /M/a"])
-        #expect(
-            try proto("package p; message M {}").errors(reading: without) == ["PACKAGE_CHANGED /"]
+        try expectEqual(with.errors(reading: without), ["REQUIRED_FIELD_ADDED /M/a"])
+        try expectEqual(without.errors(reading: with), ["REQUIRED_FIELD_REMOVED /M/a"])
+        try expectEqual(
+            proto("package p; message M {}").errors(reading: without),
+            ["PACKAGE_CHANGED /"]
         )
     }
 
@@ -221,8 +227,9 @@ struct ProtobufCompatibilityTests {
             return try proto(#"import "n"; message M { t.Node root = 1; }"#, ["n": node])
         }
         #expect(try schema("int64").errors(reading: schema("int32")).isEmpty)
-        #expect(
-            try schema("float").errors(reading: schema("int32")) == [
+        try expectEqual(
+            schema("float").errors(reading: schema("int32")),
+            [
                 "FIELD_SCALAR_KIND_CHANGED /t.Node/v"
             ]
         )
@@ -243,15 +250,19 @@ struct ProtobufPayloadTests {
     }
 
     @Test func `a damaged payload is refused with the field`() {
-        #expect(
-            refusal { try schema.decode([0, 10, 3, 18, 1, 0xff]) }?.description
-                == "at /next/user_name: a string is not UTF-8"
+        expectEqual(
+            refusal { try schema.decode([0, 10, 3, 18, 1, 0xff]) }?.description,
+            "at /next/user_name: a string is not UTF-8"
         )
         let late: [UInt8] = [0, 50, 10, 8] + repeatElement(0xff, count: 8) + [0x7f]
         for payload in [
             [], [1], [2, 2], [4, 0, 0], [0, 10, 5], [0, 0], [0, 11], [0, 26, 1, 0x80], late,
         ] {
-            #expect(refusal { try schema.decode(payload[...]) }?.kind == .invalidData, "\(payload)")
+            expectEqual(
+                refusal { try schema.decode(payload[...]) }?.kind,
+                .invalidData,
+                "\(payload)"
+            )
         }
     }
 
@@ -262,8 +273,9 @@ struct ProtobufPayloadTests {
         for (limit, value) in [(\SchemaLimits.depth, 40), (\.steps, 40), (\.outputBytes, 400)] {
             var limits = SchemaLimits.standard
             limits[keyPath: limit] = value
-            #expect(
-                refusal { try schema.decode(deep[...], limits: limits) }?.kind == .limitExceeded
+            expectEqual(
+                refusal { try schema.decode(deep[...], limits: limits) }?.kind,
+                .limitExceeded
             )
         }
     }
@@ -272,12 +284,12 @@ struct ProtobufPayloadTests {
         let plain = #"{"user_name":"u","n":[100,-1],"b":"+/8=","at":"2024-02-29T23:30:00.500Z"}"#
         let other =
             #"{"at":"2024-03-01T01:00:00.5+01:30","b":"-_8","n":[1e2,"-1"],"userName":"u","next":null}"#
-        #expect(try schema.decode(schema.encode(other)[...]).json == plain)
+        try expectEqual(schema.decode(schema.encode(other)[...]).json, plain)
     }
 
     @Test func `an Any of an unknown type keeps its bytes`() throws {
         let json = #"{"any":{"@type":"example.com/Other","value":"CAE="}}"#
-        #expect(try schema.decode(schema.encode(json)[...]).json == json)
+        try expectEqual(schema.decode(schema.encode(json)[...]).json, json)
     }
 
     @Test(arguments: [
@@ -288,6 +300,6 @@ struct ProtobufPayloadTests {
         (#"{"at":"2023-02-29T00:00:00Z"}"#, "/at"), (#"{"any":{"@type":"x/Other","n":1}}"#, "/any"),
     ])
     func `a document that does not fit is refused with the field`(json: String, place: String) {
-        #expect(refusal { try schema.encode(json) }?.place == place)
+        expectEqual(refusal { try schema.encode(json) }?.place, place)
     }
 }

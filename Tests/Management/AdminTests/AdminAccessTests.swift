@@ -3,6 +3,7 @@ import Bytes
 import Platform
 import Security
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Admin
@@ -110,15 +111,18 @@ private func login(_ user: String) -> String { basic(user + ":pass:word") }
     func `every route needs a login and its ACL`(method: String, path: String) async {
         view.point = .failed(reason: "reached")
         let status = { (header: String?) in await ask(path, header, method: method).status }
-        #expect(await status(nil) == 401)
-        #expect(await status(basic("operator:wrong")) == 401)
-        #expect(await status(login("nobody")) == 403)
-        #expect(await ask(path, nil, method: method, users: .optional).status == 403)
-        #expect((await status(login("reader")) == 403) == (method == "POST"))
+        await expectEqual(status(nil), 401)
+        await expectEqual(status(basic("operator:wrong")), 401)
+        await expectEqual(status(login("nobody")), 403)
+        await expectEqual(ask(path, nil, method: method, users: .optional).status, 403)
+        expectEqual((await status(login("reader")) == 403), (method == "POST"))
         #expect(view.asked == nil && !access.events.contains { "\($0)".contains(".changed") })
         let served = path.contains("recovery-point") ? 503 : 200
-        #expect(await status(login("operator")) == served)
-        #expect(await ask(path, "Bearer \(token)", method: method, hasToken: true).status == served)
+        await expectEqual(status(login("operator")), served)
+        await expectEqual(
+            ask(path, "Bearer \(token)", method: method, hasToken: true).status,
+            served
+        )
     }
 
     @Test(arguments: [
@@ -126,9 +130,10 @@ private func login(_ user: String) -> String { basic(user + ":pass:word") }
     ])
     func `credentials that are not valid never count as none`(_ header: String) async {
         let response = await ask("/metrics", header, users: .optional)
-        #expect(response.status == 401 && response.headers.first?.value.hasPrefix("Basic ") == true)
+        expectEqual(response.status, 401)
+        expectEqual(response.headers.first?.value.hasPrefix("Basic "), true)
         let delays = access.delays.load(ordering: .relaxed)
-        #expect(delays == 1)
+        expectEqual(delays, 1)
         #expect(access.events.count == 1 && !"\(access.events)".contains("pass:word"))
     }
 
@@ -137,12 +142,12 @@ private func login(_ user: String) -> String { basic(user + ":pass:word") }
         action: LinkRoute.Action
     ) async {
         let path = "/admin/links/move/\(action)"
-        #expect(await ask(path, nil, method: "POST").status == 401)
-        #expect(await ask(path, login("reader"), method: "POST").status == 403)
-        #expect(await ask(path, login("operator")).status == 405)
+        await expectEqual(ask(path, nil, method: "POST").status, 401)
+        await expectEqual(ask(path, login("reader"), method: "POST").status, 403)
+        await expectEqual(ask(path, login("operator")).status, 405)
         #expect(!access.events.contains { "\($0)".contains("link:move") })
         let status = await ask(path, login("operator"), method: "POST").status
-        #expect(status == (action == .rejoin ? 400 : 200))
+        expectEqual(status, (action == .rejoin ? 400 : 200))
         #expect(access.events.contains { "\($0)".contains("link:move") })
     }
 
@@ -150,39 +155,41 @@ private func login(_ user: String) -> String { basic(user + ":pass:word") }
     func `a link's status needs Describe, and goes by the ACLs of topics and groups`(
         path: String
     ) async {
-        #expect(await ask(path, login("nobody")).status == 403)
-        #expect(await ask(path, login("reader")).body == "\"some\"\n")
-        #expect(await ask(path, login("watcher")).body == "\"some\"\n")
-        #expect(await ask(path, login("operator")).body == "\"all\"\n")
+        await expectEqual(ask(path, login("nobody")).status, 403)
+        await expectEqual(ask(path, login("reader")).body, "\"some\"\n")
+        await expectEqual(ask(path, login("watcher")).body, "\"some\"\n")
+        await expectEqual(ask(path, login("operator")).body, "\"all\"\n")
     }
 
     @Test func `comparing a link needs only Describe, and is no change`() async {
         let path = "/admin/links/move/compare"
-        #expect(await ask(path, login("nobody"), method: "POST").status == 403)
-        #expect(await ask(path, login("reader"), method: "POST").body == "\"some\"\n")
-        #expect(await ask(path, login("reader")).status == 405)
+        await expectEqual(ask(path, login("nobody"), method: "POST").status, 403)
+        await expectEqual(ask(path, login("reader"), method: "POST").body, "\"some\"\n")
+        await expectEqual(ask(path, login("reader")).status, 405)
         #expect(!access.events.contains { "\($0)".contains("link:move") })
     }
 
     @Test func `with a token nobody is anonymous`() async {
         let response = await ask("/metrics", nil, users: .optional, hasToken: true)
-        #expect(response.status == 401 && response.headers.count == 2)
+        expectEqual(response.status, 401)
+        expectEqual(response.headers.count, 2)
     }
 
     @Test func `a node without authentication takes no password for its token`() async {
-        #expect(
-            await ask("/metrics", login("operator"), users: .none, hasToken: true).status == 401
+        await expectEqual(
+            ask("/metrics", login("operator"), users: .none, hasToken: true).status,
+            401
         )
     }
 
     @Test func `probes need nothing, and nothing else is served before the node is`() async {
         for path in ["/livez", "/readyz", "/readyz/replicas"] {
-            #expect(await ask(path, nil).status == 200)
-            #expect(await ask(path, basic("a:b")).status == 200)
+            await expectEqual(ask(path, nil).status, 200)
+            await expectEqual(ask(path, basic("a:b")).status, 200)
         }
-        #expect(await ask("/metrics", login("operator"), isPublished: false).status == 503)
-        #expect(await ask("/metrics", nil, users: .optional, isPublished: false).status == 503)
-        #expect(await ask("/unknown", basic("a:b")).status == 401)
+        await expectEqual(ask("/metrics", login("operator"), isPublished: false).status, 503)
+        await expectEqual(ask("/metrics", nil, users: .optional, isPublished: false).status, 503)
+        await expectEqual(ask("/unknown", basic("a:b")).status, 401)
     }
 
     @Test func `topics that the caller may not describe are not named`() async {
@@ -211,7 +218,7 @@ private func login(_ user: String) -> String { basic(user + ":pass:word") }
         let health = await ask("/admin/cluster/health", login("reader")).body
         #expect(health.hasPrefix(#"{"healthy":false,"counts":{"leaderless":2,"#))
         let partitions = await ask("/admin/cluster/partitions", login("reader")).body
-        #expect(partitions == #"{"partitions":[]}"# + "\n")
+        expectEqual(partitions, #"{"partitions":[]}"# + "\n")
     }
 
     @Test(arguments: ["dead_letters", "share_group_refused", "link_delayed"])
@@ -240,23 +247,24 @@ private func login(_ user: String) -> String { basic(user + ":pass:word") }
             resource: "node:3",
             detail: "status 200"
         )
-        #expect(
-            access.events.map(\.details) == [
+        expectEqual(
+            access.events.map(\.details),
+            [
                 .refused(request: "POST \(path)", .alter, .cluster, name: "kafka-cluster"),
                 changed, changed,
             ]
         )
-        #expect(
-            access.events.map { "\($0.client.principal) \($0.client.host)" }
-                == ["User:reader 192.0.2.1", "User:operator 192.0.2.1", "Token:admin 192.0.2.1"]
+        expectEqual(
+            access.events.map { "\($0.client.principal) \($0.client.host)" },
+            ["User:reader 192.0.2.1", "User:operator 192.0.2.1", "Token:admin 192.0.2.1"]
         )
     }
 
     @Test func `pending logins are bounded per address and in all`() {
         let logins = PendingLogins()
-        #expect((0..<100).count { _ in logins.begin("a") } == PendingLogins.limitPerHost)
+        expectEqual((0..<100).count { _ in logins.begin("a") }, PendingLogins.limitPerHost)
         let others = (0..<100).count { logins.begin("\($0)") }
-        #expect(others == PendingLogins.limit - PendingLogins.limitPerHost)
+        expectEqual(others, PendingLogins.limit - PendingLogins.limitPerHost)
         logins.end("a")
         #expect(logins.begin("a") && !logins.begin("b"))
     }

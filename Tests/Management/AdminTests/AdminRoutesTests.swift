@@ -1,5 +1,6 @@
 import JSONParsing
 import Platform
+import TestSupport
 import Testing
 
 @testable import Admin
@@ -34,7 +35,8 @@ import Testing
 
     @Test func `members are written as JSON`() async {
         let response = await get("/admin/cluster/members")
-        #expect(response.status == 200 && response.contentType == "application/json")
+        expectEqual(response.status, 200)
+        expectEqual(response.contentType, "application/json")
         let parts: [String] = [
             #"{"cluster_id":"c\"1","cluster_uuid":null,"#,
             #""node_id":1,"metadata_leader":2,"#,
@@ -47,13 +49,14 @@ import Testing
             #""draining":false,"version":null,"max_feature_level":null,"listeners":[]}]}"#,
             "\n",
         ]
-        #expect(response.body == parts.joined())
+        expectEqual(response.body, parts.joined())
     }
 
     @Test func `partitions are written as JSON`() async {
         let response = await get("/admin/cluster/partitions")
-        #expect(
-            response.body == #"{"partitions":[{"topic":"t","partition":0,"leader":null,"#
+        expectEqual(
+            response.body,
+            #"{"partitions":[{"topic":"t","partition":0,"leader":null,"#
                 + #""leader_epoch":-1,"replicas":[1,2],"in_sync_replicas":[],"#
                 + #""log_start_offset":null,"high_watermark":7,"#
                 + #""local_start_offset":null,"remote_end_offset":null}]}"# + "\n"
@@ -116,21 +119,22 @@ import Testing
 
     @Test func `a recovery point is taken by POST, and the points are listed by GET`() async {
         let (take, list) = ("/admin/cluster/recovery-point", "/admin/cluster/recovery-points")
-        #expect(await get(take).status == 405)
-        #expect(await get(take, method: "POST", origin: "http://page").status == 403)
-        #expect(
-            await get(take, method: "POST", from: routes(token: "0123456789abcdef")).status == 401
+        await expectEqual(get(take).status, 405)
+        await expectEqual(get(take, method: "POST", origin: "http://page").status, 403)
+        await expectEqual(
+            get(take, method: "POST", from: routes(token: "0123456789abcdef")).status,
+            401
         )
-        #expect(await get(take, method: "POST").status == 409)
+        await expectEqual(get(take, method: "POST").status, 409)
         #expect(await get(list).body.contains("object.store.url"))
         view.point = .failed(reason: "t-0 has no leader")
-        #expect(await get(take, method: "POST") == .error(503, "t-0 has no leader"))
+        await expectEqual(get(take, method: "POST"), .error(503, "t-0 has no leader"))
         view.point = .written(.init(id: "1-2", time: 7, topics: 3, tieredTopics: 2, byteCount: 9))
         let point = #"{"id":"1-2","time_ms":7,"topics":3,"tiered_topics":2,"bytes":9}"#
-        #expect(await get(take, method: "POST").body == point + "\n")
-        #expect(
-            await get(list).body
-                == #"{"recovery_points":[\#(point)],"unreadable":["points/1-1: damaged"]}"# + "\n"
+        await expectEqual(get(take, method: "POST").body, point + "\n")
+        await expectEqual(
+            get(list).body,
+            #"{"recovery_points":[\#(point)],"unreadable":["points/1-1: damaged"]}"# + "\n"
         )
     }
 
@@ -146,12 +150,12 @@ import Testing
             (json[list]?.arrayValue ?? []).compactMap { $0[name]?.stringValue }
         }
         let kinds = ["leaderless", "odd", "node_down", "under_replicated"]
-        #expect(all("causes", "kind") == kinds)
-        #expect(all("reasons", "kind") == Array(repeating: "leaderless", count: 96) + kinds)
-        let last = try #require(all("causes", "message").last)
+        expectEqual(all("causes", "kind"), kinds)
+        expectEqual(all("reasons", "kind"), Array(repeating: "leaderless", count: 96) + kinds)
+        let last = try unwrap(all("causes", "message").last)
         #expect(last.hasPrefix("300 partitions are not in sync on node 3: a-0, a-1,"))
         #expect(last.hasSuffix("a-9 and 290 more"))
-        #expect(json["counts"]?["odd"]?.integerValue == 1)
+        expectEqual(json["counts"]?["odd"]?.integerValue, 1)
     }
 
     @Test func `a warning leaves the cluster healthy`() async {
@@ -167,7 +171,7 @@ import Testing
         view.health = ClusterHealth((0..<5_000).map { .leaderless(topic: "t", partition: $0) })
         let body = await get("/admin/cluster/health").body
         #expect(body.contains(#""leaderless":5000"#))
-        #expect(body.split(separator: "has no leader").count == 101)
+        expectEqual(body.split(separator: "has no leader").count, 101)
     }
 
     @Test(
@@ -182,9 +186,9 @@ import Testing
         view.transfer = outcome
         let path = "/admin/cluster/transfer-leader/my.topic/7/3"
         let response = await get(path, method: "POST")
-        #expect(response.status == status)
-        #expect(view.asked == "my.topic 7 3")
-        #expect(response.body.contains("\"error\"") == (status != 200))
+        expectEqual(response.status, status)
+        expectEqual(view.asked, "my.topic 7 3")
+        expectEqual(response.body.contains("\"error\""), (status != 200))
     }
 
     @Test(arguments: [
@@ -197,34 +201,34 @@ import Testing
         let path = "/admin/cluster/transfer-leader/\(rest)"
         let response = await get(path, method: "POST")
         #expect(response.status == 400 && response.body.contains(says), "\(response.body)")
-        #expect(view.asked == nil)
+        expectNil(view.asked)
     }
 
     @Test func `unknown paths name the nearest`() async {
         let response = await get("/admin/cluster/member")
-        #expect(response.status == 404)
+        expectEqual(response.status, 404)
         #expect(response.body.contains("did you mean /admin/cluster/members?"))
         #expect(await get("/quite/unlike/any/other/path").body.contains("expected one of /livez"))
-        #expect(await get("").status == 404)
+        await expectEqual(get("").status, 404)
     }
 
     @Test func `the wrong method names the right one`() async {
         let response = await get("/admin/cluster/members", method: "POST")
-        #expect(response.status == 405)
-        #expect(response.headers == [.init(name: "Allow", value: "GET, HEAD")])
+        expectEqual(response.status, 405)
+        expectEqual(response.headers, [.init(name: "Allow", value: "GET, HEAD")])
         let path = "/admin/cluster/transfer-leader/t/1/2"
-        #expect(await get(path).headers == [.init(name: "Allow", value: "POST")])
-        #expect(view.asked == nil)
-        #expect(await get("/livez", method: "HEAD").status == 200)
+        await expectEqual(get(path).headers, [.init(name: "Allow", value: "POST")])
+        expectNil(view.asked)
+        await expectEqual(get("/livez", method: "HEAD").status, 200)
     }
 
     @Test func `a node that is down is given up by an order`() async {
         let path = "/admin/cluster/replace-node/"
-        #expect(await get(path + "3").headers == [.init(name: "Allow", value: "POST")])
+        await expectEqual(get(path + "3").headers, [.init(name: "Allow", value: "POST")])
         let done = await get(path + "3", method: "POST")
         #expect(done.status == 200 && done.body.contains(#""may_be_replaced":true"#))
-        #expect(await get(path + "1", method: "POST").status == 409)
-        #expect(await get(path + "9", method: "POST").status == 404)
+        await expectEqual(get(path + "1", method: "POST").status, 409)
+        await expectEqual(get(path + "9", method: "POST").status, 404)
         #expect(await get(path + "x", method: "POST").body.contains("node is 'x'"))
         let removed = await get("/admin/cluster/remove-node/3", method: "POST")
         #expect(removed.status == 200 && removed.body.contains(#""removed":true"#))
@@ -235,18 +239,19 @@ import Testing
     @Test func `web pages give no orders`() async {
         let path = "/admin/cluster/transfer-leader/t/1/2"
         let response = await get(path, method: "POST", origin: "http://evil.example")
-        #expect(response.status == 403 && view.asked == nil)
+        expectEqual(response.status, 403)
+        expectNil(view.asked)
     }
 
     @Test func `a node that is not ready says why`() async {
-        #expect(await get("/readyz") == .plain("ready\n"))
+        await expectEqual(get("/readyz"), .plain("ready\n"))
         view.ready = .notReady(reason: "the log is gone")
         let response = await get("/readyz")
         #expect(response.status == 503 && response.body.contains("the log is gone"))
     }
 
     @Test func `a node that only a restart can help is not alive, and says why`() async {
-        #expect(await get("/livez") == .plain("live\n"))
+        await expectEqual(get("/livez"), .plain("live\n"))
         view.reasonToRestart = "the log failed"
         let response = await get("/livez")
         #expect(response.status == 503 && response.body.contains("the log failed"))
@@ -255,12 +260,12 @@ import Testing
     @Test func `before the node and after it nothing is ready, and all is alive`() async {
         let routes = AdminRoutes(token: nil)
         for _ in 0..<2 {
-            #expect(await get("/livez", from: routes).status == 200)
+            await expectEqual(get("/livez", from: routes).status, 200)
             for path in ["/readyz", "/metrics", "/admin/cluster/health"] {
-                #expect(await get(path, from: routes).status == 503)
+                await expectEqual(get(path, from: routes).status, 503)
             }
             routes.publish(view)
-            #expect(await get("/readyz", from: routes).status == 200)
+            await expectEqual(get("/readyz", from: routes).status, 200)
             routes.withdraw()
         }
     }
@@ -268,7 +273,7 @@ import Testing
     @Test func `metrics have the media type of their format`() async {
         view.metrics.counter("c_total", "C.").increment()
         let response = await get("/metrics")
-        #expect(response.contentType == "text/plain; version=0.0.4; charset=utf-8")
+        expectEqual(response.contentType, "text/plain; version=0.0.4; charset=utf-8")
         #expect(response.body.hasSuffix("c_total 1\n"))
     }
 }
@@ -277,15 +282,15 @@ import Testing
     private let secret = "0123456789abcdef"
 
     @Test func `what could be guessed or not be sent is not a token`() {
-        #expect(AdminToken("short") == nil)
-        #expect(AdminToken("0123456789abcde ") == nil)
-        #expect(AdminToken("0123456789abcdé") == nil)
-        #expect(AdminToken(String(repeating: "a", count: 1_025)) == nil)
+        expectNil(AdminToken("short"))
+        expectNil(AdminToken("0123456789abcde "))
+        expectNil(AdminToken("0123456789abcdé"))
+        expectNil(AdminToken(String(repeating: "a", count: 1_025)))
         #expect(AdminToken(secret) != nil)
     }
 
     @Test func `only the whole token admits`() throws {
-        let token = try #require(AdminToken(secret))
+        let token = try unwrap(AdminToken(secret))
         #expect(token.admits("Bearer \(secret)") && token.admits("bearer \(secret)"))
         let wrong = [
             nil, "", "Bearer", "Bearer ", secret, "Basic \(secret)", "Bearer \(secret)0",
@@ -307,7 +312,7 @@ import Testing
                 )
                 var isRefused = false
                 if case .now(let response) = reply { isRefused = response.status == 401 }
-                #expect(isRefused == (given == nil && closed.contains(path)), "\(path)")
+                expectEqual(isRefused, (given == nil && closed.contains(path)), "\(path)")
             }
         }
     }

@@ -2,6 +2,7 @@ import Admin
 import Bytes
 import Platform
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import AdminHTTP
@@ -60,8 +61,8 @@ import Testing
         let one = "GET /admin/cluster/members HTTP/1.1\r\nHost: localhost\r\n\r\n"
         let last = "GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
         let response = try await exchange(one + one + last, with: server)
-        #expect(response.split(separator: "HTTP/1.1 200 OK").count == 3)
-        #expect(response.split(separator: "\"cluster_id\"").count == 3)
+        expectEqual(response.split(separator: "HTTP/1.1 200 OK").count, 3)
+        expectEqual(response.split(separator: "\"cluster_id\"").count, 3)
         #expect(response.hasSuffix("\r\nlive\n"))
     }
 
@@ -71,7 +72,7 @@ import Testing
         let path = "/admin/cluster/transfer-leader/my%2Dtopic/0/1?x=y"
         let response = try await get(path, method: "POST", with: server)
         #expect(response.hasPrefix("HTTP/1.1 200 OK\r\n"))
-        #expect(view.asked == "my-topic 0 1")
+        expectEqual(view.asked, "my-topic 0 1")
     }
 
     @Test func `a response that does not come in time is a 503, and a late one is dropped`()
@@ -219,7 +220,7 @@ import Testing
                 platform: Self.platform
             )
         }
-        #expect(failure.map { "\($0)" } == "\(server.address): Address already in use")
+        expectEqual(failure.map { "\($0)" }, "\(server.address): Address already in use")
     }
 
     @Test func `a host that does not exist says so`() {
@@ -231,7 +232,7 @@ import Testing
                 platform: Self.platform
             )
         }
-        #expect(failure?.address.host == "no.such.host.invalid")
+        expectEqual(failure?.address.host, "no.such.host.invalid")
     }
 }
 

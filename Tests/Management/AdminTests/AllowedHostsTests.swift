@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Admin
@@ -19,7 +20,7 @@ import Testing
         "NODE1.example:80",
     ])
     func `addresses, localhost and configured names are served`(_ host: String?) {
-        #expect(status(host, allowed: ["node1.Example:9644"]) == 200)
+        expectEqual(status(host, allowed: ["node1.Example:9644"]), 200)
     }
 
     @Test(arguments: [
@@ -28,11 +29,11 @@ import Testing
         "1.2.3.4.5",
     ])
     func `other names are refused`(_ host: String) {
-        #expect(status(host, allowed: ["node1.example"]) == 403)
+        expectEqual(status(host, allowed: ["node1.example"]), 403)
     }
 
     @Test func `a token or a star lets every name in`() {
-        #expect(status("page.example", token: "0123456789abcdef") == 200)
-        #expect(status("page.example", allowed: ["*"]) == 200)
+        expectEqual(status("page.example", token: "0123456789abcdef"), 200)
+        expectEqual(status("page.example", allowed: ["*"]), 200)
     }
 }

@@ -2,6 +2,7 @@ import Authentication
 import Cryptography
 import Platform
 import Security
+import TestSupport
 import Testing
 
 @testable import Admin
@@ -29,7 +30,7 @@ struct ConsoleSessionsTests {
 
     @Test func `a changed password ends a session for good`() {
         let secrets = begin("a", at: 0)
-        #expect(sessions.use(secrets, now: 1) { _ in [8] } == nil)
+        expectNil(sessions.use(secrets, now: 1) { _ in [8] })
         #expect(!isValid(secrets, at: 2))
     }
 
@@ -37,12 +38,12 @@ struct ConsoleSessionsTests {
         let other = begin("other", at: 0)
         let own = (1...ConsoleSessions.limitPerPrincipal + 1).map { begin("a", at: Int64($0)) }
         #expect(isValid(other, at: 100))
-        #expect(own.indices.filter { !isValid(own[$0], at: 100) } == [0])
+        expectEqual(own.indices.filter { !isValid(own[$0], at: 100) }, [0])
     }
 
     @Test func `at the limit the session that was used longest ago ends`() {
         let all = (0...ConsoleSessions.limit).map { begin("user\($0)", at: Int64($0)) }
-        #expect(all.indices.filter { !isValid(all[$0], at: 2_000) } == [0])
-        #expect(Set(all.flatMap { [$0.cookie, $0.key] }).count == 2 * all.count)
+        expectEqual(all.indices.filter { !isValid(all[$0], at: 2_000) }, [0])
+        expectEqual(Set(all.flatMap { [$0.cookie, $0.key] }).count, 2 * all.count)
     }
 }

@@ -1,5 +1,6 @@
 import Platform
 import Security
+import TestSupport
 import Testing
 
 @testable import Admin
@@ -38,7 +39,7 @@ import Testing
             "nodes 2 and 3 are down", "1 partition has no leader: t",
             "2 partitions are under-replicated: t, __consumer_offsets",
         ]
-        #expect(found == [expected])
+        expectEqual(found, [expected])
     }
 
     @Test func `what a stopped node does not explain is an issue of its own`() {
@@ -52,7 +53,7 @@ import Testing
             ["node 3 is down", "1 partition is under-replicated: t"],
             ["node 2 is up, but has not caught up", "1 partition is under-replicated: t"],
         ]
-        #expect(found == expected)
+        expectEqual(found, expected)
     }
 
     @Test func `a full disk explains its replicas and its log`() {
@@ -60,8 +61,8 @@ import Testing
             .diskFull(node: 1), .logFull(node: 1),
             .underReplicated(topic: "t", partition: 0, missing: [1]),
         ])
-        #expect(found.map(\.first) == ["the disk of node 1 is full"])
-        #expect(found.map(\.count) == [3])
+        expectEqual(found.map(\.first), ["the disk of node 1 is full"])
+        expectEqual(found.map(\.count), [3])
     }
 
     @Test func `an offline replica explains its partition`() {
@@ -74,7 +75,7 @@ import Testing
             "node 3 has replicas that failed or could not be started",
             "1 partition has no leader: t", "1 replica is offline: t-0",
         ]
-        #expect(found == [expected])
+        expectEqual(found, [expected])
     }
 
     @Test func `the reports about one link are one issue, and equal ones are one line`() {
@@ -86,6 +87,6 @@ import Testing
         let expected = [
             ["link a has failed topics", "nodes 1 and 2: link a: x"], ["node 1: link b: y"],
         ]
-        #expect(found == expected)
+        expectEqual(found, expected)
     }
 }

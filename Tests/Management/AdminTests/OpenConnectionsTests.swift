@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import AdminHTTP
@@ -10,7 +11,7 @@ import Testing
         closed += [connections.accept(3), connections.accept(4)]
         connections.remove(3)
         closed.append(connections.accept(5))
-        #expect(closed == [[], [], [2], [1], []])
+        expectEqual(closed, [[], [], [2], [1], []])
     }
 
     @Test func `not one that waits for the node, until it has its response`() {
@@ -22,7 +23,7 @@ import Testing
         connections.respond(1)
         closed.append(connections.accept(4))
         #expect(first && !second)
-        #expect(closed == [[], [], [2], [3, 1]])
+        expectEqual(closed, [[], [], [2], [3, 1]])
     }
 
     @Test func `more requests may wait for the node than connections for their client`() {
@@ -30,6 +31,6 @@ import Testing
         let waits = [Int32(1), 2, 3].map {
             connections.accept($0).isEmpty && connections.waitForNode($0)
         }
-        #expect(waits == [true, true, false])
+        expectEqual(waits, [true, true, false])
     }
 }

@@ -1,5 +1,6 @@
 import Security
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Admin
@@ -69,32 +70,33 @@ private struct EchoingRegistry: RegistryBackend {
     }
 
     @Test func `is decided by the header, and without one by the certificate`() async {
-        #expect(await logIn(certificate: 1) == "User:machine")
-        #expect(await logIn("bearer  good", certificate: 1) == "User:app")
-        #expect(await logIn("Bearer \(Self.adminToken)", certificate: 1) == "Token:admin")
-        #expect(await logIn("Basic dTpwYXNzOndvcmQ=", certificate: 2) == "User:u")
+        await expectEqual(logIn(certificate: 1), "User:machine")
+        await expectEqual(logIn("bearer  good", certificate: 1), "User:app")
+        await expectEqual(logIn("Bearer \(Self.adminToken)", certificate: 1), "Token:admin")
+        await expectEqual(logIn("Basic dTpwYXNzOndvcmQ=", certificate: 2), "User:u")
         #expect(access.events.isEmpty)
-        #expect(await logIn("Bearer bad", certificate: 1) == "401")
+        await expectEqual(logIn("Bearer bad", certificate: 1), "401")
     }
 
     @Test func `that fails is delayed and audited`() async {
-        #expect(await logIn("Bearer bad") == "401")
-        #expect(await logIn("Bearer") == "401")
-        #expect(await logIn(certificate: 2) == "401")
+        await expectEqual(logIn("Bearer bad"), "401")
+        await expectEqual(logIn("Bearer"), "401")
+        await expectEqual(logIn(certificate: 2), "401")
         let delays = access.delays.load(ordering: .relaxed)
-        #expect(delays == 3 && access.events.count == 3)
+        expectEqual(delays, 3)
+        expectEqual(access.events.count, 3)
     }
 
     @Test func `that cannot be checked is not called wrong`() async {
-        #expect(await logIn("Bearer later") == "503")
+        await expectEqual(logIn("Bearer later"), "503")
         #expect(access.events.isEmpty)
     }
 
     @Test func `is anonymous only where a listener admits that`() async {
-        #expect(await logIn() == "401")
-        #expect(await logIn(certificate: 2, users: .optional) == "User:ANONYMOUS")
-        #expect(await logIn(certificate: 1, users: .optional) == "User:machine")
-        #expect(await logIn("Bearer bad", users: .optional) == "401")
+        await expectEqual(logIn(), "401")
+        await expectEqual(logIn(certificate: 2, users: .optional), "User:ANONYMOUS")
+        await expectEqual(logIn(certificate: 1, users: .optional), "User:machine")
+        await expectEqual(logIn("Bearer bad", users: .optional), "401")
     }
 
     @Test func `waits behind a few of its address, up to a limit, and never behind others`() async {
@@ -114,20 +116,20 @@ private struct EchoingRegistry: RegistryBackend {
                 }
             }
             let first = await group.next()
-            #expect(first == .unavailable(reason: "96 logins of this address are waiting"))
-            #expect(await queue.run(for: "b") { accepted } == accepted)
+            expectEqual(first, .unavailable(reason: "96 logins of this address are waiting"))
+            await expectEqual(queue.run(for: "b") { accepted }, accepted)
             let running = started.count.withLock { $0 }
             #expect(running <= LoginQueue.runningPerHost)
             opening.finish()
-            for await result in group { #expect(result == accepted) }
+            for await result in group { expectEqual(result, accepted) }
         }
         let total = started.count.withLock { $0 }
-        #expect(total == LoginQueue.limitPerHost)
+        expectEqual(total, LoginQueue.limitPerHost)
     }
 
     @Test func `takes nothing that no listener takes`() async {
         let none = ScriptedLogins(takesTokens: false, takesCertificates: false)
-        #expect(await logIn("Bearer good", none) == "401")
-        #expect(await logIn(certificate: 1, none) == "401")
+        await expectEqual(logIn("Bearer good", none), "401")
+        await expectEqual(logIn(certificate: 1, none), "401")
     }
 }

@@ -1,6 +1,7 @@
 import Platform
 import Security
 import ServerDefaults
+import TestSupport
 import Testing
 
 @testable import Configuration
@@ -18,17 +19,18 @@ import Testing
             try Parsed(node + " --peers 2@b:1,3@c:1", toml: "peers = ['4@d:1']"),
         ]
         for parsed in ways {
-            #expect(
-                parsed.cluster?.peers.map { "\($0.id)@\($0.raftAddress)" } == ["2@b:1", "3@c:1"]
+            expectEqual(
+                parsed.cluster?.peers.map { "\($0.id)@\($0.raftAddress)" },
+                ["2@b:1", "3@c:1"]
             )
         }
     }
 
     @Test func `an array is one value only when it has one`() throws {
-        #expect(try Parsed(toml: "log.dirs = ['/a']").server.dataDirectory == "/a")
-        #expect(
-            Parsed.refusal { try Parsed(toml: "log.dirs = ['/a', '/b', '/c']") }
-                == "c.toml:1: log.dirs is an array; expected one value"
+        try expectEqual(Parsed(toml: "log.dirs = ['/a']").server.dataDirectory, "/a")
+        expectEqual(
+            Parsed.refusal { try Parsed(toml: "log.dirs = ['/a', '/b', '/c']") },
+            "c.toml:1: log.dirs is an array; expected one value"
         )
     }
 
@@ -46,7 +48,7 @@ import Testing
             environment: ["HOME": "/h", "CHRONIK_CONFIG": "~/c.toml\r"],
             files: ["/h/c.toml": "admin.token.file = '~/t'", "/h/t": "0123456789abcdef"]
         )
-        #expect(parsed.server.adminTokenFile == "/h/t")
+        expectEqual(parsed.server.adminTokenFile, "/h/t")
     }
 
     @Test(arguments: ["~/d", "~other/d", "$DATA/d", "/srv/${NAME}", "/a\nb"])
@@ -65,13 +67,13 @@ import Testing
             environment: ["HOME": "/h", "CHRONIK_DATA_DIR": text],
             files: [text + "/meta.properties": "version=1"]
         )
-        #expect(parsed.server.dataDirectory == text)
-        #expect(parsed.warnings.count == 1)
+        expectEqual(parsed.server.dataDirectory, text)
+        expectEqual(parsed.warnings.count, 1)
     }
 
     @Test func `addresses are trimmed, and refused with anything else in them`() throws {
         let parsed = try Parsed(toml: "advertised.addr = ' localhost:9092\t'")
-        #expect(parsed.server.advertisedAddress == SocketAddress(host: "localhost", port: 9092))
+        expectEqual(parsed.server.advertisedAddress, SocketAddress(host: "localhost", port: 9092))
         for text in ["local host:1", "a,b:1", "\"a:1", "http://a:1", "me@a:1", "[]:1"] {
             #expect(Parsed.refusal { try Parsed(toml: "advertised.addr = '\(text)'") } != "")
         }
@@ -79,11 +81,11 @@ import Testing
 
     @Test func `an advertised port of 0 is the port that is listened on`() throws {
         let fixed = try Parsed("standalone --listen-addr :7 --advertised-addr broker1:0").server
-        #expect(fixed.advertisedAddress == SocketAddress(host: "broker1", port: 7))
+        expectEqual(fixed.advertisedAddress, SocketAddress(host: "broker1", port: 7))
         let free = try Parsed("standalone --listen-addr :0 --advertised-addr broker1:0").server
         var bound = free.listeners[0]
         bound.address.port = 4711
-        #expect("\(bound.advertisedAddress)" == "broker1:4711")
+        expectEqual("\(bound.advertisedAddress)", "broker1:4711")
     }
 
     @Test func `every alias is a variable and an option`() throws {
@@ -92,12 +94,14 @@ import Testing
             "CHRONIK_ADVERTISED_LISTENERS": "plaintext://kafka:9092",
         ]
         let server = try Parsed("standalone --log-dirs /a", environment: environment).server
-        #expect(server.nodeID == 2 && server.dataDirectory == "/a")
-        #expect(server.advertisedAddress == SocketAddress(host: "kafka", port: 9092))
-        #expect(
+        expectEqual(server.nodeID, 2)
+        expectEqual(server.dataDirectory, "/a")
+        expectEqual(server.advertisedAddress, SocketAddress(host: "kafka", port: 9092))
+        expectEqual(
             Parsed.refusal {
                 try Parsed(environment: ["CHRONIK_BROKER_ID": "2", "CHRONIK_NODE_ID": "3"])
-            } == "CHRONIK_NODE_ID was already set by CHRONIK_BROKER_ID"
+            },
+            "CHRONIK_NODE_ID was already set by CHRONIK_BROKER_ID"
         )
     }
 
@@ -115,9 +119,10 @@ import Testing
             "standalone --log-roll-hours 500ms --offsets-retention-minutes 90s",
             toml: "[log.retention]\nhours = '90m'"
         ).server
-        #expect(server.retentionMilliseconds == 5_400_000 && server.segmentMilliseconds == 500)
-        #expect(server.groups.offsetsRetention == 90_000)
-        #expect(server.given["log.retention.ms"] == "5400000")
+        expectEqual(server.retentionMilliseconds, 5_400_000)
+        expectEqual(server.segmentMilliseconds, 500)
+        expectEqual(server.groups.offsetsRetention, 90_000)
+        expectEqual(server.given["log.retention.ms"], "5400000")
         #expect(Parsed.refusal { try Parsed("standalone --log-roll-hours 0") } != "")
     }
 
@@ -136,7 +141,8 @@ import Testing
             server.logLevel == .warning && server.logFormat == .json
                 && !server.broker.autoCreateTopics
         )
-        #expect(server.timestampType == "LogAppendTime" && server.adminAddress == AdminAddress.none)
+        expectEqual(server.timestampType, "LogAppendTime")
+        expectEqual(server.adminAddress, AdminAddress.none)
         #expect(server.cluster.transport == .grpc && !server.cluster.producesAreProxied)
     }
 
@@ -148,8 +154,9 @@ import Testing
         for level in good + bad {
             let command =
                 "standalone --compression-type \(codec) --compression-\(codec)-level \(level)"
-            #expect(
-                Parsed.refusal { try Parsed(command) }.isEmpty == good.contains(level),
+            expectEqual(
+                Parsed.refusal { try Parsed(command) }.isEmpty,
+                good.contains(level),
                 "\(level)"
             )
         }
@@ -165,16 +172,17 @@ import Testing
 
     @Test func `memory that is set stays, with a warning when it cannot fit`() throws {
         let parsed = try Parsed("standalone --memory-bytes 2Gi", memoryLimit: 1 << 30)
-        #expect(parsed.server.broker.memoryBytes == 2 << 30)
-        #expect(parsed.warnings.first?.hasPrefix("memory.bytes is 2GiB and the cgroup") == true)
+        expectEqual(parsed.server.broker.memoryBytes, 2 << 30)
+        expectEqual(parsed.warnings.first?.hasPrefix("memory.bytes is 2GiB and the cgroup"), true)
     }
 
     @Test func `the admin server knows the node's names`() throws {
         let names = try Parsed(
             "standalone --advertised-addr kafka:1 --admin-allowed-hosts a --admin-allowed-hosts b,c"
         ).server.adminHostNames
-        #expect(
-            Set(names) == ["127.0.0.1", "kafka", "a", "b", "c", ServerConfiguration.machineName()]
+        expectEqual(
+            Set(names),
+            ["127.0.0.1", "kafka", "a", "b", "c", ServerConfiguration.machineName()]
         )
     }
 }

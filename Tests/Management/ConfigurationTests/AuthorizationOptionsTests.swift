@@ -1,5 +1,6 @@
 import Security
 import ServerDefaults
+import TestSupport
 import Testing
 
 @testable import Configuration
@@ -9,7 +10,7 @@ import Testing
         let server = try Parsed(
             properties: "authorization.enable=true\nsuper.users= User:a ;User:CN=b,O=c;"
         ).server
-        #expect(server.authorization.superUsers == ["a", "CN=b,O=c"].map(Principal.init(user:)))
+        expectEqual(server.authorization.superUsers, ["a", "CN=b,O=c"].map(Principal.init(user:)))
         #expect(server.authorization.warnings == [] && server.authenticationIsOn)
     }
 

@@ -1,5 +1,6 @@
 import Platform
 import Security
+import TestSupport
 import Testing
 
 @testable import Configuration
@@ -92,22 +93,24 @@ private let threeNodes = """
             "--data-dir",
             "/var/lib/chronik"
         )
-        #expect(given.nodeID == 1 && given.name == "chronik")
-        #expect(given.nodes.map(\.id) == [1, 2, 3])
-        #expect(
-            given.nodes.map { "\($0.raftAddress)" } == ["node1:5001", "node2:5001", "node3:5001"]
+        expectEqual(given.nodeID, 1)
+        expectEqual(given.name, "chronik")
+        expectEqual(given.nodes.map(\.id), [1, 2, 3])
+        expectEqual(
+            given.nodes.map { "\($0.raftAddress)" },
+            ["node1:5001", "node2:5001", "node3:5001"]
         )
-        #expect(given.peers.map(\.id) == [2, 3])
-        #expect("\(given.raftListenAddress)" == "0.0.0.0:5001")
-        #expect("\(given.raftAdvertisedAddress)" == "node1:5001")
-        #expect("\(given.kafkaListenAddress)" == "0.0.0.0:9092")
-        #expect(given.server.dataDirectory == "/var/lib/chronik")
-        #expect(given.defaultReplicationFactor == 3 && given.minInSyncReplicas == 2)
-        #expect(
-            given.server.cluster.transport == .framed
-                && given.server.cluster.metadataAcks == .quorum && given.tls == nil
-        )
-        #expect(given.server.cluster.snapshotBytesPerSecond == 100 << 20)
+        expectEqual(given.peers.map(\.id), [2, 3])
+        expectEqual("\(given.raftListenAddress)", "0.0.0.0:5001")
+        expectEqual("\(given.raftAdvertisedAddress)", "node1:5001")
+        expectEqual("\(given.kafkaListenAddress)", "0.0.0.0:9092")
+        expectEqual(given.server.dataDirectory, "/var/lib/chronik")
+        expectEqual(given.defaultReplicationFactor, 3)
+        expectEqual(given.minInSyncReplicas, 2)
+        expectEqual(given.server.cluster.transport, .framed)
+        expectEqual(given.server.cluster.metadataAcks, .quorum)
+        expectNil(given.tls)
+        expectEqual(given.server.cluster.snapshotBytesPerSecond, 100 << 20)
     }
 
     @Test func `the older spelling says the same`() throws {
@@ -125,8 +128,9 @@ private let threeNodes = """
             "--listen-addr=:9092",
             "--seed-nodes=2@b:5001,3@c:5001"
         )
-        #expect(new.nodes == old.nodes && new.raftListenAddress == old.raftListenAddress)
-        #expect(errors("cluster", "--node-id=1", "--seed-nodes=b:5001").count == 1)
+        expectEqual(new.nodes, old.nodes)
+        expectEqual(new.raftListenAddress, old.raftListenAddress)
+        expectEqual(errors("cluster", "--node-id=1", "--seed-nodes=b:5001").count, 1)
     }
 
     @Test func `a list of peers may name this node`() throws {
@@ -137,9 +141,9 @@ private let threeNodes = """
             "--listen-addr=:9092",
             "--peers=1@a:5001,2@b:5001,3@c:5001"
         )
-        #expect(given.nodes.count == 3)
-        #expect("\(given.raftAdvertisedAddress)" == "b:5001")
-        #expect("\(given.raftListenAddress)" == "0.0.0.0:5001")
+        expectEqual(given.nodes.count, 3)
+        expectEqual("\(given.raftAdvertisedAddress)", "b:5001")
+        expectEqual("\(given.raftListenAddress)", "0.0.0.0:5001")
     }
 
     @Test func `three nodes on one machine need no name of it`() throws {
@@ -149,40 +153,42 @@ private let threeNodes = """
             "--raft-addr=0.0.0.0:5001",
             "--peers=2@127.0.0.1:5002,3@localhost:5003"
         )
-        #expect("\(given.raftAdvertisedAddress)" == "127.0.0.1:5001")
+        expectEqual("\(given.raftAdvertisedAddress)", "127.0.0.1:5001")
         #expect(warnings.count == 1 && warnings[0].contains(": raft.addr 0.0.0.0:5001; "))
     }
 
     @Test(arguments: ["cluster", "start"])
     func `one file configures all nodes`(_ command: String) throws {
         let (given, _) = try cluster(command, file: threeNodes)
-        #expect(given.name == "trial" && given.nodeID == 2 && given.rack == "b")
-        #expect("\(given.kafkaListenAddress)" == "0.0.0.0:9092")
-        #expect(
-            "\(given.server.listeners[0].advertisedAddress)" == "node2:9093"
-        )
-        #expect("\(given.raftListenAddress)" == "0.0.0.0:5001")
-        #expect("\(given.raftAdvertisedAddress)" == "node2:5002")
-        #expect(
+        expectEqual(given.name, "trial")
+        expectEqual(given.nodeID, 2)
+        expectEqual(given.rack, "b")
+        expectEqual("\(given.kafkaListenAddress)", "0.0.0.0:9092")
+        expectEqual("\(given.server.listeners[0].advertisedAddress)", "node2:9093")
+        expectEqual("\(given.raftListenAddress)", "0.0.0.0:5001")
+        expectEqual("\(given.raftAdvertisedAddress)", "node2:5002")
+        expectEqual(
             given.nodes.map {
                 "\($0.id) \($0.raftAddress) \($0.kafkaAddress.map { "\($0)" } ?? "")"
-            }
-                == [
-                    "1 node1:5001 node1:9092", "2 node2:5002 node2:9093", "3 node3:5001 node3:9092",
-                ]
+            },
+            [
+                "1 node1:5001 node1:9092", "2 node2:5002 node2:9093", "3 node3:5001 node3:9092",
+            ]
         )
-        #expect(given.nodes.map(\.rack) == ["a", "b", nil])
+        expectEqual(given.nodes.map(\.rack), ["a", "b", nil])
     }
 
     @Test func `one file serves every node`() throws {
         let (byOption, _) = try cluster("start", "--node-id", "1", file: threeNodes)
-        #expect("\(byOption.kafkaListenAddress)" == "node1:9092" && byOption.rack == "a")
+        expectEqual("\(byOption.kafkaListenAddress)", "node1:9092")
+        expectEqual(byOption.rack, "a")
         let (byVariable, _) = try cluster(
             "start",
             environment: ["CHRONIK_NODE_ID": "3"],
             file: threeNodes
         )
-        #expect("\(byVariable.raftListenAddress)" == "node3:5001" && byVariable.rack == nil)
+        expectEqual("\(byVariable.raftListenAddress)", "node3:5001")
+        expectNil(byVariable.rack)
     }
 
     @Test func `a node's own settings are stronger than its entry`() throws {
@@ -193,10 +199,11 @@ private let threeNodes = """
             environment: ["CHRONIK_LISTEN_ADDR": "10.0.0.1:3", "CHRONIK_BROKER_RACK": "z"],
             file: threeNodes
         )
-        #expect("\(given.kafkaListenAddress)" == "10.0.0.1:3" && given.rack == "z")
-        #expect(given.server.advertisedAddress?.host == "far")
-        #expect("\(given.raftListenAddress)" == "10.0.0.1:2")
-        #expect("\(given.raftAdvertisedAddress)" == "node2:5002")
+        expectEqual("\(given.kafkaListenAddress)", "10.0.0.1:3")
+        expectEqual(given.rack, "z")
+        expectEqual(given.server.advertisedAddress?.host, "far")
+        expectEqual("\(given.raftListenAddress)", "10.0.0.1:2")
+        expectEqual("\(given.raftAdvertisedAddress)", "node2:5002")
         #expect(given.nodes[1].kafkaAddress?.host == "far" && given.nodes[1].rack == "z")
     }
 
@@ -204,7 +211,7 @@ private let threeNodes = """
         guard case .standalone(let given, _) = try parse(["start", "--node-id=7"]) else {
             throw ConfigurationError("no configuration")
         }
-        #expect(given.nodeID == 7)
+        expectEqual(given.nodeID, 7)
     }
 
     @Test func `metadata acks have an older variable`() throws {
@@ -218,10 +225,10 @@ private let threeNodes = """
             else { throw ConfigurationError("no cluster") }
             return given.server.cluster.metadataAcks
         }
-        #expect(try acks(["CHRONIK_USE_METADATA_WAL": "true"]) == .leader)
-        #expect(try acks(["CHRONIK_USE_METADATA_WAL": "false"]) == .quorum)
+        try expectEqual(acks(["CHRONIK_USE_METADATA_WAL": "true"]), .leader)
+        try expectEqual(acks(["CHRONIK_USE_METADATA_WAL": "false"]), .quorum)
         let both = ["CHRONIK_USE_METADATA_WAL": "true", "CHRONIK_METADATA_ACKS": "leader"]
-        #expect(try acks(both) == .leader)
+        try expectEqual(acks(both), .leader)
         #expect(throws: ConfigurationError.self) {
             _ = try acks(["CHRONIK_USE_METADATA_WAL": "true", "CHRONIK_METADATA_ACKS": "quorum"])
         }
@@ -246,8 +253,9 @@ private let threeNodes = """
         }
         let (again, _) = try cluster("start", file: text)
         let (first, _) = try cluster("start", "--raft-transport=grpc", file: threeNodes)
-        #expect(again.nodes == first.nodes && again.server.cluster.transport == .grpc)
-        #expect(again.raftListenAddress == first.raftListenAddress)
+        expectEqual(again.nodes, first.nodes)
+        expectEqual(again.server.cluster.transport, .grpc)
+        expectEqual(again.raftListenAddress, first.raftListenAddress)
     }
 }
 
@@ -255,100 +263,112 @@ private let threeNodes = """
     private let basic = "--peers=2@node2:5001,3@node3:5001"
 
     @Test func `a node needs an id and others`() {
-        #expect(
-            errors("cluster", basic, "--raft-addr=a:1") == [
+        expectEqual(
+            errors("cluster", basic, "--raft-addr=a:1"),
+            [
                 "node.id is not set; give each node its own with --node-id or in the file"
             ]
         )
-        #expect(
-            errors("cluster", "--node-id=0", basic, "--raft-addr=a:1", "--listen-addr=a:2") == []
+        expectEqual(
+            errors("cluster", "--node-id=0", basic, "--raft-addr=a:1", "--listen-addr=a:2"),
+            []
         )
-        #expect(
-            errors("cluster", "--node-id=1") == [
+        expectEqual(
+            errors("cluster", "--node-id=1"),
+            [
                 "no other node is given; expected --peers 2@node2:5001,3@node3:5001, or [[nodes]] "
                     + "in the file"
             ]
         )
-        #expect(
-            errors("cluster", "--node-id=1", basic) == [
+        expectEqual(
+            errors("cluster", "--node-id=1", basic),
+            [
                 "raft.addr is not set; the other nodes connect to it"
             ]
         )
     }
 
     @Test func `a node must be one of the nodes`() {
-        #expect(
-            errors("start", "--node-id", "4", file: threeNodes) == [
+        expectEqual(
+            errors("start", "--node-id", "4", file: threeNodes),
+            [
                 "node.id is 4 (--node-id), and the nodes are 1, 2, 3; this node must be one of them"
             ]
         )
     }
 
     @Test func `ids and addresses are each one node's`() {
-        #expect(
+        expectEqual(
             errors(
                 "cluster",
                 "--node-id=1",
                 "--raft-addr=a:1",
                 "--listen-addr=:2",
                 "--peers=2@b:1,2@c:1,3@b:1"
-            ) == [
+            ),
+            [
                 "two nodes have the id 2: b:1 and c:1; each needs its own",
                 "nodes 2 and 3 have the same raft address b:1",
             ]
         )
         let twice = threeNodes.replacing("node3:9092", with: "node1:9092")
-        #expect(
-            errors("start", file: twice) == [
+        expectEqual(
+            errors("start", file: twice),
+            [
                 "nodes 1 and 3 have the same kafka address node1:9092"
             ]
         )
         let same = threeNodes.replacing("node3:9092", with: "node3:5001")
-        #expect(
-            errors("start", file: same) == [
+        expectEqual(
+            errors("start", file: same),
+            [
                 "node 3 has node3:5001 for clients and for nodes; expected two ports"
             ]
         )
     }
 
     @Test func `nodes are given once`() {
-        #expect(
-            errors("start", "--peers=1@a:1", file: threeNodes) == [
+        expectEqual(
+            errors("start", "--peers=1@a:1", file: threeNodes),
+            [
                 "the nodes are given twice: peers (--peers) and [[nodes]] (c.toml:5); keep one of them"
             ]
         )
     }
 
     @Test func `addresses must be such that others can connect`() {
-        #expect(
-            errors("cluster", "--node-id=1", "--raft-addr=127.0.0.1:5001", basic) == [
+        expectEqual(
+            errors("cluster", "--node-id=1", "--raft-addr=127.0.0.1:5001", basic),
+            [
                 "node 1 is at 127.0.0.1:5001, which other machines cannot connect to, and not all "
                     + "nodes are on this machine"
             ]
         )
         let wildcard = threeNodes.replacing("advertised_raft_addr = \"node2:5002\"\n", with: "")
-        #expect(
-            errors("start", file: wildcard) == [
+        expectEqual(
+            errors("start", file: wildcard),
+            [
                 "c.toml:13: raft_addr is 0.0.0.0:5001, which nobody can connect to; add "
                     + "advertised_raft_addr"
             ]
         )
-        #expect(errors("cluster", "--node-id=1", "--raft-addr=a:1", "--peers=2@b:0").count == 1)
-        #expect(errors("cluster", "--node-id=1", "--raft-addr=a:1", "--peers=2@:1").count == 1)
-        #expect(
-            errors("cluster", "--node-id=1", "--raft-addr=:0", "--listen-addr=:2", basic).count
-                == 1
+        expectEqual(errors("cluster", "--node-id=1", "--raft-addr=a:1", "--peers=2@b:0").count, 1)
+        expectEqual(errors("cluster", "--node-id=1", "--raft-addr=a:1", "--peers=2@:1").count, 1)
+        expectEqual(
+            errors("cluster", "--node-id=1", "--raft-addr=:0", "--listen-addr=:2", basic).count,
+            1
         )
-        #expect(
-            errors("cluster", "--node-id=1", "--raft-addr=a:1", basic) == [
+        expectEqual(
+            errors("cluster", "--node-id=1", "--raft-addr=a:1", basic),
+            [
                 "listen.addr is 127.0.0.1:9092, which is advertised to clients on other machines; "
                     + "expected an address that they reach this machine by, as --listen-addr "
                     + "0.0.0.0:9092"
             ]
         )
-        #expect(
-            errors("cluster", "--node-id=1", "--raft-addr=:1", "--listen-addr=:1", basic).count
-                == 1
+        expectEqual(
+            errors("cluster", "--node-id=1", "--raft-addr=:1", "--listen-addr=:1", basic).count,
+            1
         )
     }
 
@@ -362,26 +382,29 @@ private let threeNodes = """
             [[nodes]]
             kafka_addr = "b:1"
             """
-        #expect(
-            errors("start", file: file) == [
+        expectEqual(
+            errors("start", file: file),
+            [
                 "c.toml:3: id is '-1'; expected a whole number 0 to 2147483647",
                 "c.toml:4: unknown key kafka_adr of a node; did you mean kafka_addr?",
                 "c.toml:5: raft_addr is 'a'; expected HOST:PORT, [IPV6]:PORT or :PORT",
             ]
         )
-        #expect(
-            errors("start", file: "node.id = 1\n[[nodes]]\nrack = 'a'") == [
+        expectEqual(
+            errors("start", file: "node.id = 1\n[[nodes]]\nrack = 'a'"),
+            [
                 "c.toml:3: a node without id", "c.toml:3: a node without kafka_addr",
                 "c.toml:3: a node without raft_addr",
             ]
         )
-        #expect(errors("start", file: "nodes = 3").count == 1)
+        expectEqual(errors("start", file: "nodes = 3").count, 1)
     }
 
     @Test func `numbers must fit each other`() {
         let factor = errors("start", "--default-replication-factor=4", file: threeNodes)
-        #expect(
-            factor == [
+        expectEqual(
+            factor,
+            [
                 "default.replication.factor is 4 (--default-replication-factor); expected at most 3, "
                     + "which is how many nodes there are"
             ]
@@ -392,21 +415,24 @@ private let threeNodes = """
             environment: ["CHRONIK_MIN_INSYNC_REPLICAS": "3"],
             file: threeNodes
         )
-        #expect(
-            least == [
+        expectEqual(
+            least,
+            [
                 "min.insync.replicas is 3 (environment CHRONIK_MIN_INSYNC_REPLICAS); expected at most "
                     + "default.replication.factor, which is 2"
             ]
         )
-        #expect(errors("start", "--raft-heartbeat-interval-ms=100", file: threeNodes).count == 1)
-        #expect(
-            errors("start", "--raft-snapshot-bytes-per-second=0", file: threeNodes).count == 1
+        expectEqual(errors("start", "--raft-heartbeat-interval-ms=100", file: threeNodes).count, 1)
+        expectEqual(
+            errors("start", "--raft-snapshot-bytes-per-second=0", file: threeNodes).count,
+            1
         )
     }
 
     @Test func `TLS needs all its files, and they must be there`() {
-        #expect(
-            errors("start", "--raft-tls-cert-file=cert", file: threeNodes) == [
+        expectEqual(
+            errors("start", "--raft-tls-cert-file=cert", file: threeNodes),
+            [
                 "TLS between nodes needs raft.tls.cert.file, raft.tls.key.file, raft.tls.ca.file; "
                     + "raft.tls.key.file and raft.tls.ca.file not set",
                 "raft.tls.cert.file: cert: missing",
@@ -419,8 +445,9 @@ private let threeNodes = """
             "--raft-tls-ca-file=ca",
             file: threeNodes
         )
-        #expect(
-            all == [
+        expectEqual(
+            all,
+            [
                 "raft.tls.cert.file: cert: missing", "raft.tls.key.file: key: missing",
                 "raft.tls.ca.file: ca: missing",
             ]
@@ -440,13 +467,13 @@ private let threeNodes = """
                     + "a standalone node does not use it"
             )
         )
-        #expect(found.count == 4, "\(found)")
+        expectEqual(found.count, 4, "\(found)")
     }
 
     @Test func `unknown variables name the nearest`() {
-        #expect(
-            errors("cluster", environment: ["CHRONIK_RAFT_ADRR": "a:1"]).first
-                == "unknown environment variable CHRONIK_RAFT_ADRR; did you mean CHRONIK_RAFT_ADDR?"
+        expectEqual(
+            errors("cluster", environment: ["CHRONIK_RAFT_ADRR": "a:1"]).first,
+            "unknown environment variable CHRONIK_RAFT_ADRR; did you mean CHRONIK_RAFT_ADDR?"
         )
     }
 
@@ -465,13 +492,13 @@ private let threeNodes = """
             "--raft-addr=127.0.0.1:1",
             "--peers=2@127.0.0.1:2,3@127.0.0.1:3,4@127.0.0.1:4"
         )
-        #expect(four.warnings == ["4 nodes survive the loss of 1, as 3 do; use an odd number"])
+        expectEqual(four.warnings, ["4 nodes survive the loss of 1, as 3 do; use an odd number"])
         let one = try cluster("cluster", "--node-id=1", "--peers=1@127.0.0.1:1")
-        #expect(one.warnings == ["a cluster of one node survives the loss of none"])
+        expectEqual(one.warnings, ["a cluster of one node survives the loss of none"])
         let open = try cluster("start", file: threeNodes)
-        #expect(open.warnings.count == 1)
+        expectEqual(open.warnings.count, 1)
         let leader = try cluster("start", "--metadata-acks=leader", file: threeNodes)
-        #expect(leader.warnings.count == 2)
+        expectEqual(leader.warnings.count, 2)
     }
 }
 
@@ -482,7 +509,7 @@ private let threeNodes = """
         ("127.0.0.1.example:1", false), ("127.evil:1", false), ("[::]:1", false),
     ])
     func `beyond this machine only with a token`(_ address: String, _ isLocal: Bool) throws {
-        #expect(errors("standalone", "--admin-addr", address).isEmpty == isLocal)
+        expectEqual(errors("standalone", "--admin-addr", address).isEmpty, isLocal)
         let arguments = ["standalone", "--admin-addr", address, "--admin-token-file", "t"]
         _ = try parse(arguments, files: ["t": "0123456789abcdef\n"])
     }
@@ -493,13 +520,13 @@ private let threeNodes = """
             guard case .standalone(let given, _) = invocation else { return nil }
             return try given.readAdminToken { _ in text }
         }
-        #expect(try token("0123456789abcdef\r\nmore") == "0123456789abcdef")
+        try expectEqual(token("0123456789abcdef\r\nmore"), "0123456789abcdef")
         for text in ["", "\n0123456789abcdef", "secretsecret", "0123456789abcde f"] {
             let error = #expect(throws: ConfigurationError.self) { _ = try token(text) }
-            #expect(error?.message.contains("is not a token") == true)
-            #expect(error?.message.contains("secret") == false)
+            expectEqual(error?.message.contains("is not a token"), true)
+            expectEqual(error?.message.contains("secret"), false)
         }
         let missing = errors("standalone", "--admin-token-file=t")
-        #expect(missing == ["admin.token.file: t: missing"])
+        expectEqual(missing, ["admin.token.file: t: missing"])
     }
 }

@@ -1,6 +1,7 @@
 import Platform
 import Security
 import ServerDefaults
+import TestSupport
 import Testing
 
 @testable import Configuration
@@ -63,7 +64,7 @@ private func errors(
 @Suite struct `The command line` {
     @Test func `nothing given is the defaults`() throws {
         let given = try configuration()
-        #expect("\(given.listenAddress)" == "127.0.0.1:9092")
+        expectEqual("\(given.listenAddress)", "127.0.0.1:9092")
         #expect(given.origins.isEmpty)
         #expect(given.given.isEmpty)
     }
@@ -80,11 +81,11 @@ private func errors(
             "--set",
             "num.partitions=4"
         )
-        #expect("\(given.listenAddress)" == "0.0.0.0:1")
-        #expect(given.dataDirectory == "/var/lib/chronik")
-        #expect(given.walProfile == "ultra")
-        #expect(given.advertisedAddress?.host == "kafka.example")
-        #expect(given.broker.defaultPartitions == 4)
+        expectEqual("\(given.listenAddress)", "0.0.0.0:1")
+        expectEqual(given.dataDirectory, "/var/lib/chronik")
+        expectEqual(given.walProfile, "ultra")
+        expectEqual(given.advertisedAddress?.host, "kafka.example")
+        expectEqual(given.broker.defaultPartitions, 4)
     }
 
     @Test func `the strongest layer wins`() throws {
@@ -98,17 +99,17 @@ private func errors(
             environment: environment,
             file: file
         )
-        #expect(given.broker.defaultPartitions == 2)
-        #expect(given.nodeID == 3)
-        #expect(given.broker.maxConnections == 4)
-        #expect(given.origins["num.partitions"] == .file("chronik.toml", line: 1))
-        #expect(given.origins["node.id"] == .environment("CHRONIK_NODE_ID"))
-        #expect(given.origins["max.connections"] == .option("--max-connections"))
+        expectEqual(given.broker.defaultPartitions, 2)
+        expectEqual(given.nodeID, 3)
+        expectEqual(given.broker.maxConnections, 4)
+        expectEqual(given.origins["num.partitions"], .file("chronik.toml", line: 1))
+        expectEqual(given.origins["node.id"], .environment("CHRONIK_NODE_ID"))
+        expectEqual(given.origins["max.connections"], .option("--max-connections"))
     }
 
     @Test func `the last of equal options wins`() throws {
-        #expect(try configuration("--node-id", "1", "--set", "node.id=2").nodeID == 2)
-        #expect(try configuration("--set", "node.id=2", "--node-id", "1").nodeID == 1)
+        try expectEqual(configuration("--node-id", "1", "--set", "node.id=2").nodeID, 2)
+        try expectEqual(configuration("--set", "node.id=2", "--node-id", "1").nodeID, 1)
     }
 
     @Test func `the environment names the file, an option another`() throws {
@@ -120,7 +121,7 @@ private func errors(
                 file: "node.id = 7"
             )
         else { throw ConfigurationError("no configuration") }
-        #expect(given.nodeID == 7)
+        expectEqual(given.nodeID, 7)
         let error = #expect(throws: ConfigurationError.self) {
             _ = try invoke(
                 "standalone",
@@ -130,23 +131,23 @@ private func errors(
                 file: "node.id = 7"
             )
         }
-        #expect(error?.message == "other.toml: No such file or directory")
+        expectEqual(error?.message, "other.toml: No such file or directory")
     }
 
     @Test func `a flag alone means true, and takes a boolean`() throws {
         #expect(try configuration("--unsafe-no-fsync").noFsync)
         #expect(try !configuration("--auto-create-topics-enable", "false").broker.autoCreateTopics)
         #expect(try !configuration("--auto-create-topics-enable=false").broker.autoCreateTopics)
-        #expect(errors("standalone", "--unsafe-no-fsync=maybe").count == 1)
+        expectEqual(errors("standalone", "--unsafe-no-fsync=maybe").count, 1)
     }
 
     @Test func `-1 is a value, another option is not`() throws {
-        #expect(try configuration("--log-retention-bytes", "-1").logRetentionBytes == -1)
-        #expect(
-            errors("standalone", "--data-dir", "--node-id", "1")
-                == ["--data-dir needs a value: --data-dir DIR"]
+        try expectEqual(configuration("--log-retention-bytes", "-1").logRetentionBytes, -1)
+        expectEqual(
+            errors("standalone", "--data-dir", "--node-id", "1"),
+            ["--data-dir needs a value: --data-dir DIR"]
         )
-        #expect(errors("standalone", "--config") == ["--config needs a value: --config FILE"])
+        expectEqual(errors("standalone", "--config"), ["--config needs a value: --config FILE"])
     }
 
     @Test func `help and version are results of parsing`() throws {
@@ -168,7 +169,7 @@ private func errors(
         guard case .print(let text) = try invoke("--version") else {
             throw ConfigurationError("unexpected result")
         }
-        #expect(text == "chronik-server 1.2.3\n")
+        expectEqual(text, "chronik-server 1.2.3\n")
     }
 
     @Test func `help names every setting with its default, in lines that fit`() throws {
@@ -202,8 +203,8 @@ private func errors(
         #expect(text.contains("wal.total.bytes = \"3GiB\"  # --wal-total-bytes\n"))
         #expect(text.contains("wal.profile = \"medium\"  # default\n"))
         let again = try configuration("--config", "chronik.toml", file: text)
-        #expect(again.dataDirectory == "/a \"b\"\\c")
-        #expect(again.walTotalBytes == 3 << 30)
+        expectEqual(again.dataDirectory, "/a \"b\"\\c")
+        expectEqual(again.walTotalBytes, 3 << 30)
     }
 }
 
@@ -217,28 +218,29 @@ private func errors(
         ("extra", "unexpected argument extra"),
     ])
     func `unknown flags name the nearest`(_ flag: String, _ failure: String) {
-        #expect(errors("standalone", flag) == [failure])
+        expectEqual(errors("standalone", flag), [failure])
     }
 
     @Test func `unknown commands name the nearest`() {
-        #expect(
-            errors("standalon") == ["unknown command standalon; did you mean standalone?"]
-        )
-        #expect(
-            errors() == [
+        expectEqual(errors("standalon"), ["unknown command standalon; did you mean standalone?"])
+        expectEqual(
+            errors(),
+            [
                 "no command given; expected chronik-server standalone, cluster or start, or --help"
             ]
         )
     }
 
     @Test func `unknown keys name the nearest, with file and line`() {
-        #expect(
-            errors("standalone", "--config", "c.toml", file: "[wal]\nprofle = 'low'") == [
+        expectEqual(
+            errors("standalone", "--config", "c.toml", file: "[wal]\nprofle = 'low'"),
+            [
                 "c.toml:2: unknown setting wal.profle; did you mean wal.profile?"
             ]
         )
-        #expect(
-            errors("standalone", "--set", "num.partition=3") == [
+        expectEqual(
+            errors("standalone", "--set", "num.partition=3"),
+            [
                 "--set num.partition=3: unknown setting num.partition; did you mean num.partitions?"
             ]
         )
@@ -252,7 +254,7 @@ private func errors(
             "CHRONIK_PORT_9092_TCP_PORT": "9092", "CHRONIK_PORT_9092_TCP_ADDR": "10.0.0.1",
             "CHRONIK_HEADLESS_SERVICE_HOST": "10.0.0.2",
         ]
-        #expect(errors("standalone", environment: environment) == [])
+        expectEqual(errors("standalone", environment: environment), [])
     }
 
     @Test(arguments: [
@@ -261,44 +263,50 @@ private func errors(
     func `a variable of the chronik command is ignored with a warning`(name: String) throws {
         guard case .standalone(_, let warnings) = try invoke("standalone", environment: [name: "x"])
         else { throw ConfigurationError("no configuration") }
-        #expect(warnings == ["\(name) is for the chronik command; the server ignores it"])
+        expectEqual(warnings, ["\(name) is for the chronik command; the server ignores it"])
     }
 
     @Test func `there is one directory`() {
-        #expect(
-            errors("standalone", "--set", "log.dirs=/a,/b") == [
+        expectEqual(
+            errors("standalone", "--set", "log.dirs=/a,/b"),
+            [
                 "--set log.dirs is '/a,/b'; expected one directory, since all partitions share one log"
             ]
         )
     }
 
     @Test func `unknown variables name the nearest`() {
-        #expect(
-            errors("standalone", environment: ["CHRONIK_DATADIR": "x", "OTHER_DATADIR": "x"]) == [
+        expectEqual(
+            errors("standalone", environment: ["CHRONIK_DATADIR": "x", "OTHER_DATADIR": "x"]),
+            [
                 "unknown environment variable CHRONIK_DATADIR; did you mean CHRONIK_DATA_DIR?"
             ]
         )
     }
 
     @Test func `bad values say what is allowed`() {
-        #expect(
-            errors("standalone", "--wal-profile", "fast") == [
+        expectEqual(
+            errors("standalone", "--wal-profile", "fast"),
+            [
                 "--wal-profile is 'fast'; expected one of low, medium, high, ultra"
             ]
         )
-        #expect(
-            errors("standalone", "--config", "c.toml", file: "\nnum.partitions = 0") == [
+        expectEqual(
+            errors("standalone", "--config", "c.toml", file: "\nnum.partitions = 0"),
+            [
                 "c.toml:2: num.partitions is '0'; expected a whole number 1 to 100000"
             ]
         )
-        #expect(
-            errors("standalone", environment: ["CHRONIK_WAL_FILE_BYTES": "1kb"]) == [
+        expectEqual(
+            errors("standalone", environment: ["CHRONIK_WAL_FILE_BYTES": "1kb"]),
+            [
                 "CHRONIK_WAL_FILE_BYTES is '1kb'; expected a size such as 65536, 64KiB or 1GiB, "
                     + "64KiB to 1GiB"
             ]
         )
-        #expect(
-            errors("standalone", "--set", "log.retention.hours=soon") == [
+        expectEqual(
+            errors("standalone", "--set", "log.retention.hours=soon"),
+            [
                 "--set log.retention.hours is 'soon'; expected a duration such as 500ms, 30s or 7d, "
                     + "or a number of hours, 0 to 2147483647h, or -1 for no limit"
             ]
@@ -315,12 +323,13 @@ private func errors(
             environment: ["CHRONIK_X": "1"],
             file: "a = 1\nb = 2"
         )
-        #expect(found.count == 5, "\(found)")
+        expectEqual(found.count, 5, "\(found)")
     }
 
     @Test func `a setting and its alias in one file contradict each other`() {
-        #expect(
-            errors("standalone", "--config", "c.toml", file: "node.id = 1\nbroker.id = 2") == [
+        expectEqual(
+            errors("standalone", "--config", "c.toml", file: "node.id = 1\nbroker.id = 2"),
+            [
                 "c.toml:2: broker.id was already set in line 1"
             ]
         )
@@ -339,7 +348,7 @@ private func errors(
                 version: "1"
             )
         }
-        #expect(error?.errors.count == 1, "\(arguments)")
+        expectEqual(error?.errors.count, 1, "\(arguments)")
     }
 }
 
@@ -356,24 +365,25 @@ private func errors(
                 log.segment.ms = 60000
                 """
         )
-        #expect("\(given.listenAddress)" == "0.0.0.0:9093")
-        #expect(given.advertisedAddress?.host == "broker.example")
-        #expect(given.dataDirectory == "/kafka")
-        #expect(given.nodeID == 4)
-        #expect(given.segmentMilliseconds == 60_000)
+        expectEqual("\(given.listenAddress)", "0.0.0.0:9093")
+        expectEqual(given.advertisedAddress?.host, "broker.example")
+        expectEqual(given.dataDirectory, "/kafka")
+        expectEqual(given.nodeID, 4)
+        expectEqual(given.segmentMilliseconds, 60_000)
     }
 
     @Test func `milliseconds win over minutes over hours`() throws {
         let hours = "--log-retention-hours=2h"
         let minutes = "--log-retention-minutes=3"
-        #expect(try configuration(hours).retentionMilliseconds == 7_200_000)
-        #expect(try configuration(hours, minutes).retentionMilliseconds == 180_000)
-        #expect(
-            try configuration("--log-retention-ms=5", hours, minutes).retentionMilliseconds == 5
+        try expectEqual(configuration(hours).retentionMilliseconds, 7_200_000)
+        try expectEqual(configuration(hours, minutes).retentionMilliseconds, 180_000)
+        try expectEqual(
+            configuration("--log-retention-ms=5", hours, minutes).retentionMilliseconds,
+            5
         )
-        #expect(try configuration("--log-retention-minutes=-1").retentionMilliseconds == -1)
-        #expect(try configuration("--log-retention-hours=-1").retentionMilliseconds == -1)
-        #expect(try configuration("--log-roll-hours=1").segmentMilliseconds == 3_600_000)
+        try expectEqual(configuration("--log-retention-minutes=-1").retentionMilliseconds, -1)
+        try expectEqual(configuration("--log-retention-hours=-1").retentionMilliseconds, -1)
+        try expectEqual(configuration("--log-roll-hours=1").segmentMilliseconds, 3_600_000)
     }
 
     @Test func `given values are reported in Kafka's units`() throws {
@@ -382,8 +392,9 @@ private func errors(
             "--log-segment-bytes=1MiB",
             "--log-roll-ms=1h"
         )
-        #expect(
-            given.given == [
+        expectEqual(
+            given.given,
+            [
                 "log.retention.hours": "24", "log.retention.ms": "86400000",
                 "log.segment.bytes": "1048576", "log.roll.ms": "3600000",
             ]
@@ -396,18 +407,18 @@ private func errors(
         let port = UInt16(bound.split(separator: ":")[1]) ?? 0
         var listening = address.listeners[0]
         listening.address.port = port
-        #expect("\(listening.advertisedAddress)" == bound)
+        expectEqual("\(listening.advertisedAddress)", bound)
 
         let all = try configuration("--listen-addr", ":9092")
         let reported = all.listeners[0].advertisedAddress
-        #expect(reported.port == 9092)
+        expectEqual(reported.port, 9092)
         #expect(!ServerConfiguration.isWildcard(reported.host) && !reported.host.isEmpty)
     }
 
     @Test func `what is dangerous is warned of`() throws {
         guard case .standalone(_, let warnings) = try invoke("standalone", "--unsafe-no-fsync")
         else { throw ConfigurationError("no configuration") }
-        #expect(warnings.count == 1)
+        expectEqual(warnings.count, 1)
         guard case .standalone(_, let none) = try invoke("standalone") else {
             throw ConfigurationError("no configuration")
         }

@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Configuration
@@ -16,15 +17,15 @@ import Testing
     }
 
     @Test func `only repair with apply changes anything`() throws {
-        #expect(try parse("inspect").action == .inspect)
-        #expect(try parse("repair", "--json").action == .planRepair)
-        #expect(try parse("--apply", "repair").action == .applyRepair)
+        try expectEqual(parse("inspect").action, .inspect)
+        try expectEqual(parse("repair", "--json").action, .planRepair)
+        try expectEqual(parse("--apply", "repair").action, .applyRepair)
     }
 
     @Test func `the directory is found as for a start`() throws {
-        #expect(try parse("inspect").configuration.dataDirectory == "/from/variable")
+        try expectEqual(parse("inspect").configuration.dataDirectory, "/from/variable")
         let command = try parse("repair", "--data-dir", "/d", "--peers", "2@localhost:1", "--json")
-        #expect(command.configuration.dataDirectory == "/d")
+        expectEqual(command.configuration.dataDirectory, "/d")
         #expect(command.hasPeers && command.printsJSON)
     }
 
@@ -35,6 +36,6 @@ import Testing
     ])
     func `an option of another command is refused`(command: String, option: String, why: String) {
         let error = #expect(throws: ConfigurationError.self) { try parse(command, option) }
-        #expect(error?.errors == [why])
+        expectEqual(error?.errors, [why])
     }
 }

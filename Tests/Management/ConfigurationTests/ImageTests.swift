@@ -2,6 +2,7 @@ import Glibc
 import Platform
 import Security
 import ServerDefaults
+import TestSupport
 import Testing
 
 @testable import Configuration
@@ -41,9 +42,9 @@ extension Parsed {
             container: "",
             files: [path: "listeners=A://:1,B://:2\nlog.dirs=/d"]
         )
-        #expect(parsed.bound == ["A 0.0.0.0:1", "B 0.0.0.0:2"])
-        #expect(parsed.server.dataDirectory == "/d")
-        #expect(try Parsed(files: [path: "log.dirs=/d"]).server.dataDirectory == "./data")
+        expectEqual(parsed.bound, ["A 0.0.0.0:1", "B 0.0.0.0:2"])
+        expectEqual(parsed.server.dataDirectory, "/d")
+        try expectEqual(Parsed(files: [path: "log.dirs=/d"]).server.dataDirectory, "./data")
     }
 
     @Test func `a mounted file that this user cannot read is an error`() {
@@ -67,9 +68,12 @@ extension Parsed {
             let message = Parsed.refusal { try Parsed(container: line, files: files) }
             #expect(message.contains("CHRONIK_DATA_DIR"))
         }
-        #expect(Parsed.refusal { try Parsed(container: "CHRONIK_DATA_DIR=/d", files: files) } == "")
+        expectEqual(
+            Parsed.refusal { try Parsed(container: "CHRONIK_DATA_DIR=/d", files: files) },
+            ""
+        )
         files["/d/meta.properties"] = ""
-        #expect(Parsed.refusal { try Parsed(container: "KAFKA_LOG_DIRS=/d", files: files) } == "")
+        expectEqual(Parsed.refusal { try Parsed(container: "KAFKA_LOG_DIRS=/d", files: files) }, "")
     }
 
     @Test func `an upgrade does not apply Kafka's variables unasked`() {
@@ -79,9 +83,9 @@ extension Parsed {
         }
         let (line, name) = ("KAFKA_LOG_RETENTION_HOURS=1\n", "CHRONIK_KAFKA_ENV_ENABLE")
         #expect(refusal(line, level: 2).contains(name))
-        #expect(refusal(line, level: 3) == "")
+        expectEqual(refusal(line, level: 3), "")
         for lines in ["", "\(line)\(name)=true", "\(line)\(name)=false"] {
-            #expect(refusal(lines, level: 2) == "")
+            expectEqual(refusal(lines, level: 2), "")
         }
     }
 
@@ -90,10 +94,10 @@ extension Parsed {
             container: "KAFKA_LOG_RETENTION_HOURS=1",
             files: ["/defaults": "kafka.env.enable=true\nlog.retention.ms=5"]
         )
-        #expect(hours.server.retentionMilliseconds == 3_600_000)
+        expectEqual(hours.server.retentionMilliseconds, 3_600_000)
         let table = "node.id = 1\n[[nodes]]\nid = 1\nkafka_addr = 'a:1'\nraft_addr = 'a:2'"
         let node = try Parsed(container: "CHRONIK_CONFIG=/c.toml", files: ["/c.toml": table])
-        #expect(node.bound == ["PLAINTEXT a:1"])
+        expectEqual(node.bound, ["PLAINTEXT a:1"])
     }
 
     @Test(arguments: [
@@ -105,12 +109,13 @@ extension Parsed {
         _ path: String
     ) throws {
         var files = ["/proc/self/mounts": "overlay / overlay rw 0 0\n/dev/a \(mount) ext4 rw 0 0\n"]
-        #expect(try Parsed(container: "", files: files).server.dataDirectory == path)
-        #expect(
-            try Parsed(container: "KAFKA_LOG_DIRS=/d", files: files).server.dataDirectory == "/d"
+        try expectEqual(Parsed(container: "", files: files).server.dataDirectory, path)
+        try expectEqual(
+            Parsed(container: "KAFKA_LOG_DIRS=/d", files: files).server.dataDirectory,
+            "/d"
         )
         files["/own/meta.properties"] = ""
-        #expect(try Parsed(container: "", files: files).server.dataDirectory == "/own")
+        try expectEqual(Parsed(container: "", files: files).server.dataDirectory, "/own")
     }
 }
 
@@ -124,14 +129,14 @@ extension Parsed {
         ("KAFKA_HOST_NAME=10.0.0.1\nKAFKA_PORT=7", ["PLAINTEXT 10.0.0.1:7"]),
     ])
     func `listeners are derived as each image does`(_ lines: String, _ bound: [String]) throws {
-        #expect(try Parsed(container: lines).bound == bound)
+        try expectEqual(Parsed(container: lines).bound, bound)
     }
 
     @Test func `a broker from the time of ZooKeeper is standalone, and says so`() throws {
         let lines =
             "KAFKA_ADVERTISED_HOST_NAME=old\nKAFKA_ZOOKEEPER_CONNECT=z:1\nKAFKA_BROKER_ID=-1"
         let parsed = try Parsed(container: lines)
-        #expect(parsed.server.advertisedAddress == SocketAddress(host: "old", port: 9092))
+        expectEqual(parsed.server.advertisedAddress, SocketAddress(host: "old", port: 9092))
         let said = parsed.warnings.joined()
         #expect(said.contains("this node is standalone") && !said.contains("HOST_NAME"))
         let message = Parsed.refusal {
@@ -148,13 +153,14 @@ extension Parsed {
             KAFKA_LISTENERS=PLAINTEXT://:1,CONTROLLER://:7
             """
         for files in [[:], ["/own/meta.properties": "cluster.id=chronik\n"]] {
-            let cluster = try #require(try Parsed(container: lines, files: files).cluster)
-            #expect(cluster.nodes.map { "\($0.raftAddress)" } == ["a:7", "b:7", "c:7"])
-            #expect("\(cluster.raftListenAddress)" == "0.0.0.0:7")
+            let cluster = try unwrap(try Parsed(container: lines, files: files).cluster)
+            expectEqual(cluster.nodes.map { "\($0.raftAddress)" }, ["a:7", "b:7", "c:7"])
+            expectEqual("\(cluster.raftListenAddress)", "0.0.0.0:7")
         }
         let alone = try Parsed(container: lines, files: ["/own/meta.properties": "cluster.id=x\n"])
-        #expect(alone.cluster == nil && alone.server.protection.unmet.count == 1)
-        #expect(try Parsed(container: lines, command: "standalone").cluster == nil)
+        expectNil(alone.cluster)
+        expectEqual(alone.server.protection.unmet.count, 1)
+        try expectNil(Parsed(container: lines, command: "standalone").cluster)
         let secured = lines + "\nKAFKA_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:SASL_PLAINTEXT"
         #expect(Parsed.refusal { try Parsed(container: secured) }.contains("raft.secret.file"))
     }
@@ -179,10 +185,10 @@ extension Parsed {
             container: "KAFKA_CFG_LISTENERS=SSL://:1\n" + line,
             files: [certs + "keystore.jks": "", certs + "truststore.jks": ""]
         )
-        #expect(parsed.value("ssl.keystore.location") == certs + "keystore.jks")
-        #expect(parsed.server.authenticationIsOn == asks)
+        expectEqual(parsed.value("ssl.keystore.location"), certs + "keystore.jks")
+        expectEqual(parsed.server.authenticationIsOn, asks)
         let isDefault = !line.contains("KAFKA_TLS_CLIENT_AUTH")
-        #expect(parsed.warnings.joined().contains("need a certificate by default") == isDefault)
+        expectEqual(parsed.warnings.joined().contains("need a certificate by default"), isDefault)
     }
 
     private func users(_ parsed: Parsed) -> [[String]] {
@@ -206,8 +212,8 @@ extension Parsed {
             files: ["/passwords": "x\"y,z\\\n"]
         )
         let clients = ["ann x\"y", "bo@b z\\"]
-        #expect(users(parsed) == [clients, clients + ["node a,b"]])
-        #expect(try parsed.server.firstUsers().map(\.name).sorted() == ["ann", "bo@b"])
+        expectEqual(users(parsed), [clients, clients + ["node a,b"]])
+        try expectEqual(parsed.server.firstUsers().map(\.name).sorted(), ["ann", "bo@b"])
     }
 
     @Test func `a variable is read as a line of a properties file`() throws {
@@ -243,8 +249,8 @@ extension Parsed {
                 """,
             files: ["/etc/kafka/secrets/word": "sesame\n"]
         )
-        #expect(parsed.value("ssl.keystore.location") == "/etc/kafka/secrets/node.p12")
-        #expect(parsed.server.stores(of: "SSL").keyPassword?.text == "sesame")
+        expectEqual(parsed.value("ssl.keystore.location"), "/etc/kafka/secrets/node.p12")
+        expectEqual(parsed.server.stores(of: "SSL").keyPassword?.text, "sesame")
     }
 
     private static let stores = [
@@ -299,8 +305,8 @@ extension Parsed {
                 + lines,
             files: Self.stores
         )
-        #expect(parsed.server.adminTakesPasswords == opens)
-        #expect(parsed.server.consoleWriters == "unset")
+        expectEqual(parsed.server.adminTakesPasswords, opens)
+        expectEqual(parsed.server.consoleWriters, "unset")
     }
 
     @Test(arguments: [
@@ -314,7 +320,7 @@ extension Parsed {
             container: "KAFKA_CFG_LISTENERS=\(listener)\nCHRONIK_ADMIN_ADDR=0.0.0.0:2",
             files: Self.stores
         )
-        #expect(parsed.server.consoleWriters == writers)
+        expectEqual(parsed.server.consoleWriters, writers)
     }
 
     @Test func `no user gets Bitnami's default password`() {
@@ -327,7 +333,7 @@ extension Parsed {
             container: "KAFKA_CFG_LISTENERS=PLAINTEXT://:1",
             files: [BitnamiImage.exclusiveFile: "listeners=SASL_PLAINTEXT://:1"]
         )
-        #expect(parsed.bound == ["SASL_PLAINTEXT 0.0.0.0:1"])
+        expectEqual(parsed.bound, ["SASL_PLAINTEXT 0.0.0.0:1"])
     }
 }
 
@@ -364,9 +370,9 @@ extension Parsed {
         let expected = [
             "MY_NET SASL_PLAINTEXT PLAIN", "DESK SASL_PLAINTEXT SCRAM-SHA-256", "OPEN PLAINTEXT",
         ]
-        #expect(served(parsed) == expected)
+        expectEqual(served(parsed), expected)
         #expect(parsed.server.authorization.isEnabled)
-        #expect(parsed.server.listeners[0].sasl.plainUsers?.passwords.count == 1)
+        expectEqual(parsed.server.listeners[0].sasl.plainUsers?.passwords.count, 1)
         let replicated = Parsed.refusal {
             try Parsed(
                 container: lines + "\nKAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=2",
@@ -418,8 +424,9 @@ extension Parsed {
                 KAFKA_LISTENER_NAME_OUT_OAUTHBEARER_SASL_JAAS_CONFIG=\(security).OAuthBearerLoginModule required;
                 """
         )
-        #expect(served(parsed) == ["PLAINTEXT PLAINTEXT", "OUT SASL_PLAINTEXT OAUTHBEARER"])
-        #expect(parsed.cluster == nil && parsed.server.oidcInUse?.issuer == "i")
+        expectEqual(served(parsed), ["PLAINTEXT PLAINTEXT", "OUT SASL_PLAINTEXT OAUTHBEARER"])
+        expectNil(parsed.cluster)
+        expectEqual(parsed.server.oidcInUse?.issuer, "i")
     }
 
     @Test func `a Bitnami broker has all four protocols, and a mounted JAAS file`() throws {
@@ -440,7 +447,7 @@ extension Parsed {
             "PLAINTEXT PLAINTEXT", "SSL SSL", "SASL_PLAINTEXT SASL_PLAINTEXT PLAIN",
             "SASL_SSL SASL_SSL PLAIN",
         ]
-        #expect(served(parsed) == expected)
-        #expect(parsed.server.listeners[3].sasl.plainUsers?.passwords.count == 1)
+        expectEqual(served(parsed), expected)
+        expectEqual(parsed.server.listeners[3].sasl.plainUsers?.passwords.count, 1)
     }
 }

@@ -1,6 +1,7 @@
 import Platform
 import Security
 import ServerDefaults
+import TestSupport
 import Testing
 
 @testable import Configuration
@@ -12,7 +13,7 @@ import Testing
 
     @Test func `separators, comments and line ends`() throws {
         let text = "a=1\r\n  b : 2\rc 3\n\n# d=4\\\n\t! e\nf\ng==h:1 # i\n"
-        #expect(try read(text) == ["1 a|1", "2 b|2", "3 c|3", "7 f|", "8 g|=h:1 # i"])
+        try expectEqual(read(text), ["1 a|1", "2 b|2", "3 c|3", "7 f|", "8 g|=h:1 # i"])
     }
 
     @Test func `continued lines and escapes`() throws {
@@ -24,13 +25,13 @@ import Testing
             e=h\:1\t\u00e9\ud83d\ude00\q
             f=end\
             """#
-        #expect(try read(text) == ["1 a|1,#2,3", "4 b c=d|\\", "5 e|h:1\té😀q", "6 f|end"])
+        try expectEqual(read(text), ["1 a|1,#2,3", "4 b c=d|\\", "5 e|h:1\té😀q", "6 f|end"])
     }
 
     @Test(arguments: ["a=C:\\users", "a=\\u12", "a=\\u+123", "[wal]\nprofile=low", "a\u{0}=1"])
     func `what is no properties file is refused with its line`(_ text: String) {
         let error = #expect(throws: ConfigurationError.self) { _ = try read("\n" + text) }
-        #expect(error?.message.hasPrefix("p:2: ") == true)
+        expectEqual(error?.message.hasPrefix("p:2: "), true)
     }
 }
 
@@ -60,25 +61,26 @@ import Testing
                 """
         )
         let server = parsed.server
-        #expect(
-            server.nodeID == 7 && server.dataDirectory == "/var/lib/a"
-                && server.broker.defaultPartitions == 3
-        )
-        #expect("\(server.listenAddress)" == "0.0.0.0:9192")
-        #expect(server.advertisedAddress == SocketAddress(host: "kafka", port: 9192))
-        #expect(server.retentionMilliseconds == 604_800_000 && server.rack == "r1")
+        expectEqual(server.nodeID, 7)
+        expectEqual(server.dataDirectory, "/var/lib/a")
+        expectEqual(server.broker.defaultPartitions, 3)
+        expectEqual("\(server.listenAddress)", "0.0.0.0:9192")
+        expectEqual(server.advertisedAddress, SocketAddress(host: "kafka", port: 9192))
+        expectEqual(server.retentionMilliseconds, 604_800_000)
+        expectEqual(server.rack, "r1")
         let said = parsed.warnings.joined(separator: "\n")
         for text in [
             "process.roles", "num.io.threads", "not opened: QUORUM://:9193",
             "log.retention.hour (did you mean log.retention.hours?)",
         ] {
-            #expect(said.ranges(of: text).count == 1, "\(text) in \(said)")
+            expectEqual(said.ranges(of: text).count, 1, "\(text) in \(said)")
         }
     }
 
     @Test func `TOML under that name means what it did`() throws {
         let parsed = try Parsed(properties: "data.dir = '/a\\b' # here\n[wal]\nprofile = 'low'")
-        #expect(parsed.server.dataDirectory == "/a\\b" && parsed.server.walProfile == "low")
+        expectEqual(parsed.server.dataDirectory, "/a\\b")
+        expectEqual(parsed.server.walProfile, "low")
     }
 
     @Test(arguments: [
@@ -96,8 +98,9 @@ import Testing
         let parsed = try Parsed(
             properties: "ssl.provider=hunter2\nlistener.name.a.gssapi.sasl.jaas.config=hunter2"
         )
-        #expect(
-            parsed.warnings == [
+        expectEqual(
+            parsed.warnings,
+            [
                 "these security settings of Kafka have no effect, and are ignored: "
                     + "ssl.provider, listener.name.a.gssapi.sasl.jaas.config"
             ]
@@ -117,8 +120,8 @@ import Testing
 
     @Test func `a quorum of several is not taken for a cluster in silence`() throws {
         let parsed = try Parsed("start", properties: "controller.quorum.voters=1@a:1,2@b:1,3@c:1")
-        #expect(parsed.cluster == nil)
-        #expect(parsed.warnings.first?.contains("only through peers") == true)
+        expectNil(parsed.cluster)
+        expectEqual(parsed.warnings.first?.contains("only through peers"), true)
     }
 
     private let container = [
@@ -146,12 +149,11 @@ import Testing
             toml: "kafka.env.enable = true\nnum.partitions = 3"
         )
         let server = parsed.server
-        #expect(
-            server.nodeID == 5 && server.broker.defaultPartitions == 4
-                && server.retentionMilliseconds == -1
-        )
-        #expect(server.listeners.map { "\($0.address)" } == ["0.0.0.0:9092", "0.0.0.0:19092"])
-        #expect(server.advertisedAddress == SocketAddress(host: "localhost", port: 9092))
+        expectEqual(server.nodeID, 5)
+        expectEqual(server.broker.defaultPartitions, 4)
+        expectEqual(server.retentionMilliseconds, -1)
+        expectEqual(server.listeners.map { "\($0.address)" }, ["0.0.0.0:9092", "0.0.0.0:19092"])
+        expectEqual(server.advertisedAddress, SocketAddress(host: "localhost", port: 9092))
         #expect(!parsed.warnings.joined().contains("CHRONIK_"))
         let secure = ["KAFKA_AUTHORIZER_CLASS_NAME": "Authorizer"]
         #expect(

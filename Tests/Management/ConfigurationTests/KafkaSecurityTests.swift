@@ -1,5 +1,6 @@
 import Security
 import ServerDefaults
+import TestSupport
 import Testing
 
 @testable import Configuration
@@ -45,8 +46,8 @@ import Testing
             files: ["/jaas": file]
         )
         let users = parsed.server.listeners.map { texts($0.sasl.plainUsers) }
-        #expect(users == [[#"all=a;"A//"#, "b@c=ü"], ["b=b"], ["c=hunter2"]])
-        #expect(parsed.server.adminPlainUsers.map { texts($0) } == [["c=hunter2"]])
+        expectEqual(users, [[#"all=a;"A//"#, "b@c=ü"], ["b=b"], ["c=hunter2"]])
+        expectEqual(parsed.server.adminPlainUsers.map { texts($0) }, [["c=hunter2"]])
         #expect(!"\(parsed)".contains("hunter2"))
     }
 
@@ -77,7 +78,7 @@ import Testing
     func `a key that protects nothing here is only named`(_ line: String) throws {
         let parsed = try Parsed(properties: Self.listeners + line)
         #expect(parsed.warnings.joined().contains(String(line.prefix { $0 != "=" })))
-        #expect(parsed.server.listeners[0].sasl.plainUsers == nil)
+        expectNil(parsed.server.listeners[0].sasl.plainUsers)
     }
 
     @Test(arguments: [
@@ -123,12 +124,12 @@ import Testing
         _ line: String
     ) throws {
         let parsed = try Parsed(Self.node, properties: Self.stores + line)
-        #expect(parsed.cluster?.tls == KeyStoreOptions(certificate: "/k", authority: "/t"))
+        expectEqual(parsed.cluster?.tls, KeyStoreOptions(certificate: "/k", authority: "/t"))
         let untrusting = "listeners=SSL://a:2\nssl.keystore.location=/k\n" + line
         #expect(
             Parsed.refusal { try Parsed(Self.node, properties: untrusting) }.contains("raft.tls")
         )
-        #expect(Parsed.refusal { try Parsed(properties: untrusting) } == "")
+        expectEqual(Parsed.refusal { try Parsed(properties: untrusting) }, "")
     }
 
     @Test func `a node that adopts TLS warns of the password and of upgraded nodes`() throws {
@@ -144,7 +145,7 @@ import Testing
         let text = Self.stores + "inter.broker.listener.name=SSL"
         var files = ["/d/meta.properties": ""]
         let old = try Parsed(Self.node, properties: text, files: files)
-        #expect(old.cluster?.tls == nil)
+        expectNil(old.cluster?.tls)
         #expect(old.server.protection.unmet.joined().contains("raft.tls.listener=SSL"))
         files["/d/node-tls"] = ""
         #expect(try Parsed(Self.node, properties: text, files: files).cluster?.tls != nil)

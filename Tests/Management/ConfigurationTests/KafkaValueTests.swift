@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Configuration
@@ -14,12 +15,12 @@ import Testing
     ])
     func `are taken`(_ key: String, _ value: String, _ effective: String) throws {
         let parsed = try Parsed(properties: "listeners=SASL_PLAINTEXT://:1\n\(key)=\(value)")
-        #expect(ServerSettings.named(key)?.plainText(parsed.server) == effective)
+        expectEqual(ServerSettings.named(key)?.plainText(parsed.server), effective)
     }
 
     @Test func `each end of Kafka's range has an equivalent that the setting takes`() throws {
         for (key, range) in KafkaValues.ranges {
-            let setting = try #require(ServerSettings.named(key))
+            let setting = try unwrap(ServerSettings.named(key))
             var configuration = ServerConfiguration()
             #expect(setting.set(&configuration, "\(range.ours.lowerBound)"), "\(key)")
             #expect(setting.set(&configuration, "\(range.ours.upperBound)"), "\(key)")
@@ -34,7 +35,7 @@ import Testing
             addresses: { $0 == "app" ? ["10.0.0.1", "::1"] : [] }
         )
         let key = "max.connections.per.ip.overrides"
-        #expect(KafkaValues.equivalent(of: "app:5", for: key, on: machine) == "10.0.0.1:5,::1:5")
+        expectEqual(KafkaValues.equivalent(of: "app:5", for: key, on: machine), "10.0.0.1:5,::1:5")
     }
 
     @Test func `references of Kafka's providers are resolved, or refused`() throws {
@@ -51,7 +52,8 @@ import Testing
             properties: providers + "${f:/p:zone}-${e:ROW}-${d:/s:unit}${other:x}${",
             files: ["/p": "zone=a", "/s/unit": "c"]
         )
-        #expect(parsed.server.rack == "a-b-c${other:x}${" && parsed.warnings == [])
+        expectEqual(parsed.server.rack, "a-b-c${other:x}${")
+        expectEqual(parsed.warnings, [])
         for reference in ["${e:ROW}", "${f:/p:zone}", "${vault:a:b}"] {
             let message = Parsed.refusal { try Parsed(properties: providers + reference) }
             #expect(message.hasPrefix("server.properties:6: broker.rack"))
@@ -76,6 +78,6 @@ import Testing
             "raft.heartbeat", "/absent", "node.id",
         ]
         for part in named { #expect(message.contains(part), "\(message)") }
-        #expect(message.split(separator: "\n").count == named.count, "\(message)")
+        expectEqual(message.split(separator: "\n").count, named.count, "\(message)")
     }
 }

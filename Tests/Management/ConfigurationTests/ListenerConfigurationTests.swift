@@ -1,5 +1,6 @@
 import Platform
 import Security
+import TestSupport
 import Testing
 
 @testable import Configuration
@@ -17,8 +18,9 @@ import Testing
             "standalone --set listeners=INSIDE://127.0.0.1:1,outside://127.0.0.1:2 "
                 + "--set advertised.listeners=OUTSIDE://localhost:0,INSIDE://kafka:3"
         )
-        #expect(
-            described(parsed) == [
+        expectEqual(
+            described(parsed),
+            [
                 "INSIDE PLAINTEXT 127.0.0.1:1 kafka:3", "OUTSIDE PLAINTEXT 127.0.0.1:2 localhost:2",
             ]
         )
@@ -34,8 +36,9 @@ import Testing
                 advertised.addr = "a:5"
                 """
         )
-        #expect(
-            described(parsed) == [
+        expectEqual(
+            described(parsed),
+            [
                 "PLAINTEXT SASL_PLAINTEXT localhost:1 a:5",
                 "SASL_PLAINTEXT SASL_PLAINTEXT localhost:2 localhost:2",
             ]
@@ -46,7 +49,7 @@ import Testing
     @Test func `a bare address in a stronger layer never drops a protocol`() throws {
         let command = "standalone --listen-addr 127.0.0.1:7"
         let moved = try Parsed(command, properties: "listeners=SASL_PLAINTEXT://:1,CONTROLLER://:2")
-        #expect(described(moved) == ["SASL_PLAINTEXT SASL_PLAINTEXT 127.0.0.1:7 127.0.0.1:7"])
+        expectEqual(described(moved), ["SASL_PLAINTEXT SASL_PLAINTEXT 127.0.0.1:7 127.0.0.1:7"])
         let message = Parsed.refusal {
             try Parsed(command, properties: "listeners=SASL_PLAINTEXT://:1,PLAINTEXT://:2")
         }
@@ -92,7 +95,7 @@ import Testing
                 """
         )
         let advertised = parsed.server.listeners.map { "\($0.advertisedAddress)" }
-        #expect(advertised == ["node1:7", "node1:11", "127.0.0.1:8"])
+        expectEqual(advertised, ["node1:7", "node1:11", "127.0.0.1:8"])
     }
 
     @Test func `what the check prints is a file that gives the same listeners and limits`() throws {
@@ -102,11 +105,12 @@ import Testing
         let first = try Parsed(command)
         let printed = CheckedConfiguration.effective(first.server, [], scopes: [.server])
         let again = try Parsed(toml: printed)
-        #expect(described(again) == described(first))
+        expectEqual(described(again), described(first))
         let options = again.server.listenerOptions
-        #expect(options.maxConnectionsPerAddress == 3)
-        #expect(
-            options.addressLimits?.map { "\($0.host) \($0.connections)" } == [
+        expectEqual(options.maxConnectionsPerAddress, 3)
+        expectEqual(
+            options.addressLimits?.map { "\($0.host) \($0.connections)" },
+            [
                 "10.0.0.1 0", "::1 9",
             ]
         )

@@ -1,4 +1,5 @@
 import Security
+import TestSupport
 import Testing
 
 @testable import Configuration
@@ -17,9 +18,11 @@ import Testing
             properties: Self.listener + Self.url + url + Self.issuer + Self.audience + skew,
             files: ["/keys 1.json": "{}"]
         )
-        let options = try #require(parsed.server.oidcInUse)
-        #expect(options.keySet == .file("/keys 1.json") && options.skewMilliseconds == 5_000)
-        #expect(options.issuer == "https://a" && options.audiences == ["one", "two"])
+        let options = try unwrap(parsed.server.oidcInUse)
+        expectEqual(options.keySet, .file("/keys 1.json"))
+        expectEqual(options.skewMilliseconds, 5_000)
+        expectEqual(options.issuer, "https://a")
+        expectEqual(options.audiences, ["one", "two"])
     }
 
     @Test(arguments: [
@@ -81,7 +84,7 @@ import Testing
         let printed = CheckedConfiguration.effective(all[0].server, [], scopes: [.server])
         for parsed in try all + [Parsed(toml: printed)] {
             let mechanisms = parsed.server.listeners.map(\.sasl.mechanisms)
-            #expect(mechanisms == [SaslSettings().mechanisms, [.plain]])
+            expectEqual(mechanisms, [SaslSettings().mechanisms, [.plain]])
         }
     }
 

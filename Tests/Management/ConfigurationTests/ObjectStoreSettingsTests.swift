@@ -1,4 +1,5 @@
 import S3
+import TestSupport
 import Testing
 
 @testable import Configuration
@@ -69,11 +70,11 @@ import Testing
 
     @Test func `what a start would lack is an error with its remedy`() {
         #expect(Parsed.refusal { try Parsed(Self.store) }.contains("set AWS_ACCESS_KEY_ID"))
-        #expect(
+        expectEqual(
             Parsed.refusal {
                 try Parsed(Self.store + " --object-store-ca-file ca", environment: Self.keys)
-            }
-                == "the object store needs ca: missing"
+            },
+            "the object store needs ca: missing"
         )
         #expect(
             Parsed.refusal { try Parsed("standalone --log-remote-storage-enable") }
@@ -85,8 +86,8 @@ import Testing
         let properties = "log.local.retention.ms=-2\nlog.local.retention.bytes=64MiB"
         let server = try Parsed("standalone --object-store-url file:///b/", properties: properties)
             .server
-        #expect(server.objectStore.url == .directory("/b"))
-        #expect(server.given["log.local.retention.ms"] == "-2")
-        #expect(server.given["log.local.retention.bytes"] == "67108864")
+        expectEqual(server.objectStore.url, .directory("/b"))
+        expectEqual(server.given["log.local.retention.ms"], "-2")
+        expectEqual(server.given["log.local.retention.bytes"], "67108864")
     }
 }

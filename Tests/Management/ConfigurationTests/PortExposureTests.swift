@@ -1,4 +1,5 @@
 import ServerDefaults
+import TestSupport
 import Testing
 
 @testable import Configuration
@@ -29,9 +30,10 @@ private func parse(_ parts: String...) throws -> Parsed {
         #expect(refusal.hasPrefix("raft.addr is 0.0.0.0:1"))
         let loopback = try parse(local, sasl, "--raft-addr=127.0.0.1:1")
         #expect(loopback.warnings.count == 1 && loopback.warnings[0].contains("raft.secret.file"))
-        #expect(loopback.server.protection.unmet == loopback.warnings)
-        #expect(
-            try parse(local, sasl, "--raft-addr=127.0.0.1:1 --raft-secret-file=s").warnings == []
+        expectEqual(loopback.server.protection.unmet, loopback.warnings)
+        try expectEqual(
+            parse(local, sasl, "--raft-addr=127.0.0.1:1 --raft-secret-file=s").warnings,
+            []
         )
     }
 
@@ -43,8 +45,9 @@ private func parse(_ parts: String...) throws -> Parsed {
     @Test func `a configuration of the first release starts, with one warning for all ports`()
         throws
     {
-        #expect(
-            try parse(node, "--listen-addr=a:9092").warnings == [
+        try expectEqual(
+            parse(node, "--listen-addr=a:9092").warnings,
+            [
                 "open to other machines without authentication: the listener PLAINTEXT on a:9092, "
                     + "raft.addr a:5001; unless the network is private, use SASL or required client "
                     + "certificates in listeners, and set raft.secret.file or the raft.tls files"
@@ -91,12 +94,12 @@ private func parse(_ parts: String...) throws -> Parsed {
         let absent = Parsed.refusal {
             try parse("standalone --admin-tls-cert-file=c --admin-tls-key-file=x")
         }
-        #expect(absent == "admin.tls.key.file: x: missing")
+        expectEqual(absent, "admin.tls.key.file: x: missing")
     }
 
     @Test func `the warning names only what is open`() throws {
         let listeners = "--listeners=PLAINTEXT://a:1,SASL_PLAINTEXT://a:2"
-        let warning = try #require(try parse(node, listeners, nodeTLS).warnings.first)
+        let warning = try unwrap(try parse(node, listeners, nodeTLS).warnings.first)
         #expect(warning.contains(": the listener PLAINTEXT on a:1; ") && !warning.contains("raft"))
     }
 }
@@ -108,8 +111,8 @@ private func parse(_ parts: String...) throws -> Parsed {
 
     @Test func `its lines are secrets, however they end`() throws {
         let other = String(secret.reversed())
-        #expect(try read(secret) == [secret])
-        #expect(try read("\r\n\(secret) \r\n\r\n\t\(other)\n") == [secret, other])
+        try expectEqual(read(secret), [secret])
+        try expectEqual(read("\r\n\(secret) \r\n\r\n\t\(other)\n"), [secret, other])
     }
 
     @Test(arguments: [

@@ -1,4 +1,5 @@
 import Platform
+import TestSupport
 import Testing
 
 @testable import Configuration
@@ -13,7 +14,7 @@ import Testing
 
     @Test(arguments: sizes)
     func `sizes are read`(_ text: String, _ bytes: Int) {
-        #expect(ByteSize.parse(text) == bytes)
+        expectEqual(ByteSize.parse(text), bytes)
     }
 
     @Test(arguments: [
@@ -22,12 +23,12 @@ import Testing
         "1 000", "1.0000001KiB", "٣",
     ])
     func `what is no size is refused`(_ text: String) {
-        #expect(ByteSize.parse(text) == nil)
+        expectNil(ByteSize.parse(text))
     }
 
     @Test(arguments: [0, 1, 1000, 1024, 1536, 1_048_588, 1 << 30, Int.max])
     func `a size is written as it is read`(_ bytes: Int) {
-        #expect(ByteSize.parse(ByteSize.text(bytes)) == bytes)
+        expectEqual(ByteSize.parse(ByteSize.text(bytes)), bytes)
     }
 
     @Test(arguments: [
@@ -37,7 +38,7 @@ import Testing
         (.minutes, "1h30m", 90), (.minutes, "1h 30 min", 90), (.hours, "7 Days", 168),
     ])
     func `durations are read in the setting's unit`(_ unit: TimeUnit, _ text: String, _ n: Int) {
-        #expect(unit.parse(text) == n)
+        expectEqual(unit.parse(text), n)
     }
 
     @Test(arguments: [
@@ -46,12 +47,12 @@ import Testing
         (.minutes, "1 000"), (.milliseconds, "9223372036854775807ms1ms"),
     ])
     func `what is no whole number of the unit is refused`(_ unit: TimeUnit, _ text: String) {
-        #expect(unit.parse(text) == nil)
+        expectNil(unit.parse(text))
     }
 
     @Test(arguments: [(TimeUnit.hours, 168, "7d"), (.milliseconds, 1500, "1500ms")])
     func `a duration is written in its largest unit`(_ unit: TimeUnit, _ n: Int, _ text: String) {
-        #expect(unit.text(n) == text)
-        #expect(unit.parse(text) == n)
+        expectEqual(unit.text(n), text)
+        expectEqual(unit.parse(text), n)
     }
 }

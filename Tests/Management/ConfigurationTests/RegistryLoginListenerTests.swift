@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Configuration
@@ -41,18 +42,19 @@ import Testing
     func `are reached from wherever it is`(_ host: String, _ registry: String, _ lends: Bool) throws
     {
         let parsed = try parse(listeners: host, registry: registry, Self.tls)
-        #expect(
-            parsed.server.registryLoginListeners == (lends ? ["TOKENS", "CLEAR", "CERTS"] : [])
+        expectEqual(
+            parsed.server.registryLoginListeners,
+            (lends ? ["TOKENS", "CLEAR", "CERTS"] : [])
         )
-        #expect(parsed.warnings.count { $0.contains("from more networks") } == (lends ? 0 : 3))
+        expectEqual(parsed.warnings.count { $0.contains("from more networks") }, (lends ? 0 : 3))
     }
 
     @Test func `have no TLS that it lacks`() throws {
         let open = try parse(listeners: "0.0.0.0", registry: "0.0.0.0")
-        #expect(open.server.registryLoginListeners == ["CLEAR"])
-        #expect(open.warnings.count { $0.contains("do not log in to the schema registry") } == 2)
+        expectEqual(open.server.registryLoginListeners, ["CLEAR"])
+        expectEqual(open.warnings.count { $0.contains("do not log in to the schema registry") }, 2)
         let local = try parse(listeners: "0.0.0.0", registry: "127.0.0.1")
-        #expect(local.server.registryLoginListeners == ["TOKENS", "CLEAR"])
+        expectEqual(local.server.registryLoginListeners, ["TOKENS", "CLEAR"])
     }
 
     @Test func `can be named, if they can have an effect`() throws {
@@ -61,7 +63,7 @@ import Testing
             return try parse(listeners: "127.0.0.1", registry: "0.0.0.0", setting)
         }
         let named = try naming("certs,TOKENS", Self.tls)
-        #expect(named.server.registryLoginListeners == ["CERTS", "TOKENS"])
+        expectEqual(named.server.registryLoginListeners, ["CERTS", "TOKENS"])
         #expect(try naming("none").server.registryLoginListeners.isEmpty)
         #expect(try naming("NONE").server.registryLoginListeners.isEmpty)
         #expect(Parsed.refusal { try naming("CERTS") }.contains("set admin.tls.cert.file"))

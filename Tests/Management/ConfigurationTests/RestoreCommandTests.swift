@@ -1,4 +1,5 @@
 import S3
+import TestSupport
 import Testing
 
 @testable import Configuration
@@ -18,10 +19,13 @@ import Testing
     }
 
     @Test func `only a command without list and dry run prepares anything`() throws {
-        #expect(try parse("restore --from file:///b").action == .prepare(point: nil))
-        #expect(try parse("--point=1-2 restore --from=file:///b").action == .prepare(point: "1-2"))
-        #expect(try parse("restore --from file:///b --dry-run").action == .plan(point: nil))
-        #expect(try parse("restore --from file:///b --list").action == .list)
+        try expectEqual(parse("restore --from file:///b").action, .prepare(point: nil))
+        try expectEqual(
+            parse("--point=1-2 restore --from=file:///b").action,
+            .prepare(point: "1-2")
+        )
+        try expectEqual(parse("restore --from file:///b --dry-run").action, .plan(point: nil))
+        try expectEqual(parse("restore --from file:///b --list").action, .list)
     }
 
     @Test func `the store is found as for a start, unless the option names it`() throws {
@@ -29,7 +33,7 @@ import Testing
         let urls = try ["restore", "restore --from file:///option"].map {
             try parse($0, environment: environment).configuration.objectStore.url?.description
         }
-        #expect(urls == ["file:///variable", "file:///option"])
+        expectEqual(urls, ["file:///variable", "file:///option"])
     }
 
     @Test(arguments: [
@@ -45,6 +49,6 @@ import Testing
     ])
     func `wrong options are refused`(line: String, why: String) {
         let error = #expect(throws: ConfigurationError.self) { try parse(line) }
-        #expect(error?.message.contains(why) == true, "\(error?.message ?? "")")
+        expectEqual(error?.message.contains(why), true, "\(error?.message ?? "")")
     }
 }

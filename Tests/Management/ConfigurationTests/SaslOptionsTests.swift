@@ -1,4 +1,5 @@
 import Security
+import TestSupport
 import Testing
 
 @testable import Configuration
@@ -8,7 +9,7 @@ import Testing
 
     @Test func `the SCRAM mechanisms are on by default`() throws {
         let parsed = try Parsed(properties: secured)
-        #expect(parsed.server.listeners.map(\.sasl.mechanisms) == [[.scramSHA256, .scramSHA512]])
+        expectEqual(parsed.server.listeners.map(\.sasl.mechanisms), [[.scramSHA256, .scramSHA512]])
     }
 
     @Test func `a listener overrides the node's settings`() throws {
@@ -30,7 +31,7 @@ import Testing
         a.failureDelayMilliseconds = 0
         var b = a
         (b.mechanisms, b.timeoutMilliseconds) = ([.scramSHA256], 2_000)
-        #expect(parsed.server.listeners.map(\.sasl) == [a, b])
+        expectEqual(parsed.server.listeners.map(\.sasl), [a, b])
     }
 
     @Test(arguments: [
@@ -51,13 +52,13 @@ import Testing
     ) {
         let message = Parsed.refusal { try Parsed(properties: secured + line) }
         #expect(message.contains(remedy) && !message.contains("hunter2"), "\(message)")
-        #expect(Parsed.refusal { try Parsed(properties: line) } == "")
+        expectEqual(Parsed.refusal { try Parsed(properties: line) }, "")
     }
 
     @Test func `settings that reach no SASL listener get a warning`() throws {
         let warning = "only clients of SASL_PLAINTEXT and SASL_SSL listeners log in; ignored: "
         let plain = try Parsed(properties: "sasl.enabled.mechanisms=PLAIN")
-        #expect(plain.warnings == [warning + "sasl.enabled.mechanisms"])
+        expectEqual(plain.warnings, [warning + "sasl.enabled.mechanisms"])
         let key = "listener.name.plaintext.sasl.enabled.mechanisms"
         let mixed = try Parsed(
             properties: """
@@ -66,7 +67,7 @@ import Testing
                 \(key)=PLAIN
                 """
         )
-        #expect(mixed.warnings == [warning + key])
+        expectEqual(mixed.warnings, [warning + key])
     }
 
     @Test func `a misspelled authorization key does not leave the ACLs off`() {
@@ -78,7 +79,7 @@ import Testing
 
     @Test func `an empty value in Kafka's file leaves the default`() throws {
         let parsed = try Parsed(properties: secured + "sasl.enabled.mechanisms=")
-        #expect(parsed.server.listeners.map(\.sasl) == [SaslSettings()])
+        expectEqual(parsed.server.listeners.map(\.sasl), [SaslSettings()])
     }
 
     @Test(arguments: [("127.0.0.1", 0), ("10.0.0.1", 1)])
@@ -91,6 +92,6 @@ import Testing
         let parsed = try Parsed(
             properties: "listeners=SASL_PLAINTEXT://\(host):9092\nsasl.enabled.mechanisms=PLAIN"
         )
-        #expect(parsed.warnings.count { $0.contains("unencrypted with PLAIN") } == count)
+        expectEqual(parsed.warnings.count { $0.contains("unencrypted with PLAIN") }, count)
     }
 }

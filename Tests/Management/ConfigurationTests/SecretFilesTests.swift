@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Configuration
@@ -17,7 +18,8 @@ import Testing
             let user = try Parsed(Self.user, files: ["f": text]).server.readBootstrapUser { _ in
                 text
             }
-            #expect(user?.name == "zoë" && user?.password == Array("p:ß #w\"".utf8))
+            expectEqual(user?.name, "zoë")
+            expectEqual(user?.password, Array("p:ß #w\"".utf8))
         }
     }
 
@@ -39,7 +41,7 @@ import Testing
     @Test func `the encryption key is 64 hexadecimal digits, and is never shown`() throws {
         let text = Self.digits + " \r\n"
         let key = try Parsed(Self.key, files: ["f": text]).server.readEncryptionKey { _ in text }
-        #expect(key == (0..<16).flatMap { _ in [0x0a, 0xf1] })
+        expectEqual(key, (0..<16).flatMap { _ in [0x0a, 0xf1] })
         for text in [Self.digits + "0", Self.digits + "x", String(Self.digits.dropLast()) + "g"] {
             let message = Parsed.refusal { try Parsed(Self.key, files: ["f": text]) }
             #expect(message.contains("openssl rand -hex 32") && !message.contains("0aF1"))

@@ -2,6 +2,7 @@ import Foundation
 import Platform
 import S3
 import ServerDefaults
+import TestSupport
 import Testing
 
 @testable import Configuration
@@ -20,24 +21,25 @@ import Testing
 
     @Test func `every stored property is a setting`() {
         let ofClusters = Self.values(in: ClusterSettings())
-        #expect(
-            Self.values(in: ServerConfiguration()) - 5 == ServerSettings.all.count,
+        expectEqual(
+            Self.values(in: ServerConfiguration()) - 5,
+            ServerSettings.all.count,
             "without origins, listenerOverrides, protection.unmet, isTrial and the nodes' password"
         )
-        #expect(ofClusters - 1 == ServerSettings.clusterKeys.count, "without the nodes' password")
+        expectEqual(ofClusters - 1, ServerSettings.clusterKeys.count, "without the nodes' password")
     }
 
     @Test func `names are unique and none lies inside another`() {
         let names = ServerSettings.names
-        #expect(Set(names).count == names.count)
+        expectEqual(Set(names).count, names.count)
         // Kafka chose these; a TOML file quotes the keys that continue them.
         let continued = ["max.connections", "max.connections.per.ip"]
         for name in names where !continued.contains(name) {
             // A TOML key cannot be both a value and a table.
             #expect(!names.contains { $0.hasPrefix(name + ".") }, "\(name)")
         }
-        #expect(Set(ServerSettings.all.map(\.environmentName)).count == ServerSettings.all.count)
-        #expect(Set(ServerSettings.all.map(\.option)).count == ServerSettings.all.count)
+        expectEqual(Set(ServerSettings.all.map(\.environmentName)).count, ServerSettings.all.count)
+        expectEqual(Set(ServerSettings.all.map(\.option)).count, ServerSettings.all.count)
     }
 
     @Test func `every default may be set, and changes nothing`() {
@@ -45,10 +47,10 @@ import Testing
             guard let text = setting.defaultText else { continue }
             var configuration = ServerConfiguration()
             #expect(setting.set(&configuration, text), "\(setting.key) = \(text)")
-            #expect(setting.text(configuration) == text)
+            expectEqual(setting.text(configuration), text)
             let plain = setting.plainText(configuration) ?? ""
             #expect(setting.set(&configuration, plain), "\(setting.key) = \(plain)")
-            #expect(setting.text(configuration) == text)
+            expectEqual(setting.text(configuration), text)
         }
     }
 
@@ -68,18 +70,18 @@ import Testing
             // Kafka's empty list of policies keeps everything.
             if setting.key == "log.cleanup.policy" { continue }
             #expect(!setting.set(&configuration, ""), "\(setting.key)")
-            #expect(setting.text(configuration) == setting.defaultText)
+            expectEqual(setting.text(configuration), setting.defaultText)
         }
     }
 
     @Test func `the defaults are the documented ones`() {
         let configuration = ServerConfiguration()
-        #expect("\(configuration.listenAddress)" == "127.0.0.1:9092")
-        #expect(configuration.dataDirectory == "./data")
-        #expect(configuration.walTotalBytes == 1 << 30)
-        #expect(configuration.noFsync == false)
-        #expect(configuration.retentionMilliseconds == 604_800_000)
-        #expect(configuration.segmentMilliseconds == 604_800_000)
+        expectEqual("\(configuration.listenAddress)", "127.0.0.1:9092")
+        expectEqual(configuration.dataDirectory, "./data")
+        expectEqual(configuration.walTotalBytes, 1 << 30)
+        expectEqual(configuration.noFsync, false)
+        expectEqual(configuration.retentionMilliseconds, 604_800_000)
+        expectEqual(configuration.segmentMilliseconds, 604_800_000)
     }
 
     @Test func `the reference in docs is what the settings say`() throws {
@@ -89,8 +91,9 @@ import Testing
             contentsOf: root.appending(path: "docs/reference/configuration.md"),
             encoding: .utf8
         )
-        #expect(
-            page == ReferencePage.text(),
+        expectEqual(
+            page,
+            ReferencePage.text(),
             "run: chronik-server standalone --config-reference > docs/reference/configuration.md"
         )
     }
@@ -102,11 +105,11 @@ import Testing
         ("same", "same", 0),
     ])
     func `distance counts edits and swaps`(_ left: String, _ right: String, _ distance: Int) {
-        #expect(Spelling.distance(left, right) == distance)
-        #expect(Spelling.distance(right, left) == distance)
+        expectEqual(Spelling.distance(left, right), distance)
+        expectEqual(Spelling.distance(right, left), distance)
     }
 
     @Test func `nothing near is no suggestion`() {
-        #expect(Spelling.suggestion(for: "zzzzzz", among: ["listen", "wal"]) == "")
+        expectEqual(Spelling.suggestion(for: "zzzzzz", among: ["listen", "wal"]), "")
     }
 }

@@ -1,4 +1,5 @@
 import Security
+import TestSupport
 import Testing
 
 @testable import Configuration
@@ -33,7 +34,7 @@ import Testing
         inner.clientAuthentication = .required
         (outer.stores.certificateFile, outer.stores.keyFile) = ("/out.pem", "/out.key")
         outer.cipherSuites = [.aes128, .aes256, .chacha]
-        #expect(parsed.server.listeners.map(\.tls) == [inner, outer, nil])
+        expectEqual(parsed.server.listeners.map(\.tls), [inner, outer, nil])
         #expect(parsed.warnings.isEmpty)
     }
 
@@ -45,16 +46,17 @@ import Testing
     ) throws {
         let text = Self.listener + "ssl.ca.file=/a.pem\nssl.client.auth=\(value)"
         let server = try Parsed(properties: text).server
-        #expect(server.authenticationIsOn == isOn && server.admitsAnonymousClients == admits)
+        expectEqual(server.authenticationIsOn, isOn)
+        expectEqual(server.admitsAnonymousClients, admits)
     }
 
     @Test func `SASL_SSL asks for certificates only by its own key`() throws {
         let text = "listeners=SASL_SSL://127.0.0.1:1\nssl.cert.file=/c\nssl.ca.file=/a\n"
         let general = try Parsed(properties: text + "ssl.client.auth=required")
-        #expect(general.server.listeners[0].tls?.clientAuthentication == .some(.none))
+        expectEqual(general.server.listeners[0].tls?.clientAuthentication, .some(.none))
         #expect(general.warnings.contains { $0.contains("listener.name.sasl_ssl.ssl.client.auth") })
         let own = try Parsed(properties: text + "listener.name.sasl_ssl.ssl.client.auth=required")
-        #expect(own.server.listeners[0].tls?.clientAuthentication == .required)
+        expectEqual(own.server.listeners[0].tls?.clientAuthentication, .required)
     }
 
     @Test(arguments: [
@@ -93,13 +95,14 @@ import Testing
                 )
             }
         }
-        #expect(
-            check("required", ["/k": ""]) == """
-                ssl.cert.file of listener SSL: /c.pem: missing
-                ssl.ca.file of listener SSL: /a: missing
-                """
+        expectEqual(
+            check("required", ["/k": ""]),
+            """
+            ssl.cert.file of listener SSL: /c.pem: missing
+            ssl.ca.file of listener SSL: /a: missing
+            """
         )
-        #expect(check("none", ["/c.pem": ""]) == "ssl.key.file of listener SSL: /k: missing")
+        expectEqual(check("none", ["/c.pem": ""]), "ssl.key.file of listener SSL: /k: missing")
         #expect(check("none", ["/c.pem": "", "/k": ""]).hasPrefix("printed"))
     }
 
@@ -111,7 +114,10 @@ import Testing
 
     @Test func `old versions are dropped with a warning`() throws {
         let parsed = try Parsed(properties: Self.listener + "ssl.enabled.protocols=TLSv1.2,TLSv1.1")
-        #expect(Set(parsed.server.listeners[0].tls?.cipherSuites.map(\.version) ?? []) == [.tls12])
+        expectEqual(
+            Set(parsed.server.listeners[0].tls?.cipherSuites.map(\.version) ?? []),
+            [.tls12]
+        )
         #expect(parsed.warnings.contains { $0.hasSuffix("only TLSv1.2 can be used") })
     }
 
@@ -119,8 +125,8 @@ import Testing
     func `the key's password is never shown`(key: String) throws {
         let text = Self.listener + "\(key)=hunter2\n\(key)=hunter2 ü"
         let parsed = try Parsed(properties: text)
-        #expect(parsed.server.listeners[0].tls?.stores.keyPassword?.text == "hunter2 ü")
-        #expect(ServerSettings.named(key)?.isSecret == true)
+        expectEqual(parsed.server.listeners[0].tls?.stores.keyPassword?.text, "hunter2 ü")
+        expectEqual(ServerSettings.named(key)?.isSecret, true)
         let printed = Parsed.refusal {
             try Parsed("standalone --config-check", properties: text, files: ["/c.pem": ""])
         }

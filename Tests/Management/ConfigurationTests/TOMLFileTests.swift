@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Configuration
@@ -15,8 +16,9 @@ import Testing
             total.bytes = "2GiB"
             profile = 'high'
             """
-        #expect(
-            try entries(text) == [
+        try expectEqual(
+            entries(text),
+            [
                 .init(key: "num.partitions", value: "3", line: 1),
                 .init(key: "data.dir", value: "/a", line: 2),
                 .init(key: "wal.total.bytes", value: "2GiB", line: 4),
@@ -34,8 +36,9 @@ import Testing
             id = 2
             addr = "h:1"
             """
-        #expect(
-            try entries(text).map(\.key) == [
+        try expectEqual(
+            entries(text).map(\.key),
+            [
                 "seeds[0]", "seeds[1]", "nodes[0].id", "nodes[1].id", "nodes[1].addr",
             ]
         )
@@ -49,8 +52,9 @@ import Testing
             d = 1979-05-27T07:32:00Z
             e = "ü\\n"
             """
-        #expect(
-            try entries(text).map(\.value) == [
+        try expectEqual(
+            entries(text).map(\.value),
+            [
                 "-7", "1.5", "true", "1979-05-27T07:32:00Z", "ü\n",
             ]
         )
@@ -60,14 +64,14 @@ import Testing
         let error = #expect(throws: ConfigurationError.self) {
             _ = try entries("a = 1\nb = \n")
         }
-        #expect(error?.message.hasPrefix("test.toml:2:5: not TOML: ") == true)
+        expectEqual(error?.message.hasPrefix("test.toml:2:5: not TOML: "), true)
     }
 
     @Test func `a key twice is refused`() {
         let error = #expect(throws: ConfigurationError.self) {
             _ = try entries("a = 1\na = 2\n")
         }
-        #expect(error?.message.hasPrefix("test.toml:2:") == true)
+        expectEqual(error?.message.hasPrefix("test.toml:2:"), true)
     }
 
     @Test(arguments: [
@@ -90,9 +94,9 @@ import Testing
     func `nesting has a limit`(_ before: String, _ part: String, _ after: String) {
         let text = "# it's deep\n" + before + String(repeating: part, count: 200_000) + after
         let error = #expect(throws: ConfigurationError.self) { _ = try entries(text) }
-        #expect(
-            error?.message
-                == "test.toml:2: keys, arrays or inline tables are nested more than 16 deep"
+        expectEqual(
+            error?.message,
+            "test.toml:2: keys, arrays or inline tables are nested more than 16 deep"
         )
     }
 
@@ -100,7 +104,7 @@ import Testing
         let noise = String(repeating: ".[{", count: 40)
         let key = Array(repeating: "k", count: 16).joined(separator: ".")
         let text = "\(key) = \"\\\"\(noise)\" # \(noise)\nb = '''\n'\(noise)'''"
-        #expect(try entries(text).map(\.value) == ["\"" + noise, "'" + noise])
+        try expectEqual(entries(text).map(\.value), ["\"" + noise, "'" + noise])
     }
 
     @Test(arguments: ["test.toml", "test.properties"])
@@ -112,10 +116,10 @@ import Testing
             .message
         }
         let many = (0..<4096).map { "k\($0) = 1\n" }.joined()
-        #expect(try ConfigurationFile(many, path: path).entries.count == 4096)
-        #expect(failure(many + "more = 1") == "\(path): more than 4096 values")
+        try expectEqual(ConfigurationFile(many, path: path).entries.count, 4096)
+        expectEqual(failure(many + "more = 1"), "\(path): more than 4096 values")
         let long = String(repeating: "k", count: 257)
-        #expect(failure("\n\(long) = 1") == "\(path):2: a key is longer than 256 bytes")
+        expectEqual(failure("\n\(long) = 1"), "\(path):2: a key is longer than 256 bytes")
     }
 
     @Test(arguments: [
@@ -126,7 +130,7 @@ import Testing
     ])
     func `the error for a value without quotes asks for them`(_ text: String, _ example: String) {
         let error = #expect(throws: ConfigurationError.self) { _ = try entries(text) }
-        #expect(error?.message.contains("; write \(example) in quotes") == true)
+        expectEqual(error?.message.contains("; write \(example) in quotes"), true)
     }
 
     @Test func `byte order marks and Java's encoding are understood`() throws {
@@ -135,7 +139,7 @@ import Testing
             [0xfe, 0xff, 0, 0x61, 0, 0xe9], [0x61, 0xe9],
         ]
         for bytes in encodings {
-            #expect(try TextFile.decode(bytes[...], path: "a.properties") == "aé")
+            try expectEqual(TextFile.decode(bytes[...], path: "a.properties"), "aé")
         }
         for bytes in [[0x61, 0xe9], [0xff, 0xfe, 0x61]] as [[UInt8]] {
             #expect(throws: ConfigurationError.self) {
@@ -148,6 +152,6 @@ import Testing
         let error = #expect(throws: ConfigurationError.self) {
             _ = try TextFile.read("/nowhere/chronik.toml")
         }
-        #expect(error?.message == "/nowhere/chronik.toml: No such file or directory")
+        expectEqual(error?.message, "/nowhere/chronik.toml: No such file or directory")
     }
 }

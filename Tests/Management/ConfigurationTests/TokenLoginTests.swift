@@ -4,6 +4,7 @@ import Platform
 import S3
 import Security
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Configuration
@@ -51,7 +52,7 @@ import Testing
         jaas: String = #"clientId="id" clientSecret="s:1""#
     ) throws -> ClientCredentialsGrant {
         let found = try properties(endpoint.merging(given) { $1 }, jaas: jaas).grant()
-        return try #require(found)
+        return try unwrap(found)
     }
 
     @Test func `a token is renewed before it ends, and outlasts a failure of its provider`() async {
@@ -64,9 +65,9 @@ import Testing
         ] {
             seen.append(await provider.token(of: source, at: Int64(seconds), isDown: isDown))
         }
-        #expect(seen == ["1", "1", "2", "2", nil, nil, "5"])
+        expectEqual(seen, ["1", "1", "2", "2", nil, nil, "5"])
         source.discardToken()
-        #expect(await provider.token(of: source, at: 182) == "6")
+        await expectEqual(provider.token(of: source, at: 182), "6")
     }
 
     @Test func `the properties of Kafka, of its JAAS module and of librdkafka ask alike`() throws {
@@ -94,12 +95,12 @@ import Testing
             ),
         ]
         for grant in grants {
-            #expect(grant.request.headers["authorization"] == "Basic aWQ6czox")
-            #expect(grant.request.body == ByteSlice("grant_type=client_credentials&scope=a%20b"))
-            #expect(grant.extensions == ["logicalCluster": "lkc-1"])
+            expectEqual(grant.request.headers["authorization"], "Basic aWQ6czox")
+            expectEqual(grant.request.body, ByteSlice("grant_type=client_credentials&scope=a%20b"))
+            expectEqual(grant.extensions, ["logicalCluster": "lkc-1"])
         }
         let encoded = try grant([prefix + "header.urlencode": "true"])
-        #expect(encoded.request.headers["authorization"] == "Basic aWQ6cyUzQTE=")
+        expectEqual(encoded.request.headers["authorization"], "Basic aWQ6cyUzQTE=")
     }
 
     @Test(arguments: [
@@ -124,7 +125,7 @@ import Testing
                 atMilliseconds: 1_000_000
             ).milliseconds
         }
-        #expect(lifetimes == [300_000, 200_000, 500_000, 60_000, 0])
+        expectEqual(lifetimes, [300_000, 200_000, 500_000, 60_000, 0])
     }
 
     @Test func `a refusal names its code and no secret`() throws {
@@ -141,13 +142,12 @@ import Testing
         let brokers = ["bootstrap.servers": "b-1.shop.abc.c2.kafka.eu-west-1.amazonaws.com:9098"]
         let options = try properties(brokers, jaas: #"awsProfileName="link" awsRoleArn="arn:r""#)
             .mskOptions()
-        #expect(
-            options.region == "eu-west-1" && options.profile == "link"
-                && options.credentialService == .none
-        )
-        #expect(
-            options.role
-                == MSKOptions.Role(arn: "arn:r", session: nil, externalID: nil, region: nil)
+        expectEqual(options.region, "eu-west-1")
+        expectEqual(options.profile, "link")
+        expectEqual(options.credentialService, .none)
+        expectEqual(
+            options.role,
+            MSKOptions.Role(arn: "arn:r", session: nil, externalID: nil, region: nil)
         )
         #expect(throws: ConfigurationError.self) {
             try properties(brokers, jaas: #"awsRoleAccessKeyId="id""#).mskOptions()

@@ -1,4 +1,5 @@
 import ServerDefaults
+import TestSupport
 import Testing
 
 @testable import Configuration
@@ -22,7 +23,7 @@ import Testing
         let key = String(text.prefix { $0 != "=" })
         #expect(Parsed.refusal { try Parsed(node, properties: text) }.contains(key))
         let existing = try Parsed(node, properties: text, files: ["/d/meta.properties": ""])
-        let unmet = try #require(existing.server.protection.unmet.first)
+        let unmet = try unwrap(existing.server.protection.unmet.first)
         #expect(unmet.contains(key) && existing.warnings.contains(unmet))
     }
 
@@ -33,7 +34,7 @@ import Testing
     ])
     func `a limit that is not met is reported, by a new node too`(_ text: String) throws {
         let parsed = try Parsed(node, properties: text)
-        let unmet = try #require(parsed.server.protection.unmet.first)
+        let unmet = try unwrap(parsed.server.protection.unmet.first)
         #expect(unmet.contains(text.prefix { $0 != "=" }) && parsed.warnings.contains(unmet))
     }
 
@@ -55,12 +56,12 @@ import Testing
             properties: text,
             files: ["f": String(repeating: "s", count: 32)]
         )
-        #expect(parsed.server.protection.unmet == [])
+        expectEqual(parsed.server.protection.unmet, [])
     }
 
     @Test func `a standalone node has one replica, and no replication to encrypt`() throws {
         let text = "inter.broker.listener.name=SSL\noffsets.topic.replication.factor="
-        #expect(try Parsed(properties: text + "1").server.protection.unmet == [])
+        try expectEqual(Parsed(properties: text + "1").server.protection.unmet, [])
         #expect(Parsed.refusal { try Parsed(properties: text + "3") }.contains("lower it to 1"))
     }
 }

@@ -1,5 +1,6 @@
 import Broker
 import Bytes
+import TestSupport
 import Testing
 
 @Suite(.serialized, .timeLimit(.minutes(10))) struct NodeTests {
@@ -18,22 +19,22 @@ import Testing
                     to: "t",
                     Int32(number % 3)
                 )
-                #expect(offset == Int64(number / 3))
+                expectEqual(offset, Int64(number / 3))
             }
         }
         try await first.stop()
         let copy = try first.wreck()
         defer { TestNode.remove(copy) }
         let second = try await TestNode.start(copy)
-        #expect(second.node.clusterID == first.node.clusterID)
+        expectEqual(second.node.clusterID, first.node.clusterID)
         try await second.client { client in
             for partition in 0..<3 {
                 let expected = (0..<10).map { Self.value($0 * 3 + partition) }
                 let found = try await client.values(of: "t", Int32(partition))
-                #expect(found == expected)
+                expectEqual(found, expected)
             }
             let found = try await client.produce(Self.value(1), to: "t")
-            #expect(found == 10)
+            expectEqual(found, 10)
         }
         try await second.stop()
     }
@@ -50,7 +51,7 @@ import Testing
         let second = try await TestNode.start(wreck)
         try await second.client { client in
             let found = try await client.values(of: "t")
-            #expect(found == (0..<20).map(Self.value))
+            expectEqual(found, (0..<20).map(Self.value))
         }
         try await second.stop()
         try await first.stop()
@@ -81,7 +82,7 @@ import Testing
             for partition in 0..<partitions {
                 let expected = (0..<rounds).map { Self.value($0 * partitions + partition) }
                 let found = try await client.values(of: "t", Int32(partition))
-                #expect(found == expected)
+                expectEqual(found, expected)
             }
         }
         try await second.stop()

@@ -6,7 +6,7 @@ import KafkaProtocol
 import Platform
 import Raft
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -43,9 +43,10 @@ import Testing
 
     @Test func `other nodes keep their Raft ids`() {
         for node: Int32 in [1, 2, 1_000, .max] {
-            #expect(ReplicaID(node: node).rawValue == UInt64(node))
+            expectEqual(ReplicaID(node: node).rawValue, UInt64(node))
         }
-        #expect(ReplicaID(node: 0).rawValue == 1 << 32 && ReplicaID(node: 0).node == 0)
+        expectEqual(ReplicaID(node: 0).rawValue, 1 << 32)
+        expectEqual(ReplicaID(node: 0).node, 0)
     }
 
     @Test func `standalone it keeps its records through a crash and a stop`() throws {
@@ -56,10 +57,11 @@ import Testing
         let machine = cluster.machine(1)
         try cluster.makeTopics(["t"], on: [[0]])
         for offset: Int64 in 0...2 {
-            #expect(
-                try cluster.metadata(of: ["t"], by: machine).topics[0].partitions[0].leaderId == 0
+            try expectEqual(
+                cluster.metadata(of: ["t"], by: machine).topics[0].partitions[0].leaderId,
+                0
             )
-            #expect(try Self.produce(cluster, on: machine) == offset)
+            try expectEqual(Self.produce(cluster, on: machine), offset)
             if offset == 0 { machine.kill() } else { try machine.stop() }
             machine.start()
             try machine.waitReady()
@@ -72,7 +74,7 @@ import Testing
         let zero = cluster.machine(3)
         try cluster.makeTopics(["t"], on: [[0, 1, 2]])
         try Self.waitLed(cluster, by: 0, inSync: 3)
-        #expect(try Self.produce(cluster, on: zero) == 0)
+        try expectEqual(Self.produce(cluster, on: zero), 0)
         zero.kill()
         try cluster.eventually("it is fenced") { cluster.up[0].image.broker(0)?.isFenced == true }
         zero.start()
@@ -81,20 +83,20 @@ import Testing
         // From here on no majority is without it.
         cluster.machine(2).kill()
         try Self.waitLed(cluster, by: 0, inSync: 2)
-        let admin = try #require(cluster.machine(1).node).admin
+        let admin = try unwrap(cluster.machine(1).node).admin
         let moved = try cluster.perform { _ in
             await admin.transferLeadership(topic: "t", partition: 0, to: 1)
         }
-        #expect(moved == .transferred)
+        expectEqual(moved, .transferred)
         for replicas: [Int32] in [[1], [0]] {
-            #expect(try cluster.reassign("t", to: replicas) == ErrorCode.none)
+            try expectEqual(cluster.reassign("t", to: replicas), ErrorCode.none)
             try cluster.eventually("it is on \(replicas)") {
                 zero.partition("t")?.replicas == replicas
             }
         }
         try Self.waitLed(cluster, by: 0, inSync: 1)
-        #expect(try Self.produce(cluster, on: zero) == 1)
+        try expectEqual(Self.produce(cluster, on: zero), 1)
         let quorum = try cluster.ask(DescribeQuorumRequest(topic: "__cluster_metadata"), version: 0)
-        #expect(quorum.topics[0].partitions[0].currentVoters.map(\.replicaId) == [0, 1, 2])
+        expectEqual(quorum.topics[0].partitions[0].currentVoters.map(\.replicaId), [0, 1, 2])
     }
 }

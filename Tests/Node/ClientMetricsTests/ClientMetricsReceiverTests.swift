@@ -4,6 +4,7 @@ import KafkaProtocol
 import KafkaWire
 import NodeCore
 import ServerDefaults
+import TestSupport
 import Testing
 
 @testable import ClientMetrics
@@ -19,65 +20,65 @@ import Testing
         node.set("c", ["metrics": "*", "match": "client_id=shop,client_source_port=4000"])
         node.set("d", ["metrics": "*", "match": "client_id=shop-1,client_source_port=1"])
         let subscription = node.client("shop-1").subscription
-        #expect(subscription.metrics == ["c.", "p.", "q."])
-        #expect(subscription.intervalMilliseconds == 600_000)
-        #expect(node.client("my-shop-1").subscription.metrics == ["c.", "p."])
-        #expect(node.client("shop").subscription.metrics == ["*"])
+        expectEqual(subscription.metrics, ["c.", "p.", "q."])
+        expectEqual(subscription.intervalMilliseconds, 600_000)
+        expectEqual(node.client("my-shop-1").subscription.metrics, ["c.", "p."])
+        expectEqual(node.client("shop").subscription.metrics, ["*"])
     }
 
     @Test func `only what a subscription asks for is kept`() {
         node.set("all", ["metrics": "kept.", "match": "client_id=app"])
         let metrics = [Payloads.gauge("kept.g", 3), Payloads.gauge("other", 4)]
-        #expect(node.client("stranger").push(metrics) == .none)
-        #expect(node.client().push(metrics) == .none)
-        #expect(node.values("metric_value") == [3])
-        #expect(node.values("instances") == [1])
+        expectEqual(node.client("stranger").push(metrics), .none)
+        expectEqual(node.client().push(metrics), .none)
+        expectEqual(node.values("metric_value"), [3])
+        expectEqual(node.values("instances"), [1])
     }
 
     @Test func `another node accepts the push of a client that it has never seen`() {
         var client = node.client()
         client.receiver = ReceivingNode().receiver
-        #expect(client.push() == .none)
+        expectEqual(client.push(), .none)
     }
 
     @Test func `a client with a stale subscription asks again, and may push at once`() {
         var client = node.client()
-        #expect(client.push() == .none)
+        expectEqual(client.push(), .none)
         node.set("other", ["metrics": "x", "match": "client_id=nobody"])
         node.advance(milliseconds: 1000)
-        #expect(client.push() == .none)
+        expectEqual(client.push(), .none)
         node.set("all", ["interval.ms": "2000"])
-        #expect(client.push() == .unknownSubscriptionId)
+        expectEqual(client.push(), .unknownSubscriptionId)
         client.subscribe()
-        #expect(client.push() == .none)
+        expectEqual(client.push(), .none)
     }
 
     @Test func `an early push is throttled unless it is the last`() {
         let client = node.client()
-        #expect(client.push() == .none)
+        expectEqual(client.push(), .none)
         node.advance(milliseconds: 500)
-        #expect(client.push() == .throttlingQuotaExceeded)
+        expectEqual(client.push(), .throttlingQuotaExceeded)
         node.advance(milliseconds: 500)
-        #expect(client.push() == .none)
-        #expect(client.push { $0.isTerminating = true } == .none)
+        expectEqual(client.push(), .none)
+        expectEqual(client.push { $0.isTerminating = true }, .none)
         node.advance(milliseconds: 1000)
-        #expect(client.push() == .invalidRequest)
+        expectEqual(client.push(), .invalidRequest)
     }
 
     @Test func `another user cannot end an instance by its id`() {
         let client = node.client()
         var other = node.client(user: "User:b")
         other.id = client.id
-        #expect(other.push { $0.isTerminating = true } == .none)
-        #expect(client.push() == .none)
+        expectEqual(other.push { $0.isTerminating = true }, .none)
+        expectEqual(client.push(), .none)
     }
 
     @Test func `bad pushes get Kafka's errors`() {
-        #expect(node.client().push { $0.instance = .zero } == .invalidRequest)
-        #expect(node.client().push { $0.compression = -1 } == .unsupportedCompressionType)
-        #expect(node.client().push { $0.compression = 1 } == .invalidRecord)
-        #expect(node.client().push { $0.payload = $0.payload.prefix(3) } == .invalidRecord)
-        #expect(node.client().push(as: .zstd) { $0.payload = ByteSlice() } == .none)
+        expectEqual(node.client().push { $0.instance = .zero }, .invalidRequest)
+        expectEqual(node.client().push { $0.compression = -1 }, .unsupportedCompressionType)
+        expectEqual(node.client().push { $0.compression = 1 }, .invalidRecord)
+        expectEqual(node.client().push { $0.payload = $0.payload.prefix(3) }, .invalidRecord)
+        expectEqual(node.client().push(as: .zstd) { $0.payload = ByteSlice() }, .none)
     }
 
     // Scenario 64: KAFKA-21076.
@@ -91,11 +92,11 @@ import Testing
         let code = client.push(fitting + fitting, as: codec) {
             #expect(codec == .none || $0.payload.count < node.receiver.maxPushBytes)
         }
-        #expect(code == .telemetryTooLarge)
-        #expect(node.receiver.reports(of: nil).map(\.state) == [.refused])
+        expectEqual(code, .telemetryTooLarge)
+        expectEqual(node.receiver.reports(of: nil).map(\.state), [.refused])
         node.advance(milliseconds: 1000)
-        #expect(client.push(fitting, as: codec) == .none)
-        #expect(node.values("metric_value") == [5])
+        expectEqual(client.push(fitting, as: codec), .none)
+        expectEqual(node.values("metric_value"), [5])
     }
 
     @Test func `a full table refuses new instances, and frees all that expires`() {
@@ -103,15 +104,16 @@ import Testing
         let metrics = [Payloads.gauge("g", 1), Payloads.sum("s", 1)]
         let clients = (0..<20).map { node.client("app-\($0)") }
         let codes = clients.map { $0.push(metrics) }
-        #expect(codes.first == ErrorCode.none && codes.last == .throttlingQuotaExceeded)
-        #expect(node.values("instances") == [Double(codes.count { $0 == .none })])
+        expectEqual(codes.first, ErrorCode.none)
+        expectEqual(codes.last, .throttlingQuotaExceeded)
+        expectEqual(node.values("instances"), [Double(codes.count { $0 == .none })])
         #expect(node.values("memory_bytes")[0] <= 10_000)
         node.advance(milliseconds: 1000)
-        #expect(clients[0].push(metrics) == .none)
+        expectEqual(clients[0].push(metrics), .none)
         node.advance(milliseconds: 61_000)
-        #expect(node.values("memory_bytes") == [0])
-        #expect(node.scrape("metric_") == [])
-        #expect(clients[19].push(metrics) == .none)
+        expectEqual(node.values("memory_bytes"), [0])
+        expectEqual(node.scrape("metric_"), [])
+        expectEqual(clients[19].push(metrics), .none)
     }
 
     @Test func `the instances of a client id are one series, whose counter never falls`() {
@@ -120,41 +122,44 @@ import Testing
                 + [Payloads.sum("delta", 3, isDelta: true), Payloads.sum("total", Int64(value))]
         }
         let (first, second) = (node.client(), node.client())
-        #expect([first.push(metrics(2)), second.push(metrics(6))] == [.none, .none])
-        #expect(node.values("metric_value") == [4, 6, 2, 8])
-        #expect(node.values("metric_total") == [6, 8])
-        #expect(second.push(metrics(7)) { $0.isTerminating = true } == .none)
-        #expect(node.values("metric_value") == [2, 2, 2, 2])
+        expectEqual([first.push(metrics(2)), second.push(metrics(6))], [.none, .none])
+        expectEqual(node.values("metric_value"), [4, 6, 2, 8])
+        expectEqual(node.values("metric_total"), [6, 8])
+        expectEqual(second.push(metrics(7)) { $0.isTerminating = true }, .none)
+        expectEqual(node.values("metric_value"), [2, 2, 2, 2])
         node.advance(milliseconds: 50_000)
-        #expect(node.values("metric_value") == [])
-        #expect(first.push(metrics(3)) == .none)
+        expectEqual(node.values("metric_value"), [])
+        expectEqual(first.push(metrics(3)), .none)
         node.advance(milliseconds: 11_000)
-        #expect(node.values("instances") == [1])
-        #expect(node.values("metric_total") == [12, 10])
+        expectEqual(node.values("instances"), [1])
+        expectEqual(node.values("metric_total"), [12, 10])
     }
 
     @Test func `a client with many series does not displace the others`() {
         let node = ReceivingNode { $0.options.maxClientMetricSeries = 10 }
-        #expect(node.client("a").push((0..<50).map { Payloads.gauge("g\($0)", 1) }) == .none)
-        #expect(node.client("b").push((0..<3).map { Payloads.gauge("g\($0)", 2) }) == .none)
-        #expect(node.values("metric_value").sorted() == [1, 1, 1, 1, 1, 1, 1, 2, 2, 2])
-        #expect(node.values("omitted_series") == [43])
+        expectEqual(node.client("a").push((0..<50).map { Payloads.gauge("g\($0)", 1) }), .none)
+        expectEqual(node.client("b").push((0..<3).map { Payloads.gauge("g\($0)", 2) }), .none)
+        expectEqual(node.values("metric_value").sorted(), [1, 1, 1, 1, 1, 1, 1, 2, 2, 2])
+        expectEqual(node.values("omitted_series"), [43])
     }
 
     @Test func `a client's text stays inside its labels`() {
         let client = node.client(String(wireBytes: Array("a\"} 1\n".utf8) + [0xff]))
-        #expect(client.push([Payloads.gauge("n\\\r", 1, Payloads.attribute("le", "\""))]) == .none)
+        expectEqual(
+            client.push([Payloads.gauge("n\\\r", 1, Payloads.attribute("le", "\""))]),
+            .none
+        )
         let expected = #"{client_id="a\"} 1??",name="n\\?",topic="",attributes="le=\""} 1"#
-        #expect(node.scrape("metric_value") == [expected.replacing("?", with: "\u{fffd}")])
+        expectEqual(node.scrape("metric_value"), [expected.replacing("?", with: "\u{fffd}")])
     }
 
     @Test func `reports reach another node whole`() throws {
         let client = node.client()
-        #expect(client.push([Payloads.gauge("g", 0.25), Payloads.sum("s", 9)]) == .none)
-        #expect(node.client().push() == .none)
+        expectEqual(client.push([Payloads.gauge("g", 0.25), Payloads.sum("s", 9)]), .none)
+        expectEqual(node.client().push(), .none)
         let reports = node.receiver.reports(of: client.id)
-        #expect(reports.map { $0.values.map(\.value) } == [[0.25, 9]])
+        expectEqual(reports.map { $0.values.map(\.value) }, [[0.25, 9]])
         let layout = ClientReport.listLayout
-        #expect(try layout.decode(layout.encode(reports)) == reports)
+        try expectEqual(layout.decode(layout.encode(reports)), reports)
     }
 }

@@ -1,5 +1,6 @@
 import Bytes
 import ProtobufWire
+import TestSupport
 import Testing
 
 @testable import ClientMetrics
@@ -13,10 +14,10 @@ import Testing
                 Payloads.sum("d", 2, isDelta: true),
             ])
         )
-        #expect(decoded.points.map(\.kind) == [.gauge, .total, .increase])
-        #expect(decoded.points.map(\.value) == [-1.5, 7, 2])
-        #expect(decoded.points[0].key == SeriesKey(name: "g", topic: "t", attributes: "a=2,z=1"))
-        #expect(decoded.dropped == 0)
+        expectEqual(decoded.points.map(\.kind), [.gauge, .total, .increase])
+        expectEqual(decoded.points.map(\.value), [-1.5, 7, 2])
+        expectEqual(decoded.points[0].key, SeriesKey(name: "g", topic: "t", attributes: "a=2,z=1"))
+        expectEqual(decoded.dropped, 0)
     }
 
     @Test func `what cannot be a series is counted and the rest is kept`() throws {
@@ -28,8 +29,8 @@ import Testing
         ]
         let many = (0...OTLPDecoder.maxPoints).map { Payloads.gauge("g\($0)", 1) }
         let decoded = try OTLPDecoder(Payloads.push(unusable + many))
-        #expect(decoded.points.count == OTLPDecoder.maxPoints)
-        #expect(decoded.dropped == unusable.count + 1)
+        expectEqual(decoded.points.count, OTLPDecoder.maxPoints)
+        expectEqual(decoded.dropped, unusable.count + 1)
     }
 
     @Test func `a payload that is cut anywhere is refused`() {

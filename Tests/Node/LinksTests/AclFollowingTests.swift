@@ -1,5 +1,6 @@
 import ClusterMetadata
 import Security
+import TestSupport
 import Testing
 
 @testable import Links
@@ -40,7 +41,7 @@ import Testing
         mirrors.image.replay(.security(.acl(acls[2])))
         // A narrower filter revokes nothing.
         mirrors.link.topics.include = ["a"]
-        #expect(access.revoked(from: [acls[1]]).acls == [acls[0]])
+        expectEqual(access.revoked(from: [acls[1]]).acls, [acls[0]])
     }
 
     @Test mutating func `the source has no say over the ACLs of a promoted topic`() {
@@ -52,7 +53,8 @@ import Testing
         copy([onA, onB, onGroup])
         mirrors.set(1, to: .promoted(PromotionResult(time: 0, isForced: false, partitions: [])))
         let (revoked, kept) = access.revoked(from: [])
-        #expect(revoked == [onB] && Set(kept) == [onA, onGroup])
+        expectEqual(revoked, [onB])
+        expectEqual(Set(kept), [onA, onGroup])
         #expect(access.missing(of: [AclBinding(.allow, clerk, .all, on: .topic, "a")]).acls.isEmpty)
     }
 
@@ -68,7 +70,7 @@ import Testing
     mutating func `a copied wildcard that opens a later topic is reported until it is granted`() {
         let wide = AclBinding(.allow, clerk, .read, on: .topic, "*")
         copy([wide])
-        #expect(access.overreaching.map { [$0.acl.resourceName, $0.topic] } == [["*", "own"]])
+        expectEqual(access.overreaching.map { [$0.acl.resourceName, $0.topic] }, [["*", "own"]])
         mirrors.image.replay(.security(.acl(wide)))
         #expect(access.overreaching.isEmpty)
     }
@@ -81,7 +83,7 @@ import Testing
             mirrors.image.replay(.link(.copied(linkID: mirrors.link.id, .quota(entity, key, nil))))
         }
         let removals = quotaRules.removals(of: [.quota(entity, .producerByteRate, 6)])
-        #expect(removals == [.quota(entity, .consumerByteRate, nil)])
+        expectEqual(removals, [.quota(entity, .consumerByteRate, nil)])
     }
 
     @Test func `no ACL of the source opens this cluster or its own topics`() {
@@ -100,7 +102,8 @@ import Testing
         let found = AclRules(link: mirrors.link, image: mirrors.image).missing(
             of: others + copied
         )
-        #expect(found.acls == copied && found.withheld.map(\.resourceName) == ["*", "ow", "__"])
+        expectEqual(found.acls, copied)
+        expectEqual(found.withheld.map(\.resourceName), ["*", "ow", "__"])
     }
 
     @Test mutating func `ACLs follow by the filters, and once`() {
@@ -112,7 +115,7 @@ import Testing
         .map { AclBinding(.allow, clerk, .read, on: .group, $0.0, pattern: $0.1) }
         mirrors.image.replay(.security(.acl(acls[0])))
         let found = AclRules(link: mirrors.link, image: mirrors.image).missing(of: acls)
-        #expect(found.acls.map(\.resourceName) == ["sh", "shop-eu"])
+        expectEqual(found.acls.map(\.resourceName), ["sh", "shop-eu"])
     }
 
     @Test mutating func `only quotas that differ are set`() {
@@ -121,8 +124,9 @@ import Testing
             .quota(entity, .producerByteRate, 5), .quota(entity, .consumerByteRate, 6),
         ]
         mirrors.image.replay(.security(quotas[0]))
-        #expect(
-            quotaRules.missing(of: quotas) == [
+        expectEqual(
+            quotaRules.missing(of: quotas),
+            [
                 quotas[1]
             ]
         )
@@ -131,9 +135,10 @@ import Testing
     @Test func `an operator's denial follows, and a marked fence does not`() {
         let (frozen, fence) = (FenceAcls(topic: "a").denial, FenceAcls(topic: "b"))
         let missing = access.missing(of: SourceAcls([frozen, fence.denial, fence.mark]).known).acls
-        #expect(missing == [frozen])
-        #expect(
-            effects(AclDifferences.pending(missing: missing, revoked: [])) == ["acl:User:* opens"]
+        expectEqual(missing, [frozen])
+        expectEqual(
+            effects(AclDifferences.pending(missing: missing, revoked: [])),
+            ["acl:User:* opens"]
         )
     }
 
@@ -142,7 +147,7 @@ import Testing
             AclBinding(.allow, clerk, .read, on: .topic, $0)
         }
         let prefix = AclBinding(.allow, clerk, .read, on: .topic, "__conn", pattern: .prefixed)
-        #expect(access.missing(of: acls + [prefix]).acls == [acls[0], prefix])
+        expectEqual(access.missing(of: acls + [prefix]).acls, [acls[0], prefix])
     }
 
     @Test func `the link's own wildcards are copied only if its login is an application's too`() {
@@ -153,23 +158,23 @@ import Testing
         ]
         #expect(rules.selected(from: own).isEmpty && access.selected(from: own) == own)
         let writing = own + [AclBinding(.allow, clerk, .write, on: .topic, "a")]
-        #expect(rules.selected(from: writing) == writing)
+        expectEqual(rules.selected(from: writing), writing)
     }
 
     @Test func `a denial that has no effect here opens, and such a grant is listed`() throws {
         var source = SourceAcls([
             AclBinding(.deny, clerk, host: "10.0.0.0/8", .read, on: .topic, "a"),
-            AclBinding(.allow, try #require(Principal("Group:sales")), .read, on: .topic, "a"),
+            AclBinding(.allow, try unwrap(Principal("Group:sales")), .read, on: .topic, "a"),
             AclBinding(.deny, Principal(user: "other"), host: "10.0.0.1", .read, on: .topic, "a"),
             AclBinding(.deny, Principal(user: "glob"), .read, on: .topic, "a-*"),
         ])
         source.unknown = [("User:new", false)]
-        #expect(
-            effects(found(source).inexpressible)
-                == [
-                    "acl:User:new opens", "acl:User:clerk opens", "acl:User:glob opens",
-                    "acl:Group:sales differs",
-                ]
+        expectEqual(
+            effects(found(source).inexpressible),
+            [
+                "acl:User:new opens", "acl:User:clerk opens", "acl:User:glob opens",
+                "acl:Group:sales differs",
+            ]
         )
     }
 
@@ -186,13 +191,14 @@ import Testing
             access.revoked(from: []).kept,
             because: ""
         )
-        #expect(effects(staying) == ["acl:User:clerk opens", "acl:User:moved differs"])
+        expectEqual(effects(staying), ["acl:User:clerk opens", "acl:User:moved differs"])
     }
 
     @Test func `a topic that loses its last ACL is open to everybody`() {
         let source = SourceAcls([AclBinding(.allow, clerk, .read, on: .topic, "a")])
-        #expect(
-            effects(found(source).unprotected(adding: [])) == [
+        expectEqual(
+            effects(found(source).unprotected(adding: [])),
+            [
                 "acl:unprotected opens", "acl:everyone differs",
             ]
         )
@@ -202,7 +208,7 @@ import Testing
     @Test mutating func `an old primary adopts equal ACLs, but none that covers its own topics`() {
         let acls = ["a", "b", "*"].map { AclBinding(.deny, clerk, .read, on: .topic, $0) }
         for acl in acls { mirrors.image.replay(.security(.acl(acl))) }
-        #expect(access.adoptable(from: [acls[0], acls[2]]) == [acls[0]])
+        expectEqual(access.adoptable(from: [acls[0], acls[2]]), [acls[0]])
     }
 
     @Test mutating func `going back names a new denial and a revoked grant`() {
@@ -215,8 +221,9 @@ import Testing
         mirrors.image.replay(.security(.acl(AclBinding(.deny, clerk, .read, on: .topic, "a"))))
         let fence = FenceAcls(topic: "a")
         let source = SourceAcls([kept, revoked, fence.denial, fence.mark])
-        #expect(
-            effects(found(source).goingBack) == ["acl:User:clerk opens", "acl:User:revoked opens"]
+        expectEqual(
+            effects(found(source).goingBack),
+            ["acl:User:clerk opens", "acl:User:revoked opens"]
         )
     }
 }

@@ -1,4 +1,5 @@
 import Bytes
+import TestSupport
 import Testing
 
 @testable import Links
@@ -26,9 +27,9 @@ import Testing
     @Test func `a header that is cut, or whose offsets overflow, has no fingerprint`() {
         var header = [UInt8](repeating: 0, count: 61)
         (header[7], header[16], header[26]) = (10, 2, 4)
-        #expect(BatchFingerprint(ByteSlice(header))?.offsets == 10...14)
-        #expect(BatchFingerprint(ByteSlice(header).prefix(60)) == nil)
+        expectEqual(BatchFingerprint(ByteSlice(header))?.offsets, 10...14)
+        expectNil(BatchFingerprint(ByteSlice(header).prefix(60)))
         header.replaceSubrange(0..<8, with: [0x7f] + [UInt8](repeating: 0xff, count: 7))
-        #expect(BatchFingerprint(ByteSlice(header)) == nil)
+        expectNil(BatchFingerprint(ByteSlice(header)))
     }
 }

@@ -6,6 +6,7 @@ import KafkaProtocol
 import KafkaWire
 import NodeCore
 import Platform
+import TestSupport
 import Testing
 
 @testable import Links
@@ -31,13 +32,13 @@ import Testing
         let found =
             records.writes(from: mirrors.ends(at: 10), to: after)
             + records.openTransactions(at: after)
-        #expect(found.map(\.id) == ["records:a", "producers:a"])
+        expectEqual(found.map(\.id), ["records:a", "producers:a"])
         #expect(found.allSatisfy { $0.blocks(accepting: [$0.id]) })
         after[a1] = SourceEnd(end: 10, lastStable: 11)
         #expect(records.openTransactions(at: after).isEmpty)
-        #expect(records.writes(from: after, to: after).map(\.id) == ["records:a"])
+        expectEqual(records.writes(from: after, to: after).map(\.id), ["records:a"])
         after[a1] = nil
-        #expect(records.writes(from: after, to: after).map(\.id) == ["records:a"])
+        expectEqual(records.writes(from: after, to: after).map(\.id), ["records:a"])
     }
 
     @Test func `a partition that is behind, ahead or without a leader is not drained`() {
@@ -45,7 +46,7 @@ import Testing
             var reports = mirrors.reports(endingAt: 10)
             reports[a1] = end.map { MirrorReport(id: a1, mirroredEnd: $0) }
             let found = records.behind(reports, source: mirrors.ends(at: 10))
-            #expect(found.map { $0.detail.prefix(3) } == ["a-1"])
+            expectEqual(found.map { $0.detail.prefix(3) }, ["a-1"])
         }
     }
 
@@ -55,7 +56,7 @@ import Testing
     ])
     mutating func `a topic that is not being copied can only fail over`(state: TopicMirror.State) {
         mirrors.set(2, to: state)
-        #expect(records.stopped.map(\.resolution) == [.failover])
+        expectEqual(records.stopped.map(\.resolution), [.failover])
     }
 
     @Test mutating func `a drilled topic is named once the source has more than its failover saw`()
@@ -63,17 +64,17 @@ import Testing
         let partitions = [PromotionResult.Partition(offset: 5, sourceEnd: 7)]
         mirrors.set(2, to: .promoted(.init(time: 0, isForced: true, partitions: partitions)))
         #expect(records.writesSincePromotion(at: mirrors.ends(at: 7)).isEmpty)
-        #expect(records.writesSincePromotion(at: mirrors.ends(at: 8)).map(\.id) == ["records:b"])
+        expectEqual(records.writesSincePromotion(at: mirrors.ends(at: 8)).map(\.id), ["records:b"])
     }
 
     @Test func `the quiet period begins when an end was first seen, and anew when one moves`() {
         let (stillness, link, quiet) = (Stillness(), mirrors.link.id, Stillness.quietTime)
         var ends = mirrors.ends(at: 10)
-        #expect(stillness.note(ends, of: link, at: 100) == 100 + quiet)
-        #expect(stillness.note(ends, of: link, at: 900) == 100 + quiet)
+        expectEqual(stillness.note(ends, of: link, at: 100), 100 + quiet)
+        expectEqual(stillness.note(ends, of: link, at: 900), 100 + quiet)
         ends[a1] = SourceEnd(end: 11, lastStable: 11)
-        #expect(stillness.note(ends, of: link, at: 950) == 950 + quiet)
-        #expect(stillness.note(ends, of: Mirrors.id(7), at: 990) == 990 + quiet)
+        expectEqual(stillness.note(ends, of: link, at: 950), 950 + quiet)
+        expectEqual(stillness.note(ends, of: Mirrors.id(7), at: 990), 990 + quiet)
     }
 
     @Test func `a restricted reader learns that differences stop, but not their names`() {
@@ -85,13 +86,14 @@ import Testing
         ]
         let shown = all.shown(to: .restricted { $0 != "secret" })
         #expect(!shown.json.text.contains("secret"))
-        #expect(
-            shown.filter(\.stops).map(\.id) == [
+        expectEqual(
+            shown.filter(\.stops).map(\.id),
+            [
                 "topic:a/retention.ms", "topic:hidden", "positions:hidden",
             ]
         )
-        #expect(Set(all.shown(to: .unrestricted)) == Set(all))
-        #expect(all.limited(to: 2).filter(\.stops).map(\.id).last == "positions:more")
+        expectEqual(Set(all.shown(to: .unrestricted)), Set(all))
+        expectEqual(all.limited(to: 2).filter(\.stops).map(\.id).last, "positions:more")
     }
 
     @Test func `a step is finished only when every partition has reported it`() {
@@ -99,7 +101,8 @@ import Testing
         reports[a1] = nil
         reports[TopicPartition(topic: "b", partition: 0)]?.outcome = .differs("differs")
         let (pending, differing) = rules.unfinished(reports)
-        #expect(pending == ["a-1: it has no leader"] && differing.map(\.reason) == ["b-0 differs"])
+        expectEqual(pending, ["a-1: it has no leader"])
+        expectEqual(differing.map(\.reason), ["b-0 differs"])
     }
 
     @Test func `a failover says what is lost, or that it does not know`() {
@@ -115,13 +118,16 @@ import Testing
                 isForced: true
             )
         }
-        #expect(result([:]).lost == nil && result(mirrors.ends(at: 13)).lost == 6)
-        #expect(result(mirrors.ends(at: .max)).lost == .max)
+        expectNil(result([:]).lost)
+        expectEqual(result(mirrors.ends(at: 13)).lost, 6)
+        expectEqual(result(mirrors.ends(at: .max)).lost, .max)
         for (seen, atLeast) in [(10, 0), (12, 4)] as [(Int64, Int64)] {
             for id in mirrors.partitions { reports[id]?.sourceEnd = seen }
-            #expect(result([:]).lost == nil && result([:]).lostAtLeast == atLeast)
+            expectNil(result([:]).lost)
+            expectEqual(result([:]).lostAtLeast, atLeast)
         }
-        #expect(result([:]).aborted.count == 1 && result([:]).abortedCount == 150)
+        expectEqual(result([:]).aborted.count, 1)
+        expectEqual(result([:]).abortedCount, 150)
     }
 
     @Test(arguments: [false, true])
@@ -135,7 +141,7 @@ import Testing
             for report in isFirst ? [stale, current] : [current, stale] {
                 reports.add(NodeMirrorReport(partitions: [report]))
             }
-            #expect(reports.partitions[a1] == current)
+            expectEqual(reports.partitions[a1], current)
         }
     }
 
@@ -153,7 +159,7 @@ import Testing
 
     @Test func `the calls between nodes survive their bytes`() throws {
         let call = MirrorCall(step: .promote, linkID: Mirrors.id(1), topics: [Mirrors.id(2)])
-        #expect(try MirrorCall(decoding: call.encoded()) == call)
+        try expectEqual(MirrorCall(decoding: call.encoded()), call)
         var report = MirrorReport(
             id: a1,
             start: 1,
@@ -164,13 +170,13 @@ import Testing
         )
         report.aborted = [.init(partition: 1, producerID: 7, firstOffset: 8)]
         (report.lastContact, report.sourceStart, report.gap) = (4, 6, 5..<9)
-        #expect(report.missing == 6..<9)
+        expectEqual(report.missing, 6..<9)
         let node = NodeMirrorReport(
             partitions: [report, MirrorReport(id: a1)],
             issues: ["p"],
             followedAt: 5
         )
-        #expect(try NodeMirrorReport(decoding: node.encoded()) == node)
+        try expectEqual(NodeMirrorReport(decoding: node.encoded()), node)
         // As release 0.3.0 sends it.
         let old = try NodeMirrorReport(decoding: node.encoded().prefix(node.encoded().count - 66))
         #expect(old.partitions.map(\.lag) == [1, nil] && old.partitions[0].lastContact == nil)
@@ -182,9 +188,9 @@ import Testing
             wasPrimary: true
         )
         let imports = [GroupImport(group: "g", isShareGroup: true, offsets: [offset])]
-        #expect(
-            try PositionImporter.call.request.decode(PositionImporter.call.request.encode(imports))
-                == imports
+        try expectEqual(
+            PositionImporter.call.request.decode(PositionImporter.call.request.encode(imports)),
+            imports
         )
     }
 }

@@ -3,6 +3,7 @@ import Coordinators
 import KafkaProtocol
 import KafkaWire
 import Mirroring
+import TestSupport
 import Testing
 
 @testable import Links
@@ -27,13 +28,14 @@ import Testing
         let plan = rules.plan(
             for: [topic("a", 51, partitions: 5), topic("b", 52)] + names.map { topic($0, 60) }
         )
-        #expect(plan.new.map(\.name) == ["new"] && plan.conflicts == ["own"])
+        expectEqual(plan.new.map(\.name), ["new"])
+        expectEqual(plan.conflicts, ["own"])
         #expect(plan.growths == [.init(topic: "a", count: 5)] && plan.failures.isEmpty)
     }
 
     @Test func `scenario 72: a re-created topic fails, and a deleted one does not`() {
         let plan = rules.plan(for: [topic("a", 99, partitions: 9)])
-        #expect(plan.failures.map(\.topic.topic.name) == ["a"])
+        expectEqual(plan.failures.map(\.topic.topic.name), ["a"])
         #expect(plan.growths.isEmpty)
     }
 
@@ -44,7 +46,7 @@ import Testing
     }
 
     @Test func `effective values follow, and retention even where it is our default`() throws {
-        let retention = try #require(TopicConfigurationKey.named("retention.ms")).defaultValue
+        let retention = try unwrap(TopicConfigurationKey.named("retention.ms")).defaultValue
         let source = [
             SourceConfig(key: "retention.ms", value: retention, isOverride: false),
             SourceConfig(key: "cleanup.policy", value: "compact"),
@@ -55,8 +57,8 @@ import Testing
             SourceConfig(key: "vendor.key", value: "1"),
         ]
         let (values, skipped) = rules.changes(toFollow: source, from: [:])
-        #expect(values.map(\.key) == ["cleanup.policy", "max.message.bytes", "retention.ms"])
-        #expect(skipped.map { $0.key.prefix(7) } == ["min.ins", "unclean", "vendor."])
+        expectEqual(values.map(\.key), ["cleanup.policy", "max.message.bytes", "retention.ms"])
+        expectEqual(skipped.map { $0.key.prefix(7) }, ["min.ins", "unclean", "vendor."])
         let set = Dictionary(uniqueKeysWithValues: values.map { ($0.key, $0.value) })
         #expect(rules.changes(toFollow: source, from: set).values.isEmpty)
     }
@@ -76,12 +78,13 @@ import Testing
             phase: .awaitingFollow
         )
         (status.logStart, status.logEnd) = (9, 9)
-        #expect(
-            status.reasonToFail?.hasSuffix("deleting the topic here has it copied again") == true
+        expectEqual(
+            status.reasonToFail?.hasSuffix("deleting the topic here has it copied again"),
+            true
         )
         status.logStart = 0
-        #expect(status.reasonToFail?.hasSuffix("or rejoin it") == true)
+        expectEqual(status.reasonToFail?.hasSuffix("or rejoin it"), true)
         status.phase = .copying
-        #expect(status.reasonToFail == nil)
+        expectNil(status.reasonToFail)
     }
 }

@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import Coordinators
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import Links
@@ -27,21 +28,22 @@ import Testing
             $0.local.groups["g"] = LocalGroup(positions: [place: GroupOffset(Int64(here))])
             $0.source.groups["g"] = [place: GroupOffset(Int64(source))]
         }
-        #expect(found == [Int64(expected)])
+        expectEqual(found, [Int64(expected)])
     }
 
     @Test func `positions that are not known hold a start back`() {
         let local = LocalGroup(positions: [place: GroupOffset(100)])
-        #expect(allowed { $0.local.groups["g"] = local } == [500])
-        #expect(
-            allowed { ($0.local.groups["g"], $0.source.failures["g"]) = (local, "down") } == [100]
+        expectEqual(allowed { $0.local.groups["g"] = local }, [500])
+        expectEqual(
+            allowed { ($0.local.groups["g"], $0.source.failures["g"]) = (local, "down") },
+            [100]
         )
-        #expect(allowed { $0.local.unread = [0] } == [])
+        expectEqual(allowed { $0.local.unread = [0] }, [])
     }
 
     @Test func `a call carries its starts`() throws {
         let start = MirrorCall.Start(id: TopicPartition(topic: "b", partition: 3), offset: 7)
         let call = MirrorCall(step: .moveStarts, linkID: Mirrors.id(1), topics: [], starts: [start])
-        #expect(try MirrorCall(decoding: call.encoded()) == call)
+        try expectEqual(MirrorCall(decoding: call.encoded()), call)
     }
 }

@@ -3,6 +3,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import Links
@@ -53,20 +54,20 @@ private func positions(_ offset: Int64?) -> GroupPositions {
     }
 
     @Test func `a position advances only as far as its cut is reached`() {
-        #expect(result(group(here: 100, source: 900)) == 100)
-        #expect(result(group(here: 100, source: 900, settled: 500)) == 500)
-        #expect(result(group(here: 800, source: 900, settled: 500)) == 500)
+        expectEqual(result(group(here: 100, source: 900)), 100)
+        expectEqual(result(group(here: 100, source: 900, settled: 500)), 500)
+        expectEqual(result(group(here: 800, source: 900, settled: 500)), 500)
     }
 
     @Test func `a rewind, a trial's commit and a deletion need no cut`() {
-        #expect(result(group(here: 900, source: 100)) == 100)
-        #expect(result(group(here: 900, source: nil)) == nil)
+        expectEqual(result(group(here: 900, source: 100)), 100)
+        expectNil(result(group(here: 900, source: nil)))
     }
 
     @Test func `a group that is held back has a position within the log`() {
-        #expect(result(group(here: nil, source: 900), start: 40) == 40)
-        #expect(result(group(here: 10, source: 900), start: 40) == 40)
-        #expect(result(group(here: nil, source: 30), start: 40) == 30)
+        expectEqual(result(group(here: nil, source: 900), start: 40), 40)
+        expectEqual(result(group(here: 10, source: 900), start: 40), 40)
+        expectEqual(result(group(here: nil, source: 30), start: 40), 30)
     }
 
     @Test func `input that is deleted before its output is here is named as skipped`() {
@@ -75,17 +76,17 @@ private func positions(_ offset: Int64?) -> GroupPositions {
             PositionDifferences(rules: rules(start: $0), group: held)
                 .heldBack(by: .init(detail: "d"))?.effect
         }
-        #expect(effects == [.repeats, .skips])
+        expectEqual(effects, [.repeats, .skips])
     }
 
     @Test func `scenario 71: no position lies beyond our end`() {
-        #expect(result(group(here: nil, source: .max, settled: .max)) == 1_000)
+        expectEqual(result(group(here: nil, source: .max, settled: .max)), 1_000)
     }
 
     @Test func `positions in other topics do not follow`() {
         let own = [PartitionID(topic: Mirrors.id(3), index: 0): GroupOffset(1)]
         let group = PositionRules.Group(id: "g", source: own, local: LocalGroup(), settled: own)
-        #expect(rules().update(of: group) { _ in true } == nil)
+        expectNil(rules().update(of: group) { _ in true })
     }
 
     @Test(arguments: [LocalGroup.Use.hadMembers, .hasMembers])
@@ -93,9 +94,9 @@ private func positions(_ offset: Int64?) -> GroupPositions {
         use: LocalGroup.Use
     ) {
         for source: Int64? in [2, 9, nil] {
-            #expect(result(group(here: 6, source: source, settled: source, use)) == 6)
+            expectEqual(result(group(here: 6, source: source, settled: source, use)), 6)
         }
-        #expect(result(group(here: nil, source: 9, settled: 9, use)) == 9)
+        expectEqual(result(group(here: nil, source: 9, settled: 9, use)), 9)
     }
 
     @Test func `former members were a trial's once the group commits on the source after them`() {
@@ -103,17 +104,17 @@ private func positions(_ offset: Int64?) -> GroupPositions {
         memory.remember(reading(here: 200, source: 200), now: 0)
         // An application that has moved may have committed last on either side.
         let moved = reading(here: 800, source: 250, .hadMembers)
-        #expect(memory.groups(of: moved).map { result($0) } == [800])
+        expectEqual(memory.groups(of: moved).map { result($0) }, [800])
         memory.remember(moved, now: 0)
         let later = reading(here: 800, source: 300, .hadMembers)
-        #expect(memory.groups(of: later).map { result($0) } == [300])
+        expectEqual(memory.groups(of: later).map { result($0) }, [300])
     }
 
     @Test func `a cut from before a rewind does not cover the work that is done again`() {
         var memory = PositionMemory()
         memory.settle(["g": positions(900)])
         memory.remember(reading(here: 900, source: 100), now: 0)
-        #expect(result(memory.limited(group(here: 100, source: 500))) == 100)
+        expectEqual(result(memory.limited(group(here: 100, source: 500))), 100)
     }
 
     @Test func `only what a promotion would leave skipped stops it`() {
@@ -121,26 +122,26 @@ private func positions(_ offset: Int64?) -> GroupPositions {
             reading.differences.filter { $0.resolution == .decision }.map(\.effect)
         }
         #expect(effects(reading(here: 800, source: 300)).isEmpty)
-        #expect(effects(reading(here: 800, source: nil)) == [.differs])
-        #expect(effects(reading(here: 100, source: 300, .hadMembers)) == [.repeats])
-        #expect(effects(reading(here: nil, source: 300, .shareGroup)) == [.skips])
+        expectEqual(effects(reading(here: 800, source: nil)), [.differs])
+        expectEqual(effects(reading(here: 100, source: 300, .hadMembers)), [.repeats])
+        expectEqual(effects(reading(here: nil, source: 300, .shareGroup)), [.skips])
         var trial = reading(here: 800, source: 300, .hadMembers)
-        #expect(effects(trial) == [.differs])
+        expectEqual(effects(trial), [.differs])
         trial.source.withMembers = ["g"]
-        #expect(effects(trial) == [.skips])
+        expectEqual(effects(trial), [.skips])
     }
 
     @Test func `a job that keeps committing here is named`() {
         var memory = PositionMemory()
         for (here, count): (Int64, Int) in [(300, 0), (800, 0), (900, 1)] {
             memory.remember(reading(here: here, source: 300), now: 0)
-            #expect(memory.overwritten.count == count)
+            expectEqual(memory.overwritten.count, count)
         }
     }
 
     @Test func `an import is refused once its topics have taken the next step`() throws {
         var mirrors = mirrors
-        let update = try #require(rules().update(of: group(here: 9, source: 1)) { _ in true })
+        let update = try unwrap(rules().update(of: group(here: 9, source: 1)) { _ in true })
         let draining = Promotion(startedAt: 1, isForced: false)
         let promoted = PromotionResult(time: 1, isForced: false, partitions: [])
         let states: [(TopicMirror.State, [PositionImport.Stage])] = [
@@ -153,7 +154,7 @@ private func positions(_ offset: Int64?) -> GroupPositions {
                 PositionImport(linkID: mirrors.link.id, stage: $0, updates: [])
                     .isDue(update, in: mirrors.image)
             }
-            #expect(stages == accepted)
+            expectEqual(stages, accepted)
         }
     }
 
@@ -167,14 +168,14 @@ private func positions(_ offset: Int64?) -> GroupPositions {
         }
         let updates = ["a", "b"].map { GroupUpdate(of: $0, use: .hadMembers, changes) }
         let calls = LocalCoordinators.calls(updates, limit: 900)
-        #expect(calls.map { $0.map(\.group) } == [["a"], ["a", "b"], ["b"], ["b"]])
-        #expect(calls.joined().flatMap(\.changes) == changes + changes)
+        expectEqual(calls.map { $0.map(\.group) }, [["a"], ["a", "b"], ["b"], ["b"]])
+        expectEqual(calls.joined().flatMap(\.changes), changes + changes)
         let request = PositionImport(linkID: mirrors.link.id, stage: .draining, updates: updates)
-        #expect(try PositionImport(decoding: request.encoded()) == request)
+        try expectEqual(PositionImport(decoding: request.encoded()), request)
         var local = LocalGroup(.hasMembers, positions: positions(4))
         local.aged = [place]
         let response = ShardPositions(shards: [3], groups: ["g": local])
-        #expect(try ShardPositions(decoding: response.encoded()) == response)
+        try expectEqual(ShardPositions(decoding: response.encoded()), response)
     }
 }
 
@@ -197,12 +198,12 @@ private func positions(_ offset: Int64?) -> GroupPositions {
     @Test func `a cut waits for records, markers and unknown ends`() {
         #expect(holdUps(.end(10)).isEmpty)
         for goal in [CutRules.Goal.end(11), .afterTransactions(below: 5), .unknown("down")] {
-            #expect(holdUps(goal, age: .seconds(3_600)).map(\.remedy) == [""])
+            expectEqual(holdUps(goal, age: .seconds(3_600)).map(\.remedy), [""])
         }
     }
 
     @Test func `a partition without a leader holds a cut up only for an election's time`() {
-        #expect(holdUps(.leaderless).count == 1)
+        expectEqual(holdUps(.leaderless).count, 1)
         #expect(holdUps(.leaderless, age: CutRules.leaderlessTime).isEmpty)
     }
 
@@ -210,14 +211,14 @@ private func positions(_ offset: Int64?) -> GroupPositions {
         for state in [TopicMirror.State.paused, .failed(reason: "r")] {
             mirrors.set(2, to: state)
             #expect(holdUps(.end(10)).isEmpty)
-            #expect(holdUps(.end(11)).map { $0.remedy.hasPrefix("resume it") } == [true])
+            expectEqual(holdUps(.end(11)).map { $0.remedy.hasPrefix("resume it") }, [true])
         }
     }
 
     @Test mutating func `a failed mirror that is longer than its source has not reached a cut`() {
         #expect(holdUps(.end(8)).isEmpty)
         mirrors.set(2, to: .failed(reason: "r"))
-        #expect(holdUps(.end(8)).map(\.detail) == ["topic 'b' has failed"])
+        expectEqual(holdUps(.end(8)).map(\.detail), ["topic 'b' has failed"])
     }
 
     @Test(arguments: [(2, 9, 8, true), (6, 9, 8, false), (2, 2, 8, false), (2, 9, 4, false)])
@@ -234,13 +235,16 @@ private func positions(_ offset: Int64?) -> GroupPositions {
         var reports = mirrors.reports(endingAt: 10)
         reports[id]?.gap = 4..<6
         let snapshot = ["g": positions(Int64(then))]
-        #expect(memory.lacksInput(of: snapshot, before: [id: Int64(end)], by: reports) == isSpoiled)
+        expectEqual(
+            memory.lacksInput(of: snapshot, before: [id: Int64(end)], by: reports),
+            isSpoiled
+        )
     }
 
     @Test
     mutating func `a topic that is not mirrored yet counts, unless it never will be`() {
         let new = [SourceTopic(name: "new", id: Mirrors.id(60), partitionCount: 1)]
-        #expect(holdUps(.end(10), more: new).map(\.detail) == ["topic 'new' is not mirrored yet"])
+        expectEqual(holdUps(.end(10), more: new).map(\.detail), ["topic 'new' is not mirrored yet"])
         let taken = [SourceTopic(name: "own", id: Mirrors.id(61), partitionCount: 1)]
         #expect(holdUps(.end(10), more: taken).isEmpty)
         mirrors.link.topics.exclude = ["new"]

@@ -4,6 +4,7 @@ import Coordinators
 import KafkaProtocol
 import KafkaWire
 import ShareDelivery
+import TestSupport
 import Testing
 
 @testable import Links
@@ -43,11 +44,11 @@ private func open(_ progress: ShareProgress?, below end: Int64 = 10) -> [Int64] 
         let source = progress(accepted(1..<3), retried, accepted(4..<9))
         let earlier = progress(accepted(0..<2), accepted(5..<7))
         let target = partition(source, local: nil).target(verified: earlier)
-        #expect(open(target) == [0, 2, 3, 4, 7, 8, 9])
-        #expect(Array(target.unsettled(in: 3..<4)) == [retried])
-        #expect(partition(source, local: earlier).target(verified: nil) == target)
-        #expect(partition(source, local: earlier).target(verified: source) == source)
-        #expect(open(partition(source, local: nil).target(verified: nil)) == Array(0..<10))
+        expectEqual(open(target), [0, 2, 3, 4, 7, 8, 9])
+        expectEqual(Array(target.unsettled(in: 3..<4)), [retried])
+        expectEqual(partition(source, local: earlier).target(verified: nil), target)
+        expectEqual(partition(source, local: earlier).target(verified: source), source)
+        expectEqual(open(partition(source, local: nil).target(verified: nil)), Array(0..<10))
     }
 
     @Test func `every pair of states is limited and counted job by job`() {
@@ -59,14 +60,14 @@ private func open(_ progress: ShareProgress?, below end: Int64 = 10) -> [Int64] 
         for one in states {
             for other in states {
                 let (ours, theirs) = (Set(open(one)), Set(open(other)))
-                #expect(Set(open(one.limited(to: other))) == ours.union(theirs))
+                expectEqual(Set(open(one.limited(to: other))), ours.union(theirs))
                 #expect(
                     one.settledCount(aheadOf: other, from: 1)
                         == theirs.subtracting(ours).count { $0 >= 1 }
                 )
-                #expect(
-                    one.agrees(with: other, from: 1)
-                        == (ours.subtracting([0]) == theirs.subtracting([0]))
+                expectEqual(
+                    one.agrees(with: other, from: 1),
+                    (ours.subtracting([0]) == theirs.subtracting([0]))
                 )
             }
         }
@@ -74,34 +75,35 @@ private func open(_ progress: ShareProgress?, below end: Int64 = 10) -> [Int64] 
 
     @Test func `a start beyond the mirror's end or before its start is no difference`() throws {
         let report = MirrorReport(id: name, start: 4, mirroredEnd: 10)
-        let beyond = try #require(rules().wanted(.start(50, lag: 0), report).state)
-        #expect(beyond.start == 10)
-        let before = try #require(rules().wanted(.start(1, lag: 6), report).state)
+        let beyond = try unwrap(rules().wanted(.start(50, lag: 0), report).state)
+        expectEqual(beyond.start, 10)
+        let before = try unwrap(rules().wanted(.start(1, lag: 6), report).state)
         #expect(partition(before, local: ShareProgress(start: 4), from: 4).agrees)
     }
 
     @Test func `what only a start offset forgets is counted`() {
         let report = MirrorReport(id: name, mirroredEnd: 10)
-        #expect(rules().wanted(.start(2, lag: 8), report).repeated == 0)
-        #expect(rules().wanted(.start(2, lag: 1), report).repeated == 7)
-        #expect(rules().wanted(.start(2, lag: -1), report).repeated == 8)
+        expectEqual(rules().wanted(.start(2, lag: 8), report).repeated, 0)
+        expectEqual(rules().wanted(.start(2, lag: 1), report).repeated, 7)
+        expectEqual(rules().wanted(.start(2, lag: -1), report).repeated, 8)
         let whole = SourceDelivery.whole(progress(accepted(0..<2), accepted(5..<8)))
-        #expect(rules().wanted(whole, report).repeated == 0)
+        expectEqual(rules().wanted(whole, report).repeated, 0)
         let (state, repeated) = rules(isWhole: false).wanted(whole, report)
-        #expect(state == ShareProgress(start: 2) && repeated == 3)
+        expectEqual(state, ShareProgress(start: 2))
+        expectEqual(repeated, 3)
     }
 
     @Test func `workers that are ahead here are undone, or named while they run`() {
         let ahead = [partition(ShareProgress(start: 2), local: ShareProgress(start: 7))]
-        #expect(rules(members: ["other"]).compare(ahead).due.count == 1)
+        expectEqual(rules(members: ["other"]).compare(ahead).due.count, 1)
         for stuck in [rules(members: ["a"]), rules(isWhole: false)] {
             let (due, differences) = stuck.compare(ahead)
             #expect(due.isEmpty && differences.map(\.id) == ["delivery:g"])
             #expect(differences.allSatisfy { $0.effect == .skips && $0.resolution == .decision })
-            #expect(differences.first?.detail.contains("would skip 5 jobs") == true)
+            expectEqual(differences.first?.detail.contains("would skip 5 jobs"), true)
         }
         let behind = [partition(ShareProgress(start: 7), local: ShareProgress(start: 2))]
-        #expect(rules(members: ["a"]).compare(behind).differences.map(\.effect) == [.repeats])
+        expectEqual(rules(members: ["a"]).compare(behind).differences.map(\.effect), [.repeats])
     }
 
     @Test func `a round's import ends with the promotion's start, and every import with its end`() {
@@ -113,8 +115,8 @@ private func open(_ progress: ShareProgress?, below end: Int64 = 10) -> [Int64] 
                     .isAllowed(in: TopicMirror(linkID: .zero, sourceTopicID: .zero, state: $0))
             }
         }
-        #expect(allowed(isFinal: false) == [true, false, false])
-        #expect(allowed(isFinal: true) == [true, true, false])
+        expectEqual(allowed(isFinal: false), [true, false, false])
+        expectEqual(allowed(isFinal: true), [true, true, false])
     }
 
     @Test func `Kafka's state batches become settled ranges and delivery counts`() throws {
@@ -136,8 +138,8 @@ private func open(_ progress: ShareProgress?, below end: Int64 = 10) -> [Int64] 
         }
         var reader = response([(2, 2, 0), (3, 4, 2), (6, 6, 4), (7, 7, 3)])
         let state = try KafkaShareStates.readResponse(from: &reader).values.first?.get()
-        #expect(open(state) == [2, 5, 7, 8, 9])
-        #expect(state?.unsettled(in: 2..<3).map(\.outcome) == [.released(deliveries: 3, due: 0)])
+        expectEqual(open(state), [2, 5, 7, 8, 9])
+        expectEqual(state?.unsettled(in: 2..<3).map(\.outcome), [.released(deliveries: 3, due: 0)])
         for bad in [[(Int64(3), Int64(2), Int8(2))], [(3, 5, 2), (5, 6, 2)], [(3, .max, 2)]] {
             var reader = response(bad)
             #expect(throws: MalformedBytes.self) {
@@ -177,14 +179,15 @@ private func open(_ progress: ShareProgress?, below end: Int64 = 10) -> [Int64] 
         ]
         let local = ["share.auto.offset.reset": "earliest", "share.ordering": "key"]
         let plan = rules(local: local).plan(toFollow: source)
-        #expect(
-            changes(plan) == [
+        expectEqual(
+            changes(plan),
+            [
                 "share.auto.offset.reset=-", "share.delivery.count.limit=9",
                 "share.isolation.level=read_committed",
             ]
         )
-        #expect(plan.differences.map(\.effect) == [.skips, .loses, .opens])
-        #expect(changes(rules(isShareGroup: false).plan(toFollow: source)).count == 1)
+        expectEqual(plan.differences.map(\.effect), [.skips, .loses, .opens])
+        expectEqual(changes(rules(isShareGroup: false).plan(toFollow: source)).count, 1)
         let followed = [
             "share.delivery.count.limit": "9", "share.isolation.level": "read_committed",
         ]
@@ -199,8 +202,8 @@ private func open(_ progress: ShareProgress?, below end: Int64 = 10) -> [Int64] 
             SourceConfig(key: "share.delivery.count.limit", value: "9999"),
         ])
         #expect(plan.changes.isEmpty && plan.differences.allSatisfy { $0.resolution == .decision })
-        #expect(plan.differences.map(\.effect) == [.differs, .differs, .loses, .loses])
-        #expect(plan.differences.last?.id == "group-config:g/share.delivery.count.limit")
+        expectEqual(plan.differences.map(\.effect), [.differs, .differs, .loses, .loses])
+        expectEqual(plan.differences.last?.id, "group-config:g/share.delivery.count.limit")
     }
 
     @Test func `a value that is only here stops the way back only for a group with jobs`() {
@@ -208,8 +211,9 @@ private func open(_ progress: ShareProgress?, below end: Int64 = 10) -> [Int64] 
             "share.auto.offset.reset": "earliest", "share.isolation.level": "read_committed",
             "share.ordering": "none",
         ])
-        #expect(
-            rules.differences(goingBackTo: [], hasJobs: true).map(\.effect) == [.differs, .opens]
+        expectEqual(
+            rules.differences(goingBackTo: [], hasJobs: true).map(\.effect),
+            [.differs, .opens]
         )
         #expect(!rules.differences(goingBackTo: [], hasJobs: false).contains { $0.stops })
     }
@@ -217,9 +221,9 @@ private func open(_ progress: ShareProgress?, below end: Int64 = 10) -> [Int64] 
     @Test func `a dead-letter topic outside the link is named`() {
         var link = Mirrors().link
         let source = [SourceConfig(key: "errors.deadletterqueue.topic.name", value: "dlq.a")]
-        #expect(rules().deadLetterDifference(source, link: link) == nil)
+        expectNil(rules().deadLetterDifference(source, link: link))
         link.topics.exclude = ["dlq.*"]
-        #expect(rules().deadLetterDifference(source, link: link)?.effect == .differs)
+        expectEqual(rules().deadLetterDifference(source, link: link)?.effect, .differs)
     }
 }
 
@@ -241,13 +245,13 @@ private func open(_ progress: ShareProgress?, below end: Int64 = 10) -> [Int64] 
     }
 
     @Test mutating func `schemas that stay behind are named`() {
-        #expect(effect() == nil)
+        expectNil(effect())
         site.image.replay(.topic(id: Mirrors.id(4), name: SchemasTopic.name))
-        #expect(effect() == .loses)
+        expectEqual(effect(), .loses)
         site.link.topics.exclude = [SchemasTopic.name]
-        #expect(effect() == .differs)
+        expectEqual(effect(), .differs)
         site.set(4, to: .mirroring)
-        #expect(effect() == nil)
+        expectNil(effect())
     }
 
     @Test mutating func `each event that may lose schemas has a name of its own`() {
@@ -263,6 +267,6 @@ private func open(_ progress: ShareProgress?, below end: Int64 = 10) -> [Int64] 
             site.image.recover(survivors: [:], sources: [:], epoch: 100)
             names += site.image.schemaLosses
         }
-        #expect(Set(names).count == 5)
+        expectEqual(Set(names).count, 5)
     }
 }

@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaWire
+import TestSupport
 import Testing
 
 @testable import Links
@@ -24,8 +25,8 @@ import Testing
         let found = sources.flatMap {
             differences(from: $0 + [Mirrors.source[1]]).ofMirrors(mirrors.topics)
         }
-        #expect(found.map(\.resolution) == [.failover, .waiting, .decision])
-        #expect(found.map { $0.blocks(accepting: ["topic:a"]) } == [true, true, false])
+        expectEqual(found.map(\.resolution), [.failover, .waiting, .decision])
+        expectEqual(found.map { $0.blocks(accepting: ["topic:a"]) }, [true, true, false])
         #expect(differences(from: Mirrors.source).ofMirrors(mirrors.topics).isEmpty)
     }
 
@@ -36,11 +37,11 @@ import Testing
             "__remote_log_metadata", "__consumer_offsets",
         ]
         let source = names.map { topic($0) }
-        #expect(rules.plan(for: source).new.map(\.name) == Array(names[..<2]))
-        #expect(differences(from: source).unselected.map(\.name) == Array(names[2...]))
+        expectEqual(rules.plan(for: source).new.map(\.name), Array(names[..<2]))
+        expectEqual(differences(from: source).unselected.map(\.name), Array(names[2...]))
         mirrors.link.topics.include = names + ["misspelt"]
-        #expect(rules.plan(for: source).new.map(\.name) == Array(names[..<4]))
-        #expect(differences(from: source).unselected.map(\.name) == [names[4], "misspelt"])
+        expectEqual(rules.plan(for: source).new.map(\.name), Array(names[..<4]))
+        expectEqual(differences(from: source).unselected.map(\.name), [names[4], "misspelt"])
     }
 
     @Test func `a deleted topic stops a cut-over only after a failover or further writes`() {
@@ -48,12 +49,12 @@ import Testing
             .failedOver, .promoted(offsets: 9), .promoted(offsets: 10), .unknown,
         ]
         let found = releases.map { TopicDifferences.released("a", $0, sourceEnds: 10) }
-        #expect(found.map(\.stops) == [true, true, false, false])
+        expectEqual(found.map(\.stops), [true, true, false, false])
     }
 
     @Test func `a topic that a promotion of the whole link lacks is named`() {
         let found = differences(from: []).latecomers([topic("new")], beside: ["a"])
-        #expect(found.map(\.id) == ["topic:new", "topic:b"])
+        expectEqual(found.map(\.id), ["topic:new", "topic:b"])
     }
 
     @Test func `a round that fails for a kind keeps what was known of it`() {
@@ -63,8 +64,9 @@ import Testing
                 Difference(.acl, "x", .opens, .decision, "")
             ]
         let failed = Comparison.Findings(differences: [unknown], unknown: [unknown])
-        #expect(
-            failed.replacing(failed.replacing(earlier)).map(\.id) == ["topic:all", "topic:own"]
+        expectEqual(
+            failed.replacing(failed.replacing(earlier)).map(\.id),
+            ["topic:all", "topic:own"]
         )
         #expect(Comparison.Findings().replacing(earlier).isEmpty)
     }
@@ -88,17 +90,18 @@ import Testing
         let found = SkippedConfig.merging(
             ["a", "b"].flatMap { name in rules.skipped(of: source).map { $0.difference(of: name) } }
         )
-        #expect(
-            found.map(\.name) == [
+        expectEqual(
+            found.map(\.name),
+            [
                 "a/min.compaction.lag.ms", "*/min.insync.replicas", "b/min.compaction.lag.ms",
             ]
         )
-        #expect(found.map(\.stops) == [true, false, true])
+        expectEqual(found.map(\.stops), [true, false, true])
     }
 
     @Test mutating func `going back names what exists only here since the promotion`() {
         mirrors.set(1, to: .promoted(PromotionResult(time: 0, isForced: false, partitions: [])))
         let found = differences(from: [topic("a", 51)]).back(of: mirrors.topics, isWholeLink: true)
-        #expect(found.map(\.id) == ["topic:a", "topic:own"])
+        expectEqual(found.map(\.id), ["topic:a", "topic:own"])
     }
 }

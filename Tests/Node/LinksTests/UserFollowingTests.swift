@@ -1,6 +1,7 @@
 import ClusterMetadata
 import NodeCore
 import Security
+import TestSupport
 import Testing
 
 @testable import Links
@@ -65,13 +66,14 @@ import Testing
         )
         store(user("own"))
         let (changes, found) = plan([user("changed", 2), user("new"), user("same"), user("link")])
-        #expect(
-            changes == [
+        expectEqual(
+            changes,
+            [
                 user("changed", 2), .removeCredential(user: "changed", .sha512), user("new"),
                 .removeCredential(user: "gone", .sha256),
             ]
         )
-        #expect(found == ["changed opens waiting", "new differs waiting", "gone opens waiting"])
+        expectEqual(found, ["changed opens waiting", "new differs waiting", "gone opens waiting"])
     }
 
     @Test mutating func `no name gets a password from the source if its rights are this cluster's`()
@@ -85,8 +87,9 @@ import Testing
             ["ANONYMOUS", "auditor", "granted", "own", "root"].map { user($0, 2) }
         )
         #expect(changes.isEmpty)
-        #expect(
-            found == [
+        expectEqual(
+            found,
+            [
                 "ANONYMOUS differs decision", "auditor differs decision", "granted opens decision",
                 "own differs decision", "root differs decision",
             ]
@@ -95,8 +98,9 @@ import Testing
 
     @Test mutating func `a source that is less protected can only delete users`() {
         store(user("gone"), isCopy: true)
-        #expect(
-            plan([user("new")], obstacle: "open").changes == [
+        expectEqual(
+            plan([user("new")], obstacle: "open").changes,
+            [
                 .removeCredential(user: "gone", .sha256)
             ]
         )
@@ -105,7 +109,7 @@ import Testing
         let allowed = [chosen, logins, open].map { here in
             [chosen, logins, open].map { here.obstacle(toUsersOf: $0) == nil }
         }
-        #expect(allowed == [[true, false, false], [false, true, false], [true, true, true]])
+        expectEqual(allowed, [[true, false, false], [false, true, false], [true, true, true]])
     }
 
     @Test mutating func `users stay when their source is restored, and after a promotion`() {
@@ -130,8 +134,9 @@ import Testing
                 )
             )
         )
-        #expect(
-            rules.adoptable(from: keys([user("admin"), user("app"), user("other", 2)])) == [
+        expectEqual(
+            rules.adoptable(from: keys([user("admin"), user("app"), user("other", 2)])),
+            [
                 user("app")
             ]
         )
@@ -139,15 +144,17 @@ import Testing
 
     @Test func `keys travel only under TLS or on loopback, and hold only credentials`() throws {
         let hosts = ["127.0.0.1", "::1", "localhost", "10.0.0.1", "127.example.com"]
-        #expect(
-            hosts.map { UserKeys.mayTravel(to: $0, usesTLS: false) } == [
+        expectEqual(
+            hosts.map { UserKeys.mayTravel(to: $0, usesTLS: false) },
+            [
                 true, true, true, false, false,
             ]
         )
         #expect(hosts.allSatisfy { UserKeys.mayTravel(to: $0, usesTLS: true) })
         let sent = keys([user("app"), .bootstrapMark(user: "app", isSuperUser: true)])
-        #expect(
-            try UserKeys.Response(UserKeys.Response.keys(sent).bytes) == .keys(keys([user("app")]))
+        try expectEqual(
+            UserKeys.Response(UserKeys.Response.keys(sent).bytes),
+            .keys(keys([user("app")]))
         )
     }
 }

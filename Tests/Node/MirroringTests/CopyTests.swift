@@ -8,6 +8,7 @@ import NodeCore
 import Partitions
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 struct CopyTests {
@@ -29,17 +30,17 @@ struct CopyTests {
         }
         try cluster.waitFor(start + 1..<far + 4)
         for (index, node) in cluster.nodes.enumerated() {
-            #expect(try node.batches().content == sent.content)
-            #expect(try node.batches().count == sent.count, "no gap batch comes from memory")
+            try expectEqual(node.batches().content, sent.content)
+            try expectEqual(node.batches().count, sent.count, "no gap batch comes from memory")
             if index > 0 { try node.flush() }
             node.kill()
             try node.start()
             try cluster.waitFor(start + 1..<far + 4)
-            #expect(try node.batches().content == sent.content)
-            #expect(try node.batches().count == sent.count, "nor from a run of segments")
-            let log = try #require(node.partitions["a"]).log
-            #expect(log.lastStableOffset == Offset(far + 3))
-            #expect(log.producers.transactions.aborted.count == 1)
+            try expectEqual(node.batches().content, sent.content)
+            try expectEqual(node.batches().count, sent.count, "nor from a run of segments")
+            let log = try unwrap(node.partitions["a"]).log
+            expectEqual(log.lastStableOffset, Offset(far + 3))
+            expectEqual(log.producers.transactions.aborted.count, 1)
         }
     }
 
@@ -51,7 +52,7 @@ struct CopyTests {
             try cluster.changeLeader()
         }
         try cluster.waitFor(0..<300)
-        for node in cluster.nodes { #expect(try node.batches().content == sent.content) }
+        for node in cluster.nodes { try expectEqual(node.batches().content, sent.content) }
         try cluster.eventually { cluster.status()?.lag == 0 }
     }
 
@@ -63,13 +64,13 @@ struct CopyTests {
         }
         try cluster.eventually { cluster.status()?.logEnd ?? 0 > 0 }
         cluster.run(seconds: 8)
-        let status = try #require(cluster.status())
+        let status = try unwrap(cluster.status())
         #expect((280_000...360_000).contains(status.copiedBytes))
         #expect((30_000...50_000).contains(status.bytesPerSecond))
-        #expect(status.lag == 200 - status.logEnd)
+        expectEqual(status.lag, 200 - status.logEnd)
         cluster.source.rate = nil
         cluster.run(seconds: 2)
-        #expect(cluster.status()?.logEnd == 200)
+        expectEqual(cluster.status()?.logEnd, 200)
     }
 
     @Test func `scenario 67: after a change of leader an idle mirror follows the source's start`()
@@ -112,7 +113,7 @@ struct CopyTests {
         cluster.source["a"].batches.append(.records(at: 4))
         try cluster.waitFor(first..<5)
         let expected = Array(cluster.source["a"].batches[Int(first)...])
-        #expect(try cluster.leader().batches().content == expected.content)
+        try expectEqual(cluster.leader().batches().content, expected.content)
     }
 
     // MARK: Divergence
@@ -150,14 +151,14 @@ struct CopyTests {
         case .malformed: log.batches += [RecordBatch.records(at: 5).flipping(byte: 65)]
         }
         cluster.source["a"] = log
-        #expect(try cluster.waitForFailure().kind == change.kind)
+        try expectEqual(cluster.waitForFailure().kind, change.kind)
         // The next leader finds it by the log alone.
         try cluster.changeLeader()
-        #expect(try cluster.waitForFailure().kind == change.kind)
+        try expectEqual(cluster.waitForFailure().kind, change.kind)
         cluster.source["b"].batches = RecordBatch.singles(0..<2)
         try cluster.waitFor(0..<2, of: "b")
         try cluster.waitFor(0..<5)
-        for node in cluster.nodes { #expect(try node.batches().content == sent.content) }
+        for node in cluster.nodes { try expectEqual(node.batches().content, sent.content) }
     }
 
     @Test func `a new leader at the source is no divergence`() throws {
@@ -202,7 +203,7 @@ struct CopyTests {
         cluster.source["a"].batches += RecordBatch.singles((hasHole ? 5 : 3)..<6)
         cluster.run(seconds: pause)
         cluster.state = .mirroring
-        if fails { #expect(try cluster.waitForFailure().kind == .compacted) }
+        if fails { try expectEqual(cluster.waitForFailure().kind, .compacted) }
         try cluster.waitFor(0..<(fails ? 3 : 6))
     }
 
@@ -221,7 +222,8 @@ struct CopyTests {
         cluster.source["a"].batches += RecordBatch.singles(2..<4)
         cluster.source.condition = .healthy
         try cluster.waitFor(0..<4)
-        #expect(cluster.status()?.delay == nil && cluster.status()?.failure == nil)
+        expectNil(cluster.status()?.delay)
+        expectNil(cluster.status()?.failure)
     }
 
     @Test func `a source without epochs and a log start is copied, also by the next leader`() throws
@@ -246,7 +248,7 @@ struct CopyTests {
         try cluster.eventually {
             cluster.status()?.delay?.firstRange(of: "sends no records") != nil
         }
-        #expect(cluster.status()?.lag == 2)
+        expectEqual(cluster.status()?.lag, 2)
         cluster.source["a"].emptyTail = 0
         cluster.source["a"].batches += RecordBatch.singles(5..<6)
         try cluster.waitFor(0..<6)
@@ -262,8 +264,8 @@ struct CopyTests {
         cluster.run(seconds: 1)
         let fetches = cluster.source.fetches
         cluster.run(seconds: 5)
-        #expect(cluster.source.fetches == fetches)
-        #expect(cluster.nodes.map { $0.shard?.environment.budget.heldBytes } == [0, 0, 0])
+        expectEqual(cluster.source.fetches, fetches)
+        expectEqual(cluster.nodes.map { $0.shard?.environment.budget.heldBytes }, [0, 0, 0])
     }
 
     @Test func `a mirror does not remember the source's many producers`() throws {
@@ -272,8 +274,8 @@ struct CopyTests {
         }
         try cluster.waitFor(0..<600)
         for node in cluster.nodes {
-            #expect(try #require(node.partitions["a"]).log.producers.producers.count <= 256)
+            #expect(try unwrap(node.partitions["a"]).log.producers.producers.count <= 256)
         }
-        #expect(cluster.status()?.highestProducerID == 1_000)
+        expectEqual(cluster.status()?.highestProducerID, 1_000)
     }
 }

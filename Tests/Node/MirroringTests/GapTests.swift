@@ -4,6 +4,7 @@ import LogStorage
 import Mirroring
 import Partitions
 import Platform
+import TestSupport
 import Testing
 
 /// A mirror whose source deletes records before they are copied.
@@ -40,13 +41,14 @@ struct GapTests {
         resume(cluster, from: 9, with: RecordBatch.singles(9..<9 + left, epoch: 1))
         // No consumer can read across the gap.
         try cluster.eventually { cluster.status()?.logEnd ?? 0 > 5 }
-        #expect(cluster.status()?.logStart == 9)
+        expectEqual(cluster.status()?.logStart, 9)
         try cluster.waitFor(9..<9 + left)
         try cluster.changeLeader()
         cluster.source["a"].batches.append(.records(at: 9 + left, epoch: 1))
         try cluster.waitFor(9..<10 + left)
-        #expect(cluster.status()?.gap == 5..<9 && cluster.status()?.failure == nil)
-        #expect(try cluster.leader().batches().content == cluster.source["a"].batches.content)
+        expectEqual(cluster.status()?.gap, 5..<9)
+        expectNil(cluster.status()?.failure)
+        try expectEqual(cluster.leader().batches().content, cluster.source["a"].batches.content)
         #expect(cluster.nodes.allSatisfy { $0.partitions["a"]?.log.logStartOffset == .zero })
     }
 
@@ -60,14 +62,14 @@ struct GapTests {
         let cluster = try paused(batches(0..<5, age: 100_000), configs)
         resume(cluster, from: 900, with: batches(900..<906, age: 0))
         try cluster.waitFor(900..<906)
-        #expect(cluster.acts.count == 0)
+        expectEqual(cluster.acts.count, 0)
     }
 
     @Test func `a start within a batch takes the batch whole`() throws {
         let cluster = try paused([.records(5)])
         resume(cluster, from: 7, with: [.records(5, at: 5)])
         try cluster.waitFor(7..<10)
-        #expect(cluster.status()?.gap == nil)
+        expectNil(cluster.status()?.gap)
     }
 
     @Test func `transactions that were open before a gap are not decided by later markers`() throws
@@ -81,10 +83,11 @@ struct GapTests {
         resume(cluster, from: 10, with: later)
         try cluster.waitFor(10..<14)
         for node in cluster.nodes {
-            let log = try #require(node.partitions["a"]).log
-            #expect(log.firstUnstableOffset == Offset(14))
+            let log = try unwrap(node.partitions["a"]).log
+            expectEqual(log.firstUnstableOffset, Offset(14))
             let aborted = log.producers.transactions.aborted.overlapping(Offset(10)..<Offset(14))
-            #expect(aborted.map(\.producerID) == [2] && aborted.first?.firstOffset == Offset(10))
+            expectEqual(aborted.map(\.producerID), [2])
+            expectEqual(aborted.first?.firstOffset, Offset(10))
         }
     }
 
@@ -96,16 +99,17 @@ struct GapTests {
         try cluster.waitFor(2..<2)
         cluster.source["a"].start = 4
         try cluster.waitFor(4..<8)
-        #expect(cluster.status()?.lastStable == 8)
+        expectEqual(cluster.status()?.lastStable, 8)
     }
 
     @Test func `a restored source that starts beyond the mirror erases nothing`() throws {
         let cluster = try paused(RecordBatch.singles(0..<5))
         cluster.source["a"].epochs += Array(repeating: 9, count: 100_000)
         resume(cluster, from: 9, with: [])
-        #expect(try cluster.waitForFailure().kind == .restored)
+        try expectEqual(cluster.waitForFailure().kind, .restored)
         try cluster.waitFor(0..<5)
-        #expect(cluster.acts.count == 0 && cluster.status()?.gap == nil)
+        expectEqual(cluster.acts.count, 0)
+        expectNil(cluster.status()?.gap)
     }
 
     @Test func `a throttled first copy outruns the retention of full partitions`() throws {

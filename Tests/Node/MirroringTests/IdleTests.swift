@@ -5,6 +5,7 @@ import Partitions
 import Platform
 import Raft
 import RaftRuntime
+import TestSupport
 import Testing
 
 @testable import Mirroring
@@ -23,24 +24,25 @@ struct IdleTests {
 
     @Test func `its lag is known for as long as the source responds`() throws {
         let cluster = try idle()
-        let contact = try #require(cluster.status()?.lastContact)
+        let contact = try unwrap(cluster.status()?.lastContact)
         cluster.run(seconds: 20)
-        #expect(cluster.status()?.lag == 0)
-        #expect(try #require(cluster.status()?.lastContact) > contact + 18_000)
+        expectEqual(cluster.status()?.lag, 0)
+        #expect(try unwrap(cluster.status()?.lastContact) > contact + 18_000)
         cluster.source.condition = .unresponsive
         cluster.run(seconds: 7)
-        #expect(cluster.status()?.lag == nil)
+        expectNil(cluster.status()?.lag)
     }
 
     @Test func `a throttled response says nothing of it, and is named as a delay`() throws {
         let cluster = try idle()
         cluster.source.throttleMilliseconds = 50
         cluster.run(seconds: 7)
-        #expect(cluster.status()?.lag == nil)
+        expectNil(cluster.status()?.lag)
         #expect(cluster.status()?.delay?.firstRange(of: "throttles") != nil)
         cluster.source.throttleMilliseconds = 0
         cluster.run(seconds: 2)
-        #expect(cluster.status()?.lag == 0 && cluster.status()?.delay == nil)
+        expectEqual(cluster.status()?.lag, 0)
+        expectNil(cluster.status()?.delay)
     }
 
     @Test func `its last record is compared on a new connection`() throws {
@@ -51,7 +53,7 @@ struct IdleTests {
         cluster.source["a"].batches[9] = .records(at: 9, valueBytes: 77)
         cluster.source["a"].start = 5
         cluster.source.condition = .healthy
-        #expect(try cluster.waitForFailure().kind == .truncated)
+        try expectEqual(cluster.waitForFailure().kind, .truncated)
         try cluster.waitFor(0..<10)
     }
 
@@ -72,12 +74,12 @@ struct IdleTests {
         cluster.source["a"].start = 7
         try cluster.waitFor(7..<10)
         cluster.run(seconds: 3)
-        let partition = try #require(cluster.leader().partitions["a"])
+        let partition = try unwrap(cluster.leader().partitions["a"])
         let command = PartitionCommand.hiding(.reveal(acts: [1]))
         try cluster.leader().on { _, _ in
             _ = try await partition.replica.proposeAndWait(RaftPayload(command.encoded()))
         }
         cluster.run(seconds: 2)
-        #expect(try #require(partition.log.mirror).history.undoneAt > 0)
+        #expect(try unwrap(partition.log.mirror).history.undoneAt > 0)
     }
 }

@@ -5,6 +5,7 @@ import KafkaProtocol
 import KafkaWire
 import Mirroring
 import Platform
+import TestSupport
 import Testing
 
 /// A source whose log is not the one that was copied, although its epochs say so.
@@ -42,28 +43,28 @@ struct LineageTests {
         let cluster = try mirrored(level)
         try restart(cluster, with: copied[..<30] + other(30..<end))
         #expect(try cluster.waitForFailure().description.firstRange(of: "other records") != nil)
-        #expect(cluster.status()?.lag == nil)
+        expectNil(cluster.status()?.lag)
         try resume(cluster)
-        #expect(try cluster.waitForFailure().kind == .truncated)
-        #expect(try cluster.leader().batches().content == copied.content)
+        try expectEqual(cluster.waitForFailure().kind, .truncated)
+        try expectEqual(cluster.leader().batches().content, copied.content)
     }
 
     @Test(arguments: [false, true])
     func `after a divergence all records are compared, not only the last`(isEqual: Bool) throws {
         let cluster = try mirrored()
         try restart(cluster, with: Array(copied[..<10]))
-        #expect(try cluster.waitForFailure().kind == .truncated)
+        try expectEqual(cluster.waitForFailure().kind, .truncated)
         var batches = copied + other(40..<42)
         if !isEqual { batches[20] = other(20..<21)[0] }
         cluster.source["a"].batches = batches
         try resume(cluster)
         try cluster.eventually { cluster.status()?.isBeingVerified == true }
-        #expect(cluster.status()?.lag == nil)
+        expectNil(cluster.status()?.lag)
         if !isEqual {
             #expect(try cluster.waitForFailure().description.firstRange(of: "offset 20") != nil)
         }
         try cluster.waitFor(0..<(isEqual ? 42 : 40))
-        #expect(cluster.status()?.isBeingVerified == false)
+        expectEqual(cluster.status()?.isBeingVerified, false)
     }
 
     @Test(arguments: [40, 45] as [Int64])
@@ -81,10 +82,10 @@ struct LineageTests {
         let cluster = try mirrored()
         (cluster.source.isOtherCluster, cluster.source["b"].id) = (true, .init(high: 3, low: 3))
         try restart(cluster, with: [])
-        #expect(try cluster.waitForFailure().kind == .replaced)
+        try expectEqual(cluster.waitForFailure().kind, .replaced)
         cluster.run(seconds: 10)
-        #expect(cluster.status("b")?.delay == "another cluster")
-        #expect(cluster.status("b")?.failure == nil)
+        expectEqual(cluster.status("b")?.delay, "another cluster")
+        expectNil(cluster.status("b")?.failure)
         try cluster.waitFor(0..<40)
     }
 
@@ -103,7 +104,7 @@ struct LineageTests {
         try cluster.eventually { cluster.status()?.lag == 0 }
         cluster.source.condition = .unresponsive
         cluster.run(seconds: 7)
-        let unresponsive = try #require(cluster.status())
+        let unresponsive = try unwrap(cluster.status())
         #expect(
             unresponsive.lag == nil && unresponsive.lastKnownLag == 0
                 && unresponsive.lastContact != nil
@@ -111,7 +112,7 @@ struct LineageTests {
         cluster.source.condition = .healthy
         try cluster.eventually { cluster.status()?.lag == 0 }
         cluster.state = .stopped
-        #expect(cluster.status()?.lag == nil)
+        expectNil(cluster.status()?.lag)
     }
 
     @Test func `records are equal in whatever batches they come`() throws {
@@ -123,8 +124,10 @@ struct LineageTests {
             #expect(found.offsets == 0..<4 && found.endsAlike == true && found.missing.isEmpty)
         }
         let thinned = overlap([try whole.keeping([0, 1, 3])], [try whole.keeping([1, 2])])
-        #expect(thinned.missing == [0, 3] && thinned.endsAlike == false && thinned.conflict == nil)
-        #expect(overlap([whole], singles[..<2] + other(2..<4)).conflict == 2)
+        expectEqual(thinned.missing, [0, 3])
+        expectEqual(thinned.endsAlike, false)
+        expectNil(thinned.conflict)
+        expectEqual(overlap([whole], singles[..<2] + other(2..<4)).conflict, 2)
         #expect(overlap([whole], [singles[0].flipping(byte: 65)]).offsets.isEmpty)
     }
 }

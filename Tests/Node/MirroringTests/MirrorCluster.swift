@@ -8,6 +8,7 @@ import Raft
 import RaftRuntime
 import Security
 import Simulator
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -81,7 +82,7 @@ final class MirrorCluster: @unchecked Sendable {
 
     func leader(_ topic: String = "a") throws -> MirrorNode {
         try eventually { currentLeader(topic) != nil }
-        return try #require(currentLeader(topic))
+        return try unwrap(currentLeader(topic))
     }
 
     func status(_ topic: String = "a") -> MirrorStatus? {
@@ -101,7 +102,7 @@ final class MirrorCluster: @unchecked Sendable {
 
     func waitForFailure(at location: SourceLocation = #_sourceLocation) throws -> MirrorFailure {
         try eventually(at: location) { status()?.failure != nil }
-        return try #require(status()?.failure)
+        return try unwrap(status()?.failure)
     }
 
     /// Kills the leader of `a`, and starts it again once another leads.
@@ -214,7 +215,7 @@ final class MirrorNode: RaftTransport, @unchecked Sendable {
             self.shard = shard
         }
         try cluster.eventually { shard != nil }
-        let manager = try #require(shard).manager
+        let manager = try unwrap(shard).manager
         dispatcher = RaftDispatcher(managers: [manager], transport: self, incarnation: incarnations)
         { _ in
             0
@@ -290,7 +291,7 @@ final class MirrorNode: RaftTransport, @unchecked Sendable {
             }
         }
         try cluster.eventually { box.value != nil }
-        return try #require(box.value).get()
+        return try unwrap(box.value).get()
     }
 
     func begin(_ body: @escaping @Sendable (PartitionShard, ShardMirrors) async -> Void) {
@@ -312,7 +313,7 @@ final class MirrorNode: RaftTransport, @unchecked Sendable {
 
     /// What a consumer reads from this replica.
     func batches(of topic: String = "a") throws -> [RecordBatch] {
-        let (range, partition) = (try #require(offsets(of: topic)), try #require(partitions[topic]))
+        let (range, partition) = (try unwrap(offsets(of: topic)), try unwrap(partitions[topic]))
         var (batches, offset): ([RecordBatch], Int64) = ([], range.lowerBound)
         try cluster.eventually { partition.replica.info.leader != nil }
         while offset < range.upperBound {
@@ -330,7 +331,7 @@ final class MirrorNode: RaftTransport, @unchecked Sendable {
                 return outcomes[0]
             }
             try #require(!outcome.records.isEmpty, "\(outcome.error) at \(offset)")
-            var rest = try #require(outcome.records.joined())
+            var rest = try unwrap(outcome.records.joined())
             while !rest.isEmpty {
                 let batch = try RecordBatch.framed(rest)
                 (offset, rest) = (batch.nextOffset.rawValue, rest.dropFirst(batch.bytes.count))

@@ -5,6 +5,7 @@ import LogStorage
 import Partitions
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Mirroring
@@ -49,32 +50,33 @@ struct PromotionTests {
             },
         ]
         #expect(errors.allSatisfy { $0 != .none && $0.isRetriable == isRetriable }, "\(errors)")
-        #expect(try cluster.leader().offsets() == 0..<5)
+        try expectEqual(cluster.leader().offsets(), 0..<5)
     }
 
     @Test func `a leader whose metadata does not know of the link yet refuses too`() throws {
         let cluster = try mirrored()
         cluster.state = nil
-        #expect(try cluster.produce(.records()).error == .notEnoughReplicas)
+        try expectEqual(cluster.produce(.records()).error, .notEnoughReplicas)
     }
 
     @Test func `a promotion aborts what is open, once, and every leader reports the same`() throws {
         let cluster = try mirrored()
         #expect(throws: MirrorRefusal.self) { try cluster.promote() }
         cluster.state = .committing
-        #expect(try cluster.promote() == Self.promotion)
-        #expect(try cluster.promote() == Self.promotion)
+        try expectEqual(cluster.promote(), Self.promotion)
+        try expectEqual(cluster.promote(), Self.promotion)
         for node in cluster.nodes { try node.flush() }
         try cluster.changeLeader()
-        #expect(try cluster.promote() == Self.promotion)
+        try expectEqual(cluster.promote(), Self.promotion)
         try cluster.waitFor(0..<7)
-        #expect(cluster.status()?.lastStable == 7 && cluster.status()?.phase == .promoted)
+        expectEqual(cluster.status()?.lastStable, 7)
+        expectEqual(cluster.status()?.phase, .promoted)
         let markers = try cluster.leader().batches().suffix(2).compactMap(TransactionMarker.init)
         #expect(
             markers.map(\.producer.id) == [6, 5] && markers.allSatisfy { $0.outcome == .abort }
         )
         // Producer IDs are raised before the metadata says promoted.
-        #expect(try cluster.produce(.records()).error == .notEnoughReplicas)
+        try expectEqual(cluster.produce(.records()).error, .notEnoughReplicas)
     }
 
     @Test(arguments: [0, 100, 400, 1_500, 5_000] as [Int64])
@@ -84,7 +86,7 @@ struct PromotionTests {
         try cluster.leader().begin { _, mirrors in _ = await mirrors.promote(.named("a")) }
         _ = cluster.simulation.run(for: .microseconds(microseconds))
         try cluster.changeLeader()
-        #expect(try cluster.promote() == Self.promotion)
+        try expectEqual(cluster.promote(), Self.promotion)
         try cluster.waitFor(0..<7)
     }
 
@@ -105,7 +107,7 @@ struct PromotionTests {
         let cluster = try mirrored()
         cluster.state = .promoted
         try cluster.waitFor(0..<7)
-        #expect(try cluster.produce(.records()).baseOffset == 7)
+        try expectEqual(cluster.produce(.records()).baseOffset, 7)
     }
 
     @Test(arguments: [false, true])
@@ -118,8 +120,8 @@ struct PromotionTests {
         cluster.state = .promoted
         if changesLeader { try cluster.changeLeader() }
         let sameAsMirrored = RecordBatch.records(producer: 3)
-        #expect(try cluster.produce(sameAsMirrored).baseOffset == 7)
-        #expect(try cluster.produce(sameAsMirrored).baseOffset == 7)
+        try expectEqual(cluster.produce(sameAsMirrored).baseOffset, 7)
+        try expectEqual(cluster.produce(sameAsMirrored).baseOffset, 7)
         try cluster.waitFor(0..<8)
     }
 
@@ -131,11 +133,11 @@ struct PromotionTests {
                     .endOffset
             }
         }
-        #expect(try end() == 5)
+        try expectEqual(end(), 5)
         cluster.state = .promoted
         try cluster.waitFor(0..<7)
         _ = try cluster.produce(.records())
-        #expect(try end() == 5)
+        try expectEqual(end(), 5)
     }
 
     // MARK: A standby's reversal
@@ -153,13 +155,14 @@ struct PromotionTests {
         for offset: Int64 in 0..<3 { _ = try cluster.produce(.records(at: offset)) }
         cluster.state = .mirroring
         cluster.run(seconds: 2)
-        #expect(cluster.status()?.phase == .awaitingFollow && cluster.status()?.logEnd == 3)
+        expectEqual(cluster.status()?.phase, .awaitingFollow)
+        expectEqual(cluster.status()?.logEnd, 3)
         #expect(throws: MirrorRefusal.endsElsewhere(3)) { try follow(cluster, from: 2) }
         try follow(cluster, from: 3)
         try cluster.waitFor(0..<5)
         try cluster.changeLeader()
         try follow(cluster, from: 3)
-        #expect(try cluster.leader().batches().content == cluster.source["a"].batches.content)
+        try expectEqual(cluster.leader().batches().content, cluster.source["a"].batches.content)
     }
 
     @Test func `a promoted log can mirror another link and be promoted again`() throws {
@@ -173,6 +176,6 @@ struct PromotionTests {
         cluster.state = .mirroring
         try cluster.waitFor(0..<8)
         cluster.state = .committing
-        #expect(try cluster.promote().aborted == [.init(producerID: 8, firstOffset: 7)])
+        try expectEqual(cluster.promote().aborted, [.init(producerID: 8, firstOffset: 7)])
     }
 }

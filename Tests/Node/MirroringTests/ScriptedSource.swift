@@ -5,6 +5,7 @@ import KafkaProtocol
 import Mirroring
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 /// A simulated broker that serves whatever logs a test gives it; each topic has one partition.
@@ -92,7 +93,7 @@ final class ScriptedSource: MirrorSources, @unchecked Sendable {
             while let frame = try frames.next() {
                 if condition == .unresponsive { continue }
                 guard condition == .healthy else { return }
-                let api = try #require(APIKey(rawValue: frame.loadBigEndian(at: 0)))
+                let api = try unwrap(APIKey(rawValue: frame.loadBigEndian(at: 0)))
                 let version: Int16 = frame.loadBigEndian(at: 2)
                 var reader = ByteReader(frame)
                 let headerVersion = api.requestHeaderVersion(for: version)

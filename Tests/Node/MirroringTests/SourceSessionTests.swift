@@ -3,6 +3,7 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaWire
 import Mirroring
+import TestSupport
 import Testing
 
 struct SourceSessionTests {
@@ -44,9 +45,10 @@ struct SourceSessionTests {
             removing: [at(2, 0).partition],
             maxBytes: 100
         )
-        #expect(request.sessionId == 77 && request.sessionEpoch == 1)
-        #expect(named(in: request) == [1])
-        #expect(request.forgottenTopicsData.map(\.partitions) == [[2]])
+        expectEqual(request.sessionId, 77)
+        expectEqual(request.sessionEpoch, 1)
+        expectEqual(named(in: request), [1])
+        expectEqual(request.forgottenTopicsData.map(\.partitions), [[2]])
     }
 
     @Test func `a new session or size limit names the partitions that have not changed`() {
@@ -55,15 +57,15 @@ struct SourceSessionTests {
         _ = session.take(response(session: 77))
         #expect(named(in: session.request([], maxBytes: 100)).isEmpty)
         _ = session.take(response(session: 77))
-        #expect(named(in: session.request([], maxBytes: 200)) == [0, 1])
+        expectEqual(named(in: session.request([], maxBytes: 200)), [0, 1])
         _ = session.take(response(session: 0))
-        #expect(named(in: session.request([], maxBytes: 200)).sorted() == [0, 1])
+        expectEqual(named(in: session.request([], maxBytes: 200)).sorted(), [0, 1])
     }
 
     @Test func `without a session the partitions take turns at the front`() {
         var session = SourceSession(newestVersion: 13)
         for order in [[0, 1], [1, 0], [0, 1]] as [[Int32]] {
-            #expect(named(in: session.request([at(0, 0), at(1, 0)], maxBytes: 100)) == order)
+            expectEqual(named(in: session.request([at(0, 0), at(1, 0)], maxBytes: 100)), order)
             _ = session.take(response(session: 0))
         }
     }
@@ -79,16 +81,17 @@ struct SourceSessionTests {
             session.refresh(at(0, 0).partition)
         }
         let responses = session.take(reply)
-        #expect((responses == nil) == isLost)
+        expectEqual((responses == nil), isLost)
         let request = session.request([at(0, 0)], maxBytes: 100)
-        #expect(request.sessionEpoch == 0 && named(in: request) == [0])
+        expectEqual(request.sessionEpoch, 0)
+        expectEqual(named(in: request), [0])
     }
 
     @Test func `a partition that was not asked for, or comes twice, is ignored`() {
         var session = SourceSession(newestVersion: 13)
         _ = session.request([at(0, 4)], maxBytes: 100)
         let responses = session.take(response(session: 0, [0, 9, 0]))
-        #expect(responses?.map(\.position) == [at(0, 4)])
+        expectEqual(responses?.map(\.position), [at(0, 4)])
     }
 
     @Test func `only a partition that an incremental response leaves out counts as unchanged`() {
@@ -104,14 +107,14 @@ struct SourceSessionTests {
         // The first response is a full one, and the last ends the session.
         let responses = [response(session: 77), failed, response(session: 77), throttled]
         let found = (responses + [response(session: 0)]).map(unchanged)
-        #expect(found == [[], [1], [0, 1], [], []])
+        expectEqual(found, [[], [1], [0, 1], [], []])
     }
 
     @Test(arguments: SourceSession.versions)
     func `a request without topic IDs can be sent to any source`(newest: Int16) throws {
         var session = SourceSession(newestVersion: newest)
         let request = session.request([at(0, 0, id: .zero)], maxBytes: 100)
-        #expect(session.version == min(newest, 12))
+        expectEqual(session.version, min(newest, 12))
         _ = try request.frame(version: session.version, correlationID: 1, clientID: "test")
     }
 }

@@ -6,6 +6,7 @@ import Partitions
 import Platform
 import Raft
 import RaftRuntime
+import TestSupport
 import Testing
 
 /// How a mirror follows its source's log start, and when it does not.
@@ -35,7 +36,7 @@ struct StartTests {
 
     private func undo(_ act: Int64, in cluster: MirrorCluster) throws {
         let command = PartitionCommand.hiding(.reveal(acts: [act]))
-        let partition = try #require(cluster.leader().partitions["a"])
+        let partition = try unwrap(cluster.leader().partitions["a"])
         try cluster.leader().on { _, _ in
             _ = try await partition.replica.proposeAndWait(RaftPayload(command.encoded()))
         }
@@ -59,7 +60,8 @@ struct StartTests {
             cluster.source["a"].start = start
             try cluster.waitFor(start..<10)
         }
-        #expect(cluster.acts.count == 0 && physicalStarts(cluster) == [4, 4, 4])
+        expectEqual(cluster.acts.count, 0)
+        expectEqual(physicalStarts(cluster), [4, 4, 4])
     }
 
     @Test(arguments: [
@@ -69,8 +71,9 @@ struct StartTests {
         let cluster = try start(old: 4, configs)
         cluster.source["a"].start = 7
         try cluster.waitFor(7..<10)
-        #expect(cluster.acts.count == 1 && physicalStarts(cluster) == [0, 0, 0])
-        #expect(cluster.status()?.logStart == 7)
+        expectEqual(cluster.acts.count, 1)
+        expectEqual(physicalStarts(cluster), [0, 0, 0])
+        expectEqual(cluster.status()?.logStart, 7)
     }
 
     @Test func `what an undo has brought back is not hidden again, by any leader`() throws {
@@ -86,7 +89,7 @@ struct StartTests {
         }
         cluster.source["a"].batches.append(.records(at: 10))
         try cluster.waitFor(0..<11)
-        #expect(cluster.acts.count == 1)
+        expectEqual(cluster.acts.count, 1)
     }
 
     @Test func `after an undo on both sides the next deletion is followed`() throws {
@@ -107,14 +110,14 @@ struct StartTests {
     ) throws {
         let cluster = try start(level: level)
         restore(cluster, from: 10)
-        #expect(try cluster.waitForFailure().kind == .restored)
+        try expectEqual(cluster.waitForFailure().kind, .restored)
         cluster.source["a"].batches.append(.records(at: 10, epoch: 100_000))
         cluster.state = .stopped
         try cluster.changeLeader()
         cluster.state = .mirroring
-        #expect(try cluster.waitForFailure().kind == .restored)
+        try expectEqual(cluster.waitForFailure().kind, .restored)
         try cluster.waitFor(0..<10)
-        #expect(cluster.acts.count == 0)
+        expectEqual(cluster.acts.count, 0)
     }
 
     @Test func `a source that is restored with its records is followed as before`() throws {
@@ -124,14 +127,14 @@ struct StartTests {
         try cluster.changeLeader()
         cluster.source["a"].start = 10
         try cluster.waitFor(10..<10)
-        #expect(cluster.status()?.failure == nil)
+        expectNil(cluster.status()?.failure)
     }
 
     @Test func `a resume after a divergence leaves the earlier records to retention`() throws {
         let cluster = try start()
         let copied = cluster.source["a"].batches
         cluster.source["a"].batches.removeLast(3)
-        #expect(try cluster.waitForFailure().kind == .truncated)
+        try expectEqual(cluster.waitForFailure().kind, .truncated)
         cluster.source["a"].batches = copied + RecordBatch.singles(10..<12)
         cluster.source["a"].start = 9
         cluster.state = .stopped
@@ -141,7 +144,7 @@ struct StartTests {
         try cluster.waitFor(0..<12)
         cluster.run(seconds: 3)
         try cluster.waitFor(0..<12)
-        #expect(cluster.acts.count == 0)
+        expectEqual(cluster.acts.count, 0)
     }
 
     @Test func `a source whose epoch stays below that of the copied records fails the topic`()
@@ -155,6 +158,6 @@ struct StartTests {
         try cluster.changeLeader()
         cluster.run(seconds: 60)
         #expect(cluster.status()?.failure == nil && cluster.status()?.delay != nil)
-        #expect(try cluster.waitForFailure().kind == .truncated)
+        try expectEqual(cluster.waitForFailure().kind, .truncated)
     }
 }

@@ -4,6 +4,7 @@ import KafkaProtocol
 import Mirroring
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 /// A compacted topic that was behind for longer than its source keeps tombstones.
@@ -33,7 +34,7 @@ struct TombstoneTests {
         try cluster.eventually { cluster.status()?.isBeingVerified == true }
         try cluster.eventually { cluster.status()?.isBeingVerified == false }
         try cluster.waitFor(0..<cluster.source["a"].end)
-        #expect(cluster.status()?.failure == nil)
+        expectNil(cluster.status()?.failure)
     }
 
     private let copied = RecordBatch.singles(0..<3)
@@ -68,7 +69,7 @@ struct TombstoneTests {
     @Test func `a missed tombstone is found although the clocks were set back`() throws {
         let cluster = try behind(copied, then: [copied[0], copied[2], .records(at: 5)])
         for node in cluster.nodes { node.platform?.wallOffsetMilliseconds = -3_000_000 }
-        #expect(try cluster.waitForFailure().kind == .compacted)
+        try expectEqual(cluster.waitForFailure().kind, .compacted)
     }
 
     @Test(arguments: [false, true])

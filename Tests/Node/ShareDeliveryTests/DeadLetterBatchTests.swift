@@ -2,6 +2,7 @@ import Bytes
 import Compression
 import KafkaProtocol
 import Partitions
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -86,21 +87,21 @@ import Testing
         let jobs = batch(["x", "y", "z"], headers: [("trace", ByteSlice("1"))], codec: .gzip)
         let written = round(1..<2, of: [jobs], format(copies: copies))
         let records = try letters(in: written)
-        #expect(written.flatMap(\.settled) == [ShareUpdate(1..<2, .deadLettered)])
-        #expect(records.map(\.key) == [copies ? ByteSlice("y") : nil])
+        expectEqual(written.flatMap(\.settled), [ShareUpdate(1..<2, .deadLettered)])
+        expectEqual(records.map(\.key), [copies ? ByteSlice("y") : nil])
         let context = [
             "topic=jobs", "partition=3", "offset=1", "group=a:b", "delivery.count=2",
             "message=rejected by a member",
         ]
-        #expect(headers(of: records[0]) == ["trace=1"] + context.map { Self.prefix + $0 })
+        expectEqual(headers(of: records[0]), ["trace=1"] + context.map { Self.prefix + $0 })
     }
 
     @Test func `an expired job is copied although other letters are not`() throws {
         let records = try letters(
             in: round(0..<1, of: [batch(["x"])], format(copies: false), cause: .expired)
         )
-        #expect(records.map(\.value) == [ByteSlice("v")])
-        #expect(field("message", of: records[0]) == "retention could not keep it any longer")
+        expectEqual(records.map(\.value), [ByteSlice("v")])
+        expectEqual(field("message", of: records[0]), "retention could not keep it any longer")
     }
 
     @Test func `scenario 54: a rejected range that exceeds the target's limit is split`() throws {
@@ -110,15 +111,15 @@ import Testing
         while keys.count < 400 {
             let written = round(Int64(keys.count)..<400, of: [jobs], format(maxBytes: 100_000))
             for one in written {
-                let batch = try #require(one.batch)
+                let batch = try unwrap(one.batch)
                 #expect(batch.bytes.count <= 100_000)
                 #expect(one.settled[0].offsets.count == batch.recordCount)
             }
             keys += try letters(in: written).map(\.key)
             rounds += 1
         }
-        #expect(keys == (0..<400).map { ByteSlice("\($0)") })
-        #expect(rounds == 2)
+        expectEqual(keys, (0..<400).map { ByteSlice("\($0)") })
+        expectEqual(rounds, 2)
     }
 
     @Test func `scenario 54: a record that expands beyond the target's limit is compressed again`()
@@ -126,15 +127,15 @@ import Testing
     {
         let value = ByteSlice([UInt8](repeating: 7, count: 5 << 20))
         let written = round(0..<1, of: [batch(["a"], value: value, codec: .zstd)], format())
-        #expect(try #require(written[0].batch).bytes.count < 1 << 20)
-        #expect(try letters(in: written).map(\.value?.count) == [5 << 20])
+        #expect(try unwrap(written[0].batch).bytes.count < 1 << 20)
+        try expectEqual(letters(in: written).map(\.value?.count), [5 << 20])
     }
 
     @Test(arguments: [Codec.none, .gzip])
     func `a job that just fits the target's limit keeps its value`(codec: Codec) throws {
         let job = batch(["a"], value: noise(5_000), codec: codec)
         let written = round(0..<1, of: [job], format(maxBytes: job.bytes.count))
-        #expect(try letters(in: written).map(\.value) == [noise(5_000)])
+        try expectEqual(letters(in: written).map(\.value), [noise(5_000)])
         #expect(written[0].isOversized && written[0].incidents.isEmpty)
     }
 
@@ -151,19 +152,22 @@ import Testing
             format.compressor = Compressor(.none)
             let written = round(0..<2, of: [job, batch(["b"], at: 1)], format)
             let records = try letters(in: written)
-            #expect(records.map { field("offset", of: $0) } == ["0", "1"])
+            expectEqual(records.map { field("offset", of: $0) }, ["0", "1"])
             #expect(records[0].value == nil && (records[0].key != nil) == hasKey)
-            #expect(records[0].headers.contains { $0.key == "h" } == hasHeader)
-            #expect(field("incomplete", of: records[0]) == "size")
-            #expect(field("message", of: records[0])?.hasSuffix("too large for this topic") == true)
-            #expect(written[0].incidents[.tooLarge]?.count == 1)
+            expectEqual(records[0].headers.contains { $0.key == "h" }, hasHeader)
+            expectEqual(field("incomplete", of: records[0]), "size")
+            expectEqual(
+                field("message", of: records[0])?.hasSuffix("too large for this topic"),
+                true
+            )
+            expectEqual(written[0].incidents[.tooLarge]?.count, 1)
         }
     }
 
     @Test func `a record that the log no longer has still gets its letter`() throws {
         let records = try letters(in: round(0..<3, of: [batch(["b"], at: 1)], format()))
-        #expect(records.map(\.key) == [nil, ByteSlice("b"), nil])
-        #expect(field("message", of: records[2])?.hasSuffix("no longer has the record") == true)
+        expectEqual(records.map(\.key), [nil, ByteSlice("b"), nil])
+        expectEqual(field("message", of: records[2])?.hasSuffix("no longer has the record"), true)
     }
 
     @Test func `a round ends although millions of letters are owed`() {
@@ -178,10 +182,10 @@ import Testing
         let first = round(0..<2, of: [bad], format())
         let second = round(2..<3, of: [bad], format(), preserved: first[0].preserved)
         let records = try letters(in: first + second)
-        #expect(records.map(\.value) == [bad.bytes, nil, nil])
+        expectEqual(records.map(\.value), [bad.bytes, nil, nil])
         #expect(records.allSatisfy { field("incomplete", of: $0) == "unreadable" })
-        #expect(field("message", of: records[2])?.hasSuffix("the letter for offset 0") == true)
-        #expect(try letters(in: round(0..<1, of: [bad], format(copies: false)))[0].value == nil)
+        expectEqual(field("message", of: records[2])?.hasSuffix("the letter for offset 0"), true)
+        try expectNil(letters(in: round(0..<1, of: [bad], format(copies: false)))[0].value)
     }
 
     @Test func `an unreadable batch that is too large is tried once`() throws {
@@ -190,8 +194,8 @@ import Testing
         let message =
             "rejected by a member; its batch cannot be read (it cannot be decompressed), and is too"
             + " large for this topic"
-        #expect(try letters(in: written).map { field("message", of: $0) } == [message, message])
-        #expect(written.map(\.isOversized) == [true, false])
+        try expectEqual(letters(in: written).map { field("message", of: $0) }, [message, message])
+        expectEqual(written.map(\.isOversized), [true, false])
     }
 
     @Test func `an incomplete letter has nothing that release 0_3_0 would requeue`() throws {
@@ -201,10 +205,10 @@ import Testing
         let bad = batch(["b"], at: 2).replacingPayload(with: ByteSlice("bad"), codec: .zstd)
         let jobs = [batch(["a"], value: noise(9_000)), batch(["c"], at: 1), bad]
         let records = try letters(in: round(0..<3, of: jobs, format))
-        #expect(records.map(\.key) == [nil, ByteSlice("c"), nil])
-        #expect(records.map(\.value) == [nil, ByteSlice("v"), nil])
-        #expect(field("key", of: records[0]) == "a")
-        #expect(records[2].headers.first?.value == bad.bytes)
+        expectEqual(records.map(\.key), [nil, ByteSlice("c"), nil])
+        expectEqual(records.map(\.value), [nil, ByteSlice("v"), nil])
+        expectEqual(field("key", of: records[0]), "a")
+        expectEqual(records[2].headers.first?.value, bad.bytes)
     }
 
     /// How many letters a job gets, if it is rejected in each topic and sent on to the next.
@@ -213,8 +217,8 @@ import Testing
         for (count, (source, target)) in zip(topics, topics.dropFirst()).enumerated() {
             let written = round(0..<1, of: [record], format(from: source, to: target))[0]
             guard let letter = written.batch else {
-                #expect(written.settled == [ShareUpdate(0..<1, .discarded)])
-                #expect(written.incidents[.circle]?.count == 1)
+                expectEqual(written.settled, [ShareUpdate(0..<1, .discarded)])
+                expectEqual(written.incidents[.circle]?.count, 1)
                 return count
             }
             record = letter
@@ -224,12 +228,12 @@ import Testing
 
     @Test func `a circle is broken, and a chain is not`() {
         let job = batch(["a"])
-        #expect(chainLength(["jobs", "x", "x"], of: job) == 1)
-        #expect(chainLength(["x", "x", "x"], of: job) == 1)
-        #expect(chainLength(["jobs", "x", "y", "z", "x"], of: job) == 3)
-        #expect(chainLength(["y", "x", "y", "x"], of: job) == 2)
-        #expect(chainLength(["jobs", "retry", "parked"], of: job) == 2)
-        #expect(chainLength((0..<30).map { "t\($0)" }, of: job) == 16)
+        expectEqual(chainLength(["jobs", "x", "x"], of: job), 1)
+        expectEqual(chainLength(["x", "x", "x"], of: job), 1)
+        expectEqual(chainLength(["jobs", "x", "y", "z", "x"], of: job), 3)
+        expectEqual(chainLength(["y", "x", "y", "x"], of: job), 2)
+        expectEqual(chainLength(["jobs", "retry", "parked"], of: job), 2)
+        expectEqual(chainLength((0..<30).map { "t\($0)" }, of: job), 16)
     }
 
     @Test func `a producer's headers do not make a job pass for a letter`() throws {
@@ -238,8 +242,8 @@ import Testing
             count: 20
         )
         let job = batch(["a"], headers: forged)
-        #expect(chainLength(["x", "x"], of: job) == 1)
-        #expect(chainLength(["jobs", "x", "y"], of: job) == 2)
-        #expect(try letters(in: round(0..<1, of: [job], format()))[0].headers.count == 27)
+        expectEqual(chainLength(["x", "x"], of: job), 1)
+        expectEqual(chainLength(["jobs", "x", "y"], of: job), 2)
+        try expectEqual(letters(in: round(0..<1, of: [job], format()))[0].headers.count, 27)
     }
 }

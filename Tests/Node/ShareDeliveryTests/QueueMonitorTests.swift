@@ -1,6 +1,7 @@
 import ClusterMetadata
 import NodeCore
 import Platform
+import TestSupport
 import Testing
 
 @testable import ShareDelivery
@@ -39,29 +40,30 @@ import Testing
     }
 
     @Test func `a loss is shown for a day after its count last grew`() {
-        #expect(report(["g": 0], hour: 0) == [])
-        #expect(report(["g": 5], hour: 2) == lost(5))
-        #expect(report(["g": 7], hour: 20) == lost(7))
-        #expect(report(["g": 7], hour: 43) == lost(7))
-        #expect(report(["g": 7], hour: 44) == [])
+        expectEqual(report(["g": 0], hour: 0), [])
+        expectEqual(report(["g": 5], hour: 2), lost(5))
+        expectEqual(report(["g": 7], hour: 20), lost(7))
+        expectEqual(report(["g": 7], hour: 43), lost(7))
+        expectEqual(report(["g": 7], hour: 44), [])
     }
 
     @Test func `a new leader shows an earlier loss for an hour`() {
-        #expect(report(["g": 5], hour: 0) == lost(5))
-        #expect(report(["g": 5], hour: 1) == [])
+        expectEqual(report(["g": 5], hour: 0), lost(5))
+        expectEqual(report(["g": 5], hour: 1), [])
     }
 
     @Test func `partitions add up, and count no longer once they are led elsewhere`() {
-        #expect(report(["g": 2], hour: 0) == lost(2))
-        #expect(report(["g": 3], onLoop: 1, hour: 0) == lost(5))
-        #expect(report([:], hour: 0) == lost(3))
-        #expect(report(["g": nil], onLoop: 1, hour: 0) == [])
+        expectEqual(report(["g": 2], hour: 0), lost(2))
+        expectEqual(report(["g": 3], onLoop: 1, hour: 0), lost(5))
+        expectEqual(report([:], hour: 0), lost(3))
+        expectEqual(report(["g": nil], onLoop: 1, hour: 0), [])
     }
 
     @Test func `ten groups are named, and the rest is counted`() {
         let many = Dictionary(uniqueKeysWithValues: (0..<25).map { ("g\($0)", Int64?.some(2)) })
         let found = report(many, hour: 0)
-        #expect(found.count == 11 && found.last == "15 more of this kind are not listed")
-        #expect(report([:], hour: 0) == [])
+        expectEqual(found.count, 11)
+        expectEqual(found.last, "15 more of this kind are not listed")
+        expectEqual(report([:], hour: 0), [])
     }
 }

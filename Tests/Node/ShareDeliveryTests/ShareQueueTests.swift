@@ -3,7 +3,7 @@ import ClusterMetadata
 import Compression
 import KafkaProtocol
 import Platform
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -13,12 +13,14 @@ import Testing
     @Test func `a record is settled only once its acceptance is committed`() throws {
         var rig = QueueRig()
         rig.append(count: 4)
-        #expect(rig.fetch().offsets == [0, 1, 2, 3])
+        expectEqual(rig.fetch().offsets, [0, 1, 2, 3])
         try rig.queue.acknowledge([Acknowledgement(0..<2, .accept)], by: 1, now: rig.now)
-        #expect(rig.progress.start == 0 && rig.fetch(by: 2).offsets == [])
+        expectEqual(rig.progress.start, 0)
+        expectEqual(rig.fetch(by: 2).offsets, [])
         rig.commit()
         rig.failOver()
-        #expect(rig.progress.start == 2 && rig.fetch(by: 2).offsets == [2, 3])
+        expectEqual(rig.progress.start, 2)
+        expectEqual(rig.fetch(by: 2).offsets, [2, 3])
     }
 
     @Test func `acknowledgements are taken all or none, and only from the lock's holder`() throws {
@@ -28,7 +30,7 @@ import Testing
         for offsets in [0..<3, 2..<4, 4..<5, 0..<Int64.max] {
             #expect(throws: ShareError.notAcquired) { try rig.acknowledge(offsets, .accept) }
         }
-        #expect(rig.queue.window.lockedCount == 4)
+        expectEqual(rig.queue.window.lockedCount, 4)
         try rig.acknowledge(0..<2, .accept)
         #expect(throws: ShareError.notAcquired) { try rig.acknowledge(0..<2, .accept) }
     }
@@ -37,14 +39,15 @@ import Testing
         var rig = QueueRig { $0.maxRecordLocks = 100 }
         rig.limit(records: 200, waiting: 100)
         for _ in 0..<100 { rig.append(count: 50) }
-        #expect(rig.fetch(by: 9, records: 1).offsets == [0])
+        expectEqual(rig.fetch(by: 9, records: 1).offsets, [0])
         var accepted = 0
         while let range = rig.fetch().acquired.first?.offsets {
             #expect(rig.queue.window.lockedCount <= 100)
             try rig.acknowledge(range, .accept)
             accepted += range.count
         }
-        #expect(accepted == 4_999 && rig.progress.ranges.map(\.offsets) == [0..<1])
+        expectEqual(accepted, 4_999)
+        expectEqual(rig.progress.ranges.map(\.offsets), [0..<1])
     }
 
     @Test func `a lock expires unless it is renewed`() throws {
@@ -55,7 +58,8 @@ import Testing
         try rig.acknowledge(0..<1, .renew)
         rig.advance(20)
         let again = rig.fetch(by: 2)
-        #expect(again.offsets == [1] && again.deliveries == [2])
+        expectEqual(again.offsets, [1])
+        expectEqual(again.deliveries, [2])
         try rig.acknowledge(0..<1, .accept)
         rig.queue.configuration.allowsRenewal = false
         #expect(throws: ShareError.self) { try rig.acknowledge(1..<2, .renew, by: 2) }
@@ -76,9 +80,10 @@ import Testing
                 try rig.acknowledge(range, .accept)
             }
         }
-        #expect(sizes == [8, 8, 8, 4, 1, 1, 1, 1, 4])
-        #expect(
-            Array(rig.progress.ranges) == [
+        expectEqual(sizes, [8, 8, 8, 4, 1, 1, 1, 1, 4])
+        expectEqual(
+            Array(rig.progress.ranges),
+            [
                 ShareUpdate(3..<4, .archiving(deliveries: 5, .exhausted))
             ]
         )
@@ -96,7 +101,7 @@ import Testing
             rig.commit()
         }
         let letter = ShareUpdate(7..<8, .archiving(deliveries: Int16(limit), .exhausted))
-        #expect(Array(rig.progress.unsettled(in: 0..<100)) == [letter])
+        expectEqual(Array(rig.progress.unsettled(in: 0..<100)), [letter])
     }
 
     @Test func `what was compacted before a group started is not its loss`() throws {
@@ -116,9 +121,9 @@ import Testing
             if failsOver, attempt == 7 { rig.failOver() }
             let delivery = rig.fetch(records: attempt < 7 ? 500 : 100)
             sizes.append(delivery.recordCount)
-            try rig.acknowledge(try #require(delivery.acquired.first).offsets, .release)
+            try rig.acknowledge(try unwrap(delivery.acquired.first).offsets, .release)
         }
-        #expect(sizes == [100, 100, 100, 100, 100, 50, 25, 12, 6, 1])
+        expectEqual(sizes, [100, 100, 100, 100, 100, 50, 25, 12, 6, 1])
     }
 
     @Test func `scenario 29: a failover with the start inside a batch gives no overlapping ranges`()
@@ -133,8 +138,8 @@ import Testing
         try rig.acknowledge(7..<8, .accept)
         rig.failOver()
         let delivery = rig.fetch(isStrict: false)
-        #expect(delivery.offsets == [3, 4, 5, 6, 8, 9, 10, 11])
-        #expect(delivery.deliveries == [1, 2, 2, 1, 1, 1, 1, 1])
+        expectEqual(delivery.offsets, [3, 4, 5, 6, 8, 9, 10, 11])
+        expectEqual(delivery.deliveries, [1, 2, 2, 1, 1, 1, 1, 1])
     }
 
     @Test func `scenario 30: retention passes locked records, which are then acknowledged`() throws
@@ -146,8 +151,9 @@ import Testing
         rig.queue.expire(before: 8, rig.progress)
         try rig.acknowledge(0..<2, .accept)
         try rig.acknowledge(2..<4, .release)
-        #expect(rig.progress.start == 8 && rig.progress.totals.expired == 6)
-        #expect(rig.fetch().offsets == [8, 9, 10, 11])
+        expectEqual(rig.progress.start, 8)
+        expectEqual(rig.progress.totals.expired, 6)
+        expectEqual(rig.fetch().offsets, [8, 9, 10, 11])
     }
 
     @Test(arguments: [false, true])
@@ -163,35 +169,37 @@ import Testing
         }
         (rig.batches, rig.compactedEnd) = ([thinned], 9)
         if failsOver { rig.failOver() } else { rig.queue.dropBatches() }
-        #expect(rig.fetch().offsets == [4])
-        #expect(rig.fetch().offsets == [])
+        expectEqual(rig.fetch().offsets, [4])
+        expectEqual(rig.fetch().offsets, [])
         try rig.acknowledge(4..<5, .accept)
-        #expect(rig.progress.start == 9 && rig.progress.totals.expired == 8)
+        expectEqual(rig.progress.start, 9)
+        expectEqual(rig.progress.totals.expired, 8)
     }
 
     @Test func `scenario 32: a record above the byte limit arrives, alone`() {
         var rig = QueueRig()
         rig.append(count: 1, valueBytes: 10_000)
         rig.append(count: 1)
-        #expect(rig.fetch(bytes: 100).offsets == [0])
+        expectEqual(rig.fetch(bytes: 100).offsets, [0])
     }
 
     @Test func `scenario 56: after a release within a batch, only what is sent is acquired`() throws
     {
         var rig = QueueRig { $0.maxRecordLocks = 20 }
         for _ in 0..<3 { rig.append(count: 10) }
-        #expect(rig.fetch().recordCount == 20)
+        expectEqual(rig.fetch().recordCount, 20)
         try rig.acknowledge(5..<15, .release)
         let delivery = rig.fetch(by: 2, bytes: 1)
-        #expect(delivery.offsets == [5, 6, 7, 8, 9] && rig.queue.window.lockedCount == 15)
-        #expect(try delivery.records().map(\.offset.rawValue) == delivery.offsets)
+        expectEqual(delivery.offsets, [5, 6, 7, 8, 9])
+        expectEqual(rig.queue.window.lockedCount, 15)
+        try expectEqual(delivery.records().map(\.offset.rawValue), delivery.offsets)
     }
 
     @Test func `a batch is acquired to its end unless the limit is strict`() {
         var rig = QueueRig()
         for _ in 0..<3 { rig.append(count: 10) }
-        #expect(rig.fetch(records: 12, isStrict: false).recordCount == 20)
-        #expect(rig.fetch(records: 3).recordCount == 3)
+        expectEqual(rig.fetch(records: 12, isStrict: false).recordCount, 20)
+        expectEqual(rig.fetch(records: 3).recordCount, 3)
     }
 
     @Test func `markers and aborted records are settled without a delivery`() throws {
@@ -209,9 +217,10 @@ import Testing
             AbortedTransaction(producerID: 7, firstOffset: .zero, markerOffset: Offset(2))
         ]
         rig.compactedEnd = rig.end
-        #expect(rig.fetch().offsets == [3, 4])
+        expectEqual(rig.fetch().offsets, [3, 4])
         try rig.acknowledge(3..<5, .accept)
-        #expect(rig.progress.start == 6 && rig.progress.totals.expired == 0)
+        expectEqual(rig.progress.start, 6)
+        expectEqual(rig.progress.totals.expired, 0)
     }
 
     @Test func `the back-off doubles up to its limit, also across a failover`() throws {
@@ -222,13 +231,13 @@ import Testing
             try rig.acknowledge(0..<1, .release)
             rig.failOver()
             rig.advance(wait)
-            #expect(rig.fetch().offsets == [])
+            expectEqual(rig.fetch().offsets, [])
             rig.advance(1)
-            #expect(rig.fetch().offsets == [0])
+            expectEqual(rig.fetch().offsets, [0])
         }
         rig.queue.releaseAll(of: 1)
         rig.commit()
-        #expect(rig.fetch(by: 2).deliveries == [5])
+        expectEqual(rig.fetch(by: 2).deliveries, [5])
     }
 
     @Test func `a delayed record waits without a lock, and lets later ones pass`() {
@@ -243,7 +252,7 @@ import Testing
             rig.advance(step)
             arrivals.append(rig.fetch().offsets)
         }
-        #expect(arrivals == [[], [], [2], [], [0], [1]])
+        expectEqual(arrivals, [[], [], [2], [], [0], [1]])
     }
 
     @Test func `below feature level 4, reading pauses at the limit of waiting records`() {
@@ -251,7 +260,8 @@ import Testing
         rig.limit(records: 32, waiting: 20)
         rig.queue.limits.defers = false
         for _ in 0..<10 { rig.append(count: 10) }
-        #expect(rig.fetch().offsets == [] && rig.queue.window.count == 32)
+        expectEqual(rig.fetch().offsets, [])
+        expectEqual(rig.queue.window.count, 32)
     }
 
     @Test(arguments: [Codec.none, .lz4])
@@ -260,16 +270,16 @@ import Testing
     ) throws {
         var rig = QueueRig { ($0.ordersByKey, $0.retryBackoffMs) = (true, 10) }
         rig.append(keys: ["a", "b", "a", nil, nil] + (0..<200).map { _ in "a" }, codec: codec)
-        #expect(rig.fetch().offsets == [0, 1, 3, 4])
+        expectEqual(rig.fetch().offsets, [0, 1, 3, 4])
         try rig.acknowledge(0..<1, .release)
-        #expect(rig.fetch().offsets == [])
+        expectEqual(rig.fetch().offsets, [])
         rig.advance(11)
-        #expect(try rig.fetch().records().map(\.offset) == [.zero])
+        try expectEqual(rig.fetch().records().map(\.offset), [.zero])
         try rig.acknowledge(0..<1, .reject)
         rig.failOver()
-        #expect(rig.fetch().offsets == [1, 3, 4])
+        expectEqual(rig.fetch().offsets, [1, 3, 4])
         rig.commit([ShareUpdate(0..<1, .deadLettered)])
-        #expect(rig.fetch().offsets == [2])
+        expectEqual(rig.fetch().offsets, [2])
     }
 
     @Test func `a batch with more records than an index has entries is delivered in order`() throws
@@ -279,7 +289,7 @@ import Testing
         rig.append(keys: (0..<count).map { "\($0)" }, valueBytes: 0)
         var next: Int64 = 0
         while let range = rig.fetch(records: 2_000).acquired.first?.offsets {
-            #expect(range.lowerBound == next)
+            expectEqual(range.lowerBound, next)
             try rig.acknowledge(range, .accept)
             next = range.upperBound
         }

@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -17,24 +18,26 @@ import Testing
     private let accept = ShareCommand.Action.update([ShareUpdate(10..<15, .accepted)])
 
     @Test func `a repeated start changes nothing, and a reset fences the old updates`() {
-        #expect(
-            table((1, .start(at: 10)), (1, accept), (1, .start(at: 10))).groups["g"]?.start == 15
+        expectEqual(
+            table((1, .start(at: 10)), (1, accept), (1, .start(at: 10))).groups["g"]?.start,
+            15
         )
-        #expect(
-            table((1, .start(at: 3)), (2, .start(at: 10)), (1, accept)).groups["g"]?.start == 10
+        expectEqual(
+            table((1, .start(at: 3)), (2, .start(at: 10)), (1, accept)).groups["g"]?.start,
+            10
         )
     }
 
     @Test func `a start that a deletion has overtaken is fenced`() {
         #expect(table((2, .delete), (1, .start(at: 0))).groups.isEmpty)
-        #expect(table((2, .delete), (3, .start(at: 4)), (2, .delete)).groups["g"]?.start == 4)
+        expectEqual(table((2, .delete), (3, .start(at: 4)), (2, .delete)).groups["g"]?.start, 4)
     }
 
     @Test func `what is settled stays settled`() {
         let release = ShareUpdate(8..<17, .released(deliveries: 1, due: 0))
         let progress = table((1, .start(at: 9)), (1, accept), (1, .update([release]))).groups["g"]
-        #expect(progress?.ranges.map(\.offsets) == [9..<10, 15..<17])
-        #expect(progress?.totals.redeliveries == 3)
+        expectEqual(progress?.ranges.map(\.offsets), [9..<10, 15..<17])
+        expectEqual(progress?.totals.redeliveries, 3)
     }
 
     @Test func `the state is in the checkpoint, and ends with a repaired log`() throws {
@@ -51,11 +54,12 @@ import Testing
             _ = checkpoint.features.apply(command.entry, producers: &producers)
         }
         var stored = try Checkpoint(decoding: checkpoint.encoded(.level3), in: nil).features
-        #expect(commands[0].entry[0] == 100 && Array(stored.encoded().keys) == [100])
+        expectEqual(commands[0].entry[0], 100)
+        expectEqual(Array(stored.encoded().keys), [100])
         try stored.open([ShareTable.self])
-        #expect(stored[ShareTable.self] == checkpoint.features[ShareTable.self])
+        expectEqual(stored[ShareTable.self], checkpoint.features[ShareTable.self])
         stored.truncate(at: 12)
         let repaired = stored[ShareTable.self].groups["g"]
-        #expect(repaired?.unsettled(in: 0..<30).map(\.offsets) == [9..<10, 12..<30])
+        expectEqual(repaired?.unsettled(in: 0..<30).map(\.offsets), [9..<10, 12..<30])
     }
 }

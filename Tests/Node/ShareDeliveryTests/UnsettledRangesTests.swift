@@ -1,6 +1,6 @@
 import Bytes
 import Platform
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import ShareDelivery
@@ -21,7 +21,7 @@ import Testing
             var offset = Int.random(in: 0..<(round < 2 ? 9 : size), using: &random)
             while offset < size - 9, updates.count < (round < 2 ? size : 200) {
                 let offsets = offset..<offset + Int.random(in: 1...3, using: &random)
-                let outcome = try #require(outcomes.randomElement(using: &random))
+                let outcome = try unwrap(outcomes.randomElement(using: &random))
                 updates.append(ShareUpdate(Int64(offset)..<Int64(offsets.upperBound), outcome))
                 for place in offsets where model[place] != nil {
                     model[place] = outcome.isSettled ? nil : outcome
@@ -30,14 +30,14 @@ import Testing
             }
             progress.apply(updates)
             let stored = try ShareProgress(decoding: progress.encoded())
-            #expect(stored == progress)
+            expectEqual(stored, progress)
             if round % 3 == 0 { progress = stored }
 
             var found = [ShareUpdate.Outcome?](repeating: nil, count: size)
             for range in progress.unsettled(in: 0..<Int64(size)) {
                 for offset in range.offsets { found[Int(offset)] = range.outcome }
             }
-            #expect(found == model)
+            expectEqual(found, model)
             let first = Int.random(in: 0..<size / 2, using: &random)
             let rest = Int64(first)..<Int64(size)
             #expect(progress.unsettledCount(in: rest) == model[first...].count { $0 != nil })
@@ -65,12 +65,12 @@ import Testing
         let plain = Int64(UnsettledRanges.maxPlainCount)
         accept(0..<plain)
         // Release 0.3.0 reads this much: 48 bytes, a count, and 27 bytes per range.
-        #expect(progress.encoded().count == 52 + 27 * Int(plain))
+        expectEqual(progress.encoded().count, 52 + 27 * Int(plain))
         let before = progress.ranges.byteCount
         accept(plain..<2 * plain)
         #expect(progress.ranges.byteCount - before < plain && progress.encoded().count < 2 * plain)
-        #expect(try ShareProgress(decoding: progress.encoded()) == progress)
+        try expectEqual(ShareProgress(decoding: progress.encoded()), progress)
         progress.truncate(at: 5)
-        #expect(progress.ranges.map(\.offsets) == [0..<1, 2..<3, 4..<5])
+        expectEqual(progress.ranges.map(\.offsets), [0..<1, 2..<3, 4..<5])
     }
 }

@@ -1,7 +1,7 @@
 import ClusterMetadata
 import KafkaProtocol
 import Platform
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -35,9 +35,9 @@ import Testing
         rig.failOver()
         rig.append(jobs: [("urgent", nil)])
         rig.advance(Self.day - 1)
-        #expect(try rig.drain() == [3_001])
+        try expectEqual(rig.drain(), [3_001])
         rig.advance(1)
-        #expect(try rig.drain().sorted() == Array(0..<3_000))
+        try expectEqual(rig.drain().sorted(), Array(0..<3_000))
         #expect(rig.queue.reader.deferred.isEmpty && rig.queue.reader.byteCount == 0)
     }
 
@@ -45,14 +45,14 @@ import Testing
         var rig = makeRig { $0.retryBackoffMs = 60_000 }
         for _ in 0..<10 { rig.append(count: 100) }
         for first in stride(from: Int64(0), to: 1_000, by: 100) {
-            #expect(rig.fetch().offsets == Array(first..<first + 100))
+            expectEqual(rig.fetch().offsets, Array(first..<first + 100))
             try rig.acknowledge(first..<first + 100, .release)
         }
         rig.append(count: 1)
         #expect(try rig.drain() == [1_000] && rig.waitingCount == 1_000)
         rig.advance(60_001)
-        #expect(rig.fetch(records: 1).deliveries == [2])
-        #expect(try rig.drain().count == 999)
+        expectEqual(rig.fetch(records: 1).deliveries, [2])
+        try expectEqual(rig.drain().count, 999)
     }
 
     @Test(arguments: [false, true])
@@ -63,7 +63,7 @@ import Testing
         rig.queue.limits.mayCountKeys = countsKeys
         for _ in 0..<6 { rig.append(keys: Array(repeating: "failing", count: 100)) }
         rig.append(keys: ["other"])
-        #expect(rig.fetch().offsets == [0, 600])
+        expectEqual(rig.fetch().offsets, [0, 600])
         try rig.acknowledge(0..<1, .release)
         try rig.acknowledge(600..<601, .accept)
         #expect(try rig.drain() == [] && rig.waitingCount == 600)
@@ -71,9 +71,9 @@ import Testing
             in: rig.excerpt(of: 0..<200),
             limit: 150
         )
-        #expect(listed.map(\.reason) == [.backoff] + Array(repeating: .key, count: 149))
+        expectEqual(listed.map(\.reason), [.backoff] + Array(repeating: .key, count: 149))
         rig.advance(60_001)
-        #expect(try rig.drain() == Array(0..<600))
+        try expectEqual(rig.drain(), Array(0..<600))
     }
 
     @Test func `a slow key leaves space for a fast one`() throws {
@@ -84,8 +84,8 @@ import Testing
                 rig.append(keys: Array(repeating: key, count: 100))
             }
         }
-        #expect(rig.fetch(by: 2, records: 1).offsets == [0])
-        #expect(try rig.drain() == Array(3_000..<3_200))
+        expectEqual(rig.fetch(by: 2, records: 1).offsets, [0])
+        try expectEqual(rig.drain(), Array(3_000..<3_200))
         // Ten jobs per read of the 200 at most.
         #expect(rig.readCount <= 3_200 + 20 * 200)
     }
@@ -96,12 +96,12 @@ import Testing
         rig.now.wall += Self.day
         for _ in 0..<5 { rig.append(count: 100) }
         rig.now.wall -= Self.day
-        #expect(try rig.drain() == [])
+        try expectEqual(rig.drain(), [])
         rig.advance(30_000)
         rig.failOver()
-        #expect(try rig.drain() == [])
+        try expectEqual(rig.drain(), [])
         rig.advance(30_000)
-        #expect(try rig.drain() == [])
+        try expectEqual(rig.drain(), [])
         rig.advance(1)
         #expect(try rig.drain().count == 500 && rig.progress.totals.redeliveries == 0)
     }
@@ -121,7 +121,7 @@ import Testing
         rig.queue.configuration.retryBackoffMaxMs = 1_000
         if change == "leader" { rig.failOver() }
         rig.advance(0)
-        #expect(try rig.drain() == [])
+        try expectEqual(rig.drain(), [])
         rig.advance(1_001)
         #expect(try rig.drain() == [0, 1] && rig.progress.totals.redeliveries == 1)
     }
@@ -135,7 +135,7 @@ import Testing
         rig.append(jobs: [("held", nil)])
         for _ in 0..<5 { rig.append(jobs: (0..<100).map { ("\($0 % 7)", due) }) }
         for batch in 0..<3 { rig.append(jobs: (0..<100).map { ("\(batch).\($0)", nil) }) }
-        #expect(rig.fetch(records: 1).offsets == [0])
+        expectEqual(rig.fetch(records: 1).offsets, [0])
         rig.queue.archiveOverdue(before: 501)
         #expect(throws: ShareError.overdue) { try rig.acknowledge(0..<1, .renew) }
         try rig.acknowledge(0..<1, .release)
@@ -147,20 +147,20 @@ import Testing
             letters += owed
             rig.commit(owed.map { ShareUpdate($0.offsets, .deadLettered) })
         }
-        #expect(letters.flatMap(\.offsets).sorted() == Array(0..<501))
-        #expect(letters[0].outcome == .archiving(deliveries: 1, .expired))
-        #expect(try rig.drain().sorted() == Array(501..<801))
+        expectEqual(letters.flatMap(\.offsets).sorted(), Array(0..<501))
+        expectEqual(letters[0].outcome, .archiving(deliveries: 1, .expired))
+        try expectEqual(rig.drain().sorted(), Array(501..<801))
     }
 
     @Test func `a full state stops the cursor, but not the jobs that fall due`() throws {
         var rig = makeRig()
         rig.append(jobs: [(nil, rig.now.wall + Self.day), (nil, nil)])
-        #expect(try rig.drain() == [1])
+        try expectEqual(rig.drain(), [1])
         rig.queue.limits.mayGrowState = false
         rig.append(count: 1)
         #expect(try rig.drain() == [] && rig.queue.reader.isStalled(rig.progress, rig.queue.limits))
         rig.advance(Self.day)
-        #expect(try rig.drain() == [0, 2])
+        try expectEqual(rig.drain(), [0, 2])
     }
 
     @Test func `waiting jobs leave a window that has shrunk`() throws {
@@ -170,7 +170,7 @@ import Testing
         try rig.acknowledge(0..<50, .release)
         rig.limit(records: 16, waiting: 8)
         rig.append(count: 1)
-        #expect(try rig.drain() == [50])
+        try expectEqual(rig.drain(), [50])
     }
 
     @Test(arguments: [false, true])
@@ -195,12 +195,12 @@ import Testing
         rig.now.wall += 365 * Self.day
         rig.append(jobs: [(nil, now + Self.day)])
         rig.now.wall = now
-        #expect(try rig.drain() == [])
+        try expectEqual(rig.drain(), [])
         rig.advance(Self.day - 1)
-        #expect(try rig.drain() == [])
+        try expectEqual(rig.drain(), [])
         rig.failOver()
         rig.advance(1)
-        #expect(try rig.drain() == [0])
+        try expectEqual(rig.drain(), [0])
     }
 
     @Test func `spans widen instead of growing in number, and keep their earliest time`() {
@@ -211,7 +211,7 @@ import Testing
             ])
         }
         #expect(deferred.spans.count <= DeferredRanges.maxSpans)
-        #expect(deferred.firstDue(at: 4, before: .max) == nil)
+        expectNil(deferred.firstDue(at: 4, before: .max))
         let due = deferred.firstDue(at: 5, before: .max) ?? 0..<0
         #expect(due.contains(35_000_000) && due.length < 100_000)
     }
@@ -221,7 +221,7 @@ import Testing
         var counts = KeyCounts()
         for key in keys + Array(repeating: keys[0], count: 300) { counts.add(key) }
         for key in keys[1_000...] + Array(repeating: keys[0], count: 299) { counts.remove(key) }
-        #expect(keys.map(counts.count) == keys.indices.map { $0 == 0 ? 2 : $0 < 1_000 ? 1 : 0 })
+        expectEqual(keys.map(counts.count), keys.indices.map { $0 == 0 ? 2 : $0 < 1_000 ? 1 : 0 })
     }
 
     /// After each pause, exactly the jobs that are due and first of their keys have been delivered.

@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -14,19 +15,19 @@ import Testing
         rig.queue.withhold(before: 20, rig.progress)
         try rig.acknowledge(0..<2, .accept)
         try rig.acknowledge(2..<4, .release)
-        #expect(rig.fetch().offsets == [20, 21, 22, 23])
+        expectEqual(rig.fetch().offsets, [20, 21, 22, 23])
         try rig.acknowledge(20..<24, .accept)
         return rig
     }
 
     @Test func `a successor delivers exactly the withheld records`() throws {
         var rig = try makeRig()
-        #expect(rig.progress.totals.expired == 0)
+        expectEqual(rig.progress.totals.expired, 0)
         rig.failOver()
         rig.limit(records: 100, waiting: 50)
         let delivery = rig.fetch()
-        #expect(delivery.offsets == Array(2..<20))
-        #expect(delivery.deliveries.prefix(3) == [2, 2, 1])
+        expectEqual(delivery.offsets, Array(2..<20))
+        expectEqual(delivery.deliveries.prefix(3), [2, 2, 1])
     }
 
     @Test func `withheld records expire as the log drops them`() throws {
@@ -34,7 +35,7 @@ import Testing
         for start: Int64 in [6, 20] {
             rig.queue.expire(before: start, rig.progress)
             rig.commit()
-            #expect(rig.progress.totals.expired == start - 2)
+            expectEqual(rig.progress.totals.expired, start - 2)
         }
         #expect(rig.progress.start == 24 && rig.progress.ranges.isEmpty)
     }

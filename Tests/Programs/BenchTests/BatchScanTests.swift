@@ -1,6 +1,7 @@
 import Bytes
 import KafkaClient
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import chronik_bench
@@ -25,7 +26,7 @@ import Testing
             batch.assign(baseOffset: Offset(Int64(100 + 10 * n)), leaderEpoch: LeaderEpoch(0))
             rope.append(batch.bytes)
         }
-        return try #require(rope.joined())
+        return try unwrap(rope.joined())
     }
 
     private func read(_ bytes: ByteSlice, from offset: Int64) throws -> ([BatchScan.Batch], Int64) {
@@ -37,25 +38,25 @@ import Testing
 
     @Test func `counts records and bytes by the headers`() throws {
         let (batches, next) = try read(try log(), from: 100)
-        #expect(batches.map(\.records) == [10, 10, 10])
-        #expect(batches.map(\.valueBytes) == [200, 200, 200])
-        #expect(batches.map(\.departure) == [0, 1, 2])
-        #expect(next == 130)
+        expectEqual(batches.map(\.records), [10, 10, 10])
+        expectEqual(batches.map(\.valueBytes), [200, 200, 200])
+        expectEqual(batches.map(\.departure), [0, 1, 2])
+        expectEqual(next, 130)
     }
 
     @Test func `a batch it is in the middle of counts from there`() throws {
         let (batches, next) = try read(try log(), from: 114)
-        #expect(batches.map(\.records) == [6, 10])
-        #expect(batches.map(\.departure) == [nil, 2])
-        #expect(next == 130)
+        expectEqual(batches.map(\.records), [6, 10])
+        expectEqual(batches.map(\.departure), [nil, 2])
+        expectEqual(next, 130)
     }
 
     @Test func `a batch cut by the response's size is left for the next fetch`() throws {
         let bytes = try log()
         for cut in [1, 100, 300] {
             let (batches, next) = try read(bytes.prefix(bytes.count - cut), from: 100)
-            #expect(batches.count == 2)
-            #expect(next == 120)
+            expectEqual(batches.count, 2)
+            expectEqual(next, 120)
         }
     }
 

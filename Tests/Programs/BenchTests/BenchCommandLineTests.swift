@@ -1,5 +1,6 @@
 import Arguments
 import Platform
+import TestSupport
 import Testing
 
 @testable import chronik_bench
@@ -17,13 +18,13 @@ import Testing
             _ = try BenchCommandLine.parse(arguments)
             return nil
         } catch {
-            #expect(error.exitCode == 64)
+            expectEqual(error.exitCode, 64)
             return error.description
         }
     }
 
     @Test func `a value may begin with two dashes`() throws {
-        #expect(try settings("produce", "--topic", "--odd").topic == "--odd")
+        try expectEqual(settings("produce", "--topic", "--odd").topic, "--odd")
     }
 
     @Test func `options are read with a space or an equals sign`() throws {
@@ -45,19 +46,20 @@ import Testing
             "1KiB",
             "--json"
         )
-        #expect("\(read.bootstrap)" == "h:1")
-        #expect(read.producers == 32 && read.inFlight == 1)
-        #expect(read.effectiveRecordsPerRequest == 1)
-        #expect(read.acks == 1)
-        #expect(read.rate == 100_000)
-        #expect(read.effectiveDuration == 120_000_000_000)
-        #expect(read.recordBytes == 1024)
+        expectEqual("\(read.bootstrap)", "h:1")
+        expectEqual(read.producers, 32)
+        expectEqual(read.inFlight, 1)
+        expectEqual(read.effectiveRecordsPerRequest, 1)
+        expectEqual(read.acks, 1)
+        expectEqual(read.rate, 100_000)
+        expectEqual(read.effectiveDuration, 120_000_000_000)
+        expectEqual(read.recordBytes, 1024)
         #expect(read.isJSON)
     }
 
     @Test(arguments: [("4", 4000), ("4.0", 4000), ("0.25", 250), ("1.5m", 90_000), ("500ms", 500)])
     func `a duration without a unit is in seconds`(text: String, milliseconds: Int) throws {
-        #expect(try settings("produce", "--duration", text).durationMilliseconds == milliseconds)
+        try expectEqual(settings("produce", "--duration", text).durationMilliseconds, milliseconds)
     }
 
     @Test func `metadata is written by clients of a number of their own`() throws {
@@ -70,37 +72,42 @@ import Testing
             "--replication-factor",
             "3"
         )
-        #expect(read.mode == .metadata && read.clients == 8 && read.records == 10)
-        #expect(read.replicationFactor == 3 && read.partitions == 1)
-        #expect(failure("metadata", "--clients", "0")?.contains("from 1 to 10000") == true)
-        #expect(failure("produce", "--clients", "8")?.contains("not for produce") == true)
-        #expect(failure("metadata", "--acks", "1")?.contains("not for metadata") == true)
+        expectEqual(read.mode, .metadata)
+        expectEqual(read.clients, 8)
+        expectEqual(read.records, 10)
+        expectEqual(read.replicationFactor, 3)
+        expectEqual(read.partitions, 1)
+        expectEqual(failure("metadata", "--clients", "0")?.contains("from 1 to 10000"), true)
+        expectEqual(failure("produce", "--clients", "8")?.contains("not for produce"), true)
+        expectEqual(failure("metadata", "--acks", "1")?.contains("not for metadata"), true)
     }
 
     @Test func `the wire between nodes is measured without a broker`() throws {
         let raft = try settings("raft", "--groups", "100", "--idle", "--duration", "3", "--quiet")
         #expect(raft.groups == 100 && raft.isIdleWanted && !raft.isActiveWanted && raft.isQuiet)
-        #expect(raft.effectiveDuration == 3_000_000_000)
-        #expect(failure("raft", "--groups", "0")?.contains("from 1 to 100000") == true)
+        expectEqual(raft.effectiveDuration, 3_000_000_000)
+        expectEqual(failure("raft", "--groups", "0")?.contains("from 1 to 100000"), true)
         let read = try settings("raft-wire", "--json")
         #expect(read.mode == .raftWire && read.isJSON)
-        #expect(failure("raft-wire", "--topic", "t")?.contains("not for raft-wire") == true)
+        expectEqual(failure("raft-wire", "--topic", "t")?.contains("not for raft-wire"), true)
     }
 
     @Test func `a bare duration is seconds, and ten if nothing says when to stop`() throws {
-        #expect(try settings("produce", "--duration", "3").effectiveDuration == 3_000_000_000)
-        #expect(try settings("produce").effectiveDuration == 10_000_000_000)
-        #expect(try settings("produce", "--records", "5").effectiveDuration == nil)
-        #expect(try settings("consume").effectiveDuration == nil)
+        try expectEqual(settings("produce", "--duration", "3").effectiveDuration, 3_000_000_000)
+        try expectEqual(settings("produce").effectiveDuration, 10_000_000_000)
+        try expectNil(settings("produce", "--records", "5").effectiveDuration)
+        try expectNil(settings("consume").effectiveDuration)
     }
 
     @Test func `a batch holds as many records as its size allows`() throws {
-        #expect(
-            try settings("produce", "--batch-bytes", "16KiB").effectiveRecordsPerRequest == 150
+        try expectEqual(
+            settings("produce", "--batch-bytes", "16KiB").effectiveRecordsPerRequest,
+            150
         )
-        #expect(
-            try settings("produce", "--batch-bytes", "10", "--record-bytes", "1MiB")
-                .effectiveRecordsPerRequest == 1
+        try expectEqual(
+            settings("produce", "--batch-bytes", "10", "--record-bytes", "1MiB")
+                .effectiveRecordsPerRequest,
+            1
         )
     }
 
@@ -113,28 +120,31 @@ import Testing
         line: String,
         records: Int
     ) throws {
-        #expect(try BenchSettings(line: "produce \(line)").effectiveRecordsPerRequest == records)
+        try expectEqual(BenchSettings(line: "produce \(line)").effectiveRecordsPerRequest, records)
     }
 
     @Test func `what is wrong is said`() {
-        #expect(failure("produse") == "unknown command produse; did you mean produce?")
-        #expect(
-            failure("produce", "--produces", "1")
-                == "unknown flag --produces; did you mean --producers?"
+        expectEqual(failure("produse"), "unknown command produse; did you mean produce?")
+        expectEqual(
+            failure("produce", "--produces", "1"),
+            "unknown flag --produces; did you mean --producers?"
         )
-        #expect(
-            failure("consume", "--acks", "1")
-                == "--acks is for produce, round-trip, not for consume"
+        expectEqual(
+            failure("consume", "--acks", "1"),
+            "--acks is for produce, round-trip, not for consume"
         )
-        #expect(failure("produce", "--acks", "2") == "--acks is '2'; expected 0, 1 or all")
-        #expect(failure("produce", "--acks") == "--acks needs a value: --acks 0|1|all")
-        #expect(failure("produce", "--json=yes") == "--json takes no value")
-        #expect(failure("produce", "--compression", "lzo")?.contains("lz4 or zstd") == true)
+        expectEqual(failure("produce", "--acks", "2"), "--acks is '2'; expected 0, 1 or all")
+        expectEqual(failure("produce", "--acks"), "--acks needs a value: --acks 0|1|all")
+        expectEqual(failure("produce", "--json=yes"), "--json takes no value")
+        expectEqual(failure("produce", "--compression", "lzo")?.contains("lz4 or zstd"), true)
         #expect(failure("produce", "--compression=lz4", "--batch-bytes=65MiB") != nil)
-        #expect(failure("produce", "--delete-topics", "--keep-topics")?.contains("one of") == true)
-        #expect(failure("produce", "--retry-timeout", "2h")?.contains("0 to 1h") == true)
+        expectEqual(
+            failure("produce", "--delete-topics", "--keep-topics")?.contains("one of"),
+            true
+        )
+        expectEqual(failure("produce", "--retry-timeout", "2h")?.contains("0 to 1h"), true)
         #expect(failure("limits", "--append-bytes", "5MiB") != nil)
-        #expect(failure("limits", "--only", "disk")?.contains("append or sync") == true)
+        expectEqual(failure("limits", "--only", "disk")?.contains("append or sync"), true)
         #expect(failure("produce", "--idempotent", "--in-flight", "6") != nil)
         #expect(failure("produce", "--idempotent", "--acks", "1") != nil)
         #expect(failure("round-trip", "--record-bytes", "15") != nil)
@@ -147,7 +157,7 @@ import Testing
             throw BenchError.usage("no help")
         }
         for option in BenchOption.table {
-            #expect(text.contains("\n  \(option.spec.name) ") == option.modes.contains(mode))
+            expectEqual(text.contains("\n  \(option.spec.name) "), option.modes.contains(mode))
         }
     }
 }
@@ -158,13 +168,13 @@ import Testing
         (0.0004, "0.000"),
     ])
     func `decimals are rounded`(_ value: Double, _ text: String) {
-        #expect(Decimals.text(value, 3) == text)
+        expectEqual(Decimals.text(value, 3), text)
     }
 
     @Test func `digits are grouped`() {
-        #expect(Decimals.grouped(0) == "0")
-        #expect(Decimals.grouped(1234567) == "1 234 567")
-        #expect(Decimals.grouped(-1000) == "-1 000")
+        expectEqual(Decimals.grouped(0), "0")
+        expectEqual(Decimals.grouped(1234567), "1 234 567")
+        expectEqual(Decimals.grouped(-1000), "-1 000")
     }
 
     @Test func `an object is JSON`() {
@@ -172,6 +182,6 @@ import Testing
             ("a", .string("x\"y")), ("b", .integer(-1)), ("c", .number(.infinity)),
             ("d", .object([("e", .bool(true))])),
         ])
-        #expect(value.text == #"{"a":"x\"y","b":-1,"c":null,"d":{"e":true}}"#)
+        expectEqual(value.text, #"{"a":"x\"y","b":-1,"c":null,"d":{"e":true}}"#)
     }
 }

@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import chronik_bench
@@ -108,7 +109,7 @@ final class FakeCluster: @unchecked Sendable {
         let client = SimulatedPlatform(simulation, host: "client", loopCount: settings.threads)
         defer { client.end() }
         let result = client.run(for: .seconds(200)) { try await body(settings, client) }
-        return try #require(result, "\(line) did not end").get()
+        return try unwrap(result, "\(line) did not end").get()
     }
 
     // MARK: Connections
@@ -128,7 +129,7 @@ final class FakeCluster: @unchecked Sendable {
         var frames = ResponseReader(capacity: 4096, limit: 1 << 30)
         while try await frames.receive(from: socket) {
             while let frame = try frames.next() {
-                let api = try #require(APIKey(rawValue: frame.loadBigEndian(at: 0)))
+                let api = try unwrap(APIKey(rawValue: frame.loadBigEndian(at: 0)))
                 let fault = script(api, requests[api, default: 0])
                 requests[api, default: 0] += 1
                 var error: Int16?
@@ -332,12 +333,12 @@ final class FakeCluster: @unchecked Sendable {
         _ node: Int32,
         _ error: Int16?
     ) throws -> ProduceResponse {
-        let batches = try #require(request.topicData.first).partitionData
+        let batches = try unwrap(request.topicData.first).partitionData
         namedPartitions[.produce, default: []].append(batches.count)
         var response = ProduceResponse()
         response.responses = [.init()]
         response.responses[0].partitionResponses = try batches.reversed().map { data in
-            let batch = try RecordBatch.validated(try #require(data.records?.joined()))
+            let batch = try RecordBatch.validated(try unwrap(data.records?.joined()))
             let (partition, code) = lookUp(data.index, node, error)
             var result = ProduceResponse.PartitionProduceResponse()
             result.index = data.index

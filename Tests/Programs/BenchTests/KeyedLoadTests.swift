@@ -2,6 +2,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import chronik_bench
@@ -13,8 +14,9 @@ import Testing
         let report = try cluster.load(line)
         #expect(report.isComplete, "\(report.table)")
         #expect(cluster.partitions.allSatisfy { $0.end == 30 })
-        #expect(cluster.namedPartitions[.produce]?.first == 10)
-        #expect(report.tally.latency.count == 900 && report.consumed?.endToEnd.count == 900)
+        expectEqual(cluster.namedPartitions[.produce]?.first, 10)
+        expectEqual(report.tally.latency.count, 900)
+        expectEqual(report.consumed?.endToEnd.count, 900)
         // From the due time of each record: the oldest of a request has lingered, the newest not.
         #expect(report.tally.latency.maximum >= .milliseconds(30))
         #expect(report.tally.latency.quantile(0.1) < .milliseconds(30))
@@ -37,7 +39,8 @@ import Testing
         let line = "keyed --partitions 7 --records 600 --consumer-groups 2 --keep-topics \(pace)"
         let report = try cluster.load(line)
         #expect(report.isComplete, "\(report.table)")
-        #expect(cluster.storedRecords == 600 && report.consumed?.records == 1_200)
+        expectEqual(cluster.storedRecords, 600)
+        expectEqual(report.consumed?.records, 1_200)
         #expect(report.tally.latency.maximum >= .milliseconds(900))
         #expect(report.consumed?.retries["FETCH_SESSION_ID_NOT_FOUND"] != nil)
     }
@@ -46,7 +49,7 @@ import Testing
         let cluster = FakeCluster()
         #expect(try cluster.load("keyed --partitions 300 --rate 10 --records 6").isComplete)
         let named = cluster.namedPartitions[.fetch] ?? []
-        #expect(named.prefix(3) == [100, 100, 100])
+        expectEqual(named.prefix(3), [100, 100, 100])
         #expect((5...6).contains(named.dropFirst(3).reduce(0, +)))
     }
 
@@ -64,6 +67,6 @@ import Testing
         cluster.script = { api, _ in api == .produce ? .error(code) : nil }
         let report = try cluster.load("keyed --partitions 6 --retry-timeout 500ms")
         #expect(!report.isComplete)
-        #expect(Array(report.tally.errors.keys) == [code.name])
+        expectEqual(Array(report.tally.errors.keys), [code.name])
     }
 }

@@ -5,6 +5,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import chronik_bench
@@ -17,11 +18,11 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
     func `any number of connections covers all partitions`(count: Int) throws {
         let cluster = FakeCluster()
         #expect(try cluster.load("produce \(small) --producers \(count) --threads 2").isComplete)
-        #expect(cluster.storedRecords == 120)
+        expectEqual(cluster.storedRecords, 120)
         #expect(cluster.partitions.allSatisfy { $0.end > 0 })
         let read = try cluster.load("consume --consumers \(count) --threads 2")
         #expect(read.isComplete)
-        #expect(read.tally.records == 120)
+        expectEqual(read.tally.records, 120)
     }
 
     @Test(arguments: 1...4 as ClosedRange<UInt64>)
@@ -41,7 +42,7 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
         }
         let report = try cluster.load("produce \(small) --idempotent --partitions \(seed)")
         #expect(report.isComplete, "\(report.table)")
-        #expect(cluster.storedRecords == 120)
+        expectEqual(cluster.storedRecords, 120)
         for reason in ["NOT_ENOUGH_REPLICAS", "NOT_LEADER_OR_FOLLOWER", "CONNECTION_CLOSED"] {
             #expect(report.json.text.contains("\"\(reason)\":"))
         }
@@ -57,14 +58,14 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
         let report = try cluster.load("round-trip \(small) --rate 400 --acks \(acks)")
         #expect(report.isComplete, "\(report.table)")
         #expect(report.tally.latency.maximum >= .milliseconds(900))
-        #expect(report.topics.deleted == 1)
+        expectEqual(report.topics.deleted, 1)
     }
 
     @Test func `batches without acknowledgement reach all partitions`() throws {
         let cluster = FakeCluster()
         #expect(try cluster.load("produce \(small) --acks 0").isComplete)
         _ = cluster.simulation.run(for: .seconds(1))
-        #expect(cluster.partitions.map(\.end) == [30, 30, 30, 30])
+        expectEqual(cluster.partitions.map(\.end), [30, 30, 30, 30])
     }
 
     @Test func `a consumer reads each record once while leaders move and die`() throws {
@@ -77,7 +78,7 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
         }
         let report = try cluster.load("consume")
         #expect(report.isComplete, "\(report.table)")
-        #expect(report.tally.records == 120)
+        expectEqual(report.tally.records, 120)
         #expect(report.tally.retries["NOT_LEADER_OR_FOLLOWER"] != nil)
     }
 
@@ -89,7 +90,7 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
         cluster.script = { $0 == stuck && $1 == first ? .hang : nil }
         let report = try cluster.load(line)
         #expect(report.isComplete, "\(report.table)")
-        #expect(report.tally.records == 120)
+        expectEqual(report.tally.records, 120)
     }
 
     @Test func `a retry does not wait for the next scheduled batch`() throws {
@@ -109,7 +110,7 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
         }
         let report = try cluster.load("\(line) --retry-timeout 500ms")
         #expect(!report.isComplete)
-        #expect(Array(report.tally.errors.keys) == ["KAFKA_STORAGE_ERROR"])
+        expectEqual(Array(report.tally.errors.keys), ["KAFKA_STORAGE_ERROR"])
     }
 
     @Test(arguments: [(ErrorCode.messageTooLarge, ""), (.requestTimedOut, "--retry-timeout 0")])
@@ -118,7 +119,7 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
         cluster.script = { $0 == .produce && $1 == 3 ? .error(code) : nil }
         let report = try cluster.load("produce \(small) \(flag)")
         #expect(!report.isComplete)
-        #expect(report.tally.errors == [code.name: 2])
+        expectEqual(report.tally.errors, [code.name: 2])
         #expect(report.tally.retries.isEmpty)
     }
 
@@ -137,12 +138,13 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
         )
         #expect(!report.isComplete)
         let twice = try FakeCluster().load("round-trip \(small) --consumers 8")
-        #expect(twice.consumed?.distinctRecords == 120)
+        expectEqual(twice.consumed?.distinctRecords, 120)
     }
 
     @Test func `a low rate is spread over the run`() throws {
         let report = try FakeCluster().load("produce --rate 50 --duration 1")
-        #expect(report.acknowledged == 50 && report.tally.requests == 50)
+        expectEqual(report.acknowledged, 50)
+        expectEqual(report.tally.requests, 50)
     }
 
     @Test(arguments: ["produce", "round-trip"], [Codec.gzip, .snappy, .lz4, .zstd])
@@ -153,13 +155,14 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
         let report = try cluster.load("\(command) \(shape) --compression \(codec) --keep-topics")
         #expect(report.isComplete && cluster.storedRecords == 60)
         for batch in cluster.partitions.flatMap(\.batches) {
-            #expect(batch.compression == codec)
+            expectEqual(batch.compression, codec)
             #expect((4_500..<6_500).contains(batch.bytes.count))
             #expect(try BatchRecords(batch, decoder: RecordDecoder()).byteCount > 10_000)
         }
         #expect((4_500..<6_500).contains(report.tally.batchBytes))
         guard let consumed = report.consumed else { return }
-        #expect(consumed.endToEnd.count == 3 && consumed.valueBytes == 30_000)
+        expectEqual(consumed.endToEnd.count, 3)
+        expectEqual(consumed.valueBytes, 30_000)
         // Without its departure, a batch would seem as old as the simulation.
         #expect(consumed.endToEnd.maximum < .seconds(10))
     }
@@ -174,11 +177,11 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
     func `only a topic that the run created is deleted`(line: String, isDeleted: Bool) throws {
         let cluster = FakeCluster()
         let report = try cluster.load(line)
-        #expect(cluster.topics.isEmpty == isDeleted)
+        expectEqual(cluster.topics.isEmpty, isDeleted)
         #expect((report.topics.deleted, report.topics.kept) == (isDeleted ? (1, 0) : (0, 1)))
         cluster.create(partitions: 2)
-        #expect(try cluster.load(line).topics.deleted == 0)
-        #expect(cluster.partitions.count == 2)
+        try expectEqual(cluster.load(line).topics.deleted, 0)
+        expectEqual(cluster.partitions.count, 2)
     }
 
     @Test(arguments: [APIKey.createTopics, .deleteTopics])
@@ -189,7 +192,7 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
             return nil
         }
         #expect(try cluster.load("round-trip \(small)").isComplete)
-        #expect(cluster.partitions.count == 7)
+        expectEqual(cluster.partitions.count, 7)
     }
 
     @Test func `a consumer keeps the topic into which another client has produced`() throws {
@@ -209,9 +212,8 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
         cluster.script = { api, _ in api == .deleteTopics ? .error(.topicDeletionDisabled) : nil }
         let report = try cluster.load("round-trip \(small)")
         #expect(report.isComplete)
-        #expect(
-            report.topics.kept == 1 && report.topics.failure?.code == .topicDeletionDisabled
-        )
+        expectEqual(report.topics.kept, 1)
+        expectEqual(report.topics.failure?.code, .topicDeletionDisabled)
     }
 
     @Test func `old versions of every API will do`() throws {
@@ -234,8 +236,8 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
         }
         let report = try cluster.metadata("metadata --records 110 --clients 2 --duration 100ms")
         #expect(report.isComplete, "\(report.table)")
-        #expect(report.phases[0].tally.retries == ["NOT_CONTROLLER": 1, "CONNECTION_CLOSED": 1])
-        #expect(report.topics.deleted == 112 + report.phases[2].tally.writes)
-        #expect(Array(cluster.topics.keys) == ["chronik-bench-other"])
+        expectEqual(report.phases[0].tally.retries, ["NOT_CONTROLLER": 1, "CONNECTION_CLOSED": 1])
+        expectEqual(report.topics.deleted, 112 + report.phases[2].tally.writes)
+        expectEqual(Array(cluster.topics.keys), ["chronik-bench-other"])
     }
 }

@@ -1,5 +1,6 @@
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import chronik_bench
@@ -21,7 +22,7 @@ import Testing
                 .run { Result { try disk.createDirectory("/d") } }.get()
             return try await probe.measure(in: "/d", for: .seconds(50))
         }
-        return try #require(result).get()
+        return try unwrap(result).get()
     }
 
     @Test(arguments: [1, 4, 70])
@@ -32,24 +33,27 @@ import Testing
             "--files \(files) --append-bytes 5000 --total-bytes \(total)",
             on: disk
         )
-        #expect(figures.pieceBytes == 8192 && figures.totalBytes == total)
-        #expect(
-            disk.paths.map { disk.contents($0).count } == Array(repeating: 2 * 8192, count: files)
+        expectEqual(figures.pieceBytes, 8192)
+        expectEqual(figures.totalBytes, total)
+        expectEqual(
+            disk.paths.map { disk.contents($0).count },
+            Array(repeating: 2 * 8192, count: files)
         )
-        #expect(disk.syncs == 2 * files && disk.misaligned == 0)
+        expectEqual(disk.syncs, 2 * files)
+        expectEqual(disk.misaligned, 0)
     }
 
     @Test func `appending leaves half of the free space`() throws {
         let disk = SimulatedFileSystem(simulation)
         disk.capacity = 64 << 10
-        #expect(try append("--append-bytes 4KiB", on: disk).totalBytes == 32 << 10)
+        try expectEqual(append("--append-bytes 4KiB", on: disk).totalBytes, 32 << 10)
     }
 
     @Test func `the latency limit is the faster sync plus a round trip`() {
         var figures = MachineLimits.Figures()
         figures.bufferedSync.record(100)
         figures.loopback.record(20)
-        #expect(figures.syncPlusRoundTrip == 120)
+        expectEqual(figures.syncPlusRoundTrip, 120)
         figures.directSync.record(70)
         #expect(figures.json.text.contains(#""sync_plus_round_trip_p50_us":0.090"#))
     }
@@ -61,8 +65,8 @@ import Testing
                 json.contains($0)
             }
         }
-        #expect(has(nil) == [true, true, true])
-        #expect(has(.sync) == [true, false, false])
-        #expect(has(.append) == [false, false, true])
+        expectEqual(has(nil), [true, true, true])
+        expectEqual(has(.sync), [true, false, false])
+        expectEqual(has(.append), [false, false, true])
     }
 }

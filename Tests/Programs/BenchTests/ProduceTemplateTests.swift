@@ -2,6 +2,7 @@ import Bytes
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import chronik_bench
@@ -29,9 +30,9 @@ import Testing
         _ template: ProduceTemplate,
         version: Int16
     ) throws -> (RequestHeader, ProduceRequest) {
-        let frame = try #require(template.rope.joined())
+        let frame = try unwrap(template.rope.joined())
         var reader = ByteReader(frame)
-        #expect(Int(try reader.readInt32()) == frame.count - 4)
+        expectEqual(Int(try reader.readInt32()), frame.count - 4)
         let header = try RequestHeader(
             from: &reader,
             version: APIKey.produce.requestHeaderVersion(for: version)
@@ -58,23 +59,25 @@ import Testing
         for n: Int32 in [0, 1, 500, Int32.max] {
             template.prepare(variables(n))
             let (header, request) = try decode(template, version: version)
-            #expect(header.correlationId == n)
-            #expect(header.requestApiVersion == version)
-            #expect(request.acks == 1)
-            let topic = try #require(request.topicData.first)
-            #expect(topic.name == "a.topic")
-            #expect(topic.partitionData.first?.index == n &* 3)
-            let bytes = try #require(topic.partitionData.first?.records?.joined())
+            expectEqual(header.correlationId, n)
+            expectEqual(header.requestApiVersion, version)
+            expectEqual(request.acks, 1)
+            let topic = try unwrap(request.topicData.first)
+            expectEqual(topic.name, "a.topic")
+            expectEqual(topic.partitionData.first?.index, n &* 3)
+            let bytes = try unwrap(topic.partitionData.first?.records?.joined())
             let batch = try RecordBatch.validated(bytes)
             #expect(batch.recordCount == records)
-            #expect(batch.producerID == 77 && batch.producerEpoch == 2 && batch.baseSequence == n)
-            #expect(batch.baseTimestamp == 1_700_000_000_000 + Int64(n))
-            #expect(batch.maxTimestamp == batch.baseTimestamp)
+            expectEqual(batch.producerID, 77)
+            expectEqual(batch.producerEpoch, 2)
+            expectEqual(batch.baseSequence, n)
+            expectEqual(batch.baseTimestamp, 1_700_000_000_000 + Int64(n))
+            expectEqual(batch.maxTimestamp, batch.baseTimestamp)
             let marker = recordBytes >= ProduceTemplate.markerBytes ? Int64(n) &* 1_000_003 : nil
-            #expect(ProduceTemplate.departure(of: batch) == marker)
-            #expect(ProduceTemplate.firstValueBytes(of: batch) == recordBytes)
+            expectEqual(ProduceTemplate.departure(of: batch), marker)
+            expectEqual(ProduceTemplate.firstValueBytes(of: batch), recordBytes)
             let read = try batch.records()
-            #expect(read.count == records)
+            expectEqual(read.count, records)
             #expect(read.allSatisfy { $0.value?.count == recordBytes && $0.key == nil })
         }
     }
@@ -83,11 +86,11 @@ import Testing
         var builder = RecordBatchBuilder(baseTimestamp: 5)
         builder.append(key: ByteSlice("k"), value: ByteSlice("v"))
         let small = builder.finish()
-        #expect(ProduceTemplate.departure(of: small) == nil)
-        #expect(ProduceTemplate.firstValueBytes(of: small) == nil)
+        expectNil(ProduceTemplate.departure(of: small))
+        expectNil(ProduceTemplate.firstValueBytes(of: small))
         var larger = RecordBatchBuilder(baseTimestamp: 5)
         larger.append(key: nil, value: ByteSlice([UInt8](repeating: 1, count: 100)))
-        #expect(ProduceTemplate.departure(of: larger.finish()) == nil)
+        expectNil(ProduceTemplate.departure(of: larger.finish()))
     }
 }
 
@@ -104,7 +107,7 @@ import Testing
             let beginning = (0..<count).map { _ in UInt8(truncatingIfNeeded: generator.next()) }
             let whole = (beginning + end).withUnsafeBytes { CRC32C.checksum($0) }
             let checksum = beginning.withUnsafeBytes { CRC32C.checksum($0) }
-            #expect(splice.checksum(ofBeginning: checksum) == whole)
+            expectEqual(splice.checksum(ofBeginning: checksum), whole)
         }
     }
 }

@@ -1,5 +1,5 @@
 import Platform
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import chronik_bench
@@ -10,7 +10,7 @@ import Testing
             var histogram = QuantileHistogram()
             histogram.record(value)
             histogram.record(1 << 40)
-            #expect(histogram.quantile(0.5) == value)
+            expectEqual(histogram.quantile(0.5), value)
         }
     }
 
@@ -46,17 +46,17 @@ import Testing
     @Test func `the maximum is exact, also beyond the last bucket`() {
         var histogram = QuantileHistogram()
         histogram.record(123_456_789)
-        #expect(histogram.quantile(1) == 123_456_789)
+        expectEqual(histogram.quantile(1), 123_456_789)
         histogram.record(Int64.max)
-        #expect(histogram.maximum == Int64.max)
-        #expect(histogram.count == 2)
+        expectEqual(histogram.maximum, Int64.max)
+        expectEqual(histogram.count, 2)
     }
 
     @Test func `values below zero count as zero`() {
         var histogram = QuantileHistogram()
         histogram.record(-5)
-        #expect(histogram.quantile(1) == 0)
-        #expect(QuantileHistogram().quantile(0.5) == 0)
+        expectEqual(histogram.quantile(1), 0)
+        expectEqual(QuantileHistogram().quantile(0.5), 0)
     }
 
     @Test func `merging adds, and taking the earlier away leaves the rest`() {
@@ -65,12 +65,12 @@ import Testing
         var second = first
         for value in Int64(101)...200 { second.record(value) }
         let rest = second.since(first)
-        #expect(rest.count == 100)
-        #expect(rest.quantile(0.01) == 101)
+        expectEqual(rest.count, 100)
+        expectEqual(rest.quantile(0.01), 101)
         var both = first
         both.merge(rest)
-        #expect(both.count == 200)
-        #expect(both.quantile(0.5) == 100)
-        #expect(both.mean == 100.5)
+        expectEqual(both.count, 200)
+        expectEqual(both.quantile(0.5), 100)
+        expectEqual(both.mean, 100.5)
     }
 }

@@ -1,4 +1,5 @@
 import Platform
+import TestSupport
 import Testing
 
 @testable import chronik_bench
@@ -21,9 +22,9 @@ import Testing
 
     @Test func `idle groups are quiesced, and only nodes send heartbeats`() async throws {
         let figures = try await measure(idle: true, active: false)
-        #expect(figures.active == nil)
-        let idle = try #require(figures.idle)
-        #expect(idle.active == 0)
+        expectNil(figures.active)
+        let idle = try unwrap(figures.idle)
+        expectEqual(idle.active, 0)
         // Six a tick, at most one tick more than fits into the time.
         let ticks = Int(idle.seconds * 1e3) / 50 + 1
         #expect((1...6 * ticks).contains(idle.wire.frames))
@@ -33,9 +34,9 @@ import Testing
 
     @Test func `active groups commit, in fewer fdatasyncs than entries`() async throws {
         let figures = try await measure(idle: true, active: true)
-        let active = try #require(figures.active)
+        let active = try unwrap(figures.active)
         #expect(active.committed > 0)
-        #expect(active.failed == 0)
+        expectEqual(active.failed, 0)
         #expect(active.fdatasyncs > 0)
         #expect(active.fdatasyncs < 3 * active.committed)
         #expect(active.logBytes > 16 * active.committed)

@@ -1,5 +1,6 @@
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import chronik_bench
@@ -13,17 +14,17 @@ import Testing
                 departures.append(schedule.departure(of: request, from: producer))
             }
         }
-        #expect(departures.first == 0)
-        #expect(departures == departures.sorted())
+        expectEqual(departures.first, 0)
+        expectEqual(departures, departures.sorted())
         // 10,000 requests a second are one each 100 µs.
         for (earlier, later) in zip(departures, departures.dropFirst()) {
-            #expect(later - earlier == 100_000)
+            expectEqual(later - earlier, 100_000)
         }
     }
 
     @Test func `a rate that divides nothing evenly does not drift`() {
         let schedule = SendSchedule(rate: 3, recordsPerRequest: 1, producers: 1)
-        #expect(schedule.departure(of: 3_000_000, from: 0) == 1_000_000_000_000_000)
+        expectEqual(schedule.departure(of: 3_000_000, from: 0), 1_000_000_000_000_000)
     }
 
     @Test func `a slow response shows in the requests that waited for it`() {
@@ -66,7 +67,7 @@ import Testing
         )
         let produce = ProducePlan(settings, layout)
         let requests = (0..<producers).map { produce.requests(of: $0) }
-        #expect(requests.reduce(0, +) == (records + 9) / 10)
+        expectEqual(requests.reduce(0, +), (records + 9) / 10)
         #expect((requests.max() ?? 0) - (requests.min() ?? 0) <= 1)
     }
 
@@ -95,6 +96,6 @@ import Testing
         )
         let shares = (0..<consumers).map(plan.partitions(of:))
         #expect(shares.allSatisfy { !$0.isEmpty })
-        #expect(shares.prefix(7).joined().sorted() == [0, 1, 2, 3, 4, 5, 6])
+        expectEqual(shares.prefix(7).joined().sorted(), [0, 1, 2, 3, 4, 5, 6])
     }
 }

@@ -1,6 +1,7 @@
 import HTTP
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import chronik
@@ -35,10 +36,10 @@ import Testing
     ) throws {
         let found = AdminEndpoint.addresses(
             of: HTTPURL(bound).map(TargetCluster.AdminPort.bound) ?? .unknown,
-            at: try #require(SocketAddress(broker)),
+            at: try unwrap(SocketAddress(broker)),
             sendsCredentials: true
         )
-        #expect(found == expected)
+        expectEqual(found, expected)
     }
 
     @Test func `clusters differ by their random ids, their names or their nodes`() {
@@ -53,11 +54,12 @@ import Testing
     }
 
     @Test func `an address without a scheme follows the brokers' TLS`() throws {
-        #expect(try endpoint(["--brokers": "a:9092", "--tls": ""]).url.text == "https://a:9644")
-        #expect(
-            try endpoint(["--admin": "localhost:1", "--tls": ""]).url.text == "http://localhost:1"
+        try expectEqual(endpoint(["--brokers": "a:9092", "--tls": ""]).url.text, "https://a:9644")
+        try expectEqual(
+            endpoint(["--admin": "localhost:1", "--tls": ""]).url.text,
+            "http://localhost:1"
         )
-        #expect(try endpoint(["--admin": "https://a:2"]).url.text == "https://a:2")
+        try expectEqual(endpoint(["--admin": "https://a:2"]).url.text, "https://a:2")
         #expect(throws: CommandError.self) { try endpoint(["--admin": "ftp://a:2"]) }
     }
 
@@ -65,14 +67,14 @@ import Testing
         let login = ["CHRONIK_SASL_USER": "u", "CHRONIK_SASL_PASSWORD": "p"]
         #expect(throws: CommandError.self) { try endpoint(["--admin": "a:1"], login) }
         for address in ["http://a:1", "https://a:1", "127.0.0.1:1"] {
-            #expect(try endpoint(["--admin": address], login).authorization == "Basic dTpw")
+            try expectEqual(endpoint(["--admin": address], login).authorization, "Basic dTpw")
         }
     }
 
     @Test func `a token goes before a password, and cannot add a header`() throws {
         var login = ["CHRONIK_SASL_USER": "u", "CHRONIK_SASL_PASSWORD": "p"]
         login["CHRONIK_ADMIN_TOKEN"] = "secret"
-        #expect(try endpoint([:], login).authorization == "Bearer secret")
+        try expectEqual(endpoint([:], login).authorization, "Bearer secret")
         login["CHRONIK_ADMIN_TOKEN"] = "secret\r\nHost: other"
         #expect(throws: CommandError.self) { try endpoint([:], login) }
     }

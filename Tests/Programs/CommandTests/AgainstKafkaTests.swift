@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import chronik
@@ -9,26 +10,32 @@ struct AgainstKafkaTests {
     @Test func `a move is throttled on every broker, and the earlier values return`() throws {
         let before = MockKafka.State(configs: ["4/2": [Self.rate: "77"]])
         let kafka = MockKafka(before)
-        #expect(try kafka.chronik(Self.move).output == "{\"reassigned\":1}\n")
-        let during = try #require(kafka.history.first { $0.state.target != nil }).state.configs
-        #expect((0..<3).map { during["4/\($0)"]?[Self.rate] } == ["1048576", "1048576", "1048576"])
-        #expect(during["2/t"]?["follower.replication.throttled.replicas"] == "*")
-        #expect(kafka.state == MockKafka.State(configs: before.configs, replicas: [1]))
+        try expectEqual(kafka.chronik(Self.move).output, "{\"reassigned\":1}\n")
+        let during = try unwrap(kafka.history.first { $0.state.target != nil }).state.configs
+        expectEqual(
+            (0..<3).map { during["4/\($0)"]?[Self.rate] },
+            ["1048576", "1048576", "1048576"]
+        )
+        expectEqual(during["2/t"]?["follower.replication.throttled.replicas"], "*")
+        expectEqual(kafka.state, MockKafka.State(configs: before.configs, replicas: [1]))
     }
 
     @Test func `the next run does not take a removed throttle for the operator's`() throws {
         let kafka = MockKafka()
         try kafka.chronik(Self.move)
         try kafka.chronik("cluster reassign t --to 2 --yes")
-        #expect(kafka.state == MockKafka.State(replicas: [2]))
+        expectEqual(kafka.state, MockKafka.State(replicas: [2]))
     }
 
     @Test func `a move that someone cancels is reported, and leaves no throttle`() throws {
         let kafka = MockKafka()
         kafka.endOfMove = { $0.replicas = [0] }
         let error = #expect(throws: CommandError.self) { try kafka.chronik(Self.move) }
-        #expect(error?.message == "t-0 is on nodes 0, not on 1: its move was cancelled or changed")
-        #expect(kafka.state == MockKafka.State())
+        expectEqual(
+            error?.message,
+            "t-0 is on nodes 0, not on 1: its move was cancelled or changed"
+        )
+        expectEqual(kafka.state, MockKafka.State())
     }
 
     @Test func `a broker that is down at the end loses its throttle in a later run`() throws {
@@ -38,7 +45,7 @@ struct AgainstKafkaTests {
             kafka.down = [2]
         }
         #expect(try kafka.chronik(Self.move).notes.contains("broker 2 is down and keeps"))
-        #expect(Array(kafka.state.configs.keys) == ["4/2"])
+        expectEqual(Array(kafka.state.configs.keys), ["4/2"])
         kafka.down = []
         try kafka.chronik("cluster reassign --cancel")
         #expect(kafka.state.configs.isEmpty)
@@ -51,7 +58,7 @@ struct AgainstKafkaTests {
         #expect(set.output.contains(#""old_value":"0.5","value":"0.25""#))
         let unset = try kafka.chronik("config unset \(resource) \(key)")
         #expect(unset.output.contains(#""old_value":"0.25","value":"0.5""#))
-        #expect(set.notes + unset.notes == "")
+        expectEqual(set.notes + unset.notes, "")
     }
 
     @Test func `quota set and unset print the new quota`() throws {

@@ -1,4 +1,5 @@
 import Security
+import TestSupport
 import Testing
 
 @testable import chronik
@@ -18,7 +19,7 @@ struct CompleteTransactionListTests {
                 $0.pattern == .literal ? id == $0.resourceName : id.hasPrefix($0.resourceName)
             }
         }
-        let represented = try #require(CompleteTransactionList.representativeIDs(of: acls)).map(
+        let represented = try unwrap(CompleteTransactionList.representativeIDs(of: acls)).map(
             matches
         )
         for id in ["z", "a", "az", "a!", "a!z", "ab", "abc", "!", "!z", "*z"] {
@@ -28,6 +29,6 @@ struct CompleteTransactionListTests {
 
     @Test func `there are none if the ACLs name every short id`() {
         let acls = (UInt8(0x21)...0x7e).map { acl(String(Unicode.Scalar($0)), .prefixed) }
-        #expect(CompleteTransactionList.representativeIDs(of: acls) == nil)
+        expectNil(CompleteTransactionList.representativeIDs(of: acls))
     }
 }

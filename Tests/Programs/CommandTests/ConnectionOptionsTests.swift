@@ -2,6 +2,7 @@ import KafkaClient
 import Platform
 import Security
 import Simulator
+import TestSupport
 import Testing
 
 @testable import chronik
@@ -37,20 +38,21 @@ struct ConnectionOptionsTests {
             options(["--profile": "prod"], environment: variable),
             options(["--profile": "prod", "--brokers": "o:1"], environment: variable),
         ].map { try $0.brokers().map(\.host) }
-        #expect(found == [["127.0.0.1"], ["home"], ["v"], ["a", "b"], ["a", "b"], ["o"]])
+        expectEqual(found, [["127.0.0.1"], ["home"], ["v"], ["a", "b"], ["a", "b"], ["o"]])
     }
 
     @Test func `the default profile's password goes to no other cluster`() throws {
-        #expect(try options().login()?.mechanism == .scramSHA256)
-        #expect(try options(["--brokers": "o:1"]).login() == nil)
-        #expect(try options(["--profile": "prod"]).login() == nil)
+        try expectEqual(options().login()?.mechanism, .scramSHA256)
+        try expectNil(options(["--brokers": "o:1"]).login())
+        try expectNil(options(["--profile": "prod"]).login())
     }
 
     @Test func `a broker needs no port, and a mechanism no capitals`() throws {
         let brokers = try options(["--brokers": "localhost,[::1],b:1"]).brokers()
-        #expect(brokers.map(\.description) == ["localhost:9092", "[::1]:9092", "b:1"])
-        #expect(
-            try options(["--sasl-mechanism": "scram-sha-512"]).login()?.mechanism == .scramSHA512
+        expectEqual(brokers.map(\.description), ["localhost:9092", "[::1]:9092", "b:1"])
+        try expectEqual(
+            options(["--sasl-mechanism": "scram-sha-512"]).login()?.mechanism,
+            .scramSHA512
         )
     }
 
@@ -58,22 +60,24 @@ struct ConnectionOptionsTests {
         func message(_ body: () throws -> Any?) -> String? {
             #expect(throws: CommandError.self) { try body() }?.message
         }
-        #expect(message { try options(["--profile": "x"]) } == "profiles.toml has no profile x")
-        #expect(
+        expectEqual(message { try options(["--profile": "x"]) }, "profiles.toml has no profile x")
+        expectEqual(
             message { try options(file: "[a]\nbroker = 'x'") }?
-                .hasPrefix("profiles.toml:2: unknown key broker") == true
+                .hasPrefix("profiles.toml:2: unknown key broker"),
+            true
         )
-        #expect(
+        expectEqual(
             message { try options(environment: ["CHRONIK_BROKERS": "host:x"]).brokers() }?
-                .hasPrefix("CHRONIK_BROKERS is 'host:x'") == true
+                .hasPrefix("CHRONIK_BROKERS is 'host:x'"),
+            true
         )
-        #expect(
-            message { try options(["--sasl-user": "u"], file: "").login() }
-                == "SASL needs the password of u"
+        expectEqual(
+            message { try options(["--sasl-user": "u"], file: "").login() },
+            "SASL needs the password of u"
         )
-        #expect(
-            message { try options(environment: ["CHRONIK_SASL_PASSWORD": "p"], file: "").login() }
-                == "SASL needs a user"
+        expectEqual(
+            message { try options(environment: ["CHRONIK_SASL_PASSWORD": "p"], file: "").login() },
+            "SASL needs a user"
         )
     }
 }

@@ -1,4 +1,5 @@
 import Platform
+import TestSupport
 import Testing
 
 @testable import chronik
@@ -15,20 +16,26 @@ import Testing
         fails: Bool
     ) throws {
         let (address, bootstrap) = (
-            try #require(SocketAddress(advertised)), try #require(SocketAddress(by))
+            try unwrap(SocketAddress(advertised)), try unwrap(SocketAddress(by))
         )
-        #expect((ListenerCheck.unusable(address, "node 1", reachedBy: [bootstrap]) != nil) == fails)
+        expectEqual(
+            (ListenerCheck.unusable(address, "node 1", reachedBy: [bootstrap]) != nil),
+            fails
+        )
     }
 
     @Test func `clocks are compared with each other, not only with this machine's`() {
-        #expect(ClockCheck.compare([("a", 1_500), ("b", 0)]).status == .ok)
-        #expect(ClockCheck.compare([("a", 1_500), ("b", -1_500)]).detail == "a is 3 s ahead of b")
+        expectEqual(ClockCheck.compare([("a", 1_500), ("b", 0)]).status, .ok)
+        expectEqual(
+            ClockCheck.compare([("a", 1_500), ("b", -1_500)]).detail,
+            "a is 3 s ahead of b"
+        )
     }
 
     @Test func `a Date header is read, or refused`() {
-        #expect(ClockCheck.milliseconds("Sun, 06 Nov 1994 08:49:37 GMT") == 784_111_777_000)
+        expectEqual(ClockCheck.milliseconds("Sun, 06 Nov 1994 08:49:37 GMT"), 784_111_777_000)
         for header in ["", "Sun, 06 Nox 1994 08:49:37 GMT", "x 1 Nov 99999999999999999999 : GMT"] {
-            #expect(ClockCheck.milliseconds(header) == nil)
+            expectNil(ClockCheck.milliseconds(header))
         }
     }
 
@@ -45,14 +52,14 @@ import Testing
             tmpfs /run tmpfs rw 0 0
             """#
         )
-        #expect(table.fileSystem(of: path) == type)
+        expectEqual(table.fileSystem(of: path), type)
     }
 
     @Test func `only a tested file system on a disk passes`() {
         let types = ["xfs", "tmpfs", "overlay", "zfs", nil]
-        #expect(
-            types.map { MachineCheck.fileSystem($0).status }
-                == [.ok, .warning, .warning, .warning, .skipped]
+        expectEqual(
+            types.map { MachineCheck.fileSystem($0).status },
+            [.ok, .warning, .warning, .warning, .skipped]
         )
     }
 
@@ -63,8 +70,8 @@ import Testing
             MachineCheck.syncLatency(.milliseconds(20)), MachineCheck.openFiles(limit: 1_024),
             MachineCheck.memory(bytes: 1 << 28),
         ]
-        #expect(short.map(\.status) == [.failed, .warning, .warning, .warning, .warning])
+        expectEqual(short.map(\.status), [.failed, .warning, .warning, .warning, .warning])
         #expect(short.allSatisfy { $0.remedy != nil })
-        #expect(MachineCheck.freeSpace(1 << 39, of: 1 << 40).remedy == nil)
+        expectNil(MachineCheck.freeSpace(1 << 39, of: 1 << 40).remedy)
     }
 }

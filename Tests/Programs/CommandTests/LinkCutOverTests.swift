@@ -1,5 +1,6 @@
 import ClusterMetadata
 import Platform
+import TestSupport
 import Testing
 
 @testable import chronik
@@ -25,20 +26,20 @@ struct LinkCutOverTests {
             Difference(.records, "b", .loses, .waiting, "b is behind"),
         ]
         let refusal = Differences(in: response(found), accepting: ["topic:a"]).refusal("no")
-        #expect(refusal?.message == "no: a group would skip")
-        #expect(refusal?.remedy?.hasSuffix(#"add --accept 'positions:it'\''s mine'"#) == true)
+        expectEqual(refusal?.message, "no: a group would skip")
+        expectEqual(refusal?.remedy?.hasSuffix(#"add --accept 'positions:it'\''s mine'"#), true)
     }
 
     @Test(arguments: [Difference.Resolution.waiting, .failover])
     func `only a decision can be accepted`(resolution: Difference.Resolution) {
         let found = [Difference(.records, "a", .loses, resolution, "a differs")]
-        #expect(Differences(in: response(found), accepting: ["records:a"]).stopping.count == 1)
+        expectEqual(Differences(in: response(found), accepting: ["records:a"]).stopping.count, 1)
     }
 
     @Test func `a kind of a later release still stops`() {
         let entry = JSONValue.object(["id": .string("later:a"), "stops": .bool(true)])
         let differences = Differences(in: .object(["differences": .array([entry])]))
-        #expect(differences.obstacles.map(\.id) == ["later:a"])
+        expectEqual(differences.obstacles.map(\.id), ["later:a"])
     }
 
     @Test func `the fence waits for a new topic, and not for running clients`() throws {
@@ -47,8 +48,8 @@ struct LinkCutOverTests {
             Difference(.topic, "b", .loses, .waiting, "b is not mirrored yet"),
         ]
         let review = try review(response(found, obstacles: found.map(\.detail)))
-        #expect(review.preconditions == ["b is not mirrored yet"])
-        #expect(review.refusal(mayWait: true) == nil)
+        expectEqual(review.preconditions, ["b is not mirrored yet"])
+        expectNil(review.refusal(mayWait: true))
         #expect(review.refusal(mayWait: false) != nil)
     }
 
@@ -60,7 +61,7 @@ struct LinkCutOverTests {
     ])
     func `release 0.3.0 is waited for only if that helps`(obstacle: String, helps: Bool) throws {
         let review = try review(response(nil, obstacles: [obstacle]))
-        #expect((review.refusal(mayWait: true) == nil) == helps)
+        expectEqual((review.refusal(mayWait: true) == nil), helps)
     }
 
     /// The partition was promoted at offset 100, and no offset changes in translation.

@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import chronik
@@ -40,8 +41,9 @@ struct LinkRecordTests {
         source: String,
         difference: String
     ) throws {
-        #expect(
-            try compare(here: here, source: source, isCompacted: false).difference == difference
+        try expectEqual(
+            compare(here: here, source: source, isCompacted: false).difference,
+            difference
         )
     }
 
@@ -51,13 +53,13 @@ struct LinkRecordTests {
             source: "a=1 - a=2 b=2 c=1 c=",
             isCompacted: true
         )
-        #expect(comparison.difference == nil)
+        expectNil(comparison.difference)
         #expect((comparison.equal, comparison.compacted) == (2, 4))
     }
 
     @Test func `compaction does not explain the loss of a key's last value`() throws {
         let comparison = try compare(here: "a=1 - b=1", source: "a=1 a=2 b=1", isCompacted: true)
-        #expect(comparison.difference == "offset 1, the last of its key, is only on the source")
+        expectEqual(comparison.difference, "offset 1, the last of its key, is only on the source")
     }
 
     @Test func `a position becomes that of the next record that was copied back`() {
@@ -66,6 +68,6 @@ struct LinkRecordTests {
         for (copy, offset) in zip(Int64(10)..., [10, 11, 15] as [Int64]) {
             translation.note(offset, isAt: copy)
         }
-        #expect(translation.finish(at: 13) == [3: 3, 10: 10, 11: 11, 12: 12, 15: 12, 17: 13])
+        expectEqual(translation.finish(at: 13), [3: 3, 10: 10, 11: 11, 12: 12, 15: 12, 17: 13])
     }
 }

@@ -1,6 +1,6 @@
 import KafkaProtocol
 import Platform
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import chronik
@@ -46,11 +46,11 @@ import Testing
     private func copies(_ moves: [PartitionMove]) -> Int { moves.reduce(0) { $0 + $1.added.count } }
 
     private func expectValid(_ moves: [PartitionMove], seed: UInt64) {
-        #expect(Set(moves.map(\.partition)).count == moves.count, "seed \(seed)")
+        expectEqual(Set(moves.map(\.partition)).count, moves.count, "seed \(seed)")
         for move in moves {
             #expect(move.to != move.from, "seed \(seed)")
-            #expect(move.to.count == move.from.count, "seed \(seed)")
-            #expect(Set(move.to).count == move.to.count, "seed \(seed)")
+            expectEqual(move.to.count, move.from.count, "seed \(seed)")
+            expectEqual(Set(move.to).count, move.to.count, "seed \(seed)")
         }
     }
 
@@ -68,7 +68,7 @@ import Testing
             let surplus = ids.map(before.replicaCount).sorted(by: >).enumerated().map {
                 max(0, $1 - total / ids.count - ($0 < total % ids.count ? 1 : 0))
             }
-            #expect(copies(moves) == surplus.reduce(0, +), "seed \(seed)")
+            expectEqual(copies(moves), surplus.reduce(0, +), "seed \(seed)")
         }
     }
 
@@ -81,7 +81,7 @@ import Testing
             let racks = before.rackCount(of: before.nodes.map(\.id))
             for partition in after.partitions {
                 let expected = min(racks, partition.replicas.count)
-                #expect(after.rackCount(of: partition.replicas) == expected, "seed \(seed)")
+                expectEqual(after.rackCount(of: partition.replicas), expected, "seed \(seed)")
             }
             for rack in Set(after.nodes.map(\.rack)) {
                 let counts = after.nodes.filter { $0.rack == rack }.map {
@@ -89,7 +89,7 @@ import Testing
                 }
                 #expect(spread(counts) <= 1, "seed \(seed)")
             }
-            #expect(MovePlanner.rebalance(before) == moves, "seed \(seed)")
+            expectEqual(MovePlanner.rebalance(before), moves, "seed \(seed)")
             #expect(MovePlanner.rebalance(after).isEmpty, "seed \(seed)")
         }
     }
@@ -123,7 +123,7 @@ import Testing
             before.nodes[index].state = state
             let id = before.nodes[index].id
             for move in MovePlanner.rebalance(before) {
-                #expect(move.from.contains(id) == move.to.contains(id), "seed \(seed)")
+                expectEqual(move.from.contains(id), move.to.contains(id), "seed \(seed)")
             }
         }
     }
@@ -136,7 +136,11 @@ import Testing
             let after = before.applying(moves)
             expectValid(moves, seed: seed)
             #expect(leaving.map(after.replicaCount).allSatisfy { $0 == 0 }, "seed \(seed)")
-            #expect(copies(moves) == leaving.map(before.replicaCount).reduce(0, +), "seed \(seed)")
+            expectEqual(
+                copies(moves),
+                leaving.map(before.replicaCount).reduce(0, +),
+                "seed \(seed)"
+            )
             let racks = before.rackCount(
                 of: before.nodes.map(\.id).filter { !leaving.contains($0) }
             )

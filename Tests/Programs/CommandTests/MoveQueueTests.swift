@@ -1,4 +1,5 @@
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import chronik
@@ -14,27 +15,27 @@ import Testing
 
     @Test func `moves of an earlier run count against the limit`() {
         var queue = MoveQueue([move(1), move(2), move(3)], running: [id(0): [1, 4]], limit: 2)
-        #expect(queue.start() == [move(1)])
+        expectEqual(queue.start(), [move(1)])
         #expect(queue.start().isEmpty)
-        #expect(queue.end(allBut: [id(1)]) == [id(0): [1, 4]])
-        #expect(queue.start() == [move(2)])
-        #expect(queue.end(allBut: []).count == 2)
-        #expect(queue.start() == [move(3)])
+        expectEqual(queue.end(allBut: [id(1)]), [id(0): [1, 4]])
+        expectEqual(queue.start(), [move(2)])
+        expectEqual(queue.end(allBut: []).count, 2)
+        expectEqual(queue.start(), [move(3)])
         #expect(queue.completed == 3 && !queue.isDone)
-        #expect(queue.end(allBut: []).count == 1)
+        expectEqual(queue.end(allBut: []).count, 1)
         #expect(queue.isDone)
     }
 
     @Test func `a change of order is not held to the limit`() {
         let moves = [move(0), move(1, to: [2, 1]), move(2)]
         var queue = MoveQueue(moves, running: [:], limit: 1)
-        #expect(queue.start() == Array(moves.prefix(2)))
+        expectEqual(queue.start(), Array(moves.prefix(2)))
     }
 
     @Test func `a partition ends its running move before its next`() {
         var queue = MoveQueue([move(0)], running: [id(0): [1, 2]], limit: 4)
         #expect(queue.start().isEmpty)
-        #expect(queue.end(allBut: []).count == 1)
-        #expect(queue.start() == [move(0)])
+        expectEqual(queue.end(allBut: []).count, 1)
+        expectEqual(queue.start(), [move(0)])
     }
 }

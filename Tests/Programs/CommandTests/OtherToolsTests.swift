@@ -1,4 +1,5 @@
 import Arguments
+import TestSupport
 import Testing
 
 @testable import chronik
@@ -31,7 +32,7 @@ struct OtherToolsTests {
                 let words = hint.scope + spelling + ["?"]
                 let error = #expect(throws: UsageError.self) { try program.parse(words) }
                 let explained = error.flatMap { OtherTools.explain($0, in: words) }
-                #expect(explained?.remedy == hint.advice, "\(words)")
+                expectEqual(explained?.remedy, hint.advice, "\(words)")
             }
         }
     }

@@ -1,6 +1,7 @@
 import Arguments
 import JSONParsing
 import Platform
+import TestSupport
 import Testing
 
 @testable import chronik
@@ -11,29 +12,29 @@ import Testing
         ("\u{7F}", #"\u{7F}"#), ("a\u{202E}b\u{2066}", #"a\u{202E}b\u{2066}"#), ("ü日本", "ü日本"),
     ])
     func `controls become text`(text: String, shown: String) {
-        #expect(TerminalText.escaped(text) == shown)
+        expectEqual(TerminalText.escaped(text), shown)
     }
 
     @Test func `bytes that are no UTF-8 are shown in hexadecimal`() {
         let bytes: [UInt8] = [0x61, 0x9B, 0xC3, 0xBC, 0xE2, 0x82, 0x1B, 0xFF, 0xC3]
-        #expect(TerminalText.escaped(bytes) == #"a\x9Bü\xE2\x82\u{1B}\xFF\xC3"#)
+        expectEqual(TerminalText.escaped(bytes), #"a\x9Bü\xE2\x82\u{1B}\xFF\xC3"#)
     }
 
     @Test(arguments: [("abc", 3), ("日本", 4), ("e\u{301}", 1), ("👩‍👩‍👧", 2), ("❤️", 2), ("\u{200B}", 0)])
     func `width counts columns`(text: String, width: Int) {
-        #expect(TerminalText.width(text) == width)
+        expectEqual(TerminalText.width(text), width)
     }
 
     @Test func `JSON holds no control, and reads back the same`() throws {
         let text = "\u{1B}\u{9B}\u{202E}"
         let json = TerminalText.json(.string(text))
-        #expect(json == #""\u001b\u009b\u202e""#)
-        #expect(try JSONReader.parse(json[...]).stringValue == text)
+        expectEqual(json, #""\u001b\u009b\u202e""#)
+        try expectEqual(JSONReader.parse(json[...]).stringValue, text)
     }
 
     @Test func `an error is escaped, with its remedy on a line of its own`() {
         let error = CommandError("no group \u{1B}c", remedy: "list\nthem")
-        #expect(error.text == "chronik: no group \\u{1B}c\nremedy: list\\nthem\n")
+        expectEqual(error.text, "chronik: no group \\u{1B}c\nremedy: list\\nthem\n")
     }
 }
 
@@ -44,7 +45,7 @@ import Testing
     )
 
     @Test func `columns are aligned, numbers to the right`() {
-        #expect(table.text == "NAME    LOG-SIZE  ISR\n日本     1.5 KiB  1,2\na\\nbcd         -\n")
+        expectEqual(table.text, "NAME    LOG-SIZE  ISR\n日本     1.5 KiB  1,2\na\\nbcd         -\n")
     }
 
     @Test func `JSON has the exact values`() {
@@ -54,7 +55,7 @@ import Testing
         )
         let rows =
             #"{"name":"日本","log_size":1536,"isr":[1,2]},{"name":"a\nbcd","log_size":null,"isr":""}"#
-        #expect(terminal.text(of: .output) == #"{"ok":true,"t":[\#(rows)]}"# + "\n")
+        expectEqual(terminal.text(of: .output), #"{"ok":true,"t":[\#(rows)]}"# + "\n")
     }
 
     @Test func `progress is drawn only on a terminal, fits it, and makes way for other output`() {
@@ -64,9 +65,9 @@ import Testing
             for _ in 1...2 { output.progress("\u{1B} and much more", done: 1, of: 2) }
             output.note("done")
         }
-        #expect(pipe.text(of: .error) == "done\n")
+        expectEqual(pipe.text(of: .error), "done\n")
         let bar = "[############------------] 50% \\u{1B} a"
-        #expect(screen.text(of: .error) == "\r\(bar)\u{1B}[K\r\u{1B}[Kdone\n")
+        expectEqual(screen.text(of: .error), "\r\(bar)\u{1B}[K\r\u{1B}[Kdone\n")
     }
 }
 
@@ -92,19 +93,19 @@ import Testing
     @Test(arguments: [("y", true), (" YES ", true), ("", nil), ("yep", nil)] as [(String, Bool?)])
     func `only yes is yes`(reply: String, result: Bool?) async throws {
         let terminal = RecordingTerminal(reply: reply)
-        #expect(try await confirm([], on: terminal) == result)
-        #expect(terminal.text(of: .error) == "Delete it.\nTOPIC\na\nProceed? [y/N] ")
+        try await expectEqual(confirm([], on: terminal), result)
+        expectEqual(terminal.text(of: .error), "Delete it.\nTOPIC\na\nProceed? [y/N] ")
     }
 
     @Test func `without a terminal it takes the option`() async throws {
-        #expect(try await confirm([], on: RecordingTerminal()) == nil)
-        #expect(try await confirm(["--yes"], on: RecordingTerminal()) == true)
+        try await expectNil(confirm([], on: RecordingTerminal()))
+        try await expectEqual(confirm(["--yes"], on: RecordingTerminal()), true)
     }
 
     @Test func `a dry run wins, and the plan is its result`() async throws {
         let terminal = RecordingTerminal()
-        #expect(try await confirm(["--yes", "--dry-run"], on: terminal) == false)
-        #expect(terminal.text(of: .output) == "Delete it.\nTOPIC\na\n")
+        try await expectEqual(confirm(["--yes", "--dry-run"], on: terminal), false)
+        expectEqual(terminal.text(of: .output), "Delete it.\nTOPIC\na\n")
     }
 }
 

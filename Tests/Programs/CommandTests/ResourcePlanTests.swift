@@ -1,6 +1,7 @@
 import Arguments
 import KafkaProtocol
 import Security
+import TestSupport
 import Testing
 
 @testable import KafkaClient
@@ -18,18 +19,21 @@ import Testing
             (.shift(.min), 10),
         ]
         for (target, offset) in cases {
-            #expect(target.offset(in: bounds, committed: 15) == offset)
+            expectEqual(target.offset(in: bounds, committed: 15), offset)
         }
     }
 
     @Test func `a time after the last record is the end`() {
-        #expect(OffsetTarget.time(5).offset(in: bounds) == 20)
-        #expect(OffsetTarget.time(5).offset(in: OffsetBounds(start: 10, end: 20, atTime: 14)) == 14)
+        expectEqual(OffsetTarget.time(5).offset(in: bounds), 20)
+        expectEqual(
+            OffsetTarget.time(5).offset(in: OffsetBounds(start: 10, end: 20, atTime: 14)),
+            14
+        )
     }
 
     @Test func `a shift needs an offset in every partition`() throws {
         let seek = try Seek([(first, bounds)], from: [first: 15], to: .shift(-1))
-        #expect(seek.steps == [.init(partition: first, old: 15, new: 14, lag: 6)])
+        expectEqual(seek.steps, [.init(partition: first, old: 15, new: 14, lag: 6)])
         #expect(throws: CommandError.self) {
             try Seek([(first, bounds), (second, bounds)], from: [first: 15], to: .shift(-1))
         }
@@ -38,22 +42,22 @@ import Testing
     @Test func `a truncation neither moves a start back nor passes an end`() throws {
         let logs = [(first, bounds), (second, OffsetBounds(start: 0, end: 8))]
         let truncation = try Truncation(logs, before: .offset(8))
-        #expect(truncation.newStarts == [first: 10, second: 8])
-        #expect(truncation.plan.steps.rows.map { $0[5].text } == ["0", "8"])
+        expectEqual(truncation.newStarts, [first: 10, second: 8])
+        expectEqual(truncation.plan.steps.rows.map { $0[5].text }, ["0", "8"])
         #expect(throws: CommandError.self) { try Truncation(logs, before: .offset(9)) }
     }
 
     @Test func `a selection is a topic or some of its partitions`() {
         let parse = PartitionSelection.kind.parse
-        #expect(parse("t") == .init(topic: "t", partitions: nil))
-        #expect(parse("t:0,2") == .init(topic: "t", partitions: [0, 2]))
-        for text in ["", ":0", "t:", "t:-1", "t:0,", "t:0:1"] { #expect(parse(text) == nil) }
+        expectEqual(parse("t"), .init(topic: "t", partitions: nil))
+        expectEqual(parse("t:0,2"), .init(topic: "t", partitions: [0, 2]))
+        for text in ["", ":0", "t:", "t:-1", "t:0,", "t:0:1"] { expectNil(parse(text)) }
     }
 
     @Test func `a total is unknown if a term is`() {
-        #expect([Int64?]([1, 2]).total == 3)
-        #expect([Int64?]([1, nil]).total == nil)
-        #expect([Int64?]([1, .max]).total == nil)
+        expectEqual([Int64?]([1, 2]).total, 3)
+        expectNil([Int64?]([1, nil]).total)
+        expectNil([Int64?]([1, .max]).total)
     }
 
     @Test func `only keys that can delete records ask first`() {
@@ -74,7 +78,7 @@ import Testing
         var selection = AclSelection(principals: [alice], resources: [topic], roles: [.consumer])
         #expect(throws: CommandError.self) { try selection.bindings() }
         selection.resources.append(group)
-        #expect(try selection.bindings().map(\.operation) == [.read, .describe, .read])
+        try expectEqual(selection.bindings().map(\.operation), [.read, .describe, .read])
         selection.roles = [.producer]
         #expect(throws: CommandError.self) { try selection.bindings() }
     }
@@ -94,7 +98,7 @@ import Testing
     }
 
     @Test func `a password is one line of text`() throws {
-        #expect(try NewPassword.line(Array(" a b \r\n".utf8)) == Array(" a b ".utf8))
+        try expectEqual(NewPassword.line(Array(" a b \r\n".utf8)), Array(" a b ".utf8))
         let long = [UInt8](repeating: 0x61, count: 1_025)
         for bytes in [[], [0x0a], [0x61, 0x0a, 0x62], [0xff], [0x61, 0], long] {
             #expect(throws: CommandError.self) { try NewPassword.line(bytes) }

@@ -1,5 +1,6 @@
 import Arguments
 import Schemas
+import TestSupport
 import Testing
 
 @testable import chronik
@@ -13,8 +14,9 @@ import Testing
 
     @Test func distantChangesAreSeparateHunks() {
         #expect(difference("abc", "abc").isEmpty)
-        #expect(
-            difference("abcdefghijkl", "aXYcdefghijk") == [
+        expectEqual(
+            difference("abcdefghijkl", "aXYcdefghijk"),
+            [
                 "@@ -1,5 +1,6 @@", " a", "-b", "+X", "+Y", " c", " d", " e",
                 "@@ -9,4 +10,3 @@", " i", " j", " k", "-l",
             ]
@@ -28,17 +30,17 @@ import Testing
     }
 
     @Test func aSubjectMayContainColons() {
-        #expect(SchemaName.versioned(":.eu:orders") == .subject(":.eu:orders", version: nil))
-        #expect(SchemaName.versioned("a:1:2") == .subject("a:1", version: 2))
-        #expect(SchemaName.versioned("42:latest") == .subject("42", version: nil))
+        expectEqual(SchemaName.versioned(":.eu:orders"), .subject(":.eu:orders", version: nil))
+        expectEqual(SchemaName.versioned("a:1:2"), .subject("a:1", version: 2))
+        expectEqual(SchemaName.versioned("42:latest"), .subject("42", version: nil))
     }
 
     @Test func `a context goes before an id or a subject`() {
         let parse = SchemaName.kind.parse
-        #expect(parse(":.eu:7") == SchemaName(.id(7), in: ".eu"))
-        #expect(parse(":.eu:7:2") == .subject(":.eu:7", version: 2))
-        #expect(parse(":.eu:") == nil)
-        #expect(SchemaName.versioned(":.eu:7") == .subject(":.eu:7", version: nil))
+        expectEqual(parse(":.eu:7"), SchemaName(.id(7), in: ".eu"))
+        expectEqual(parse(":.eu:7:2"), .subject(":.eu:7", version: 2))
+        expectNil(parse(":.eu:"))
+        expectEqual(SchemaName.versioned(":.eu:7"), .subject(":.eu:7", version: nil))
     }
 
     @Test(arguments: [
@@ -48,6 +50,6 @@ import Testing
         ("listeners", "SSL://a:1,SSL://b:2", "SSL://a:1,SSL://b:2"),
     ])
     func aBundleHasNoSecretOfAConfiguration(key: String, value: String, shown: String) {
-        #expect(Redaction.value(value, of: key) == shown)
+        expectEqual(Redaction.value(value, of: key), shown)
     }
 }

@@ -3,6 +3,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import RaftGRPC
@@ -40,7 +41,7 @@ import Testing
         while true {
             for node in nodes where try await on(node.loop, { node.info(7)?.isLeader ?? false }) {
                 let other = nodes.first { $0.id != node.id }
-                return (node, try #require(other))
+                return (node, try unwrap(other))
             }
             await Task.yield()
         }
@@ -69,13 +70,13 @@ import Testing
             node.connect(addresses.filter { $0.key != node.id.rawValue })
         }
         let (leader, follower) = try await Self.leader(among: nodes)
-        let client = RaftServiceClient(at: try #require(addresses[leader.id.rawValue]))
+        let client = RaftServiceClient(at: try unwrap(addresses[leader.id.rawValue]))
         var last = ForwardWriteResponse()
         for number in 0..<100 {
             last = try await client.forwardWrite(Self.write("k\(number)"), within: .seconds(10))
         }
         // Who does not lead says who does.
-        let other = RaftServiceClient(at: try #require(addresses[follower.id.rawValue]))
+        let other = RaftServiceClient(at: try unwrap(addresses[follower.id.rawValue]))
         await #expect(throws: RaftCallError.raft(.notLeader(leader: leader.id))) {
             try await other.forwardWrite(Self.write("x"), within: .seconds(10))
         }
@@ -87,7 +88,7 @@ import Testing
                 applied = try await on(node.loop) { node.info(7)?.applied.rawValue ?? 0 }
                 await Task.yield()
             }
-            #expect(try await on(node.loop) { node.states[7]?.values.count } == 100)
+            try await expectEqual(on(node.loop) { node.states[7]?.values.count }, 100)
         }
         for node in nodes { node.stop() }
     }
@@ -107,12 +108,12 @@ import Testing
         for stream in PeerFrame.Stream.allCases {
             let expected = flat(sent.filter { $0.stream == stream })
             while sink.flat(stream).count < expected.count { await Task.yield() }
-            #expect(sink.flat(stream) == expected)
+            expectEqual(sink.flat(stream), expected)
         }
-        #expect(transport.droppedFrames == 0)
+        expectEqual(transport.droppedFrames, 0)
         transport.stop()
         server.stop()
-        #expect(server.callCount == 0)
+        expectEqual(server.callCount, 0)
     }
 
     @Test(.timeLimit(.minutes(10)))
@@ -165,7 +166,8 @@ import Testing
         while sink.flat(.liveness).isEmpty, transport.droppedFrames == dropped {
             await Task.yield()
         }
-        #expect(sink.flat(.liveness) == [heartbeat] && transport.droppedFrames == dropped)
+        expectEqual(sink.flat(.liveness), [heartbeat])
+        expectEqual(transport.droppedFrames, dropped)
         transport.stop()
         second.stop()
     }
@@ -194,7 +196,7 @@ import Testing
         while refusals.withLock({ $0.isEmpty }) { await Task.yield() }
         let dropped = transport.droppedFrames
         for _ in 0..<100 { transport.send(heartbeat, to: peer) }
-        #expect(transport.droppedFrames == dropped + 100)
+        expectEqual(transport.droppedFrames, dropped + 100)
         let reason = RaftCallError.wrongCluster(theirs: "another", ours: ProbeNode.cluster)
         #expect(refusals.withLock { $0 } == [reason] && sink.flat(.liveness).isEmpty)
         transport.stop()
@@ -202,7 +204,7 @@ import Testing
         let counted = metrics.prometheusText().split(separator: "\n").first {
             $0.hasPrefix("raft_calls_refused_total ")
         }
-        #expect(try #require(counted) != "raft_calls_refused_total 0")
+        #expect(try unwrap(counted) != "raft_calls_refused_total 0")
     }
 
     @Test(.timeLimit(.minutes(10)))
@@ -276,8 +278,9 @@ import Testing
                 isLast: offset + piece.count == content.count
             )
         }
-        #expect(response.installed?.index == LogIndex(50) && response.term == 4)
-        #expect(try await on(node.loop) { node.states[9]?.values } == ["key": "value"])
+        expectEqual(response.installed?.index, LogIndex(50))
+        expectEqual(response.term, 4)
+        try await expectEqual(on(node.loop) { node.states[9]?.values }, ["key": "value"])
         node.stop()
     }
 

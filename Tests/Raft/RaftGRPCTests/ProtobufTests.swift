@@ -3,6 +3,7 @@ import Platform
 import ProtobufWire
 import Raft
 import RaftRuntime
+import TestSupport
 import Testing
 
 @testable import RaftGRPC
@@ -15,15 +16,15 @@ import Testing
         for _ in 0..<2_000 {
             let request = StreamRequest(header: nil, frame: draw.frame())
             let encoded = bytes(request.encoded())
-            #expect(encoded.count == request.encodedCount)
-            #expect(try StreamRequest(protobuf: encoded) == request)
+            expectEqual(encoded.count, request.encodedCount)
+            try expectEqual(StreamRequest(protobuf: encoded), request)
         }
     }
 
     @Test func `every kind of message is among the frames`() throws {
         var draw = RandomFrames(seed: 2)
         let kinds = Set((0..<15).map { "\(draw.body($0))".prefix { $0 != "(" } })
-        #expect(kinds.count == 15)
+        expectEqual(kinds.count, 15)
     }
 
     @Test func `two encoded frames of messages are the encoding of one with both`() throws {
@@ -36,8 +37,8 @@ import Testing
         ).encoded()
         joined.append(StreamRequest(header: nil, frame: .messages(second)).encoded())
         let read = try StreamRequest(protobuf: bytes(joined))
-        #expect(read.frame == .messages(first + second))
-        #expect(read.header?.clusterID == "c")
+        expectEqual(read.frame, .messages(first + second))
+        expectEqual(read.header?.clusterID, "c")
     }
 
     @Test func `an operation beyond a byte is refused`() throws {
@@ -46,7 +47,7 @@ import Testing
             return ByteSlice([0x32, UInt8(body.count)] + body)
         }
         let read = try StreamRequest(protobuf: call([0xff, 0x01]))
-        #expect(read.frame == .call(PeerCall(id: 5, operation: 255, payload: ByteSlice())))
+        expectEqual(read.frame, .call(PeerCall(id: 5, operation: 255, payload: ByteSlice())))
         #expect(throws: ProtobufError.invalid("operation 256")) {
             try StreamRequest(protobuf: call([0x80, 0x02]))
         }
@@ -100,7 +101,7 @@ import Testing
         let unknown: [UInt8] = [0xf8, 0x07, 0x05, 0xfb, 0x07, 0x08, 0x01, 0xfc, 0x07]
         let header = CallHeader(clusterID: "c", from: 3, to: 1, incarnation: 9)
         let read = try CallHeader(protobuf: ByteSlice(unknown + bytes(header.encoded()).array))
-        #expect(read == header)
+        expectEqual(read, header)
     }
 
     @Test func `what a peer can make us allocate is bounded`() {
@@ -142,6 +143,6 @@ import Testing
         )
         let frame = PeerFrame.messages([GroupMessage(group: 1, message: message)])
         let encoded = bytes(StreamRequest(header: nil, frame: frame).encoded())
-        #expect(try StreamRequest(protobuf: encoded).frame == frame)
+        try expectEqual(StreamRequest(protobuf: encoded).frame, frame)
     }
 }

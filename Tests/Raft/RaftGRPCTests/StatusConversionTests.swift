@@ -1,6 +1,7 @@
 import Bytes
 import Raft
 import RaftRuntime
+import TestSupport
 import Testing
 
 @testable import RaftGRPC
@@ -41,8 +42,8 @@ import Testing
         let status = error.status
         #expect(status.code != .ok && !status.text.isEmpty)
         let encoded = status.detail.map { $0.encoded() }
-        let detail = try encoded.map { try ErrorDetail(protobuf: try #require($0.joined())) }
-        #expect(RaftCallError(status.code.rawValue, status.text, detail) == error)
+        let detail = try encoded.map { try ErrorDetail(protobuf: try unwrap($0.joined())) }
+        expectEqual(RaftCallError(status.code.rawValue, status.text, detail), error)
     }
 
     @Test func `the codes are those a client expects`() {
@@ -53,7 +54,7 @@ import Testing
             (.raft(.unknownGroup(1)), .notFound), (.malformed(""), .invalidArgument),
             (.tooLarge(""), .resourceExhausted), (.unknownNode(1), .permissionDenied),
         ]
-        for (error, code) in codes { #expect(error.status.code == code) }
+        for (error, code) in codes { expectEqual(error.status.code, code) }
     }
 
     @Test func `the text names both clusters, and the leader`() {
@@ -68,16 +69,16 @@ import Testing
                 Issue.record("\(code)")
                 continue
             }
-            #expect(known == StatusCode.unknown.rawValue)
+            expectEqual(known, StatusCode.unknown.rawValue)
         }
         var later = ErrorDetail()
         later.code = 10_000
-        #expect(RaftCallError(9, "text", later) == .status(code: 9, text: "text"))
+        expectEqual(RaftCallError(9, "text", later), .status(code: 9, text: "text"))
         for code in StatusCode.allCases where code != .ok {
             let status = RaftCallError(code.rawValue, "text", nil).status
-            #expect(status.code == code)
+            expectEqual(status.code, code)
         }
-        #expect(RaftCallError.status(code: 0, text: "fine").status.code == .unknown)
+        expectEqual(RaftCallError.status(code: 0, text: "fine").status.code, .unknown)
     }
 
     @Test func `every detail stands for an error but the empty one`() {
@@ -87,6 +88,6 @@ import Testing
         }
         let codes = Self.all.compactMap { $0.status.detail?.code }
         let distinct: Int = Set(codes).count
-        #expect(distinct == 35)
+        expectEqual(distinct, 35)
     }
 }

@@ -2,6 +2,7 @@ import Bytes
 import Raft
 import RaftRuntime
 import RaftTransport
+import TestSupport
 import Testing
 
 /// Hosts that reach each other over TCP on loopback.
@@ -15,20 +16,20 @@ import Testing
             }
         }
         _ = try await nodes.group(leader).propose(.set("a", "1"))
-        for id in nodes.ids { #expect(try await nodes.group(id).read { $0.values["a"] } == "1") }
+        for id in nodes.ids { try await expectEqual(nodes.group(id).read { $0.values["a"] }, "1") }
         try await nodes.close()
     }
 
     @Test func `leadership is handed over`() async throws {
         let nodes = try await Nodes(3)
         let leader = try await nodes.agreedLeader()
-        let target = try #require(nodes.ids.first { $0 != leader })
+        let target = try unwrap(nodes.ids.first { $0 != leader })
         try await nodes.set("a", "1")
         try await nodes.group(leader).transferLeadership(to: target)
         let follower = try nodes.group(target)
         while await follower.info.leader != target { await Task.yield() }
         try await nodes.set("a", "2")
-        #expect(try await nodes.group(leader).read { $0.values["a"] } == "2")
+        try await expectEqual(nodes.group(leader).read { $0.values["a"] }, "2")
         try await nodes.close()
     }
 
@@ -41,13 +42,13 @@ import Testing
         try await nodes.group(leader).changeMembership(
             ConfigurationChange([ConfigurationChange.Step(.addVoter, new)])
         )
-        #expect(try await nodes.read(new) { $0.values.count } == 100)
+        try await expectEqual(nodes.read(new) { $0.values.count }, 100)
 
         // What came as a snapshot is there after a restart, without any log before it.
         try await nodes.restart(new)
-        #expect(try await nodes.group(new).readLocally { $0.values.count } == 100)
+        try await expectEqual(nodes.group(new).readLocally { $0.values.count }, 100)
         try await nodes.set("one", "more")
-        #expect(try await nodes.read(new) { $0.values.count } == 101)
+        try await expectEqual(nodes.read(new) { $0.values.count }, 101)
         try await nodes.close()
     }
 
@@ -60,7 +61,7 @@ import Testing
         for id in nodes.ids { try await nodes.group(id).compact() }
         try await nodes.start(dead)
         for id in nodes.ids {
-            #expect(try await nodes.read(id) { $0.values.count } == 20)
+            try await expectEqual(nodes.read(id) { $0.values.count }, 20)
         }
         try await nodes.close()
     }
@@ -72,7 +73,7 @@ import Testing
             folder.configuration(1, network: network),
             on: Folder.threads
         )
-        let taken = FramedNetwork(listen: try #require(one.address))
+        let taken = FramedNetwork(listen: try unwrap(one.address))
         do {
             _ = try await RaftHost.open(folder.configuration(2, network: taken), on: Folder.threads)
             Issue.record("two hosts listen at one address")

@@ -1,4 +1,5 @@
 import Foundation
+import TestSupport
 import Testing
 
 /// Code in the documentation is code that is compiled and run elsewhere.
@@ -61,6 +62,6 @@ import Testing
     @Test func `a piece that is not is noticed`() {
         #expect(!Self.contains(["a", "b", "c"], ["b", "d"]))
         #expect(Self.contains(["a", "b", "c"], ["b", "c"]))
-        #expect(Self.snippets("x\n```swift\n  a\n\n b\n```\n") == [["a", "b"]])
+        expectEqual(Self.snippets("x\n```swift\n  a\n\n b\n```\n"), [["a", "b"]])
     }
 }

@@ -1,4 +1,5 @@
 import Foundation
+import TestSupport
 import Testing
 
 /// The example is a program of its own: here it runs as a reader would run it.
@@ -20,10 +21,10 @@ import Testing
         try program.run()
         let said = try output.fileHandleForReading.readToEnd() ?? Data()
         program.waitUntilExit()
-        #expect(program.terminationStatus == 0)
+        expectEqual(program.terminationStatus, 0)
         let lines = String(decoding: said, as: UTF8.self).split(separator: "\n")
-        #expect(lines.last == "nothing was lost")
-        #expect(lines.count == 9)
-        #expect(lines.count { $0.hasSuffix(" leads") } == 2)
+        expectEqual(lines.last, "nothing was lost")
+        expectEqual(lines.count, 9)
+        expectEqual(lines.count { $0.hasSuffix(" leads") }, 2)
     }
 }

@@ -3,6 +3,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
+import TestSupport
 import Testing
 
 @testable import RaftTesting
@@ -38,7 +39,7 @@ import Testing
         _ node: Node,
         _ body: @escaping @Sendable (Node.Group) async -> Value
     ) throws -> Value? {
-        let (group, loop) = (try #require(node.group), try #require(node.loop))
+        let (group, loop) = (try unwrap(node.group), try unwrap(node.loop))
         let box = Box<Value>()
         Task(executorPreference: loop) { box.value = await body(group) }
         _ = simulation.run(for: .seconds(5)) { box.value != nil }
@@ -68,7 +69,7 @@ import Testing
         node.cutPower()
         try set(21...60)
         for other in nodes where other.isOn {
-            #expect(try ask(other) { (try? await $0.compact()) != nil } == true)
+            try expectEqual(ask(other) { (try? await $0.compact()) != nil }, true)
         }
     }
 
@@ -91,8 +92,8 @@ import Testing
         late.powerOn()
         _ = simulation.run(for: .seconds(30))
         // A caller that asks for a snapshot meanwhile gets the reason why there is none.
-        #expect(
-            try ask(late) { group in
+        try expectEqual(
+            ask(late) { group in
                 do throws(RaftError) {
                     _ = try await group.compact()
                     return false
@@ -100,17 +101,18 @@ import Testing
                     if case .snapshotFailed = error { return true }
                     return false
                 }
-            } == true
+            },
+            true
         )
         try set(61...65)
         late.disk.failure = nil
         _ = simulation.run(for: .seconds(10))
         let whole = try applied(nodes[0])
-        #expect(try applied(late) == whole)
-        #expect(try ask(late) { (try? await $0.compact()) != nil } == true)
+        try expectEqual(applied(late), whole)
+        try expectEqual(ask(late) { (try? await $0.compact()) != nil }, true)
         late.cutPower()
         late.powerOn()
         _ = simulation.run(for: .seconds(10))
-        #expect(try applied(late) == whole)
+        try expectEqual(applied(late), whole)
     }
 }

@@ -3,6 +3,7 @@ import Foundation
 import Raft
 import RaftRuntime
 import RaftTransport
+import TestSupport
 import Testing
 
 @Suite struct HostTests {
@@ -10,18 +11,18 @@ import Testing
         let folder = Folder()
         let host = try await RaftHost.open(folder.configuration(1), on: Folder.threads)
         let group = try await host.createGroup(7, voters: [ReplicaID(1)]) { MemoryStateMachine() }
-        #expect(try await group.leader() == ReplicaID(1))
+        try await expectEqual(group.leader(), ReplicaID(1))
         _ = try await group.propose(.set("a", "1"))
-        #expect(try await group.propose(.set("a", "2")) == ByteSlice("1"))
-        #expect(try await group.read { $0.values } == ["a": "2"])
+        try await expectEqual(group.propose(.set("a", "2")), ByteSlice("1"))
+        try await expectEqual(group.read { $0.values }, ["a": "2"])
         try await host.close()
 
         let again = try await RaftHost.open(folder.configuration(1), on: Folder.threads)
-        #expect(await again.dormantGroups == [7])
+        await expectEqual(again.dormantGroups, [7])
         let back = try await again.openGroup(7) { MemoryStateMachine() }
         #expect(await again.dormantGroups.isEmpty)
-        #expect(try await back.leader() == ReplicaID(1))
-        #expect(try await back.read { $0.values } == ["a": "2"])
+        try await expectEqual(back.leader(), ReplicaID(1))
+        try await expectEqual(back.read { $0.values }, ["a": "2"])
         try await again.close()
     }
 
@@ -32,15 +33,15 @@ import Testing
         _ = try await group.leader()
         for number in 0..<50 { _ = try await group.propose(.set("a", "\(number)")) }
         let end = try await group.compact()
-        #expect(await group.info.firstIndex == end + 1)
-        #expect(try await group.compact() == end)
+        await expectEqual(group.info.firstIndex, end + 1)
+        try await expectEqual(group.compact(), end)
         _ = try await group.propose(.set("b", "after"))
         try await host.close()
 
         let again = try await RaftHost.open(folder.configuration(1), on: Folder.threads)
         let back = try await again.openGroup(1) { MemoryStateMachine() }
         #expect(await back.info.firstIndex == end + 1)
-        #expect(try await back.read { $0.values } == ["a": "49", "b": "after"])
+        try await expectEqual(back.read { $0.values }, ["a": "49", "b": "after"])
         try await again.close()
     }
 
@@ -78,9 +79,9 @@ import Testing
 
         let again = try await RaftHost.open(configuration, on: Folder.threads)
         let back = try await again.openGroup(1) { MemoryStateMachine() }
-        #expect(try await back.read { $0.values.count } == 7)
+        try await expectEqual(back.read { $0.values.count }, 7)
         let idleBack = try await again.openGroup(2) { MemoryStateMachine() }
-        #expect(try await idleBack.read { $0.values } == ["seldom": "asked"])
+        try await expectEqual(idleBack.read { $0.values }, ["seldom": "asked"])
         try await again.close()
     }
 
@@ -111,7 +112,7 @@ import Testing
         }
         #expect(refused)
         let two = try await again.openGroup(2) { MemoryStateMachine() }
-        #expect(try await two.read { $0.values } == ["a": "2"])
+        try await expectEqual(two.read { $0.values }, ["a": "2"])
         // With nothing held back, the log has free space again.
         while true {
             do throws(RaftError) {
@@ -161,7 +162,7 @@ import Testing
             await Task.yield()
         }
         #expect(isTaken)
-        #expect(try await late.read { $0.values } == ["a": "2"])
+        try await expectEqual(late.read { $0.values }, ["a": "2"])
         try await again.close()
     }
 
@@ -284,7 +285,7 @@ import Testing
         _ = try await group.propose(.set("a", "1"))
         let before = await group.readLocally { $0.lastApplied }
         await #expect(throws: RaftError.self) { try await group.propose(.set("later", "version")) }
-        #expect(await group.readLocally { $0.lastApplied } == before)
+        await expectEqual(group.readLocally { $0.lastApplied }, before)
         try await host.close()
     }
 
@@ -302,7 +303,7 @@ import Testing
         try await host.close()
         let again = try await RaftHost.open(configuration, on: Folder.threads)
         let back = try await again.openGroup(2) { MemoryStateMachine() }
-        #expect(try await back.read { $0.values } == ["a": "1"])
+        try await expectEqual(back.read { $0.values }, ["a": "1"])
         try await again.close()
     }
 
@@ -321,7 +322,7 @@ import Testing
 
         let again = try await RaftHost.open(configuration, on: Folder.threads)
         let back = try await again.openGroup(1) { MemoryStateMachine() }
-        #expect(try await back.read { $0.values.count } == 16)
+        try await expectEqual(back.read { $0.values.count }, 16)
         try await again.close()
     }
 
@@ -369,11 +370,11 @@ import Testing
         await #expect(throws: RaftHostError.self) {
             _ = try await again.openGroup(7) { MemoryStateMachine() }
         }
-        #expect(await again.dormantGroups == [7])
+        await expectEqual(again.dormantGroups, [7])
         try FileManager.default.removeItem(atPath: image)
         try FileManager.default.moveItem(atPath: image + ".away", toPath: image)
         let back = try await again.openGroup(7) { MemoryStateMachine() }
-        #expect(try await back.read { $0.values } == ["a": "1"])
+        try await expectEqual(back.read { $0.values }, ["a": "1"])
         try await again.close()
     }
 
@@ -410,7 +411,7 @@ import Testing
             if try folder.openFiles == 0 { break }
             await Task.yield()
         }
-        #expect(try folder.openFiles == 0)
+        try expectEqual(folder.openFiles, 0)
     }
 }
 

@@ -2,6 +2,7 @@ import Bytes
 import Raft
 import RaftRuntime
 import RaftTransport
+import TestSupport
 import Testing
 
 /// Nodes in one process, each a host with one group, on loopback.
@@ -38,7 +39,7 @@ final class Nodes {
     var ids: [ReplicaID] { groups.keys.sorted() }
 
     func group(_ id: ReplicaID) throws -> RaftGroup<MemoryStateMachine> {
-        try #require(groups[id])
+        try unwrap(groups[id])
     }
 
     // MARK: Lifecycle

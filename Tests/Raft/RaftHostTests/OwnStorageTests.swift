@@ -3,6 +3,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Synchronization
+import TestSupport
 import Testing
 
 /// Hosts whose groups run on a storage of the program's own.
@@ -58,8 +59,8 @@ import Testing
         // The WAL is reclaimed several times over.
         let value = String(repeating: "v", count: 8 << 10)
         for _ in 0..<50 { try await wait { (try? await other.propose(.set("b", value))) != nil } }
-        #expect(try await group.propose(.set("a", "2")) == ByteSlice("1"))
-        #expect(await group.info.firstIndex == LogIndex(2))
+        try await expectEqual(group.propose(.set("a", "2")), ByteSlice("1"))
+        await expectEqual(group.info.firstIndex, LogIndex(2))
         #expect(await other.info.firstIndex > LogIndex(2))
         try await host.close()
     }
@@ -68,11 +69,11 @@ import Testing
     func `a group comes back from its storage`(compacts: Bool) async throws {
         try await writeAndClose(compacts: compacts)
         let host = try await openHost()
-        #expect(await host.dormantGroups == [1])
+        await expectEqual(host.dormantGroups, [1])
         let group = try await open(on: host)
         #expect(await host.dormantGroups.isEmpty)
-        #expect(try await group.read { $0.values } == ["a": "1"])
-        #expect(await group.info.firstIndex == LogIndex(compacts ? 4 : 2))
+        try await expectEqual(group.read { $0.values }, ["a": "1"])
+        await expectEqual(group.info.firstIndex, LogIndex(compacts ? 4 : 2))
         try await host.close()
     }
 
@@ -81,7 +82,7 @@ import Testing
         journal.state.withLock { $0.changes = Array($0.changes.prefix(2)) }
         let host = try await openHost()
         let group = try await open(on: host)
-        #expect(try await group.propose(.set("a", "2")) == ByteSlice("1"))
+        try await expectEqual(group.propose(.set("a", "2")), ByteSlice("1"))
         try await host.close()
     }
 
@@ -99,11 +100,11 @@ import Testing
             proposals.append(Task { try await group.propose(.set("a", "\(number)")) })
             try await wait { await group.info.lastIndex == before.commit + number }
         }
-        #expect(await group.info.commit == before.commit)
-        #expect(journal.heldSyncs == 1)
+        await expectEqual(group.info.commit, before.commit)
+        expectEqual(journal.heldSyncs, 1)
         journal.releaseSyncs()
         for proposal in proposals { _ = try await proposal.value }
-        #expect(journal.state.withLock { $0.syncs } == before.syncs + 2)
+        expectEqual(journal.state.withLock { $0.syncs }, before.syncs + 2)
         try await host.close()
     }
 
@@ -124,9 +125,9 @@ import Testing
         let host = try await openHost()
         journal.state.withLock { $0.failsSyncs = true }
         let error = await #expect(throws: RaftHostError.self) { try await create(on: host) }
-        #expect(error?.description.contains("could not be written") == true)
+        expectEqual(error?.description.contains("could not be written"), true)
         journal.state.withLock { $0.failsSyncs = false }
-        #expect(try await create(on: host).leader() == ReplicaID(1))
+        try await expectEqual(create(on: host).leader(), ReplicaID(1))
         try await host.close()
     }
 
@@ -140,7 +141,7 @@ import Testing
         host = try await openHost()
         journal.state.withLock { $0.failsSyncs = true }
         let error = await #expect(throws: RaftHostError.self) { try await open(on: host) }
-        #expect(error?.description.contains("could not be written") == true)
+        expectEqual(error?.description.contains("could not be written"), true)
         try await host.close()
 
         host = try await openHost()
@@ -150,7 +151,7 @@ import Testing
         let storage = JournalStorage(journal)
         storage.setHardState(vote)
         _ = try await host.openGroup(1, storage: storage) { MemoryStateMachine() }
-        #expect(JournalStorage(journal).hardState == vote)
+        expectEqual(JournalStorage(journal).hardState, vote)
         try await host.close()
     }
 
@@ -170,15 +171,15 @@ import Testing
             try await openHost()
         }
         journal.releaseSyncs()
-        #expect(try await closing.value == 0)
+        try await expectEqual(closing.value, 0)
     }
 
     @Test func `entries that are being loaded are asked for again`() async throws {
         try await writeAndClose()
         let host = try await openHost()
         journal.state.withLock { $0.unavailableReads = 5 }
-        #expect(try await open(on: host).read { $0.values } == ["a": "1"])
-        #expect(journal.state.withLock { $0.unavailableReads } == 0)
+        try await expectEqual(open(on: host).read { $0.values }, ["a": "1"])
+        expectEqual(journal.state.withLock { $0.unavailableReads }, 0)
         try await host.close()
     }
 
@@ -204,7 +205,7 @@ import Testing
             let group = try await incarnation == 1 ? create(on: host) : open(on: host)
             for _ in 0..<4 { _ = try await group.propose(.set("a", value)) }
             if incarnation == 1 {
-                #expect(await group.info.firstIndex == LogIndex(2))
+                await expectEqual(group.info.firstIndex, LogIndex(2))
             } else {
                 try await wait { await group.info.firstIndex > LogIndex(2) }
             }
@@ -231,7 +232,7 @@ import Testing
         let lost = await #expect(throws: RaftHostError.self) {
             try await host.openGroup(1, storage: JournalStorage()) { MemoryStateMachine() }
         }
-        #expect(lost?.description.contains("its storage is empty") == true)
+        expectEqual(lost?.description.contains("its storage is empty"), true)
         await #expect(throws: RaftHostError.groupExists(1)) {
             try await host.createGroup(1, voters: Self.voters, storage: JournalStorage()) {
                 MemoryStateMachine()
@@ -243,7 +244,7 @@ import Testing
         await #expect(throws: RaftHostError.groupExists(1)) {
             try await host.joinGroup(1) { MemoryStateMachine() }
         }
-        #expect(try await open(on: host).read { $0.values } == ["a": "1"])
+        try await expectEqual(open(on: host).read { $0.values }, ["a": "1"])
         try await host.close()
     }
 
@@ -261,14 +262,15 @@ import Testing
             await #expect(throws: RaftHostError.self) { try await create(3, on: host) },
             await #expect(throws: RaftHostError.self) { try await open(3, on: host) },
         ]
-        #expect(
-            errors.map { $0?.description } == [
+        expectEqual(
+            errors.map { $0?.description },
+            [
                 "group 1 has a storage of its own; open it with that storage",
                 "group 2 is in the host's write-ahead log; open it without a storage",
                 "the storage of the new group 3 is not empty", "unknown group 3",
             ]
         )
-        #expect(await host.dormantGroups == [1, 2])
+        await expectEqual(host.dormantGroups, [1, 2])
         try await host.close()
     }
 
@@ -287,10 +289,10 @@ import Testing
             try? await leader.changeMembership(change)
             return await leader.info.membership.contains(joined)
         }
-        #expect(try await nodes.read(joined) { $0.values } == ["a": "1", "b": "2"])
+        try await expectEqual(nodes.read(joined) { $0.values }, ["a": "1", "b": "2"])
         try await nodes.restart(joined)
         try await nodes.set("c", "3")
-        for id in nodes.ids { #expect(try await nodes.read(id) { $0.values.count } == 3) }
+        for id in nodes.ids { try await expectEqual(nodes.read(id) { $0.values.count }, 3) }
         try await nodes.close()
     }
 }

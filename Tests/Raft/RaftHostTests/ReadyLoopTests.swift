@@ -1,5 +1,6 @@
 import Raft
 import RaftRuntime
+import TestSupport
 import Testing
 
 /// A replica that does by itself what the runtime does: the loop the article on it shows.
@@ -60,9 +61,9 @@ final class Replica {
         let replicas = try voters.map { try Replica($0, voters: voters) }
         replicas[0].node.campaign()
         try Self.settle(replicas)
-        #expect(replicas[0].node.role == .leader)
+        expectEqual(replicas[0].node.role, .leader)
         try replicas[0].node.propose(RaftPayload(copying: Array("hello".utf8)))
         try Self.settle(replicas)
-        for replica in replicas { #expect(replica.applied.last == "hello") }
+        for replica in replicas { expectEqual(replica.applied.last, "hello") }
     }
 }

@@ -3,6 +3,7 @@ import Raft
 import RaftRuntime
 import RaftTesting
 import Synchronization
+import TestSupport
 import Testing
 
 @Suite struct StorageSuiteTests {
@@ -38,7 +39,7 @@ import Testing
         let violation = #expect(throws: RaftLogStorageSuite.Violation.self) {
             try RaftLogStorageSuite(fixture).run()
         }
-        #expect(violation?.call == "a crash")
+        expectEqual(violation?.call, "a crash")
     }
 
     private static func symptom(of flaw: JournalStorage.Flaw) -> String {
@@ -88,11 +89,11 @@ import Testing
         let reports = try (1...4).map { try trial.run(seed: $0) }
         #expect(reports.allSatisfy { $0.acknowledged == 120 && $0.entries > 120 })
         #expect(reports.contains { $0.powerCuts > 0 && $0.compactions > 0 })
-        #expect(try trial.run(seed: 1) == reports[0])
+        try expectEqual(trial.run(seed: 1), reports[0])
     }
 
     @Test func `a cluster runs on storages in memory`() throws {
-        #expect(try Self.trial(on: Self.memory).run(seed: 1).acknowledged == 120)
+        try expectEqual(Self.trial(on: Self.memory).run(seed: 1).acknowledged, 120)
     }
 
     @Test func `a cluster on storages that sync nothing does not pass`() {
@@ -101,6 +102,6 @@ import Testing
         let violation = #expect(throws: TrialViolation.self) {
             for seed: UInt64 in 1...8 where try trial.run(seed: seed).powerCuts > 0 { break }
         }
-        #expect(violation?.description.contains("its storage is empty") == true)
+        expectEqual(violation?.description.contains("its storage is empty"), true)
     }
 }

@@ -2,6 +2,7 @@ import Bytes
 import Raft
 import RaftRuntime
 import RaftTesting
+import TestSupport
 import Testing
 
 @Suite struct `Trials of state machines` {
@@ -29,14 +30,14 @@ import Testing
     @Test func `one seed is one history`() throws {
         let trial = Self.trial { MemoryStateMachine() }
         let report = try trial.run(seed: 9)
-        #expect(try trial.run(seed: 9) == report)
+        try expectEqual(trial.run(seed: 9), report)
         #expect(try trial.run(seed: 10).trace != report.trace)
     }
 
     @Test func `a group of one passes`() throws {
         var trial = Self.trial { MemoryStateMachine() }
         trial.replicas = 1
-        #expect(try trial.run(seed: 1).acknowledged == 200)
+        try expectEqual(trial.run(seed: 1).acknowledged, 200)
     }
 
     @Test(arguments: Flaw.allCases)

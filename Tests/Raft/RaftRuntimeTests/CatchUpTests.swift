@@ -1,6 +1,7 @@
 import Platform
 import Raft
 import Simulator
+import TestSupport
 import Testing
 
 @testable import RaftRuntime
@@ -54,10 +55,10 @@ import Testing
         #expect(!isLevel(cluster, in: 1...groups))
         for group in 1...groups {
             let (leader, late) = (cluster.nodes[0].replica(group), cluster.nodes[2].replica(group))
-            #expect(late?.hasCaughtUp == (late?.info.commit == leader?.info.commit))
+            expectEqual(late?.hasCaughtUp, (late?.info.commit == leader?.info.commit))
         }
         #expect(cluster.run(1_200) { isLevel(cluster, in: 1...groups) })
-        #expect(cluster.nodes[2].replica(groups)?.hasCaughtUp == true)
+        expectEqual(cluster.nodes[2].replica(groups)?.hasCaughtUp, true)
         #expect(cluster.wire.limitedBytes < Self.backlog + 10_000)
     }
 
@@ -69,7 +70,7 @@ import Testing
         if asSnapshot { try cluster.nodes[0].compact() }
         cluster.wire.heal()
         #expect(cluster.run(5_000) { isLevel(cluster, in: 1...1) })
-        #expect((cluster.wire.snapshotBytes > 0) == asSnapshot)
+        expectEqual((cluster.wire.snapshotBytes > 0), asSnapshot)
         #expect(cluster.wire.limitedBytes < Self.backlog + 10_000)
     }
 
@@ -115,7 +116,7 @@ import Testing
             now = response.time
             window.acknowledged(response.end, now: now)
         }
-        #expect(most == expected)
+        expectEqual(most, expected)
     }
 
     @Test func `a replica without a log follows a group that began in a high term`() throws {

@@ -2,6 +2,7 @@ import Bytes
 import Platform
 import Raft
 import Simulator
+import TestSupport
 import Testing
 
 @testable import RaftRuntime
@@ -14,10 +15,10 @@ import Testing
         let leader = try cluster.leader()
         for number in 0..<20 { try cluster.write(1, "key \(number)", "\(number)") }
         #expect(cluster.run(2_000) { cluster.isWhole() })
-        for node in cluster.nodes { #expect(node.values().count == 20) }
-        #expect(cluster.followers().count == 2)
+        for node in cluster.nodes { expectEqual(node.values().count, 20) }
+        expectEqual(cluster.followers().count, 2)
         for node in cluster.followers() {
-            #expect(node.replica()?.info.leader == leader.id)
+            expectEqual(node.replica()?.info.leader, leader.id)
         }
         #expect(cluster.ledger.disagreements.isEmpty)
     }
@@ -35,7 +36,7 @@ import Testing
         let quiesced = cluster.followers()[0].id
         cluster.wire.passes = { _, from in from != quiesced }
         #expect(cluster.run(5_000) { keepingUp() == 1 })
-        #expect(leader.replica()?.isReadyLeader == true)
+        expectEqual(leader.replica()?.isReadyLeader, true)
     }
 
     /// The delay must outlast a commit, which takes longer where tasks interleave.
@@ -63,7 +64,7 @@ import Testing
         // as much.
         let expected = (delay == 0 ? 8 : 4) * count
         #expect((expected - 80...expected + 80).contains(cluster.wire.groupMessages))
-        #expect(done == count)
+        expectEqual(done, count)
         // A simulated thread may stall for 20 ms, so the median of many commits is what counts.
         var lags: [Int64] = []
         for number in count..<count + 21 {
@@ -75,8 +76,8 @@ import Testing
         }
         #expect(lags.sorted()[10] < .milliseconds(Int64(delay) + 2))
         let followers = cluster.followers()
-        #expect(followers.count == 2)
-        for node in followers { #expect(node.values().count == count + lags.count) }
+        expectEqual(followers.count, 2)
+        for node in followers { expectEqual(node.values().count, count + lags.count) }
     }
 
     @Test func `a leader whose power fails is replaced within a second`() throws {
@@ -92,7 +93,7 @@ import Testing
             try cluster.write(1, "after", "2")
             try leader.start()
             #expect(cluster.run(5_000) { cluster.isWhole() }, "seed \(seed)")
-            #expect(leader.values() == ["before": "1", "after": "2"])
+            expectEqual(leader.values(), ["before": "1", "after": "2"])
             #expect(cluster.ledger.disagreements.isEmpty)
         }
     }
@@ -116,7 +117,7 @@ import Testing
                 _ = try cluster.leader()
                 #expect(cluster.run(5_000) { cluster.isWhole() })
                 for (key, value) in acknowledged {
-                    for node in cluster.nodes { #expect(node.values()[key] == value) }
+                    for node in cluster.nodes { expectEqual(node.values()[key], value) }
                 }
             }
             #expect(!acknowledged.isEmpty && cluster.ledger.disagreements.isEmpty)
@@ -127,12 +128,13 @@ import Testing
         let cluster = try Cluster()
         try cluster.createGroup()
         let leader = try cluster.leader()
-        let away = try #require(cluster.followers().first)
+        let away = try unwrap(cluster.followers().first)
         away.cutPower()
         for number in 0..<50 { try cluster.write(1, "\(number)", "v") }
         try away.start()
         #expect(cluster.run(5_000) { cluster.isWhole() })
-        #expect(away.values().count == 50 && cluster.wire.snapshotBytes == 0)
+        expectEqual(away.values().count, 50)
+        expectEqual(cluster.wire.snapshotBytes, 0)
         #expect(cluster.readyLeader() === leader)
     }
 
@@ -140,7 +142,7 @@ import Testing
         let cluster = try Cluster()
         try cluster.createGroup()
         let leader = try cluster.leader()
-        let successor = try #require(cluster.followers().first)
+        let successor = try unwrap(cluster.followers().first)
         try leader.on { try $0?.transferLeadership(to: successor.id) }
         #expect(cluster.run(500) { successor.replica()?.isReadyLeader == true })
         try cluster.write(1, "a", "1")
@@ -192,7 +194,7 @@ import Testing
                     }
                 }
                 #expect(cluster.run(1_000) { seen != nil })
-                #expect(seen == "\(number)")
+                expectEqual(seen, "\(number)")
             }
         }
     }
@@ -208,12 +210,12 @@ import Testing
         cluster.wire.isolate(leader.id, from: cluster.members)
         var responses: [Result<LogIndex, RaftError>] = []
         try leader.on { $0?.readIndex { responses.append($0) } }
-        #expect(responses.count == 1)
+        expectEqual(responses.count, 1)
         #expect(cluster.run(3_000) { cluster.readyLeader().map { $0 !== leader } ?? false })
         try cluster.write(1, "a", "1")
         try leader.on { $0?.readIndex { responses.append($0) } }
         cluster.run(7_000)
-        #expect(responses.count == 2)
+        expectEqual(responses.count, 2)
         if case .success = responses.last { Issue.record("a stale read") }
     }
 
@@ -225,10 +227,10 @@ import Testing
         var response: Result<LogIndex, RaftError>?
         try leader.on { $0?.readIndex { response = $0 } }
         #expect(cluster.run(3_000) { cluster.readyLeader().map { $0 !== leader } ?? false })
-        #expect(response == nil)
+        expectNil(response)
         #expect(cluster.run(1_000) { leader.replica()?.info.isLeader == false })
         #expect(cluster.run(6_000) { response != nil })
-        #expect(response == .failure(.timedOut))
+        expectEqual(response, .failure(.timedOut))
     }
 
     // MARK: Snapshots
@@ -239,14 +241,14 @@ import Testing
         let cluster = try Cluster(config: config)
         try cluster.createGroup()
         let leader = try cluster.leader()
-        let away = try #require(cluster.followers().first)
+        let away = try unwrap(cluster.followers().first)
         away.cutPower()
         for number in 0..<50 { try cluster.write(1, "\(number)", "value") }
         try leader.compact()
         try cluster.write(1, "later", "value")
         try away.start()
         #expect(cluster.run(10_000) { cluster.isWhole() })
-        #expect(away.values().count == 51)
+        expectEqual(away.values().count, 51)
         #expect(cluster.wire.snapshotBytes > 500)
         #expect((away.replica()?.storage.base.index ?? .zero) > LogIndex(50))
         // And it is there after the next power cut.
@@ -266,12 +268,12 @@ import Testing
         let cluster = try Cluster(config: config)
         try cluster.createGroup()
         let leader = try cluster.leader()
-        let away = try #require(cluster.followers().first)
+        let away = try unwrap(cluster.followers().first)
         away.cutPower()
         for number in 0..<10 {
             try cluster.write(1, "\(number)", String(repeating: "v", count: 10_000))
         }
-        let other = try #require(cluster.followers().first { $0 !== away })
+        let other = try unwrap(cluster.followers().first { $0 !== away })
         #expect(cluster.run(1_000) { other.values().count == 10 })
         for node in [leader, other] { try node.compact() }
         cluster.wire.resetCounts()
@@ -289,7 +291,7 @@ import Testing
         cluster.wire.heal()
         #expect(cluster.run(10_000) { cluster.isWhole() })
         #expect(cluster.wire.snapshotBytes < 130_000)
-        #expect(away.values().count == 10)
+        expectEqual(away.values().count, 10)
     }
 
     @Test func `a follower that restarts during a snapshot is soon offered it again`() throws {
@@ -327,7 +329,7 @@ import Testing
             }
         )
         #expect(cluster.run(5_000) { cluster.isWhole() })
-        #expect(new.values().count == 20)
+        expectEqual(new.values().count, 20)
     }
 
     /// A replica that forgets this and loses the snapshot breaks its earlier acknowledgements.
@@ -346,7 +348,7 @@ import Testing
         try leader.on { try $0?.proposeChange(change) }
         #expect(cluster.run(5_000) { hasArrived })
         cluster.run(2_000)
-        #expect(new.replica()?.storage.earlierEnd.index == LogIndex(9))
+        expectEqual(new.replica()?.storage.earlierEnd.index, LogIndex(9))
     }
 
     @Test func `a leader that is removed steps down, and the others go on`() throws {
@@ -356,11 +358,11 @@ import Testing
         let change = ConfigurationChange([.init(.removeReplica, leader.id)])
         try leader.on { try $0?.proposeChange(change) }
         #expect(cluster.run(3_000) { cluster.readyLeader().map { $0 !== leader } ?? false })
-        #expect(leader.replica()?.info.isLeader == false)
+        expectEqual(leader.replica()?.info.isLeader, false)
         try cluster.write(1, "a", "1")
         let others = cluster.nodes.filter { $0 !== leader }
         #expect(cluster.run(2_000) { others.allSatisfy { $0.values() == ["a": "1"] } })
-        for node in others { #expect(node.replica()?.info.membership.voters.count == 2) }
+        for node in others { expectEqual(node.replica()?.info.membership.voters.count, 2) }
     }
 
     @Test func `of two that are left each has everything`() throws {
@@ -377,7 +379,7 @@ import Testing
         #expect(!cluster.run(3_000) { leader.replica()?.info.membership == two })
         cluster.wire.heal()
         #expect(cluster.run(5_000) { leader.replica()?.info.membership == two })
-        #expect(behind.values() == ["a": "1"])
+        expectEqual(behind.values(), ["a": "1"])
     }
 
     @Test func `proposals made while members change get their own results`() throws {
@@ -387,7 +389,7 @@ import Testing
         let responses = Box<[String]>([])
         let isChanged = Box(false)
         try leader.on { found in
-            let replica = try #require(found)
+            let replica = try unwrap(found)
             replica.script.onMembershipChanged = { membership in
                 for number in 0..<4 where membership.isJoint {
                     let command = MemoryStateMachine.Command.set(key: "a", value: "\(number)")
@@ -404,7 +406,7 @@ import Testing
             }
         }
         #expect(cluster.run(3_000) { responses.value.count == 4 && isChanged.value })
-        #expect(responses.value == ["", "0", "1", "2"])
+        expectEqual(responses.value, ["", "0", "1", "2"])
     }
 
     @Test func `one replica takes another's place in one joint change`() throws {
@@ -415,7 +417,7 @@ import Testing
         try leader.compact()
         let new = try cluster.addNode()
         try new.join(1)
-        let old = try #require(cluster.followers().first { $0 !== new })
+        let old = try unwrap(cluster.followers().first { $0 !== new })
         let change = ConfigurationChange(
             [.init(.addVoter, new.id), .init(.removeReplica, old.id)],
             transition: .jointImplicit
@@ -438,7 +440,7 @@ import Testing
         let cluster = try Cluster()
         try cluster.createGroup()
         let leader = try cluster.leader()
-        let gone = try #require(cluster.followers().first)
+        let gone = try unwrap(cluster.followers().first)
         let change = ConfigurationChange([.init(.removeReplica, gone.id)])
         try leader.on { try $0?.proposeChange(change) }
         #expect(cluster.run(2_000) { leader.replica()?.info.membership.voters.count == 2 })
@@ -450,7 +452,7 @@ import Testing
         for node in cluster.nodes where node !== gone { try node.start() }
         _ = try cluster.leader()
         for node in cluster.nodes where node !== gone {
-            #expect(node.replica()?.info.membership.voters.count == 2)
+            expectEqual(node.replica()?.info.membership.voters.count, 2)
         }
         try cluster.write(1, "b", "2")
     }

@@ -1,5 +1,6 @@
 import Platform
 import Raft
+import TestSupport
 import Testing
 
 @testable import RaftRuntime
@@ -53,9 +54,9 @@ import Testing
         outcome.rivals = cluster.rivals
         if plant == .none {
             #expect(isServing && cluster.isWhole, "seed \(seed)")
-            #expect(node.abstaining == 0, "seed \(seed)")
+            expectEqual(node.abstaining, 0, "seed \(seed)")
             try cluster.start(victim)
-            #expect(node.abstaining == 0, "seed \(seed)")
+            expectEqual(node.abstaining, 0, "seed \(seed)")
         }
         return outcome
     }

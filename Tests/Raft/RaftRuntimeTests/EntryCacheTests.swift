@@ -1,4 +1,5 @@
 import Raft
+import TestSupport
 import Testing
 
 @testable import RaftRuntime
@@ -32,10 +33,11 @@ import Testing
     @Test func `the first cached entry waits for the mark, and later ones for nothing`() throws {
         try follower.append(cached(1))
         try follower.append(cached(2))
-        #expect(follower.acknowledged == [])
+        expectEqual(follower.acknowledged, [])
         follower.machine.settle()
         try follower.append(cached(3), commit: 3)
-        #expect(follower.acknowledged == [1, 2, 3] && follower.state.values.count == 3)
+        expectEqual(follower.acknowledged, [1, 2, 3])
+        expectEqual(follower.state.values.count, 3)
     }
 
     @Test func `a start with the mark abstains in a later term, also after another crash`() throws {
@@ -44,9 +46,11 @@ import Testing
         try follower.append(cached(3), commit: 3)
         for _ in 0..<2 {
             try restart()
-            #expect(follower.foundEntries == [] && follower.storage.hardState.commit == .zero)
-            #expect(
-                follower.storage.abstention == Abstention(until: Term(3), reason: .cachedEntries)
+            expectEqual(follower.foundEntries, [])
+            expectEqual(follower.storage.hardState.commit, .zero)
+            expectEqual(
+                follower.storage.abstention,
+                Abstention(until: Term(3), reason: .cachedEntries)
             )
         }
     }
@@ -55,7 +59,7 @@ import Testing
         try follower.append(cached(1), cached(2))
         try follower.append(synced(3))
         try restart()
-        #expect(follower.foundEntries == ["entry 1@2", "entry 2@2", "entry 3@2"])
+        expectEqual(follower.foundEntries, ["entry 1@2", "entry 2@2", "entry 3@2"])
     }
 
     @Test func `nothing is cached until a synced entry is applied`() throws {
@@ -64,7 +68,7 @@ import Testing
         follower.machine.settle()
         try follower.append(cached(3))
         try restart()
-        #expect(follower.foundEntries == ["entry 1@2", "entry 2@2"])
+        expectEqual(follower.foundEntries, ["entry 1@2", "entry 2@2"])
     }
 
     @Test func `an entry that replaces another is synced`() throws {
@@ -72,14 +76,15 @@ import Testing
         try follower.heartbeat(term: 3)
         try follower.append(cached(2, term: 3), term: 3)
         try restart()
-        #expect(follower.foundEntries == ["entry 1@2", "entry 2@3"])
+        expectEqual(follower.foundEntries, ["entry 1@2", "entry 2@3"])
     }
 
     @Test func `a replica that stops caching has all its entries and does not abstain`() throws {
         try follower.append(cached(1), cached(2))
         try follower.replica.cacheEntries(by: nil)
         try restart()
-        #expect(follower.storage.lastIndex == LogIndex(2) && follower.storage.abstention == nil)
+        expectEqual(follower.storage.lastIndex, LogIndex(2))
+        expectNil(follower.storage.abstention)
     }
 
     @Test func `a state machine that lacks the cached entries it took over is noticed`() throws {
@@ -96,6 +101,6 @@ import Testing
         try follower.crash()
         follower.storage.abstain(until: Term(2), .damagedLog)
         try follower.start()
-        #expect(follower.storage.abstention == Abstention(until: Term(3), reason: .damagedLog))
+        expectEqual(follower.storage.abstention, Abstention(until: Term(3), reason: .damagedLog))
     }
 }

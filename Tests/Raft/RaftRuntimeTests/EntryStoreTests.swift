@@ -1,6 +1,7 @@
 import Bytes
 import Platform
 import Raft
+import TestSupport
 import Testing
 
 @testable import RaftRuntime
@@ -33,16 +34,20 @@ import Testing
     @Test func `a stored entry is acknowledged once its reference is durable`() throws {
         try follower.append(large(1), small(2), large(3), commit: 3)
         machine.settle()
-        #expect(store.offers == [400])
-        let stored = try #require(try follower.beginWrite())
+        expectEqual(store.offers, [400])
+        let stored = try unwrap(try follower.beginWrite())
         machine.settle()
         try follower.replica.endStoreWrite(stored)
         machine.loop.turn()
         #expect(follower.acknowledged.isEmpty && follower.state.values.isEmpty)
         machine.settle()
-        #expect(follower.acknowledged == [3] && follower.state.values.count == 3)
+        expectEqual(follower.acknowledged, [3])
+        expectEqual(follower.state.values.count, 3)
         try follower.crash()
-        #expect(follower.foundEntries == ["entryReference 1@2", "entry 2@2", "entryReference 3@2"])
+        expectEqual(
+            follower.foundEntries,
+            ["entryReference 1@2", "entry 2@2", "entryReference 3@2"]
+        )
     }
 
     @Test func `entries that are small or that the store declines go through the WAL`() throws {
@@ -57,18 +62,20 @@ import Testing
         try follower.append(large(1))
         try follower.append(large(2))
         try follower.write()
-        #expect(store.offers == [200] && follower.acknowledged == [1, 2])
+        expectEqual(store.offers, [200])
+        expectEqual(follower.acknowledged, [1, 2])
     }
 
     @Test func `entries that come during a write are not acknowledged with it`() throws {
         try follower.append(large(1))
-        let stored = try #require(try follower.beginWrite())
+        let stored = try unwrap(try follower.beginWrite())
         try follower.append(large(2), large(3))
-        #expect(try follower.beginWrite() == nil)
+        try expectNil(follower.beginWrite())
         try follower.replica.endStoreWrite(stored)
         machine.settle()
-        #expect(store.offers == [200, 400] && follower.acknowledged == [1])
-        #expect(try follower.replica.beginStoreWrite() == LogIndex(2)...LogIndex(3))
+        expectEqual(store.offers, [200, 400])
+        expectEqual(follower.acknowledged, [1])
+        try expectEqual(follower.replica.beginStoreWrite(), LogIndex(2)...LogIndex(3))
     }
 
     @Test(arguments: [false, true])
@@ -79,9 +86,10 @@ import Testing
         if hasBegun { _ = try follower.beginWrite() }
         try follower.replica.endStoreWrite([])
         machine.settle()
-        #expect(store.offers == [200] && follower.acknowledged == [1])
+        expectEqual(store.offers, [200])
+        expectEqual(follower.acknowledged, [1])
         try follower.crash()
-        #expect(follower.foundEntries == ["entry 1@2"])
+        expectEqual(follower.foundEntries, ["entry 1@2"])
     }
 
     @Test func `only an entry of the write with the same term becomes a reference`() throws {
@@ -93,40 +101,40 @@ import Testing
         )
         machine.settle()
         try follower.crash()
-        #expect(follower.foundEntries == ["entry 1@2", "entryReference 2@2", "entry 3@2"])
+        expectEqual(follower.foundEntries, ["entry 1@2", "entryReference 2@2", "entry 3@2"])
     }
 
     @Test func `a state record does not pass a write`() throws {
         try follower.append(large(1))
-        let stored = try #require(try follower.beginWrite())
+        let stored = try unwrap(try follower.beginWrite())
         follower.storage.stageState()
         try follower.append(small(2), commit: 2)
         machine.settle()
         try follower.replica.endStoreWrite(stored)
         // It dies before the turn that would write them.
         try follower.crash()
-        #expect(follower.incarnation.found == ["state through 0"])
-        #expect(follower.storage.hardState.commit == .zero)
+        expectEqual(follower.incarnation.found, ["state through 0"])
+        expectEqual(follower.storage.hardState.commit, .zero)
     }
 
     @Test func `a replica that is removed during a write leaves only its tombstone`() throws {
         try follower.append(large(1))
-        let (replica, stored) = (try follower.replica, try #require(try follower.beginWrite()))
+        let (replica, stored) = (try follower.replica, try unwrap(try follower.beginWrite()))
         replica.remove()
         replica.endStoreWrite(stored)
-        #expect(replica.beginStoreWrite() == nil)
+        expectNil(replica.beginStoreWrite())
         machine.settle()
         try follower.crash()
-        #expect(follower.incarnation.found == ["state through 0", "groupRemoved 0@2"])
+        expectEqual(follower.incarnation.found, ["state through 0", "groupRemoved 0@2"])
     }
 
     @Test func `a replica that fails in the queue still writes what it has staged`() throws {
         try follower.append(large(1))
         try follower.replica.fail(.storageFailed)
-        #expect(try follower.beginWrite() == nil)
+        try expectNil(follower.beginWrite())
         machine.settle()
         try follower.crash()
-        #expect(follower.foundEntries == ["entry 1@2"])
+        expectEqual(follower.foundEntries, ["entry 1@2"])
     }
 
     @Test func `entries that move to a later file go through the WAL`() throws {
@@ -135,14 +143,16 @@ import Testing
         try follower.append(large(2))
         var freeSpace = Int.max
         try follower.replica.moveEntries(outOfFilesBelow: .max, within: &freeSpace)
-        #expect(try follower.beginWrite() == nil)
+        try expectNil(follower.beginWrite())
         machine.settle()
-        #expect(store.offers == [200, 200] && follower.acknowledged == [1, 2])
+        expectEqual(store.offers, [200, 200])
+        expectEqual(follower.acknowledged, [1, 2])
         try follower.crash()
-        #expect(
-            follower.foundEntries == ["entryReference 1@2", "entry 2@2", "entry 1@2", "entry 2@2"]
+        expectEqual(
+            follower.foundEntries,
+            ["entryReference 1@2", "entry 2@2", "entry 1@2", "entry 2@2"]
         )
-        #expect(try replay(commit: 2) == ["1@2", "2@2"])
+        try expectEqual(replay(commit: 2), ["1@2", "2@2"])
     }
 
     // MARK: The barrier
@@ -154,10 +164,10 @@ import Testing
         machine.settle()
         try follower.append(large(1, term: 3), term: 3)
         try follower.append(large(2, term: 3), term: 3)
-        #expect(store.offers == [200])
-        #expect(try follower.beginWrite() == nil)
+        expectEqual(store.offers, [200])
+        try expectNil(follower.beginWrite())
         try follower.crash()
-        #expect(try replay(term: 4, commit: 1) == ["1@2"])
+        try expectEqual(replay(term: 4, commit: 1), ["1@2"])
     }
 
     @Test func `the store writes again once the replacement is durable`() throws {
@@ -168,13 +178,13 @@ import Testing
         try follower.append(large(2, term: 3), term: 3)
         try follower.write()
         try follower.crash()
-        #expect(follower.storage.storedEntries.map(\.index) == [LogIndex(2)])
-        #expect(try replay(term: 3, commit: 2) == ["1@3", "2@3"])
+        expectEqual(follower.storage.storedEntries.map(\.index), [LogIndex(2)])
+        try expectEqual(replay(term: 3, commit: 2), ["1@3", "2@3"])
     }
 
     @Test func `the first record of an entry that came back does not lift the barrier`() throws {
         try follower.append(large(1))
-        try follower.replica.endStoreWrite(try #require(try follower.beginWrite()))
+        try follower.replica.endStoreWrite(try unwrap(try follower.beginWrite()))
         machine.loop.turn()
         // Durable, and the completion waits on the loop while the entry leaves and returns.
         while machine.writing.run() {}
@@ -183,33 +193,36 @@ import Testing
         machine.loop.turn()
         #expect(follower.storage.window[LogIndex(1)].position != nil)
         try follower.append(large(2, term: 4), term: 4)
-        #expect(store.offers == [200])
+        expectEqual(store.offers, [200])
         machine.settle()
         try follower.append(large(3, term: 4), term: 4)
-        #expect(store.offers == [200, 200])
+        expectEqual(store.offers, [200, 200])
     }
 
     @Test func `a replacement that comes during a write follows its references`() throws {
         try follower.append(large(1), large(2))
-        let stored = try #require(try follower.beginWrite())
+        let stored = try unwrap(try follower.beginWrite())
         try follower.append(large(2, term: 3), term: 3)
         machine.settle()
         try follower.replica.endStoreWrite(stored)
         machine.settle()
-        #expect(store.offers == [400])
+        expectEqual(store.offers, [400])
         try follower.crash()
-        #expect(follower.foundEntries == ["entryReference 1@2", "entryReference 2@2", "entry 2@3"])
-        #expect(try replay(term: 3, commit: 2) == ["1@2", "2@3"])
+        expectEqual(
+            follower.foundEntries,
+            ["entryReference 1@2", "entryReference 2@2", "entry 2@3"]
+        )
+        try expectEqual(replay(term: 3, commit: 2), ["1@2", "2@3"])
     }
 
     @Test func `a new term withdraws an offer`() throws {
         try follower.append(large(1))
         try follower.heartbeat(term: 3)
-        #expect(try follower.beginWrite() == nil)
+        try expectNil(follower.beginWrite())
         machine.settle()
         try follower.crash()
-        #expect(follower.foundEntries == ["entry 1@2"])
-        #expect(follower.storage.hardState.term == Term(3))
+        expectEqual(follower.foundEntries, ["entry 1@2"])
+        expectEqual(follower.storage.hardState.term, Term(3))
     }
 
     @Test func `the first write after a start goes through the WAL`() throws {
@@ -219,7 +232,7 @@ import Testing
         machine.settle()
         #expect(store.offers.isEmpty && follower.acknowledged == [1])
         try follower.append(large(2))
-        #expect(store.offers == [200])
+        expectEqual(store.offers, [200])
     }
 
     // MARK: After a restart
@@ -228,10 +241,10 @@ import Testing
         try follower.append(small(1), large(2), large(3), small(4), large(5))
         try follower.write()
         try follower.crash()
-        #expect(follower.storage.storedEntries.map(\.index.rawValue) == [2, 3, 5])
-        #expect(follower.storage.loadedEntry(at: LogIndex(2)) == nil)
-        #expect(try replay(commit: 5) == ["1@2", "2@2", "3@2", "4@2", "5@2"])
-        #expect(follower.storage.loadedEntry(at: LogIndex(2)) == large(2))
+        expectEqual(follower.storage.storedEntries.map(\.index.rawValue), [2, 3, 5])
+        expectNil(follower.storage.loadedEntry(at: LogIndex(2)))
+        try expectEqual(replay(commit: 5), ["1@2", "2@2", "3@2", "4@2", "5@2"])
+        expectEqual(follower.storage.loadedEntry(at: LogIndex(2)), large(2))
         #expect(follower.storage.storedEntries.isEmpty)
     }
 
@@ -242,8 +255,8 @@ import Testing
         try follower.start(loadsStoredEntries: false)
         try follower.heartbeat(term: 2, commit: 2)
         machine.settle()
-        #expect(follower.state.values["2@2"] == nil)
-        #expect(follower.failures.map { ($0 as? EntryStoreMissing)?.index } == [LogIndex(2)])
+        expectNil(follower.state.values["2@2"])
+        expectEqual(follower.failures.map { ($0 as? EntryStoreMissing)?.index }, [LogIndex(2)])
     }
 
     @Test func `a reference without a length is rejected`() throws {
@@ -273,7 +286,7 @@ import Testing
         machine.settle()
         try follower.crash()
         let once = ["entryReference 1@2", "entry 2@2"]
-        #expect(follower.foundEntries == once + once)
+        expectEqual(follower.foundEntries, once + once)
     }
 
     @Test(arguments: [(3, nil), (2, ReplicaID(2))] as [(UInt64, ReplicaID?)])
@@ -289,14 +302,15 @@ import Testing
         try follower.start()
         follower.machine.settle()
         try follower.crash()
-        #expect(follower.storage.lastIndex == LogIndex(1))
-        #expect(follower.storage.hardState == HardState(term: Term(3), commit: LogIndex(1)))
+        expectEqual(follower.storage.lastIndex, LogIndex(1))
+        expectEqual(follower.storage.hardState, HardState(term: Term(3), commit: LogIndex(1)))
         let abstention = Abstention(until: Term(3), reason: .damagedLog, votesFor: votesFor)
-        #expect(follower.storage.abstention == abstention)
+        expectEqual(follower.storage.abstention, abstention)
         try follower.start()
         try follower.append(large(2), small(3), large(4, term: 3), term: 3, commit: 4)
         follower.machine.settle()
-        #expect(follower.state.values.count == 4 && follower.storage.abstention == nil)
+        expectEqual(follower.state.values.count, 4)
+        expectNil(follower.storage.abstention)
     }
 
     @Test func `lost entries keep their WAL file until the abstention is durable`() throws {
@@ -314,9 +328,9 @@ import Testing
         )
         storage.stateFile = 2
         storage.loseEntries(from: LogIndex(1))
-        #expect(storage.oldestFile == 1)
+        expectEqual(storage.oldestFile, 1)
         for record in storage.takeStaged() { storage.recordIsDurable(record, at: position(3)) }
-        #expect(storage.oldestFile == 3)
+        expectEqual(storage.oldestFile, 3)
     }
 }
 
@@ -330,7 +344,7 @@ import Testing
         let held = stage(commit: 1)
         let bytes = held.array
         weak let block = stage(commit: 2).owner
-        #expect(held.array == bytes)
+        expectEqual(held.array, bytes)
         #expect(stage(commit: 3).owner === block)
     }
 }

@@ -1,5 +1,6 @@
 import Platform
 import Raft
+import TestSupport
 import Testing
 
 @testable import RaftRuntime
@@ -31,15 +32,16 @@ import Testing
         var failure: (any Error)?
         replica.script.onStorageFailed = { failure = $0 }
         receive(.heartbeat(.init(commit: LogIndex(1))))
-        #expect(failure == nil && replica.info.leader == ReplicaID(2))
+        expectNil(failure)
+        expectEqual(replica.info.leader, ReplicaID(2))
         receive(.heartbeat(.init(commit: LogIndex(9))))
-        #expect((failure as? AcknowledgedEntriesLost)?.commit == LogIndex(9))
+        expectEqual((failure as? AcknowledgedEntriesLost)?.commit, LogIndex(9))
         #expect(throws: RaftError.storageFailed) { try replica.propose(.empty) }
     }
 
     @Test func `it keeps no file of the WAL`() {
         var needed: [UInt64] = []
         replicas.manager.reclaim(below: 5) { needed.append($0) }
-        #expect(needed == [5])
+        expectEqual(needed, [5])
     }
 }

@@ -1,5 +1,6 @@
 import Bytes
 import Raft
+import TestSupport
 import Testing
 
 @testable import RaftRuntime
@@ -43,17 +44,19 @@ import Testing
     @Test(arguments: Kind.allCases)
     func `an empty log begins at one and has nothing`(_ kind: Kind) throws {
         let log = Self.storage(kind)
-        #expect(log.firstIndex == LogIndex(1) && log.lastIndex == .zero)
-        #expect(log.hardState == HardState())
-        #expect(log.base.index == .zero && log.base.membership == Self.membership)
-        #expect(try log.term(at: .zero) == .zero)
-        #expect(Self.error { _ = try log.term(at: LogIndex(1)) } == .beyondLastIndex)
+        expectEqual(log.firstIndex, LogIndex(1))
+        expectEqual(log.lastIndex, .zero)
+        expectEqual(log.hardState, HardState())
+        expectEqual(log.base.index, .zero)
+        expectEqual(log.base.membership, Self.membership)
+        try expectEqual(log.term(at: .zero), .zero)
+        expectEqual(Self.error { _ = try log.term(at: LogIndex(1)) }, .beyondLastIndex)
         #expect(try log.get(.zero) == nil && log.get(LogIndex(1)) == nil)
         #expect(try log.entries(in: LogIndex(1)..<LogIndex(1), maxBytes: 10).isEmpty)
         log.append([])
         log.truncateSuffix(from: LogIndex(1))
         log.truncatePrefix(through: .zero)
-        #expect(log.lastIndex == .zero)
+        expectEqual(log.lastIndex, .zero)
     }
 
     @Test(arguments: Kind.allCases)
@@ -63,29 +66,29 @@ import Testing
         func read(_ from: UInt64, _ to: UInt64) throws -> [UInt64] {
             Self.indices(try log.entries(in: LogIndex(from)..<LogIndex(to), maxBytes: .max))
         }
-        #expect(try read(1, 6) == [1, 2, 3, 4, 5])
-        #expect(try read(2, 4) == [2, 3])
-        #expect(try read(5, 6) == [5])
-        #expect(Self.error { _ = try read(0, 2) } == .compacted)
-        #expect(Self.error { _ = try read(5, 7) } == .beyondLastIndex)
-        #expect(try log.get(LogIndex(3))?.payload.bytes == Array("2/3".utf8))
-        #expect(try log.get(LogIndex(6)) == nil)
-        #expect(try log.term(at: LogIndex(5)) == Term(2))
+        try expectEqual(read(1, 6), [1, 2, 3, 4, 5])
+        try expectEqual(read(2, 4), [2, 3])
+        try expectEqual(read(5, 6), [5])
+        expectEqual(Self.error { _ = try read(0, 2) }, .compacted)
+        expectEqual(Self.error { _ = try read(5, 7) }, .beyondLastIndex)
+        try expectEqual(log.get(LogIndex(3))?.payload.bytes, Array("2/3".utf8))
+        try expectNil(log.get(LogIndex(6)))
+        try expectEqual(log.term(at: LogIndex(5)), Term(2))
     }
 
     @Test(arguments: Kind.allCases)
     func `a page has what fits, and one entry at least`(_ kind: Kind) throws {
         let log = Self.storage(kind)
         log.append(Self.entries(1...5, term: 2))
-        let one = try #require(try log.get(LogIndex(1))).byteCount
+        let one = try unwrap(try log.get(LogIndex(1))).byteCount
         func read(_ maxBytes: Int) throws -> [UInt64] {
             Self.indices(try log.entries(in: LogIndex(1)..<LogIndex(6), maxBytes: maxBytes))
         }
-        #expect(try read(0) == [1])
-        #expect(try read(one) == [1])
-        #expect(try read(2 * one - 1) == [1])
-        #expect(try read(2 * one) == [1, 2])
-        #expect(try read(5 * one) == [1, 2, 3, 4, 5])
+        try expectEqual(read(0), [1])
+        try expectEqual(read(one), [1])
+        try expectEqual(read(2 * one - 1), [1])
+        try expectEqual(read(2 * one), [1, 2])
+        try expectEqual(read(5 * one), [1, 2, 3, 4, 5])
     }
 
     @Test(arguments: Kind.allCases)
@@ -93,15 +96,16 @@ import Testing
         let log = Self.storage(kind)
         log.append(Self.entries(1...5, term: 1))
         log.append(Self.entries(3...4, term: 2))
-        #expect(log.lastIndex == LogIndex(4))
-        #expect(try (1...4).map { try log.term(at: LogIndex($0)).rawValue } == [1, 1, 2, 2])
+        expectEqual(log.lastIndex, LogIndex(4))
+        try expectEqual((1...4).map { try log.term(at: LogIndex($0)).rawValue }, [1, 1, 2, 2])
         log.truncateSuffix(from: LogIndex(2))
-        #expect(log.lastIndex == LogIndex(1))
+        expectEqual(log.lastIndex, LogIndex(1))
         log.truncateSuffix(from: LogIndex(2))
         log.truncateSuffix(from: LogIndex(1))
-        #expect(log.lastIndex == .zero && log.firstIndex == LogIndex(1))
+        expectEqual(log.lastIndex, .zero)
+        expectEqual(log.firstIndex, LogIndex(1))
         log.append(Self.entries(1...1, term: 3))
-        #expect(try log.term(at: LogIndex(1)) == Term(3))
+        try expectEqual(log.term(at: LogIndex(1)), Term(3))
     }
 
     @Test(arguments: Kind.allCases)
@@ -109,22 +113,25 @@ import Testing
         let log = Self.storage(kind)
         log.append(Self.entries(1...3, term: 1) + Self.entries(4...6, term: 2))
         log.truncatePrefix(through: LogIndex(4))
-        #expect(log.firstIndex == LogIndex(5) && log.lastIndex == LogIndex(6))
-        #expect(log.base.index == LogIndex(4) && log.base.term == Term(2))
-        #expect(try log.term(at: LogIndex(4)) == Term(2))
-        #expect(Self.error { _ = try log.term(at: LogIndex(3)) } == .compacted)
-        #expect(try log.get(LogIndex(4)) == nil)
-        #expect(
-            Self.error { _ = try log.entries(in: LogIndex(4)..<LogIndex(6), maxBytes: 1) }
-                == .compacted
+        expectEqual(log.firstIndex, LogIndex(5))
+        expectEqual(log.lastIndex, LogIndex(6))
+        expectEqual(log.base.index, LogIndex(4))
+        expectEqual(log.base.term, Term(2))
+        try expectEqual(log.term(at: LogIndex(4)), Term(2))
+        expectEqual(Self.error { _ = try log.term(at: LogIndex(3)) }, .compacted)
+        try expectNil(log.get(LogIndex(4)))
+        expectEqual(
+            Self.error { _ = try log.entries(in: LogIndex(4)..<LogIndex(6), maxBytes: 1) },
+            .compacted
         )
         log.truncatePrefix(through: LogIndex(2))
-        #expect(log.firstIndex == LogIndex(5))
+        expectEqual(log.firstIndex, LogIndex(5))
         log.truncatePrefix(through: LogIndex(6))
-        #expect(log.firstIndex == LogIndex(7) && log.lastIndex == LogIndex(6))
+        expectEqual(log.firstIndex, LogIndex(7))
+        expectEqual(log.lastIndex, LogIndex(6))
         log.append(Self.entries(7...7, term: 3))
-        #expect(try log.get(LogIndex(7))?.term == Term(3))
-        #expect(try log.snapshot().metadata.index == LogIndex(6))
+        try expectEqual(log.get(LogIndex(7))?.term, Term(3))
+        try expectEqual(log.snapshot().metadata.index, LogIndex(6))
     }
 
     @Test(arguments: Kind.allCases)
@@ -132,7 +139,7 @@ import Testing
         let log = Self.storage(kind)
         let state = HardState(term: Term(7), vote: ReplicaID(3), commit: LogIndex(5))
         log.setHardState(state)
-        #expect(log.hardState == state)
+        expectEqual(log.hardState, state)
     }
 
     /// Against an array that begins at one and remembers how much of its front is gone.
@@ -163,20 +170,20 @@ import Testing
                 base += generator.below(last - base + 1)
                 log.truncatePrefix(through: LogIndex(UInt64(base)))
             }
-            try expectEqual(log, model, base)
+            try expectSameLog(log, model, base)
         }
     }
 
-    private func expectEqual(_ log: any RaftLogStorage, _ model: [UInt64], _ base: Int) throws {
+    private func expectSameLog(_ log: any RaftLogStorage, _ model: [UInt64], _ base: Int) throws {
         try #require(log.firstIndex == LogIndex(UInt64(base + 1)))
         try #require(log.lastIndex == LogIndex(UInt64(model.count - 1)))
-        #expect(try log.term(at: LogIndex(UInt64(base))).rawValue == model[base])
+        try expectEqual(log.term(at: LogIndex(UInt64(base))).rawValue, model[base])
         let range = log.firstIndex..<log.lastIndex + 1
         let all = try log.entries(in: range, maxBytes: .max)
-        #expect(all.map(\.term.rawValue) == Array(model[(base + 1)...]))
+        expectEqual(all.map(\.term.rawValue), Array(model[(base + 1)...]))
         let kept: Range<Int> = base + 1..<model.count
         let indices: [UInt64] = kept.map { UInt64($0) }
-        #expect(Self.indices(all) == indices)
+        expectEqual(Self.indices(all), indices)
     }
 }
 

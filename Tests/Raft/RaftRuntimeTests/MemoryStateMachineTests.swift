@@ -1,5 +1,6 @@
 import Bytes
 import Raft
+import TestSupport
 import Testing
 
 @testable import RaftRuntime
@@ -24,7 +25,7 @@ import Testing
             .delete(key: "k"), .delete(key: ""),
         ]
         for command in commands {
-            #expect(try MemoryStateMachine.Command(decoding: command.encoded) == command)
+            try expectEqual(MemoryStateMachine.Command(decoding: command.encoded), command)
         }
         for bad: [UInt8] in [[], [3, 0, 0, 0, 0], [1, 0, 0, 0, 2, 65], [2, 0, 0, 0, 0, 1]] {
             #expect(throws: MalformedBytes.self) {
@@ -34,18 +35,19 @@ import Testing
     }
 
     @Test func `the result is the previous value`() {
-        #expect(apply(1, .set(key: "a", value: "1")) == "")
-        #expect(apply(2, .set(key: "a", value: "2")) == "1")
-        #expect(apply(3, .delete(key: "a")) == "2")
-        #expect(apply(4, .delete(key: "a")) == "")
+        expectEqual(apply(1, .set(key: "a", value: "1")), "")
+        expectEqual(apply(2, .set(key: "a", value: "2")), "1")
+        expectEqual(apply(3, .delete(key: "a")), "2")
+        expectEqual(apply(4, .delete(key: "a")), "")
         #expect(machine.values.isEmpty && machine.lastApplied == LogIndex(4))
     }
 
     @Test func `an entry applied again changes nothing`() {
         apply(1, .set(key: "a", value: "1"))
         apply(2, .set(key: "a", value: "2"))
-        #expect(apply(1, .set(key: "a", value: "1")) == "")
-        #expect(machine.values == ["a": "2"] && machine.lastApplied == LogIndex(2))
+        expectEqual(apply(1, .set(key: "a", value: "1")), "")
+        expectEqual(machine.values, ["a": "2"])
+        expectEqual(machine.lastApplied, LogIndex(2))
     }
 
     @Test func `entries without a command only count`() {
@@ -71,8 +73,9 @@ import Testing
         let snapshot = try machine.snapshot(lastIndex: LogIndex(50), lastTerm: Term(1))
         let other = MemoryStateMachine()
         try other.restore(snapshot, lastIndex: LogIndex(50), lastTerm: Term(1))
-        #expect(other.values == machine.values && other.lastApplied == LogIndex(50))
-        #expect(try other.snapshot(lastIndex: LogIndex(50), lastTerm: Term(1)) == snapshot)
+        expectEqual(other.values, machine.values)
+        expectEqual(other.lastApplied, LogIndex(50))
+        try expectEqual(other.snapshot(lastIndex: LogIndex(50), lastTerm: Term(1)), snapshot)
         for count in 0..<snapshot.count {
             #expect(throws: MalformedBytes.self) {
                 try other.restore(
@@ -82,19 +85,20 @@ import Testing
                 )
             }
         }
-        #expect(other.values == machine.values && other.lastApplied == LogIndex(50))
+        expectEqual(other.values, machine.values)
+        expectEqual(other.lastApplied, LogIndex(50))
     }
 }
 
 @Suite struct RaftErrorTests {
     @Test func `a refused proposal is reported with the replica's reason`() {
         let id = ReplicaID(3)
-        #expect(RaftError(RaftProposalError.notLeader(leader: id)) == .notLeader(leader: id))
-        #expect(RaftError(RaftProposalError.notLeader(leader: nil)) == .notLeader(leader: nil))
-        #expect(RaftError(RaftProposalError.tooManyUncommittedBytes(5)) == .overloaded)
-        #expect(RaftError(RaftProposalError.tooManyPendingReads(5)) == .overloaded)
-        #expect(RaftError(RaftProposalError.transferInProgress(to: id)) == .notLeader(leader: id))
-        #expect(RaftError(RaftProposalError.removed) == .rejected(.removed))
-        #expect(RaftError(RaftProposalError.notJoint) == .rejected(.notJoint))
+        expectEqual(RaftError(RaftProposalError.notLeader(leader: id)), .notLeader(leader: id))
+        expectEqual(RaftError(RaftProposalError.notLeader(leader: nil)), .notLeader(leader: nil))
+        expectEqual(RaftError(RaftProposalError.tooManyUncommittedBytes(5)), .overloaded)
+        expectEqual(RaftError(RaftProposalError.tooManyPendingReads(5)), .overloaded)
+        expectEqual(RaftError(RaftProposalError.transferInProgress(to: id)), .notLeader(leader: id))
+        expectEqual(RaftError(RaftProposalError.removed), .rejected(.removed))
+        expectEqual(RaftError(RaftProposalError.notJoint), .rejected(.notJoint))
     }
 }

@@ -2,6 +2,7 @@ import Glibc
 import Platform
 import Raft
 import Simulator
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -79,7 +80,7 @@ import WriteAheadLog
         }
 
         func storage(_ group: UInt64) throws -> WALRaftStorage {
-            let storage = try #require(node.found[group])
+            let storage = try unwrap(node.found[group])
             try storage.finishRecovery(applied: storage.base.index, term: storage.base.term)
             return storage
         }
@@ -104,17 +105,19 @@ import WriteAheadLog
         let machine = try Machine(files)
         let storage = WALRaftStorage(group: 1, membership: Self.membership)
         storage.append(Self.entries(1...3, term: 1))
-        #expect(storage.firstIndex == LogIndex(1) && storage.lastIndex == LogIndex(3))
+        expectEqual(storage.firstIndex, LogIndex(1))
+        expectEqual(storage.lastIndex, LogIndex(3))
         machine.write(storage)
         storage.append(Self.entries(4...1000, term: 2))
         machine.write(storage)
-        #expect(storage.lastIndex == LogIndex(1000))
-        #expect(try storage.term(at: LogIndex(3)) == Term(1))
-        #expect(try storage.term(at: LogIndex(4)) == Term(2))
+        expectEqual(storage.lastIndex, LogIndex(1000))
+        try expectEqual(storage.term(at: LogIndex(3)), Term(1))
+        try expectEqual(storage.term(at: LogIndex(4)), Term(2))
         try machine.restart()
         let again = try machine.storage(1)
-        #expect(
-            try machine.node.entries(again) == storage.entries(in: all(storage), maxBytes: .max)
+        try expectEqual(
+            machine.node.entries(again),
+            storage.entries(in: all(storage), maxBytes: .max)
         )
     }
 
@@ -128,15 +131,15 @@ import WriteAheadLog
         let storage = WALRaftStorage(group: 1, membership: Self.membership)
         storage.append(Self.entries(1...5, term: 1))
         machine.write(storage)
-        #expect(try storage.get(LogIndex(3))?.payload.bytes == Array("1/3".utf8))
+        try expectEqual(storage.get(LogIndex(3))?.payload.bytes, Array("1/3".utf8))
         #expect(try storage.get(.zero) == nil && storage.get(LogIndex(6)) == nil)
         try machine.restart()
         let again = try machine.storage(1)
-        #expect(try again.get(LogIndex(6)) == nil)
+        try expectNil(again.get(LogIndex(6)))
         // What recovery found is read from the WAL first.
         let read = try machine.node.entries(again, in: LogIndex(3)..<LogIndex(4))
-        #expect(Self.texts(read) == ["1/3"])
-        #expect(try again.get(LogIndex(3)) == read.first)
+        expectEqual(Self.texts(read), ["1/3"])
+        try expectEqual(again.get(LogIndex(3)), read.first)
     }
 
     @Test(arguments: Files.allCases)
@@ -146,26 +149,24 @@ import WriteAheadLog
         storage.append(Self.entries(1...10, term: 1))
         machine.write(storage)
         let page = storage.entries
-        #expect(
-            Self.texts(try page(LogIndex(3)..<LogIndex(6), .max)) == ["1/3", "1/4", "1/5"]
-        )
+        expectEqual(Self.texts(try page(LogIndex(3)..<LogIndex(6), .max)), ["1/3", "1/4", "1/5"])
         #expect(try page(LogIndex(3)..<LogIndex(3), .max).isEmpty)
         #expect(throws: RaftLogReadError.compacted) { try page(.zero..<LogIndex(2), .max) }
         #expect(throws: RaftLogReadError.beyondLastIndex) {
             try page(LogIndex(9)..<LogIndex(12), .max)
         }
-        #expect(Self.texts(try page(LogIndex(2)..<LogIndex(6), 1)) == ["1/2"])
+        expectEqual(Self.texts(try page(LogIndex(2)..<LogIndex(6), 1)), ["1/2"])
         try machine.restart()
         let again = try machine.storage(1)
         let read = try machine.node.entries(again, in: LogIndex(8)..<LogIndex(11))
-        #expect(Self.texts(read) == ["1/8", "1/9", "1/10"])
+        expectEqual(Self.texts(read), ["1/8", "1/9", "1/10"])
     }
 
     @Test(arguments: Files.allCases)
     func hard_state(_ files: Files) throws {
         let machine = try Machine(files)
         let storage = WALRaftStorage(group: 1, membership: Self.membership)
-        #expect(storage.hardState == HardState())
+        expectEqual(storage.hardState, HardState())
         storage.append(Self.entries(1...2, term: 3))
         for term: UInt64 in 3...9 {
             let vote = ReplicaID(term % 3 + 1)
@@ -176,9 +177,9 @@ import WriteAheadLog
         machine.write(storage)
         try machine.restart()
         let again = try machine.storage(1)
-        #expect(again.hardState == HardState(term: Term(10), vote: nil, commit: LogIndex(2)))
-        #expect(again.base.membership == Self.membership)
-        #expect(again.abstention == nil)
+        expectEqual(again.hardState, HardState(term: Term(10), vote: nil, commit: LogIndex(2)))
+        expectEqual(again.base.membership, Self.membership)
+        expectNil(again.abstention)
     }
 
     @Test(arguments: Files.allCases)
@@ -188,17 +189,17 @@ import WriteAheadLog
         storage.append(Self.entries(1...10, term: 1))
         machine.write(storage)
         storage.truncateSuffix(from: LogIndex(6))
-        #expect(storage.lastIndex == LogIndex(5))
+        expectEqual(storage.lastIndex, LogIndex(5))
         #expect(throws: RaftLogReadError.beyondLastIndex) { try storage.term(at: LogIndex(6)) }
         storage.append(Self.entries(6...7, term: 2))
         machine.write(storage)
         // Entries that come again replace all from there on.
         storage.append(Self.entries(3...4, term: 3))
         machine.write(storage)
-        #expect(storage.lastIndex == LogIndex(4))
+        expectEqual(storage.lastIndex, LogIndex(4))
         try machine.restart()
         let again = try machine.storage(1)
-        #expect(Self.texts(try machine.node.entries(again)) == ["1/1", "1/2", "3/3", "3/4"])
+        expectEqual(Self.texts(try machine.node.entries(again)), ["1/1", "1/2", "3/3", "3/4"])
     }
 
     @Test(arguments: Files.allCases)
@@ -210,21 +211,23 @@ import WriteAheadLog
         storage.truncatePrefix(through: LogIndex(6))
         storage.stageState()
         machine.write(storage)
-        #expect(storage.firstIndex == LogIndex(7) && storage.lastIndex == LogIndex(10))
-        #expect(try storage.term(at: LogIndex(6)) == Term(2))
+        expectEqual(storage.firstIndex, LogIndex(7))
+        expectEqual(storage.lastIndex, LogIndex(10))
+        try expectEqual(storage.term(at: LogIndex(6)), Term(2))
         #expect(throws: RaftLogReadError.compacted) { try storage.term(at: LogIndex(5)) }
-        #expect(try storage.get(LogIndex(6)) == nil)
+        try expectNil(storage.get(LogIndex(6)))
         try machine.restart()
         let again = try machine.storage(1)
-        #expect(again.base == storage.base)
-        #expect(Self.texts(try machine.node.entries(again)) == ["2/7", "2/8", "2/9", "2/10"])
+        expectEqual(again.base, storage.base)
+        expectEqual(Self.texts(try machine.node.entries(again)), ["2/7", "2/8", "2/9", "2/10"])
         again.truncatePrefix(through: LogIndex(10))
-        #expect(again.firstIndex == LogIndex(11) && again.lastIndex == LogIndex(10))
+        expectEqual(again.firstIndex, LogIndex(11))
+        expectEqual(again.lastIndex, LogIndex(10))
         again.append(Self.entries(11...11, term: 3))
         machine.write(again)
         try machine.restart()
         let third = try machine.storage(1)
-        #expect(third.lastIndex == LogIndex(11))
+        expectEqual(third.lastIndex, LogIndex(11))
     }
 
     @Test(arguments: Files.allCases)
@@ -251,14 +254,15 @@ import WriteAheadLog
             lost.append(Self.entries(1...1, term: incarnation))
             let before = storages
             try machine.restart()
-            #expect(machine.node.found[99] == nil)
+            expectNil(machine.node.found[99])
             storages = try before.map { try machine.storage($0.group) }
             for (old, new) in zip(before, storages) {
-                #expect(new.lastIndex == old.lastIndex && new.hardState == old.hardState)
-                #expect(new.base == old.base)
+                expectEqual(new.lastIndex, old.lastIndex)
+                expectEqual(new.hardState, old.hardState)
+                expectEqual(new.base, old.base)
                 let texts = Self.texts(try machine.node.entries(new))
-                #expect(texts.count == Int(incarnation) * (Int(new.group) + 1))
-                #expect(texts.last == "\(incarnation)/\(new.lastIndex)")
+                expectEqual(texts.count, Int(incarnation) * (Int(new.group) + 1))
+                expectEqual(texts.last, "\(incarnation)/\(new.lastIndex)")
             }
         }
     }
@@ -297,13 +301,13 @@ import WriteAheadLog
             } ?? platform,
             directory: directory
         )
-        #expect(again.found.count == loopCount * groupsPerLoop)
+        expectEqual(again.found.count, loopCount * groupsPerLoop)
         for storage in again.found.values {
             try storage.finishRecovery(applied: .zero, term: .zero)
-            #expect(storage.lastIndex == LogIndex(3 * rounds))
-            #expect(storage.hardState.term == Term(rounds))
+            expectEqual(storage.lastIndex, LogIndex(3 * rounds))
+            expectEqual(storage.hardState.term, Term(rounds))
             let expected = (1...rounds).flatMap { Self.entries(3 * $0 - 2...3 * $0, term: $0) }
-            #expect(try again.entries(storage) == expected)
+            try expectEqual(again.entries(storage), expected)
         }
     }
 

@@ -1,6 +1,7 @@
 import Bytes
 import Platform
 import Raft
+import TestSupport
 import Testing
 
 @testable import RaftRuntime
@@ -27,7 +28,8 @@ import Testing
         let machine = MemoryStateMachine()
         let response = machine.apply(Self.entry(1, .set(key: "a", value: "1")))
         #expect(response.isEmpty)
-        #expect(machine.values == ["a": "1"] && machine.lastApplied == LogIndex(1))
+        expectEqual(machine.values, ["a": "1"])
+        expectEqual(machine.lastApplied, LogIndex(1))
     }
 
     @Test func apply_multiple_entries() {
@@ -37,9 +39,9 @@ import Testing
                 Self.entry(number, .set(key: "\(number % 10)", value: "\(number)"))
             )
         }
-        #expect(Self.text(machine.apply(Self.entry(101, .delete(key: "0")))) == "100")
+        expectEqual(Self.text(machine.apply(Self.entry(101, .delete(key: "0")))), "100")
         #expect(machine.values.count == 9 && machine.values["9"] == "99")
-        #expect(machine.lastApplied == LogIndex(101))
+        expectEqual(machine.lastApplied, LogIndex(101))
     }
 
     @Test func snapshot_and_restore() throws {
@@ -51,8 +53,9 @@ import Testing
         let other = MemoryStateMachine()
         _ = other.apply(Self.entry(1, .set(key: "gone", value: "v")))
         try other.restore(bytes, lastIndex: LogIndex(20), lastTerm: Term(1))
-        #expect(other.values == machine.values && other.lastApplied == LogIndex(20))
-        #expect(other.values["gone"] == nil)
+        expectEqual(other.values, machine.values)
+        expectEqual(other.lastApplied, LogIndex(20))
+        expectNil(other.values["gone"])
     }
 
     @Test func idempotent_apply() {
@@ -62,7 +65,8 @@ import Testing
         for index: UInt64 in 1...2 {
             #expect(machine.apply(Self.entry(index, .set(key: "a", value: "again"))).isEmpty)
         }
-        #expect(machine.values == ["a": "2"] && machine.lastApplied == LogIndex(2))
+        expectEqual(machine.values, ["a": "2"])
+        expectEqual(machine.lastApplied, LogIndex(2))
     }
 
     @Test func empty_state_machine() throws {
@@ -84,9 +88,13 @@ import Testing
         let replicas = try Replicas()
         let replica = try replicas.start(7, leads: false)
         let info = replica.info
-        #expect(replica.group == 7 && info.role == .follower && info.leader == nil)
-        #expect(info.term == .zero && info.commit == .zero && info.applied == .zero)
-        #expect(info.membership == Membership(voters: [ReplicaID(1)]))
+        expectEqual(replica.group, 7)
+        expectEqual(info.role, .follower)
+        expectNil(info.leader)
+        expectEqual(info.term, .zero)
+        expectEqual(info.commit, .zero)
+        expectEqual(info.applied, .zero)
+        expectEqual(info.membership, Membership(voters: [ReplicaID(1)]))
         #expect(replicas.manager.replica(7) === replica && replicas.manager.replica(8) == nil)
     }
 
@@ -113,7 +121,8 @@ import Testing
         replica.propose(Self.payload("a")) { response = $0 }
         #expect(response == nil && machine.values.isEmpty)
         replicas.machine.settle()
-        #expect(response == .success(ByteSlice()) && machine.values == ["a": "v"])
+        expectEqual(response, .success(ByteSlice()))
+        expectEqual(machine.values, ["a": "v"])
     }
 
     @Test func state_tracking() throws {
@@ -126,10 +135,14 @@ import Testing
         replica.campaign()
         replicas.machine.settle()
         let info = replica.info
-        #expect(info.role == .leader && info.term == Term(1) && info.leader == ReplicaID(1))
-        #expect(info.lastIndex == LogIndex(1) && info.commit == LogIndex(1))
-        #expect(leads == [true] && leaders == [ReplicaID(1)])
-        #expect(replica.status.peers.map(\.match) == [LogIndex(1)])
+        expectEqual(info.role, .leader)
+        expectEqual(info.term, Term(1))
+        expectEqual(info.leader, ReplicaID(1))
+        expectEqual(info.lastIndex, LogIndex(1))
+        expectEqual(info.commit, LogIndex(1))
+        expectEqual(leads, [true])
+        expectEqual(leaders, [ReplicaID(1)])
+        expectEqual(replica.status.peers.map(\.match), [LogIndex(1)])
     }
 
     @Test func tick() throws {
@@ -153,7 +166,8 @@ import Testing
             let index = try replica.propose(Self.payload("\(number)"))
             #expect(replica.info.applied < index && replica.info.lastIndex == index)
             replicas.machine.settle()
-            #expect(replica.info.applied == index && machine.lastApplied == index)
+            expectEqual(replica.info.applied, index)
+            expectEqual(machine.lastApplied, index)
         }
     }
 }

@@ -1,4 +1,5 @@
 import Raft
+import TestSupport
 import Testing
 
 @testable import RaftRuntime
@@ -21,10 +22,10 @@ import Testing
         _ = liveness.tick()
         _ = liveness.received(Self.heartbeat(9, of: 10), from: Self.peer)
         let restart = liveness.received(Self.heartbeat(1, of: 20), from: Self.peer)
-        #expect(restart?.restarted == [Self.peer])
+        expectEqual(restart?.restarted, [Self.peer])
         let late = liveness.received(Self.heartbeat(10, of: 10), from: Self.peer)
-        #expect(late == nil)
-        #expect(liveness.liveIncarnations == [Self.peer: 20])
+        expectNil(late)
+        expectEqual(liveness.liveIncarnations, [Self.peer: 20])
     }
 
     @Test func `a node is live again after a later process under its id has gone`() {
@@ -38,8 +39,8 @@ import Testing
         }
         #expect(liveness.liveIncarnations.isEmpty)
         let back = liveness.received(Self.heartbeat(8, of: 10), from: Self.peer)
-        #expect(back?.view.isResponsive(Self.peer) == true)
-        #expect(back?.restarted == [Self.peer])
-        #expect(liveness.liveIncarnations == [Self.peer: 10])
+        expectEqual(back?.view.isResponsive(Self.peer), true)
+        expectEqual(back?.restarted, [Self.peer])
+        expectEqual(liveness.liveIncarnations, [Self.peer: 10])
     }
 }

@@ -2,6 +2,7 @@ import Bytes
 import Platform
 import Raft
 import Simulator
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -21,15 +22,15 @@ import WriteAheadLog
                 return error.key
             }
         }
-        #expect(key { $0.tickMilliseconds = 0 } == "tickMilliseconds")
-        #expect(key { $0.electionTicks = 1 } == "electionTicks")
-        #expect(key { $0.heartbeatTicks = 4 } == "electionTicks")
-        #expect(key { $0.quiesceTicks = -1 } == "quiesceTicks")
-        #expect(key { $0.maxConcurrentElections = 0 } == "maxConcurrentElections")
-        #expect(key { $0.snapshotBytesPerSecond = 0 } == "snapshotBytesPerSecond")
-        #expect(key { $0.maxSnapshotsSent = 0 } == "maxSnapshotsSent")
+        expectEqual(key { $0.tickMilliseconds = 0 }, "tickMilliseconds")
+        expectEqual(key { $0.electionTicks = 1 }, "electionTicks")
+        expectEqual(key { $0.heartbeatTicks = 4 }, "electionTicks")
+        expectEqual(key { $0.quiesceTicks = -1 }, "quiesceTicks")
+        expectEqual(key { $0.maxConcurrentElections = 0 }, "maxConcurrentElections")
+        expectEqual(key { $0.snapshotBytesPerSecond = 0 }, "snapshotBytesPerSecond")
+        expectEqual(key { $0.maxSnapshotsSent = 0 }, "maxSnapshotsSent")
         let error = RaftConfigError(key: "quiesceTicks", reason: "-1 is not within 0 and 9")
-        #expect("\(error)" == "raft setting quiesceTicks: -1 is not within 0 and 9")
+        expectEqual("\(error)", "raft setting quiesceTicks: -1 is not within 0 and 9")
     }
 
     @Test func `groups of several loops share the node's heartbeats, and frames find their loop`()
@@ -45,7 +46,7 @@ import WriteAheadLog
         cluster.wire.resetCounts()
         cluster.run(1_000)
         #expect((110...126).contains(cluster.wire.frames[.liveness] ?? 0))
-        #expect(cluster.wire.frames[.messages] == nil)
+        expectNil(cluster.wire.frames[.messages])
         let dead = cluster.nodes[0]
         dead.cutPower()
         for group: UInt64 in 1...6 {
@@ -59,9 +60,9 @@ import WriteAheadLog
         try cluster.createGroup()
         try cluster.write(1, "a", "1")
         let node = try cluster.leader()
-        let storage = try #require(node.replica()?.walStorage)
+        let storage = try unwrap(node.replica()?.walStorage)
         let index = storage.lastIndex
-        let position = try #require(storage.window[index].position)
+        let position = try unwrap(storage.window[index].position)
         for _ in 0..<100 where node.wal?.oldestFile == position.file {
             try cluster.write(1, "b", String(repeating: "x", count: 20_000))
             try node.compact()
@@ -84,14 +85,14 @@ import WriteAheadLog
         let cluster = try Cluster()
         try cluster.createGroup()
         let leader = try cluster.leader()
-        let node = try #require(cluster.followers().first)
+        let node = try unwrap(cluster.followers().first)
         var strays: [UInt64] = []
         node.managers[0].onUnknownGroup = { group, _ in strays.append(group) }
         try node.on { $0?.stop() }
         try leader.on { $0?.readIndex { _ in } }
         cluster.run(200)
         #expect(!strays.isEmpty && strays.allSatisfy { $0 == 1 })
-        #expect(node.managers[0].metrics.strayMessages.current == UInt64(strays.count))
+        expectEqual(node.managers[0].metrics.strayMessages.current, UInt64(strays.count))
     }
 
     @Test(arguments: [true, false])
@@ -113,7 +114,7 @@ import WriteAheadLog
         // Long before anybody would ask again.
         _ = try cluster.leader(within: 40)
         #expect(cluster.readyLeader(1) === first)
-        #expect(first.replica()?.info.term == Term(2))
+        expectEqual(first.replica()?.info.term, Term(2))
     }
 
     @Test func `what was asked too long ago, or too much, is forgotten`() {
@@ -131,7 +132,7 @@ import WriteAheadLog
         early.keep(vote(from: 3), of: 7, now: 60)
         early.keep(vote(from: 3), of: 7, now: 70)
         #expect(early.take(8, now: 70).isEmpty)
-        #expect(early.take(7, now: 101).map(\.from) == [ReplicaID(3)])
+        expectEqual(early.take(7, now: 101).map(\.from), [ReplicaID(3)])
         #expect(early.take(7, now: 101).isEmpty)
         for group in 0..<10_000 { early.keep(vote(from: 2), of: UInt64(group), now: 200) }
         #expect(early.take(1, now: 200).isEmpty && early.take(9_999, now: 200).count == 1)
@@ -157,8 +158,8 @@ import WriteAheadLog
         try cluster.createGroup(on: voters)
         let leader = try cluster.leader()
         for value in 0..<5 { try cluster.write(1, "a", "\(value)") }
-        let node = try #require(cluster.followers().first)
-        let before = try #require(node.replica()?.info)
+        let node = try unwrap(cluster.followers().first)
+        let before = try unwrap(node.replica()?.info)
         node.cutPower()
         node.loseEndOfLog()
         try node.start()
@@ -167,15 +168,15 @@ import WriteAheadLog
         leader.cutPower()
         #expect(!cluster.run(20_000) { cluster.readyLeader() != nil })
         // Of two the other has everything, and needs its vote.
-        let abstention = try #require(try node.on { $0?.storage.abstention })
-        #expect(abstention.votesFor == (voters == 3 ? nil : leader.id))
+        let abstention = try unwrap(try node.on { $0?.storage.abstention })
+        expectEqual(abstention.votesFor, (voters == 3 ? nil : leader.id))
         try node.restart()
         #expect(!cluster.run(20_000) { cluster.readyLeader() != nil })
         try leader.start()
         #expect(cluster.run(20_000) { cluster.isWhole() })
         #expect(node.values() == ["a": "4"] && node.failures.isEmpty)
         #expect(try node.on { $0?.storage.abstention == nil })
-        #expect(try #require(node.replica()?.info.term) > before.term)
+        #expect(try unwrap(node.replica()?.info.term) > before.term)
         try cluster.write(1, "a", "5")
     }
 
@@ -204,9 +205,9 @@ import WriteAheadLog
             replica?.step(heartbeat)
             return replica?.storage.abstention?.until
         }
-        #expect(until == (isForGood ? .unreachable : Term(41)))
-        #expect(node.replica()?.info.term == (isForGood ? Term(25) : Term(41)))
-        #expect(node.lostEnds.isEmpty == isForGood)
+        expectEqual(until, (isForGood ? .unreachable : Term(41)))
+        expectEqual(node.replica()?.info.term, (isForGood ? Term(25) : Term(41)))
+        expectEqual(node.lostEnds.isEmpty, isForGood)
     }
 
     @Test func `what was on its way to who was here before is no loss of who joins`() throws {
@@ -222,7 +223,7 @@ import WriteAheadLog
         try node.on { $0?.step(heartbeat) }
         #expect(node.lostEnds.isEmpty)
         #expect(try node.on { $0?.storage.abstention == nil })
-        #expect(node.replica()?.info.term == Term(20))
+        expectEqual(node.replica()?.info.term, Term(20))
     }
 
     @Test func `messages that make no sense are counted and change nothing`() throws {
@@ -246,8 +247,9 @@ import WriteAheadLog
             }
         }
         #expect((leader.replica()?.messenger.refusedMessages ?? 0) >= 3)
-        #expect(leader.replica()?.info.lastIndex == before?.lastIndex)
-        #expect(leader.replica()?.info.term == before?.term && leader.replica()?.hasFailed == false)
+        expectEqual(leader.replica()?.info.lastIndex, before?.lastIndex)
+        expectEqual(leader.replica()?.info.term, before?.term)
+        expectEqual(leader.replica()?.hasFailed, false)
     }
 
     @Test func `no more snapshots travel at the same time than are allowed`() throws {
@@ -270,7 +272,7 @@ import WriteAheadLog
         try away.start()
         let groups: ClosedRange<UInt64> = 1...4
         #expect(cluster.run(30_000) { groups.allSatisfy { cluster.isWhole($0) } })
-        #expect(away.managers[0].metrics.snapshotsReceived.current == 4)
+        expectEqual(away.managers[0].metrics.snapshotsReceived.current, 4)
         #expect(cluster.wire.snapshotBytes < 4 * 5_500)
     }
 
@@ -283,7 +285,7 @@ import WriteAheadLog
         let cluster = try Cluster(config: config)
         try cluster.createGroup()
         let leader = try cluster.leader()
-        let away = try #require(cluster.followers().first)
+        let away = try unwrap(cluster.followers().first)
         away.cutPower()
         try cluster.write(1, "a", "value")
         try leader.compact()
@@ -309,8 +311,8 @@ import WriteAheadLog
         try cluster.createGroup()
         let leader = try cluster.leader()
         #expect(cluster.run(2_000) { cluster.isWhole() })
-        let follower = try #require(cluster.followers().first)
-        let info = try #require(follower.replica()?.info)
+        let follower = try unwrap(cluster.followers().first)
+        let info = try unwrap(follower.replica()?.info)
         let metadata = SnapshotMetadata(
             index: info.commit + 1,
             term: info.term,
@@ -336,16 +338,16 @@ import WriteAheadLog
         func delay(_ bytes: Int, now: Int64) -> Int64 {
             limits.delay(of: limits.reserve(bytes, now: now), now: now)
         }
-        #expect(delay(500_000, now: 0) == 0)
-        #expect(delay(500_000, now: 0) == .milliseconds(500))
-        #expect(delay(1, now: .milliseconds(400)) == .milliseconds(600))
-        #expect(delay(3_000_000, now: .seconds(5)) == 0)
+        expectEqual(delay(500_000, now: 0), 0)
+        expectEqual(delay(500_000, now: 0), .milliseconds(500))
+        expectEqual(delay(1, now: .milliseconds(400)), .milliseconds(600))
+        expectEqual(delay(3_000_000, now: .seconds(5)), 0)
         // What the logs grow by goes on top of the rate, but is not saved up.
         limits.logsGrew(by: 2_000_000, now: .seconds(5))
-        #expect(delay(0, now: .seconds(5)) == .seconds(1))
+        expectEqual(delay(0, now: .seconds(5)), .seconds(1))
         limits.logsGrew(by: 50_000_000, now: .seconds(6))
-        #expect(delay(1_000_000, now: .seconds(8)) == 0)
-        #expect(delay(0, now: .seconds(8)) == .seconds(1))
+        expectEqual(delay(1_000_000, now: .seconds(8)), 0)
+        expectEqual(delay(0, now: .seconds(8)), .seconds(1))
         #expect(limits.takeSending() && limits.takeSending() && !limits.takeSending())
         limits.giveSending()
         #expect(limits.takeSending())
@@ -355,15 +357,15 @@ import WriteAheadLog
         let cluster = try Cluster()
         try cluster.createGroup()
         let leader = try cluster.leader()
-        let gone = try #require(cluster.followers().first)
+        let gone = try unwrap(cluster.followers().first)
         let change = ConfigurationChange([.init(.removeReplica, gone.id)])
         try leader.on { try $0?.proposeChange(change) }
         #expect(cluster.run(2_000) { leader.replica()?.info.membership.voters.count == 2 })
-        let term = try #require(gone.replica()?.info.term)
+        let term = try unwrap(gone.replica()?.info.term)
         try gone.on { $0?.remove() }
         cluster.run(100)
-        let kept = try #require(gone.managers[0].takeRemoved(1))
+        let kept = try unwrap(gone.managers[0].takeRemoved(1))
         #expect(kept.isRemoved && kept.hardState.term == term && kept.lastIndex == .zero)
-        #expect(gone.replica() == nil)
+        expectNil(gone.replica())
     }
 }

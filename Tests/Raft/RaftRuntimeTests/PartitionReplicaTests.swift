@@ -1,6 +1,7 @@
 import Bytes
 import Platform
 import Raft
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -34,20 +35,21 @@ import WriteAheadLog
         let index = try replica.propose(set("a"))
         for _ in 0..<10 { machine.loop.turn() }
         #expect(state.values.isEmpty && replica.info.commit < index)
-        #expect(replicas.metrics.fdatasyncs.current == syncs)
+        expectEqual(replicas.metrics.fdatasyncs.current, syncs)
         #expect(machine.writing.run())
-        #expect(replicas.metrics.fdatasyncs.current == syncs + 1)
+        expectEqual(replicas.metrics.fdatasyncs.current, syncs + 1)
         #expect(state.values.isEmpty)
         machine.loop.turn()
-        #expect(state.values == ["a": "v"])
-        #expect(replica.info.commit == index && replica.info.applied == index)
+        expectEqual(state.values, ["a": "v"])
+        expectEqual(replica.info.commit, index)
+        expectEqual(replica.info.applied, index)
     }
 
     @Test func `leading begins once the term's own entry is applied`() throws {
         let replica = try replicas.start(5, leads: false)
         var reported: [String] = []
         replica.script.onLeadership = { reported.append("\($0) \($1)") }
-        #expect(error { try replica.propose(set("a")) } == .notLeader(leader: nil))
+        expectEqual(error { try replica.propose(set("a")) }, .notLeader(leader: nil))
         replica.campaign()
         machine.loop.turn()
         #expect(reported.isEmpty && !replica.info.isLeader)
@@ -59,7 +61,8 @@ import WriteAheadLog
         #expect(reported == ["true 1"] && replica.isReadyLeader)
         let info = replica.info
         #expect(info.isLeader && info.term == Term(1) && info.leader == ReplicaID(1))
-        #expect(info.applied == LogIndex(1) && info.commit == LogIndex(1))
+        expectEqual(info.applied, LogIndex(1))
+        expectEqual(info.commit, LogIndex(1))
     }
 
     @Test func `whatever is proposed in a turn goes into one write`() throws {
@@ -69,9 +72,9 @@ import WriteAheadLog
         var indices: [LogIndex] = []
         for number in 0..<100 { indices.append(try replica.propose(set("\(number)"))) }
         machine.settle()
-        #expect(indices == (0..<100).map { indices[0] + $0 })
-        #expect(state.values.count == 100)
-        #expect(replicas.metrics.batches.current == batches + 1)
+        expectEqual(indices, (0..<100).map { indices[0] + $0 })
+        expectEqual(state.values.count, 100)
+        expectEqual(replicas.metrics.batches.current, batches + 1)
     }
 
     @Test func `what is proposed while a write is under way goes into the next`() throws {
@@ -83,7 +86,7 @@ import WriteAheadLog
         machine.loop.turn()
         #expect(state.values.isEmpty)
         machine.settle()
-        #expect(state.values.keys.sorted() == ["a", "b"])
+        expectEqual(state.values.keys.sorted(), ["a", "b"])
     }
 
     @Test func `a turn in which nothing happened writes nothing`() throws {
@@ -93,7 +96,7 @@ import WriteAheadLog
             replica.tick()
             machine.settle()
         }
-        #expect(replicas.metrics.batches.current == batches)
+        expectEqual(replicas.metrics.batches.current, batches)
     }
 
     @Test func `the owner is notified once per turn of what was applied`() throws {
@@ -102,7 +105,7 @@ import WriteAheadLog
         replica.script.onApplied = { applied.append(replica.info.applied) }
         for _ in 0..<10 { try replica.propose(set("a")) }
         machine.settle()
-        #expect(applied == [LogIndex(11)])
+        expectEqual(applied, [LogIndex(11)])
     }
 
     // MARK: After a restart
@@ -114,10 +117,11 @@ import WriteAheadLog
         try replicas.restart()
         let state = MemoryStateMachine()
         let again = try replicas.start(5, state)
-        #expect(state.values.count == 50 && again.info.term == Term(2))
+        expectEqual(state.values.count, 50)
+        expectEqual(again.info.term, Term(2))
         try again.propose(set("0", "of the second"))
         machine.settle()
-        #expect(state.values["0"] == "of the second")
+        expectEqual(state.values["0"], "of the second")
     }
 
     @Test func `what was only proposed may be gone, and nothing is half there`() throws {
@@ -129,7 +133,7 @@ import WriteAheadLog
         try replicas.restart()
         let state = MemoryStateMachine()
         _ = try replicas.start(5, state)
-        #expect(state.values == ["a": "v"])
+        expectEqual(state.values, ["a": "v"])
     }
 
     @Test func `a restart goes on where the state machine is`() throws {
@@ -142,15 +146,15 @@ import WriteAheadLog
         let restored = MemoryStateMachine()
         try restored.restore(snapshot, lastIndex: LogIndex(6), lastTerm: Term(1))
         let again = try replicas.start(5, restored, appliedTerm: 1)
-        #expect(restored.values == state.values)
-        #expect(again.storage.firstIndex == LogIndex(7))
+        expectEqual(restored.values, state.values)
+        expectEqual(again.storage.firstIndex, LogIndex(7))
     }
 
     @Test func `a vote is remembered: terms only grow over restarts`() throws {
         _ = try replicas.start(5)
         for term: UInt64 in 2...4 {
             try replicas.restart()
-            #expect(try replicas.start(5).info.term == Term(term))
+            try expectEqual(replicas.start(5).info.term, Term(term))
         }
     }
 
@@ -169,7 +173,7 @@ import WriteAheadLog
         replicas.manager.memory = nil
         machine.loop.fireTimers()
         machine.settle()
-        #expect(state.values == ["a": "v"])
+        expectEqual(state.values, ["a": "v"])
     }
 
     // MARK: Ends
@@ -186,7 +190,7 @@ import WriteAheadLog
         replicas.files.syncFails = false
         machine.settle()
         #expect(state.values.isEmpty && reported == ["leads: false", "failed"])
-        #expect(error { try replica.propose(set("b")) } == .storageFailed)
+        expectEqual(error { try replica.propose(set("b")) }, .storageFailed)
         machine.settle()
         #expect(replicas.wal.isPoisoned && state.values.isEmpty)
     }
@@ -199,7 +203,7 @@ import WriteAheadLog
         replica.stop()
         machine.settle()
         #expect(state.values.isEmpty && replicas.manager.replica(5) == nil)
-        #expect(error { try replica.propose(set("b")) } == .stopped)
+        expectEqual(error { try replica.propose(set("b")) }, .stopped)
     }
 
     @Test(.timeLimit(.minutes(10)))
@@ -249,7 +253,7 @@ import WriteAheadLog
             replica.stop()
             return responses
         }.value
-        #expect(responses == [""] + (0..<19).map { "\($0)" })
+        expectEqual(responses, [""] + (0..<19).map { "\($0)" })
         try await wal.close()
     }
 }

@@ -2,6 +2,7 @@ import Bytes
 import Platform
 import Raft
 import Simulator
+import TestSupport
 import Testing
 
 @testable import RaftRuntime
@@ -27,8 +28,8 @@ import Testing
         milliseconds: Int64 = 1_000
     ) throws -> Asked {
         let asked = Asked()
-        let calls = try #require(node.calls)
-        let home = try #require(node.platform?.loops[loop])
+        let calls = try unwrap(node.calls)
+        let home = try unwrap(node.platform?.loops[loop])
         let id = peer.id
         Task(executorPreference: home) {
             do throws(PeerCallError) {
@@ -86,7 +87,7 @@ import Testing
         }
         #expect(cluster.run(900) { asked.allSatisfy { $0.0.result != nil } })
         for (call, expected) in asked {
-            #expect(call.result == .success(expected))
+            expectEqual(call.result, .success(expected))
             #expect(call.isOnItsLoop)
         }
     }
@@ -95,14 +96,14 @@ import Testing
         let (cluster, one, two) = try Self.pair()
         let early = try Self.ask(two, from: one)
         #expect(cluster.run(500) { early.result != nil })
-        #expect(early.result == .failure(.refused))
+        expectEqual(early.result, .failure(.refused))
         Self.serve(two)
         cluster.run(10)
         let unknown = try Self.ask(two, from: one, operation: 200)
         let known = try Self.ask(two, from: one)
         #expect(cluster.run(500) { unknown.result != nil && known.result != nil })
-        #expect(unknown.result == .failure(.refused))
-        #expect(known.result == .success(ByteSlice([7, 1] + Array("question".utf8))))
+        expectEqual(unknown.result, .failure(.refused))
+        expectEqual(known.result, .success(ByteSlice([7, 1] + Array("question".utf8))))
     }
 
     @Test func `a lost request and a lost response time out`() throws {
@@ -114,10 +115,10 @@ import Testing
             let begun = cluster.simulation.clock.now
             let asked = try Self.ask(two, from: one, milliseconds: 700)
             #expect(cluster.run(5_000) { asked.result != nil })
-            #expect(asked.result == .failure(.timedOut))
+            expectEqual(asked.result, .failure(.timedOut))
             let waited = cluster.simulation.clock.now - begun
             #expect(waited >= .milliseconds(700) && waited < .milliseconds(800), "\(waited)")
-            #expect(seen.calls.count == arrived)
+            expectEqual(seen.calls.count, arrived)
             cluster.wire.heal()
         }
     }
@@ -126,7 +127,7 @@ import Testing
         let (cluster, one, two) = try Self.pair()
         let asked = try Self.ask(two, from: one, milliseconds: -5)
         #expect(cluster.run(100) { asked.result != nil })
-        #expect(asked.result == .failure(.timedOut))
+        expectEqual(asked.result, .failure(.timedOut))
     }
 
     @Test(arguments: 1...5)
@@ -141,11 +142,11 @@ import Testing
             try Self.ask(two, from: one, ByteSlice([UInt8(number)]), milliseconds: 2_500)
         }
         cluster.run(20_000)
-        #expect(seen.calls.count == 200)
+        expectEqual(seen.calls.count, 200)
         var late = 0
         for (number, call) in asked.enumerated() {
             if call.result == .failure(.timedOut) { late += 1; continue }
-            #expect(call.result == .success(ByteSlice([7, 1, UInt8(number)])))
+            expectEqual(call.result, .success(ByteSlice([7, 1, UInt8(number)])))
         }
         #expect(late > 5 && late < 95, "\(late)")
     }
@@ -162,11 +163,12 @@ import Testing
         let gone = try Self.ask(nodes[1], from: nodes[0])
         let there = try Self.ask(nodes[2], from: nodes[0])
         cluster.run(100)
-        #expect(gone.result == nil && there.result == nil)
+        expectNil(gone.result)
+        expectNil(there.result)
         nodes[0].dispatcher?.peerIsUnreachable(nodes[1].id)
         #expect(cluster.run(100) { gone.result != nil })
-        #expect(gone.result == .failure(.unreachable))
-        #expect(there.result == nil)
+        expectEqual(gone.result, .failure(.unreachable))
+        expectNil(there.result)
         #expect(cluster.run(1_000) { there.result == .failure(.timedOut) })
     }
 
@@ -178,14 +180,14 @@ import Testing
         cluster.run(1_000)
         let before = try Self.ask(two, from: one, milliseconds: 60_000)
         cluster.run(500)
-        #expect(before.result == nil)
+        expectNil(before.result)
         try two.restart()
         Self.serve(two)
         #expect(cluster.run(2_000) { before.result != nil })
-        #expect(before.result == .failure(.unreachable))
+        expectEqual(before.result, .failure(.unreachable))
         let after = try Self.ask(two, from: one)
         #expect(cluster.run(500) { after.result != nil })
-        #expect(after.result == .success(ByteSlice([7, 1] + Array("question".utf8))))
+        expectEqual(after.result, .success(ByteSlice([7, 1] + Array("question".utf8))))
     }
 
     @Test func `more calls than may wait are turned away, each peer by itself`() throws {
@@ -199,8 +201,8 @@ import Testing
         let asked = try (0..<8).map { _ in try Self.ask(two, from: one) }
         let other = try Self.ask(three, from: one)
         cluster.run(500)
-        #expect(asked.count { $0.result == nil } == 5)
-        #expect(asked.count { $0.result == .failure(.overloaded) } == 3)
+        expectEqual(asked.count { $0.result == nil }, 5)
+        expectEqual(asked.count { $0.result == .failure(.overloaded) }, 3)
         #expect((try other.result?.get()) != nil)
         #expect(cluster.run(2_000) { asked.allSatisfy { $0.result != nil } })
         // Their places are free again.
@@ -221,14 +223,15 @@ import Testing
         let asked = try (0..<6).map { _ in try Self.ask(two, from: one, milliseconds: 9_000) }
         let other = try Self.ask(two, from: three, milliseconds: 9_000)
         cluster.run(500)
-        #expect(asked.count { $0.result == .failure(.refused) } == 2)
-        #expect(held.waiting.count == 5 && other.result == nil)
+        expectEqual(asked.count { $0.result == .failure(.refused) }, 2)
+        expectEqual(held.waiting.count, 5)
+        expectNil(other.result)
         held.open()
         #expect(cluster.run(500) { asked.allSatisfy { $0.result != nil } && other.result != nil })
-        #expect(asked.count { $0.result == .success(ByteSlice("held")) } == 4)
+        expectEqual(asked.count { $0.result == .success(ByteSlice("held")) }, 4)
         let again = try Self.ask(two, from: one)
         cluster.run(500)
-        #expect(again.result == nil)
+        expectNil(again.result)
         held.open()
         #expect(cluster.run(500) { again.result == .success(ByteSlice("held")) })
     }
@@ -259,10 +262,10 @@ import Testing
         let slowResponse = try Self.ask(two, from: one, ByteSlice([UInt8](repeating: 0, count: 9)))
         let fits = try Self.ask(two, from: one, ByteSlice([UInt8](repeating: 0, count: 8)))
         #expect(cluster.run(2_000) { slowResponse.result != nil })
-        #expect(long.result == .failure(.tooLarge(bytes: 11, limit: 10)))
-        #expect(slowResponse.result == .failure(.timedOut))
-        #expect((try fits.result?.get())?.count == 10)
-        #expect(seen.calls.count == 2)
+        expectEqual(long.result, .failure(.tooLarge(bytes: 11, limit: 10)))
+        expectEqual(slowResponse.result, .failure(.timedOut))
+        expectEqual((try fits.result?.get())?.count, 10)
+        expectEqual(seen.calls.count, 2)
     }
 
     @Test func `a node that stops ends what waits and refuses the others`() throws {
@@ -277,8 +280,8 @@ import Testing
         let late = try Self.ask(two, from: one)
         let ofOther = try Self.ask(one, from: two)
         #expect(cluster.run(100) { late.result != nil && ofOther.result != nil })
-        #expect(late.result == .failure(.unreachable))
-        #expect(ofOther.result == .failure(.refused))
+        expectEqual(late.result, .failure(.unreachable))
+        expectEqual(ofOther.result, .failure(.refused))
     }
 
     @Test func `a response for another peer or an earlier incarnation is dropped`() throws {
@@ -295,12 +298,12 @@ import Testing
         #expect(cluster.run(1_000) { seen.calls.count == 2 })
         let (old, new) = (seen.calls[0].id, seen.calls[1].id)
         #expect(old &- new > 1 << 32 && new &- old > 1 << 32, "\(old), \(new)")
-        let dispatcher = try #require(one.dispatcher)
+        let dispatcher = try unwrap(one.dispatcher)
         let response = { PeerResponse(id: $0, isRefused: false, payload: ByteSlice($1 as String)) }
         dispatcher.received(.response(response(old, "of an earlier boot")), from: two.id)
         dispatcher.received(.response(response(new, "of another peer")), from: ReplicaID(3))
         cluster.run(500)
-        #expect(second.result == nil)
+        expectNil(second.result)
         dispatcher.received(.response(response(new, "right")), from: two.id)
         #expect(cluster.run(500) { second.result == .success(ByteSlice("right")) })
     }

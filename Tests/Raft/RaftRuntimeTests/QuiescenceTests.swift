@@ -2,6 +2,7 @@ import Bytes
 import Platform
 import Raft
 import Simulator
+import TestSupport
 import Testing
 
 @testable import RaftRuntime
@@ -49,10 +50,10 @@ import Testing
         let (cluster, _) = try quiescedCluster()
         cluster.wire.resetCounts()
         cluster.run(10_000)
-        #expect(cluster.wire.groupMessages == 0)
-        #expect(cluster.wire.frames[.messages] == nil)
+        expectEqual(cluster.wire.groupMessages, 0)
+        expectNil(cluster.wire.frames[.messages])
         // 200 ticks, three nodes, two peers each.
-        let heartbeats = try #require(cluster.wire.frames[.liveness])
+        let heartbeats = try unwrap(cluster.wire.frames[.liveness])
         #expect((1_150...1_206).contains(heartbeats))
         #expect(isQuiesced(cluster))
         // And everything works as before.
@@ -72,7 +73,7 @@ import Testing
         cluster.wire.resetCounts()
         cluster.run(5_000)
         // 100 ticks, two followers, a heartbeat and its response.
-        let frames = try #require(cluster.wire.frames[.messages])
+        let frames = try unwrap(cluster.wire.frames[.messages])
         #expect(cluster.wire.groupMessages > 95 * 4 * Self.groups.count)
         #expect(frames < 110 * 4)
     }
@@ -92,7 +93,7 @@ import Testing
             let leader = try cluster.leader()
             #expect(cluster.run(5_000) { lost == 3 && self.isQuiesced(cluster) })
             #expect(cluster.readyLeader() === leader)
-            #expect(leader.replica()?.info.term == cluster.nodes[1].replica()?.info.term)
+            expectEqual(leader.replica()?.info.term, cluster.nodes[1].replica()?.info.term)
         }
     }
 
@@ -146,7 +147,7 @@ import Testing
         }
         for group in Self.groups { try leader.on(group) { $0?.stop() } }
         expectLeaders(cluster, within: 3_000) { $0 !== leader }
-        #expect(lost == 2 * Self.groups.count)
+        expectEqual(lost, 2 * Self.groups.count)
     }
 
     @Test func `a group that is deleted is handed over to nobody`() throws {
@@ -158,7 +159,7 @@ import Testing
         }
         for group in Self.groups { try leader.on(group) { $0?.stop(handsOver: false) } }
         cluster.run(3_000)
-        #expect(sent == 0)
+        expectEqual(sent, 0)
     }
 
     @Test func `silence survives a dead follower, which catches up when it is back`() throws {
@@ -172,7 +173,7 @@ import Testing
         #expect(cluster.readyLeader() === leader)
         try dead.start()
         #expect(cluster.run(5_000) { Self.groups.allSatisfy { cluster.isWhole($0) } })
-        for group in Self.groups { #expect(dead.values(group) == ["a": "1", "b": "2"]) }
+        for group in Self.groups { expectEqual(dead.values(group), ["a": "1", "b": "2"]) }
         try expectSilence(cluster)
     }
 
@@ -213,11 +214,11 @@ import Testing
         cluster.wire.cut(leader.id, cluster.nodes[1].id)
         cluster.wire.cut(cluster.nodes[1].id, leader.id)
         cluster.run(5_000)
-        #expect(Self.groups.map { leader.replica($0)?.info.term } == terms)
-        for group in Self.groups { #expect(leader.replica(group)?.isReadyLeader == true) }
+        expectEqual(Self.groups.map { leader.replica($0)?.info.term }, terms)
+        for group in Self.groups { expectEqual(leader.replica(group)?.isReadyLeader, true) }
         cluster.wire.heal()
         #expect(cluster.run(5_000) { Self.groups.allSatisfy { cluster.isWhole($0) } })
-        #expect(Self.groups.map { leader.replica($0)?.info.term } == terms)
+        expectEqual(Self.groups.map { leader.replica($0)?.info.term }, terms)
         try expectSilence(cluster)
     }
 
@@ -226,7 +227,7 @@ import Testing
         let terms = Self.groups.map { leader.replica($0)?.info.term }
         try cluster.nodes[1].restart()
         #expect(cluster.run(5_000) { Self.groups.allSatisfy { cluster.isWhole($0) } })
-        #expect(Self.groups.map { leader.replica($0)?.info.term } == terms)
+        expectEqual(Self.groups.map { leader.replica($0)?.info.term }, terms)
         try expectSilence(cluster)
     }
 
@@ -263,7 +264,7 @@ import Testing
             }
         }
         cluster.run(200)
-        for node in cluster.followers() { #expect(node.managers[0].activeCount == 1) }
+        for node in cluster.followers() { expectEqual(node.managers[0].activeCount, 1) }
     }
 
     @Test func `a thousand groups elect anew in three seconds, few at a time`() throws {

@@ -1,6 +1,7 @@
 import Bytes
 import Platform
 import Raft
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -27,9 +28,9 @@ import WriteAheadLog
         )
         for group in groups { for key in ["a", "b"] { try group.propose(set(key)) } }
         machine.settle()
-        #expect(replicas.metrics.batches.current == batches + 1)
-        #expect(replicas.metrics.fdatasyncs.current == syncs + 1)
-        for state in states { #expect(state.values.count == 2) }
+        expectEqual(replicas.metrics.batches.current, batches + 1)
+        expectEqual(replicas.metrics.fdatasyncs.current, syncs + 1)
+        for state in states { expectEqual(state.values.count, 2) }
     }
 
     @Test func `a replica that its delegate owns is freed with the manager`() throws {
@@ -78,7 +79,7 @@ import WriteAheadLog
         // The second is on its way to the log without another turn.
         #expect(machine.writing.run())
         machine.loop.turn()
-        #expect(state.values.keys.sorted() == ["a", "b"])
+        expectEqual(state.values.keys.sorted(), ["a", "b"])
     }
 
     @Test func `files are let go once the groups in them have moved on`() throws {
@@ -90,14 +91,14 @@ import WriteAheadLog
             try busy.propose(set("\(number)", bytes: 2_000))
             machine.settle()
         }
-        #expect(idle.walStorage?.oldestFile == 1)
+        expectEqual(idle.walStorage?.oldestFile, 1)
         let wanted: UInt64 = 3
         var needed: [UInt64] = []
         idle.script.onReleaseWanted = { idle.truncatePrefix(through: idle.info.applied) }
         busy.script.onReleaseWanted = { busy.truncatePrefix(through: busy.info.applied) }
         replicas.manager.reclaim(below: wanted) { needed.append($0) }
         machine.settle()
-        #expect(needed.last == wanted)
+        expectEqual(needed.last, wanted)
         replicas.wal.release(before: wanted)
         machine.settle()
         #expect(replicas.wal.oldestFile >= wanted)
@@ -107,7 +108,8 @@ import WriteAheadLog
         let held = MemoryStateMachine()
         try held.restore(ByteSlice([0, 0, 0, 0]), lastIndex: LogIndex(1), lastTerm: Term(1))
         let again = try replicas.start(2, held, appliedTerm: 1, leads: false)
-        #expect(again.info.term == Term(1) && again.storage.lastIndex == LogIndex(1))
+        expectEqual(again.info.term, Term(1))
+        expectEqual(again.storage.lastIndex, LogIndex(1))
     }
 
     @Test func `a file is reported as needed until its last group has left it`() throws {
@@ -117,10 +119,10 @@ import WriteAheadLog
         var needed: [UInt64] = []
         replicas.manager.reclaim(below: 2) { needed.append($0) }
         machine.settle()
-        #expect(needed == [1])
+        expectEqual(needed, [1])
         replica.stop()
         machine.settle()
-        #expect(needed == [1, 2])
+        expectEqual(needed, [1, 2])
     }
 
     @Test func `an entry that nobody is there to commit does not keep files`() throws {
@@ -156,19 +158,19 @@ import WriteAheadLog
         }
         busy.script.onReleaseWanted = { busy.truncatePrefix(through: busy.info.applied) }
         let wanted: UInt64 = 3
-        #expect(try #require(stuck.walStorage).oldestFile < wanted)
+        #expect(try unwrap(stuck.walStorage).oldestFile < wanted)
         var needed: [UInt64] = []
         replicas.manager.reclaim(below: wanted) { needed.append($0) }
         machine.settle()
-        #expect(needed.last == wanted)
+        expectEqual(needed.last, wanted)
         replicas.wal.release(before: wanted)
         machine.settle()
         #expect(replicas.wal.oldestFile >= wanted)
 
         try replicas.restart()
         let again = try replicas.start(1, leads: false)
-        #expect(again.info.term == Term(4))
-        #expect(try again.storage.term(at: LogIndex(1)) == Term(4))
+        expectEqual(again.info.term, Term(4))
+        try expectEqual(again.storage.term(at: LogIndex(1)), Term(4))
     }
 
     @Test func `a replica must be a member of its group`() throws {

@@ -1,6 +1,7 @@
 import Bytes
 import Platform
 import Raft
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -30,7 +31,7 @@ import WriteAheadLog
             machine.settle()
             stalls.append(reclaimer.status.stalledFor)
         }
-        #expect(stalls == [0, .seconds(7)])
-        #expect(replicas.wal.oldestFile == 1)
+        expectEqual(stalls, [0, .seconds(7)])
+        expectEqual(replicas.wal.oldestFile, 1)
     }
 }

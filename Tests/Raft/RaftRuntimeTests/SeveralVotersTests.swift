@@ -1,5 +1,6 @@
 import Bytes
 import Raft
+import TestSupport
 import Testing
 
 @testable import RaftRuntime
@@ -130,7 +131,7 @@ import Testing
             isNew: false
         )
         try recovered.finishRecovery(applied: LogIndex(13), term: Term(5))
-        #expect(recovered.base.membership.learners == [ReplicaID(4)])
+        expectEqual(recovered.base.membership.learners, [ReplicaID(4)])
     }
 
     @Test func `a change of membership is not forgotten where entries after its record are freed`()
@@ -143,10 +144,10 @@ import Testing
         written.take(from: storage)
         // Nothing changed since what was just written down.
         storage.truncatePrefix(through: LogIndex(7))
-        #expect(storage.oldestFile == 8)
+        expectEqual(storage.oldestFile, 8)
         written.items.removeFirst(7)
         let recovered = try written.storage(applied: LogIndex(7), term: Term(1))
-        #expect(recovered.base.membership.learners == [ReplicaID(4)])
+        expectEqual(recovered.base.membership.learners, [ReplicaID(4)])
     }
 
     @Test func `a snapshot replaces the log, and nothing that conflicts with it comes back`() throws
@@ -159,15 +160,17 @@ import Testing
             membership: Membership(voters: [1, 2].map { ReplicaID($0) })
         )
         storage.reset(to: snapshot)
-        #expect(storage.firstIndex == LogIndex(11) && storage.lastIndex == LogIndex(10))
-        #expect(storage.hardState.commit == LogIndex(10))
+        expectEqual(storage.firstIndex, LogIndex(11))
+        expectEqual(storage.lastIndex, LogIndex(10))
+        expectEqual(storage.hardState.commit, LogIndex(10))
         written.take(from: storage)
         let again = try written.storage(applied: LogIndex(10), term: Term(5))
-        #expect(again.lastIndex == LogIndex(10) && again.base == snapshot)
+        expectEqual(again.lastIndex, LogIndex(10))
+        expectEqual(again.base, snapshot)
         append(11...12, term: 5)
         let third = try written.storage(applied: LogIndex(10), term: Term(5))
-        #expect(third.lastIndex == LogIndex(12))
-        #expect(try third.term(at: LogIndex(10)) == Term(5))
+        expectEqual(third.lastIndex, LogIndex(12))
+        try expectEqual(third.term(at: LogIndex(10)), Term(5))
     }
 
     @Test func `until a snapshot is durable, what came before it is kept`() {
@@ -175,13 +178,13 @@ import Testing
         append(1...3, term: 1)
         storage.stageState()
         written.take(from: storage)
-        #expect(storage.oldestFile == 2)
+        expectEqual(storage.oldestFile, 2)
         storage.reset(
             to: SnapshotMetadata(index: LogIndex(9), term: Term(1), membership: Self.membership)
         )
-        #expect(storage.oldestFile == 2)
+        expectEqual(storage.oldestFile, 2)
         written.take(from: storage)
-        #expect(storage.oldestFile == 6)
+        expectEqual(storage.oldestFile, 6)
     }
 
     @Test func `a state machine with a snapshot the log contradicts has the log begin after it`()
@@ -189,7 +192,8 @@ import Testing
     {
         append(1...20, term: 3)
         let again = try written.storage(applied: LogIndex(10), term: Term(5))
-        #expect(again.firstIndex == LogIndex(11) && again.lastIndex == LogIndex(10))
+        expectEqual(again.firstIndex, LogIndex(11))
+        expectEqual(again.lastIndex, LogIndex(10))
     }
 
     // MARK: Membership
@@ -203,14 +207,14 @@ import Testing
         storage.truncatePrefix(through: LogIndex(3))
         #expect(storage.base.membership.learners.isEmpty)
         storage.truncatePrefix(through: LogIndex(5))
-        #expect(storage.base.membership.learners == [ReplicaID(4)])
+        expectEqual(storage.base.membership.learners, [ReplicaID(4)])
         // Written at once: the file of the change may go from now on.
         #expect(storage.hasPending && storage.oldestFile == 1)
         written.take(from: storage)
         let again = try written.storage(applied: LogIndex(5), term: Term(1))
-        #expect(again.base.membership.learners == [ReplicaID(4)])
+        expectEqual(again.base.membership.learners, [ReplicaID(4)])
         let later = try written.storage(applied: LogIndex(7), term: Term(1))
-        #expect(later.base.membership.learners == [ReplicaID(4), ReplicaID(5)])
+        expectEqual(later.base.membership.learners, [ReplicaID(4), ReplicaID(5)])
     }
 
     @Test func `a change that was cut off is not carried out`() throws {
@@ -218,9 +222,9 @@ import Testing
         change(4, term: 1, adds: 4)
         append(4...5, term: 2)
         storage.truncatePrefix(through: LogIndex(5))
-        #expect(storage.base.membership == Self.membership)
+        expectEqual(storage.base.membership, Self.membership)
         let again = try written.storage(applied: LogIndex(5), term: Term(2))
-        #expect(again.base.membership == Self.membership)
+        expectEqual(again.base.membership, Self.membership)
     }
 
     @Test func `what may rest goes along with what is staged next`() throws {
@@ -229,18 +233,18 @@ import Testing
         storage.deferPending()
         var records: [WALRecord] = []
         #expect(!storage.hasPending && storage.takePending(into: &records) == 0)
-        #expect(storage.oldestFile == .max, "it keeps no file")
+        expectEqual(storage.oldestFile, .max, "it keeps no file")
         storage.setHardState(HardState(term: Term(2), vote: ReplicaID(1), commit: LogIndex(1)))
         #expect(storage.hasPending && storage.takePending(into: &records) == 2)
         #expect(records.map(\.kind) == [.snapshotMetadata, .hardState] && !storage.hasPending)
-        #expect(storage.oldestFile == 0, "it is on its way into a file that nobody knows yet")
+        expectEqual(storage.oldestFile, 0, "it is on its way into a file that nobody knows yet")
         for record in records {
             let position = WALPosition(file: 3, offset: 4096, length: 1, seed: 0)
             storage.recordIsDurable(record, at: position)
         }
-        #expect(storage.oldestFile == 3)
+        expectEqual(storage.oldestFile, 3)
         storage.stageState()
-        #expect(storage.takePending(into: &records) == 1)
+        expectEqual(storage.takePending(into: &records), 1)
     }
 
     @Test func `an initial voter is as it was whether it voted or not`() throws {
@@ -253,8 +257,10 @@ import Testing
             }
             written.take(from: storage)
             let again = try written.storage(applied: LogIndex(1), term: Term(1))
-            #expect(again.hardState == storage.hardState && again.base == storage.base)
-            #expect(again.firstIndex == LogIndex(2) && again.lastIndex == LogIndex(1))
+            expectEqual(again.hardState, storage.hardState)
+            expectEqual(again.base, storage.base)
+            expectEqual(again.firstIndex, LogIndex(2))
+            expectEqual(again.lastIndex, LogIndex(1))
         }
     }
 
@@ -268,16 +274,18 @@ import Testing
         let groups = written.recover()
         let removed = groups.takeRemoved()
         #expect(removed.map(\.group) == [1] && groups.groups.isEmpty)
-        #expect(removed.first?.lastIndex == .zero)
+        expectEqual(removed.first?.lastIndex, .zero)
         let back = try written.storage()
-        #expect(back.hardState == HardState(term: Term(7), vote: ReplicaID(3)))
-        #expect(back.lastIndex == .zero && back.base.membership == Self.membership)
+        expectEqual(back.hardState, HardState(term: Term(7), vote: ReplicaID(3)))
+        expectEqual(back.lastIndex, .zero)
+        expectEqual(back.base.membership, Self.membership)
         #expect(back.abstention == nil && back.hasPending)
         written.take(from: back)
         back.append([RaftEntry(index: LogIndex(1), term: Term(8), payload: .empty)])
         written.take(from: back)
         let again = try written.storage()
-        #expect(again.lastIndex == LogIndex(1) && again.hardState.vote == ReplicaID(3))
+        expectEqual(again.lastIndex, LogIndex(1))
+        expectEqual(again.hardState.vote, ReplicaID(3))
     }
 
     // MARK: Damage
@@ -290,7 +298,8 @@ import Testing
         state(1, vote: 2, commit: 3)
         let again = try written.storage()
         #expect(!again.isInDoubt && again.abstention == nil)
-        #expect(again.lastIndex == LogIndex(4) && again.hardState.term == Term(1))
+        expectEqual(again.lastIndex, LogIndex(4))
+        expectEqual(again.hardState.term, Term(1))
     }
 
     @Test func `lost entries have the replica abstain, and it stays so`() throws {
@@ -304,10 +313,10 @@ import Testing
         for _ in 0..<2 {
             let again = try written.storage()
             // What came behind the damage is not known to follow.
-            #expect(again.lastIndex == LogIndex(3))
-            #expect(again.abstention == Abstention(until: Term(3), reason: .damagedLog))
+            expectEqual(again.lastIndex, LogIndex(3))
+            expectEqual(again.abstention, Abstention(until: Term(3), reason: .damagedLog))
             // Nor whether the third was replaced, though more is known to be committed.
-            #expect(again.hardState == HardState(term: Term(3), commit: LogIndex(2)))
+            expectEqual(again.hardState, HardState(term: Term(3), commit: LogIndex(2)))
             written.take(from: again)
         }
         let repaired = try written.storage()
@@ -318,7 +327,8 @@ import Testing
         repaired.endAbstention()
         written.take(from: repaired)
         let whole = try written.storage()
-        #expect(whole.abstention == nil && whole.lastIndex == LogIndex(8))
+        expectNil(whole.abstention)
+        expectEqual(whole.lastIndex, LogIndex(8))
     }
 
     @Test func `an entry of another term behind damage may follow one that is lost`() throws {
@@ -329,7 +339,7 @@ import Testing
         written.lose(5..<7)
         let again = try written.storage()
         #expect(again.lastIndex == LogIndex(4) && again.abstention != nil)
-        #expect(try again.term(at: LogIndex(4)) == Term(1))
+        try expectEqual(again.term(at: LogIndex(4)), Term(1))
     }
 
     @Test func `a lost vote is for a term that is over`() throws {
@@ -339,26 +349,27 @@ import Testing
         append(4...4, term: 1)
         written.lose(4..<5)
         let again = try written.storage()
-        #expect(again.lastIndex == LogIndex(4) && again.abstention == nil)
-        #expect(again.hardState == HardState(term: Term(7)))
+        expectEqual(again.lastIndex, LogIndex(4))
+        expectNil(again.abstention)
+        expectEqual(again.hardState, HardState(term: Term(7)))
     }
 
     @Test func `a group of which all is lost abstains, a new one does not`() throws {
         written.items.append(.damage(highestTerm: 4))
         let lost = try written.storage(8)
-        #expect(lost.abstention == Abstention(until: Term(5), reason: .damagedLog))
+        expectEqual(lost.abstention, Abstention(until: Term(5), reason: .damagedLog))
         let new = try written.recover().storage(of: 9, membership: Self.membership, isNew: true)
-        #expect(new.abstention == nil)
+        expectNil(new.abstention)
     }
 
     @Test func `without its log a voter abstains for good`() throws {
         let groups = written.recover(isNew: true)
         let storage = try groups.storage(of: 1, membership: Self.membership, isNew: false)
         try storage.finishRecovery(applied: .zero, term: .zero)
-        #expect(storage.abstention?.isForGood == true)
-        #expect(storage.abstention?.reason == .missingLog)
+        expectEqual(storage.abstention?.isForGood, true)
+        expectEqual(storage.abstention?.reason, .missingLog)
         let new = try groups.storage(of: 2, membership: Self.membership, isNew: true)
-        #expect(new.abstention == nil)
+        expectNil(new.abstention)
     }
 
     @Test func `a single voter that may have lost something is refused`() throws {
@@ -406,7 +417,7 @@ import Testing
                 reportedBy: ReplicaID(leader)
             )
             #expect(reported == storage.abstention && reported.until > Term(3))
-            #expect(reported.votesFor == (votes ? ReplicaID(leader) : nil))
+            expectEqual(reported.votesFor, (votes ? ReplicaID(leader) : nil))
         }
     }
 
@@ -417,14 +428,14 @@ import Testing
             of: ReplicaID(1),
             reportedBy: ReplicaID(2)
         )
-        #expect(reported.votesFor == ReplicaID(2))
+        expectEqual(reported.votesFor, ReplicaID(2))
     }
 
     @Test func `who lost entries twice votes for nobody who may lack those of the first time`() {
         let storage = WALRaftStorage(group: 1, membership: Membership(voters: Self.two))
         storage.abstain(until: Term(2), .damagedLog)
         let reported = storage.lostEnd(in: Term(3), of: ReplicaID(1), reportedBy: ReplicaID(2))
-        #expect(reported.votesFor == nil)
+        expectNil(reported.votesFor)
     }
 
     /// Whether the change that made them two is known as committed, and whether another follows.
@@ -439,7 +450,7 @@ import Testing
         append(7...7, term: 1)
         written.lose(written.items.count - 1..<written.items.count)
         let storage = try written.storage()
-        #expect(try #require(storage.abstention).votesFor == (votes ? ReplicaID(2) : nil))
+        try expectEqual(unwrap(storage.abstention).votesFor, (votes ? ReplicaID(2) : nil))
         #expect(storage.lastIndex == LogIndex(6) && storage.hardState.term > Term(1))
     }
 
@@ -449,8 +460,8 @@ import Testing
         written.lose(written.items.count - 1..<written.items.count)
         change(8, term: 1, adds: 4)
         let storage = try written.storage()
-        #expect(storage.lastIndex == LogIndex(6))
-        #expect(try #require(storage.abstention).votesFor == nil)
+        expectEqual(storage.lastIndex, LogIndex(6))
+        try expectNil(unwrap(storage.abstention).votesFor)
         // Unless the state machine has it, and knows who belonged to the group afterwards.
         let later = try written.recover().storage(of: 1, membership: Self.membership, isNew: false)
         try later.finishRecovery(
@@ -458,7 +469,7 @@ import Testing
             term: Term(1),
             membership: Membership(voters: Self.two)
         )
-        #expect(try #require(later.abstention).votesFor == ReplicaID(2))
+        try expectEqual(unwrap(later.abstention).votesFor, ReplicaID(2))
     }
 
     private func makeTwoOfThree(commit: UInt64) {

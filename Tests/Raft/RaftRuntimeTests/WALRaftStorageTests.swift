@@ -1,6 +1,6 @@
 import Bytes
 import Raft
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import RaftRuntime
@@ -139,11 +139,11 @@ import Testing
     }
 
     private func expectSame(_ recovered: WALRaftStorage) throws {
-        #expect(recovered.firstIndex == storage.firstIndex)
-        #expect(recovered.lastIndex == storage.lastIndex)
-        #expect(recovered.base == storage.base)
-        #expect(recovered.hardState == storage.hardState)
-        #expect(try entries(recovered) == entries(storage))
+        expectEqual(recovered.firstIndex, storage.firstIndex)
+        expectEqual(recovered.lastIndex, storage.lastIndex)
+        expectEqual(recovered.base, storage.base)
+        expectEqual(recovered.hardState, storage.hardState)
+        try expectEqual(entries(recovered), entries(storage))
     }
 
     // MARK: Recovery
@@ -155,13 +155,14 @@ import Testing
         let recovered = try written.recover()
         try recovered.finishRecovery(applied: .zero, term: .zero)
         try expectSame(recovered)
-        #expect(try entries(recovered).last?.kind == .configuration)
+        try expectEqual(entries(recovered).last?.kind, .configuration)
     }
 
     @Test func `a group that wrote nothing comes back empty`() throws {
         let recovered = try written.recover()
         try recovered.finishRecovery(applied: .zero, term: .zero)
-        #expect(recovered.lastIndex == .zero && recovered.hardState == HardState())
+        expectEqual(recovered.lastIndex, .zero)
+        expectEqual(recovered.hardState, HardState())
     }
 
     @Test func `an entry written again has dropped all from there on`() throws {
@@ -169,7 +170,7 @@ import Testing
         append(3...3, term: 2)
         let recovered = try written.recover()
         try recovered.finishRecovery(applied: .zero, term: .zero)
-        #expect(recovered.lastIndex == LogIndex(3))
+        expectEqual(recovered.lastIndex, LogIndex(3))
         try expectSame(recovered)
     }
 
@@ -178,21 +179,25 @@ import Testing
         vote(term: 1, commit: 5)
         let recovered = try written.recover()
         try recovered.finishRecovery(applied: LogIndex(3), term: Term(1))
-        #expect(recovered.firstIndex == LogIndex(4) && recovered.lastIndex == LogIndex(5))
-        #expect(recovered.base.index == LogIndex(3) && recovered.base.term == Term(1))
+        expectEqual(recovered.firstIndex, LogIndex(4))
+        expectEqual(recovered.lastIndex, LogIndex(5))
+        expectEqual(recovered.base.index, LogIndex(3))
+        expectEqual(recovered.base.term, Term(1))
         let whole = try written.recover()
         try whole.finishRecovery(applied: LogIndex(5), term: Term(1))
-        #expect(whole.firstIndex == LogIndex(6) && whole.lastIndex == LogIndex(5))
+        expectEqual(whole.firstIndex, LogIndex(6))
+        expectEqual(whole.lastIndex, LogIndex(5))
     }
 
     @Test func `a state machine ahead of the log has the log begin after it`() throws {
         append(1...2, term: 1)
         let recovered = try written.recover()
         try recovered.finishRecovery(applied: LogIndex(10), term: Term(4))
-        #expect(recovered.firstIndex == LogIndex(11) && recovered.lastIndex == LogIndex(10))
-        #expect(recovered.hardState.commit == LogIndex(10))
-        #expect(recovered.hardState.term == Term(4))
-        #expect(try recovered.term(at: LogIndex(10)) == Term(4))
+        expectEqual(recovered.firstIndex, LogIndex(11))
+        expectEqual(recovered.lastIndex, LogIndex(10))
+        expectEqual(recovered.hardState.commit, LogIndex(10))
+        expectEqual(recovered.hardState.term, Term(4))
+        try expectEqual(recovered.term(at: LogIndex(10)), Term(4))
     }
 
     @Test func `entries behind a snapshot that a crash hid from the log outlive the next crash`()
@@ -212,8 +217,8 @@ import Testing
         written.take(from: first)
         let second = try written.recover()
         try second.finishRecovery(applied: LogIndex(3), term: Term(2))
-        #expect(second.lastIndex == LogIndex(6))
-        #expect(try second.term(at: LogIndex(4)) == Term(2))
+        expectEqual(second.lastIndex, LogIndex(6))
+        try expectEqual(second.term(at: LogIndex(4)), Term(2))
     }
 
     @Test func `files that were freed took only what the state machine holds`() throws {
@@ -222,7 +227,8 @@ import Testing
         written.released = 3
         let recovered = try written.recover()
         try recovered.finishRecovery(applied: LogIndex(4), term: Term(1))
-        #expect(recovered.firstIndex == LogIndex(5) && recovered.lastIndex == LogIndex(6))
+        expectEqual(recovered.firstIndex, LogIndex(5))
+        expectEqual(recovered.lastIndex, LogIndex(6))
     }
 
     @Test func `entries that were replaced do not hide what replaced them`() throws {
@@ -233,7 +239,7 @@ import Testing
         // In the file of those of term 1 from 6 on, which goes on when that of 1 to 5 is freed.
         append(3...4, term: 2)
         vote(term: 2, commit: 4)
-        #expect(storage.oldestFile == 2)
+        expectEqual(storage.oldestFile, 2)
         written.released = 1
         let recovered = try written.recover()
         try recovered.finishRecovery(applied: LogIndex(2), term: Term(1))
@@ -280,24 +286,25 @@ import Testing
         vote(term: 7, commit: 5)
         let recovered = try written.recover(Self.group + 1)
         try recovered.finishRecovery(applied: .zero, term: .zero)
-        #expect(recovered.lastIndex == .zero && recovered.hardState == HardState())
+        expectEqual(recovered.lastIndex, .zero)
+        expectEqual(recovered.hardState, HardState())
     }
 
     // MARK: Space
 
     @Test func `the oldest file in need is that of the first entry or of the state`() throws {
-        #expect(storage.oldestFile == 0)
+        expectEqual(storage.oldestFile, 0)
         vote(term: 1, commit: 0)
-        #expect(storage.oldestFile == 1)
+        expectEqual(storage.oldestFile, 1)
         append(1...3, term: 1)
-        #expect(storage.oldestFile == 1)
+        expectEqual(storage.oldestFile, 1)
         storage.stageState()
         written.take(from: storage)
-        #expect(storage.oldestFile == 2)
+        expectEqual(storage.oldestFile, 2)
         storage.truncatePrefix(through: LogIndex(2))
-        #expect(storage.oldestFile == 4)
+        expectEqual(storage.oldestFile, 4)
         storage.truncatePrefix(through: LogIndex(3))
-        #expect(storage.oldestFile == 5)
+        expectEqual(storage.oldestFile, 5)
     }
 
     @Test func `an entry that is replaced stays until what replaces it is durable`() throws {
@@ -305,11 +312,11 @@ import Testing
         append(1...3, term: 1)
         storage.stageState()
         written.take(from: storage)
-        #expect(storage.oldestFile == 2)
+        expectEqual(storage.oldestFile, 2)
         storage.append([RaftEntry(index: LogIndex(1), term: Term(2), payload: .empty)])
-        #expect(storage.oldestFile == 2)
+        expectEqual(storage.oldestFile, 2)
         written.take(from: storage)
-        #expect(storage.oldestFile == 5)
+        expectEqual(storage.oldestFile, 5)
     }
 
     @Test func `what was replaced before the start keeps no file`() throws {
@@ -318,13 +325,13 @@ import Testing
         vote(term: 2, commit: 0)
         let recovered = try written.recover()
         try recovered.finishRecovery(applied: .zero, term: .zero)
-        #expect(recovered.oldestFile == 3)
+        expectEqual(recovered.oldestFile, 3)
     }
 
     @Test func `an entry not yet durable does not let go of older files`() {
         vote(term: 1, commit: 0)
         storage.append([RaftEntry(index: LogIndex(1), term: Term(1), payload: .empty)])
-        #expect(storage.oldestFile == 1)
+        expectEqual(storage.oldestFile, 1)
     }
 
     // MARK: Moving entries
@@ -333,14 +340,14 @@ import Testing
         append(1...3, term: 1)
         append(4...4, term: 1, kind: .configuration)
         vote(term: 1, commit: 0)
-        #expect(storage.oldestFile == 1)
+        expectEqual(storage.oldestFile, 1)
         #expect(move(storage))
-        #expect(storage.oldestFile == 5)
+        expectEqual(storage.oldestFile, 5)
         written.released = 4
         let recovered = try written.recover()
         try recovered.finishRecovery(applied: .zero, term: .zero)
         try expectSame(recovered)
-        #expect(recovered.oldestFile == 5)
+        expectEqual(recovered.oldestFile, 5)
     }
 
     @Test func `of entries that were not moved all together none is lost`() throws {
@@ -351,9 +358,9 @@ import Testing
         for count in 4...8 {
             let recovered = try written.recover(of: count)
             try recovered.finishRecovery(applied: .zero, term: .zero)
-            #expect(recovered.lastIndex == LogIndex(count < 8 ? 3 : 4))
+            expectEqual(recovered.lastIndex, LogIndex(count < 8 ? 3 : 4))
             // Those that follow the first may be there alone.
-            #expect(recovered.oldestFile == 1)
+            expectEqual(recovered.oldestFile, 1)
         }
     }
 
@@ -362,11 +369,11 @@ import Testing
         vote(term: 1, commit: 0)
         var freeSpace = 100
         #expect(storage.moveEntries(outOfFilesBelow: 2, within: &freeSpace))
-        #expect(freeSpace == 100 - 2 * "1/1".utf8.count)
+        expectEqual(freeSpace, 100 - 2 * "1/1".utf8.count)
         #expect(!storage.moveEntries(outOfFilesBelow: 2, within: &freeSpace))
-        #expect(storage.oldestFile == 1)
+        expectEqual(storage.oldestFile, 1)
         written.take(from: storage)
-        #expect(storage.oldestFile == 3)
+        expectEqual(storage.oldestFile, 3)
         #expect(!storage.moveEntries(outOfFilesBelow: 4, within: &freeSpace))
         #expect(storage.moveEntries(outOfFilesBelow: 5, within: &freeSpace))
     }
@@ -374,7 +381,7 @@ import Testing
     @Test func `more than fits in the free space is not moved`() {
         append(1...3, term: 1)
         #expect(!move(storage, freeSpace: 3 * "1/1".utf8.count - 1))
-        #expect(storage.oldestFile == 0)
+        expectEqual(storage.oldestFile, 0)
         #expect(move(storage, freeSpace: 3 * "1/1".utf8.count))
     }
 
@@ -386,7 +393,7 @@ import Testing
         #expect(!move(recovered))
         #expect(move(recovered))
         written.released = 4
-        #expect(try entries(try written.recover()) == entries(storage))
+        try expectEqual(entries(try written.recover()), entries(storage))
     }
 
     @Test func `entries that replace moved ones stay, however late those are durable`() throws {
@@ -398,7 +405,7 @@ import Testing
         let recovered = try written.recover()
         try recovered.finishRecovery(applied: .zero, term: .zero)
         try expectSame(recovered)
-        #expect(storage.lastIndex == LogIndex(2))
+        expectEqual(storage.lastIndex, LogIndex(2))
     }
 
     // MARK: Damage
@@ -410,16 +417,16 @@ import Testing
         written.damaged = 8
         let recovered = try written.recover()
         try recovered.finishRecovery(applied: LogIndex(6), term: Term(1))
-        #expect(recovered.lastIndex == LogIndex(6))
+        expectEqual(recovered.lastIndex, LogIndex(6))
         written.take(from: recovered)
         for released: UInt64 in [7, 8, 9, 10] {
             written.released = released
             let again = try written.recover()
             try again.finishRecovery(applied: LogIndex(6), term: Term(1))
-            #expect(again.lastIndex == LogIndex(6))
-            #expect(again.base.term == Term(1))
-            #expect(again.hardState.term == recovered.hardState.term)
-            #expect(again.abstention == recovered.abstention)
+            expectEqual(again.lastIndex, LogIndex(6))
+            expectEqual(again.base.term, Term(1))
+            expectEqual(again.hardState.term, recovered.hardState.term)
+            expectEqual(again.abstention, recovered.abstention)
             #expect(again.abstention != nil)
         }
     }
@@ -438,21 +445,21 @@ import Testing
     @Test func `entries that damage took while they were moved are asked of others`() throws {
         moveIntoDamage()
         let recovered = try written.recover()
-        #expect(recovered.firstIndex == LogIndex(4))
-        #expect(recovered.lastIndex == LogIndex(7))
+        expectEqual(recovered.firstIndex, LogIndex(4))
+        expectEqual(recovered.lastIndex, LogIndex(7))
         try recovered.finishRecovery(applied: LogIndex(2), term: Term(3))
-        #expect(recovered.base.index == LogIndex(2))
-        #expect(recovered.base.term == Term(3))
-        #expect(recovered.lastIndex == LogIndex(2))
-        #expect(recovered.hardState.commit == LogIndex(2))
+        expectEqual(recovered.base.index, LogIndex(2))
+        expectEqual(recovered.base.term, Term(3))
+        expectEqual(recovered.lastIndex, LogIndex(2))
+        expectEqual(recovered.hardState.commit, LogIndex(2))
         #expect(recovered.hardState.term > Term(3))
-        #expect(recovered.abstention?.until == recovered.hardState.term)
+        expectEqual(recovered.abstention?.until, recovered.hardState.term)
         written.take(from: recovered)
         written.damaged = nil
         let again = try written.recover()
         try again.finishRecovery(applied: LogIndex(2), term: Term(3))
-        #expect(again.lastIndex == LogIndex(2))
-        #expect(again.abstention == recovered.abstention)
+        expectEqual(again.lastIndex, LogIndex(2))
+        expectEqual(again.abstention, recovered.abstention)
     }
 
     @Test func `entries that damage took and nobody else has are an error`() throws {
@@ -483,7 +490,7 @@ import Testing
             let indices: [LogIndex] = found.indices.map { (place: Int) in
                 LogIndex(UInt64(place + 1))
             }
-            #expect(found.map(\.index) == indices)
+            expectEqual(found.map(\.index), indices)
             let applied = generator.below(found.count + 1)
             let appliedTerm = applied == 0 ? .zero : found[applied - 1].term
             settled.truncatePrefix(through: LogIndex(UInt64(applied)))
@@ -500,9 +507,9 @@ import Testing
                     continue
                 }
                 #expect(isSame)
-                #expect(again.hardState.term == settled.hardState.term)
-                #expect(again.hardState.vote == settled.hardState.vote)
-                #expect(again.abstention == settled.abstention)
+                expectEqual(again.hardState.term, settled.hardState.term)
+                expectEqual(again.hardState.vote, settled.hardState.vote)
+                expectEqual(again.abstention, settled.abstention)
             }
             written.forget(after: count)
         }
@@ -521,11 +528,11 @@ import Testing
                 try recovered.entries(in: LogIndex(3)..<LogIndex(6), maxBytes: .max)
             }
         }
-        #expect(asked == [LogIndex(3)...LogIndex(5)])
+        expectEqual(asked, [LogIndex(3)...LogIndex(5)])
         recovered.truncateSuffix(from: LogIndex(5))
         recovered.fetched(asked[0], [ByteSlice("x"), ByteSlice("y"), ByteSlice("z")])
         let entries = try recovered.entries(in: LogIndex(3)..<LogIndex(5), maxBytes: .max)
-        #expect(entries.map(\.payload.bytes) == [Array("x".utf8), Array("y".utf8)])
+        expectEqual(entries.map(\.payload.bytes), [Array("x".utf8), Array("y".utf8)])
     }
 
     @Test func `a page ends where memory ends`() throws {
@@ -534,7 +541,7 @@ import Testing
         try recovered.finishRecovery(applied: .zero, term: .zero)
         recovered.fetched(LogIndex(1)...LogIndex(2), [ByteSlice("x"), ByteSlice("y")])
         let page = try recovered.entries(in: LogIndex(1)..<LogIndex(5), maxBytes: .max)
-        #expect(page.map(\.index) == [LogIndex(1), LogIndex(2)])
+        expectEqual(page.map(\.index), [LogIndex(1), LogIndex(2)])
     }
 
     // MARK: Any history
@@ -554,7 +561,7 @@ import Testing
             case 4:
                 move(storage)
                 let cut = before + generator.below(written.records.count - before + 1)
-                #expect(try entries(try written.recover(of: cut)) == entries(storage))
+                try expectEqual(entries(try written.recover(of: cut)), entries(storage))
             default:
                 let through = first + UInt64(generator.below(Int(last - first) + 1))
                 storage.truncatePrefix(through: LogIndex(through))
@@ -564,9 +571,9 @@ import Testing
             }
             let recovered = try written.recover()
             try recovered.finishRecovery(applied: storage.base.index, term: storage.base.term)
-            #expect(recovered.lastIndex == storage.lastIndex)
-            #expect(recovered.hardState.vote == storage.hardState.vote)
-            #expect(try entries(recovered) == entries(storage))
+            expectEqual(recovered.lastIndex, storage.lastIndex)
+            expectEqual(recovered.hardState.vote, storage.hardState.vote)
+            try expectEqual(entries(recovered), entries(storage))
         }
     }
 }
@@ -612,7 +619,7 @@ import Testing
             abstention: Abstention(until: Term(8), reason: .damagedLog, votesFor: ids[1]),
             earlierEnd: LogPosition(term: Term(3), index: LogIndex(9))
         )
-        #expect(try GroupStateRecord(decoding: record.encoded(), term: 5) == record)
+        try expectEqual(GroupStateRecord(decoding: record.encoded(), term: 5), record)
         var bytes = record.encoded().array
         bytes[0] = 1
         #expect(throws: MalformedBytes.unsupportedVersion(1)) {

@@ -1,6 +1,7 @@
 import Bytes
 import Platform
 import Raft
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -33,7 +34,7 @@ import WriteAheadLog
             RaftPayload(MemoryStateMachine.Command.set(key: "k", value: value).encoded)
         )
         machine.settle()
-        return try #require(replica.walStorage?.window[index].position).file
+        return try unwrap(replica.walStorage?.window[index].position).file
     }
 
     private func flush(_ replica: PartitionReplica) {
@@ -51,7 +52,7 @@ import WriteAheadLog
         }
         let files = groups.compactMap { $0.walStorage?.oldestEntryFile }
         let successive = [UInt64](1...UInt64(count))
-        #expect(files == successive)
+        expectEqual(files, successive)
         return groups
     }
 
@@ -65,10 +66,11 @@ import WriteAheadLog
         reclaimer.reclaim(below: 4)
         machine.loop.turn()
         // Of group 1 only the state record is in those files.
-        #expect(asked == [4, 3, 2])
+        expectEqual(asked, [4, 3, 2])
         flush(groups[1])
         machine.loop.fireTimers()
-        #expect(asked.count == 5 && Set(asked.suffix(2)) == [4, 2])
+        expectEqual(asked.count, 5)
+        expectEqual(Set(asked.suffix(2)), [4, 2])
     }
 
     @Test func `each file is released as soon as its last group has left it`() throws {
@@ -81,8 +83,8 @@ import WriteAheadLog
             machine.settle()
             oldest.append(wal.oldestFile)
         }
-        #expect(oldest == [2, 2, 4, 4])
-        #expect(reclaimer.status.expectedWait == 0)
+        expectEqual(oldest, [2, 2, 4, 4])
+        expectEqual(reclaimer.status.expectedWait, 0)
     }
 
     @Test func `a higher target does not wait for an earlier one`() throws {
@@ -105,19 +107,19 @@ import WriteAheadLog
         for group: UInt64 in 1...3 { reclaimer.pin(group, from: 1) }
         reclaimer.start(delegate: owner)
         machine.settle()
-        #expect(owner.targets == [3])
+        expectEqual(owner.targets, [3])
         reclaimer.unpin(1)
         reclaimer.unpin(2)
         let late = try replicas.start(3, leads: false)
         reclaimer.unpin(3)
-        #expect(wal.oldestFile == 1)
+        expectEqual(wal.oldestFile, 1)
         late.campaign()
         machine.settle()
-        #expect(wal.oldestFile == 1)
+        expectEqual(wal.oldestFile, 1)
         late.script.onReleaseWanted = { [unowned late] in flush(late) }
         machine.loop.fireTimers()
         machine.settle()
-        #expect(wal.oldestFile == 3)
+        expectEqual(wal.oldestFile, 3)
     }
 
     @Test func `a stopped reclaimer releases no file of the replicas that stop after it`() throws {
@@ -128,7 +130,7 @@ import WriteAheadLog
         reclaimer.stop()
         replica.stop()
         machine.settle()
-        withExtendedLifetime(reclaimer) { #expect(wal.oldestFile == 1) }
+        withExtendedLifetime(reclaimer) { expectEqual(wal.oldestFile, 1) }
     }
 
     @Test func `a removed replica keeps its files until its tombstone is durable`() throws {
@@ -138,9 +140,9 @@ import WriteAheadLog
         machine.loop.turn()
         replica.remove()
         machine.loop.turn()
-        #expect(wal.oldestFile == 1)
+        expectEqual(wal.oldestFile, 1)
         machine.settle()
-        #expect(wal.oldestFile == 2)
+        expectEqual(wal.oldestFile, 2)
     }
 
     @Test func `under steady load a group is flushed about once per third of the WAL`() throws {
@@ -169,7 +171,7 @@ import WriteAheadLog
             machine.settle()
             file = wal.oldestFile + UInt64(wal.liveBytes / (64 << 10)) - 1
             count += 1
-            #expect(wal.pressure == .normal)
+            expectEqual(wal.pressure, .normal)
         }
         withExtendedLifetime(reclaimer) {}
         #expect(flushes.count == 5 && flushes.values.allSatisfy { (4...8).contains($0) })
@@ -179,25 +181,25 @@ import WriteAheadLog
 @Suite struct ReclaimTimingTests {
     @Test func `the expected wait grows with the wait, and remembers recent ones`() {
         var timing = ReclaimTiming()
-        #expect(timing.expectedWait(at: 50) == 0)
+        expectEqual(timing.expectedWait(at: 50), 0)
         timing.requested(at: 100)
-        #expect(timing.expectedWait(at: 500) == 400)
-        #expect(timing.expectedWait(at: .seconds(60)) == ReclaimTiming.maxExpectedWait)
+        expectEqual(timing.expectedWait(at: 500), 400)
+        expectEqual(timing.expectedWait(at: .seconds(60)), ReclaimTiming.maxExpectedWait)
         timing.released(at: 900, wantsMore: true)
-        #expect(timing.expectedWait(at: 901) == 800)
+        expectEqual(timing.expectedWait(at: 901), 800)
         timing.released(at: 902, wantsMore: true)
-        #expect(timing.expectedWait(at: 903) == 600)
+        expectEqual(timing.expectedWait(at: 903), 600)
         timing.released(at: 904, wantsMore: false)
-        #expect(timing.expectedWait(at: 5_000) == 0)
+        expectEqual(timing.expectedWait(at: 5_000), 0)
     }
 
     @Test func `a group that leaves a file ends a stall although no file is released`() {
         var timing = ReclaimTiming()
         timing.requested(at: 100)
-        #expect(timing.stall(at: 700) == 600)
+        expectEqual(timing.stall(at: 700), 600)
         timing.advanced(at: 700)
-        #expect(timing.stall(at: 750) == 50)
+        expectEqual(timing.stall(at: 750), 50)
         timing.released(at: 800, wantsMore: false)
-        #expect(timing.stall(at: 9_000) == 0)
+        expectEqual(timing.stall(at: 9_000), 0)
     }
 }

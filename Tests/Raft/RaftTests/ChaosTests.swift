@@ -1,5 +1,5 @@
 import Foundation
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import Raft
@@ -175,12 +175,12 @@ import Testing
             let cluster = try Self.run(voters: voters, seed: seed, events: 2_000)
             if !cluster.invariants.violations.isEmpty {
                 broken.append(seed)
-                #expect(cluster.invariants.violations == [], "voters \(voters), seed \(seed)")
+                expectEqual(cluster.invariants.violations, [], "voters \(voters), seed \(seed)")
             }
             commits += Int(cluster.invariants.highestCommit.rawValue)
             reads += cluster.completedReads
         }
-        #expect(broken == [], "\(broken.count) of \(seeds.count) seeds, \(voters) voters")
+        expectEqual(broken, [], "\(broken.count) of \(seeds.count) seeds, \(voters) voters")
         // The runs are worth something only if the group gets work done in them.
         #expect(commits > 15 * seeds.count)
         #expect(reads > 2 * seeds.count)
@@ -192,7 +192,7 @@ import Testing
         seed: UInt64
     ) throws {
         let cluster = try Self.run(voters: voters, seed: seed, events: 2_000)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     /// The first seeds, or the range in RAFT_SEEDS, as in 0-10000.

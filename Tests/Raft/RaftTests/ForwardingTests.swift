@@ -1,4 +1,5 @@
 import RaftScript
+import TestSupport
 import Testing
 
 @testable import Raft
@@ -17,8 +18,8 @@ import Testing
         try cluster.with(2) { try $0.forwardProposal(addFour) }
         cluster.run(ticks: 5)
         let expected = Membership(voters: [1, 2, 3, 4].map { ReplicaID($0) })
-        for id in 1...3 { #expect(cluster.node(id).membership == expected, "replica \(id)") }
-        #expect(cluster.invariants.violations == [])
+        for id in 1...3 { expectEqual(cluster.node(id).membership, expected, "replica \(id)") }
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `of two changes forwarded at once the leader takes one`() throws {
@@ -29,7 +30,7 @@ import Testing
             try $0.forwardProposal(ConfigurationChange([.init(.addVoter, ReplicaID(5))]))
         }
         cluster.run(ticks: 5)
-        #expect(cluster.node(1).membership.voters == [1, 2, 3, 4].map { ReplicaID($0) })
+        expectEqual(cluster.node(1).membership.voters, [1, 2, 3, 4].map { ReplicaID($0) })
     }
 
     @Test func `a follower that cannot forward a change says so`() throws {
@@ -55,10 +56,10 @@ import Testing
             var cluster = ScriptCluster()
             for directive in script.directives { try cluster.run(directive) }
             // The same position for all scripts.
-            return cluster.state(after: try #require(script.directives.first), file: "script")
+            return cluster.state(after: try unwrap(script.directives.first), file: "script")
         }
         let atFollower = try lastState("propose-conf-change 2" + change)
-        #expect(atFollower == (try lastState("propose-conf-change 1" + change)))
+        expectEqual(atFollower, (try lastState("propose-conf-change 1" + change)))
         #expect(atFollower != (try lastState("stabilize")))
     }
 }

@@ -1,4 +1,4 @@
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import Raft
@@ -178,7 +178,7 @@ import Testing
             )
             #expect(throws: RaftStepError.self) { try cluster.node(2).raft.step(far) }
         }
-        #expect(cluster.node(2).term == term)
+        expectEqual(cluster.node(2).term, term)
         let gap = RaftEntry(index: LogIndex(9), term: term, payload: .empty)
         let append = Message.Append(
             previousIndex: LogIndex(2),
@@ -198,7 +198,7 @@ import Testing
         let node = cluster.node(2)
         let fork = RaftStepError.conflictsWithCommitted(index: LogIndex(2), commit: LogIndex(2))
         #expect(throws: fork) { try step(.append(conflict)) }
-        #expect(node.lastIndex == LogIndex(2))
+        expectEqual(node.lastIndex, LogIndex(2))
         let responses = node.raft.ready().persistedMessages
         #expect(responses.isEmpty)
         let leader = cluster.node(1)

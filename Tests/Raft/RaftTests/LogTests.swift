@@ -1,4 +1,5 @@
 import Foundation
+import TestSupport
 import Testing
 
 @testable import Raft
@@ -21,8 +22,9 @@ import Testing
                 case 5..<7:
                     let pending = tail.pendingFirst
                     let taken = tail.takePending()
-                    #expect(
-                        taken.map(\.index.rawValue) == Array(pending.rawValue..<tail.end.rawValue)
+                    expectEqual(
+                        taken.map(\.index.rawValue),
+                        Array(pending.rawValue..<tail.end.rawValue)
                     )
                 case 7:
                     let low = first.rawValue > 2 ? first.rawValue - 2 : 0
@@ -39,8 +41,8 @@ import Testing
                     model.removeAll { $0.index < tail.first }
                     first = tail.first
                 }
-                #expect(tail.first == (model.first?.index ?? tail.end))
-                #expect(tail.end == (model.last.map { $0.index + 1 } ?? tail.end))
+                expectEqual(tail.first, (model.first?.index ?? tail.end))
+                expectEqual(tail.end, (model.last.map { $0.index + 1 } ?? tail.end))
                 check(tail, model, &generator)
             }
         }
@@ -63,8 +65,8 @@ import Testing
             expected.append(entry)
         }
         let range = model[lower].index..<(model[lower].index + (upper - lower))
-        #expect(tail.entries(in: range, maxBytes: maxBytes) == expected)
-        #expect(tail[model[lower].index] == model[lower])
+        expectEqual(tail.entries(in: range, maxBytes: maxBytes), expected)
+        expectEqual(tail[model[lower].index], model[lower])
     }
 
     @Test func `a follower waits while its entries are fetched, the others do not`() throws {
@@ -78,15 +80,15 @@ import Testing
         cluster[1].disk.unavailableBelow = LogIndex(100)
         cluster.heal()
         cluster.run(ticks: 5)
-        #expect(cluster.node(3).lastIndex == LogIndex(2))
-        let content = try #require(cluster.propose(1))
+        expectEqual(cluster.node(3).lastIndex, LogIndex(2))
+        let content = try unwrap(cluster.propose(1))
         cluster.stabilize()
         #expect(cluster.acknowledged[content] != nil)
         cluster[1].disk.unavailableBelow = .zero
         cluster.with(1) { $0.onLogReadable() }
         cluster.stabilize()
-        #expect(cluster.terms(3) == cluster.terms(1))
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.terms(3), cluster.terms(1))
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `committed entries wait while they are fetched`() throws {
@@ -98,13 +100,13 @@ import Testing
         cluster[1].disk.unavailableBelow = LogIndex(100)
         try cluster.restart(1)
         let node = cluster.node(1)
-        #expect(node.applied == LogIndex(1))
+        expectEqual(node.applied, LogIndex(1))
         #expect(!node.hasReady, "it does not ask again and again")
         cluster[1].disk.unavailableBelow = .zero
         cluster.with(1) { $0.onLogReadable() }
         cluster.stabilize()
-        #expect(cluster.node(1).applied == cluster.node(1).commit)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.node(1).applied, cluster.node(1).commit)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `no test of the library sleeps`() throws {
@@ -137,7 +139,7 @@ import Testing
                 line.split(separator: " ").prefix(3).contains("import")
                     && !line.hasPrefix("///") && !line.hasPrefix("    ///")
             }
-            #expect(imports == [], "\(file.lastPathComponent)")
+            expectEqual(imports, [], "\(file.lastPathComponent)")
             count += 1
         }
         #expect(count > 20)

@@ -1,4 +1,4 @@
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import Raft
@@ -141,9 +141,9 @@ import Testing
                 // The tables count their rows as the length of the log.
                 let next = LogIndex(UInt64(max(number, 1)))
                 progress.follow(membership, next: next, window: window)
-                #expect(describe(membership, progress) == row.output, "\(name) line \(row.line)")
+                expectEqual(describe(membership, progress), row.output, "\(name) line \(row.line)")
             } catch let error as MembershipError {
-                #expect(describe(error) + "\n" == row.output, "\(name) line \(row.line)")
+                expectEqual(describe(error) + "\n", row.output, "\(name) line \(row.line)")
             }
             #expect(membership.isConsistent, "\(name) line \(row.line)")
         }
@@ -205,7 +205,7 @@ import Testing
         var generator = SeededGenerator(seed: 4)
         for _ in 0..<1_000 {
             let change = randomChange(&generator, isJoint: Bool.random(using: &generator))
-            #expect(try ConfigurationChange(decoding: change.encoded()) == change)
+            try expectEqual(ConfigurationChange(decoding: change.encoded()), change)
         }
     }
 

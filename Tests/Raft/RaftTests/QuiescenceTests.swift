@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Raft
@@ -23,31 +24,31 @@ import Testing
         let cluster = try quiesced(dead: dead)
         for _ in 0..<500 { for id in 1...3 { cluster.tick(id) } }
         #expect(cluster.network.isEmpty)
-        #expect(cluster.node(1).role == .leader)
+        expectEqual(cluster.node(1).role, .leader)
         for id in 1...3 where !dead.contains(id) { #expect(cluster.node(id).isQuiescent) }
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `a proposal wakes everybody`() throws {
         let cluster = try quiesced()
-        let content = try #require(cluster.propose(1))
+        let content = try unwrap(cluster.propose(1))
         cluster.stabilize()
         #expect(cluster.acknowledged[content] != nil)
         for id in 1...3 { #expect(!cluster.node(id).isQuiescent) }
         cluster.run(ticks: 40)
-        #expect(cluster.node(1).role == .leader)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.node(1).role, .leader)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `a dead leader is replaced once its followers are woken`() throws {
         let cluster = try quiesced()
         cluster.crash(1)
         cluster.run(ticks: 100)
-        #expect(cluster.leader == nil, "nobody counts ticks")
+        expectNil(cluster.leader, "nobody counts ticks")
         for id in 2...3 { cluster.with(id) { $0.wake() } }
         cluster.run(ticks: 60)
         #expect(cluster.leader != nil)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `a group with work left stays active`() throws {
@@ -78,7 +79,7 @@ import Testing
         try cluster.restart(3)
         cluster.run(ticks: 60)
         #expect(cluster.leader != nil)
-        #expect(cluster.terms(3) == cluster.terms(1))
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.terms(3), cluster.terms(1))
+        expectEqual(cluster.invariants.violations, [])
     }
 }

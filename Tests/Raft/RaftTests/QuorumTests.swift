@@ -1,4 +1,5 @@
 import RaftScript
+import TestSupport
 import Testing
 
 @testable import Raft
@@ -37,7 +38,7 @@ import Testing
                 let names: [VoteResult: String] = [
                     .pending: "VotePending", .won: "VoteWon", .lost: "VoteLost",
                 ]
-                #expect(expected == names[result], "\(table) \(row.line)")
+                expectEqual(expected, names[result], "\(table) \(row.line)")
             default:
                 Issue.record("\(row.command)")
             }
@@ -71,9 +72,9 @@ import Testing
             }
             let index = membership.committedIndex { reached[$0] }
             if membership.voters.isEmpty {
-                #expect(index == .max)
+                expectEqual(index, .max)
             } else {
-                #expect(index == expected)
+                expectEqual(index, expected)
             }
         }
     }

@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Raft
@@ -41,8 +42,8 @@ import Testing
         let node = cluster.node(2)
         try node.raft.step(message)
         let ready = node.raft.ready()
-        #expect(ready.hardState?.term == term.next)
-        #expect(ready.messages == [])
+        expectEqual(ready.hardState?.term, term.next)
+        expectEqual(ready.messages, [])
         #expect(ready.persistedMessages.contains { $0.body == .lostEntries(last: node.lastIndex) })
     }
 
@@ -64,8 +65,8 @@ import Testing
             cluster.with(3) { $0.setElectionTimeout(ticks: 25) }
             cluster.run(ticks: 1)
         }
-        #expect(cluster.leader?.id == ReplicaID(3))
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.leader?.id, ReplicaID(3))
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `a replica comes back from entries whose hard state was not written`() throws {
@@ -81,9 +82,9 @@ import Testing
             hardState: HardState(term: Term(1), vote: ReplicaID(2), commit: LogIndex(1)),
             membership: Membership(voters: [ReplicaID(1), ReplicaID(2)])
         )
-        #expect(node.term == Term(3))
-        #expect(node.vote == nil)
-        #expect(node.ready().hardState == HardState(term: Term(3), commit: LogIndex(1)))
+        expectEqual(node.term, Term(3))
+        expectNil(node.vote)
+        expectEqual(node.ready().hardState, HardState(term: Term(3), commit: LogIndex(1)))
     }
 
     @Test func `what a state machine has applied is committed, whatever the hard state says`()
@@ -103,7 +104,7 @@ import Testing
                 applied: LogIndex(applied)
             )
         }
-        #expect(try start(applied: 2).commit == LogIndex(2))
+        try expectEqual(start(applied: 2).commit, LogIndex(2))
         #expect(throws: RaftConfigurationError.self) { _ = try start(applied: 4) }
     }
 
@@ -120,9 +121,9 @@ import Testing
         cluster.read(1)
         cluster.crash(2)
         cluster.stabilize()
-        #expect(cluster.node(1).membership.voters == [ReplicaID(1)])
-        #expect(cluster.completedReads == 1)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.node(1).membership.voters, [ReplicaID(1)])
+        expectEqual(cluster.completedReads, 1)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `a single voter serves reads while its configuration is joint`() throws {
@@ -137,7 +138,7 @@ import Testing
         #expect(cluster.node(1).membership.isJoint)
         cluster.read(1)
         cluster.stabilize()
-        #expect(cluster.completedReads == 1)
+        expectEqual(cluster.completedReads, 1)
     }
 
     /// Replica 2 of 1 and 2, a candidate that learns from a refusal that its own removal, in its
@@ -153,7 +154,7 @@ import Testing
         cluster.campaign(2)
         cluster.persist(2)
         let term = cluster.node(2).term
-        #expect(cluster.node(2).role == .candidate)
+        expectEqual(cluster.node(2).role, .candidate)
         let removal = Message.CommitPoint(index: cluster.node(2).lastIndex, term: Term(2))
         let refusal = Message(
             from: ReplicaID(3),
@@ -162,7 +163,7 @@ import Testing
             body: .voteResponse(granted: false, commit: removal)
         )
         cluster.with(2) { try? $0.step(refusal) }
-        #expect(cluster.node(2).commit == removal.index)
+        expectEqual(cluster.node(2).commit, removal.index)
         return (cluster, term)
     }
 
@@ -180,7 +181,7 @@ import Testing
         while !cluster[2].applies.isEmpty { cluster.apply(2) }
         #expect(!cluster.node(2).membership.contains(ReplicaID(2)))
         cluster.with(2) { try? $0.step(grant(in: term)) }
-        #expect(cluster.node(2).role == .follower)
+        expectEqual(cluster.node(2).role, .follower)
     }
 
     @Test func `a candidate with a committed change to apply does not count the old majority`()
@@ -188,7 +189,7 @@ import Testing
     {
         let (cluster, term) = try candidateToBeRemoved()
         cluster.with(2) { try? $0.step(grant(in: term)) }
-        #expect(cluster.node(2).role == .follower)
+        expectEqual(cluster.node(2).role, .follower)
     }
 
     @Test func `a change of membership in the log shows that the one before is committed`() throws {
@@ -222,19 +223,19 @@ import Testing
             )
         }
         var node = try start()
-        #expect(node.commit == LogIndex(2))
+        expectEqual(node.commit, LogIndex(2))
         node.campaign()
-        #expect(node.role == .follower, "it has a change to apply")
+        expectEqual(node.role, .follower, "it has a change to apply")
         let committed = node.ready().committedEntries
-        node.onApplied(try #require(committed.last).index)
+        node.onApplied(try unwrap(committed.last).index)
         #expect(node.membership.isJoint)
         node.campaign()
         let ready = node.ready()
         node.onPersisted(ready.number)
-        #expect(node.role == .candidate, "it needs the vote of 3")
+        expectEqual(node.role, .candidate, "it needs the vote of 3")
         // Whoever lets changes overlap draws no such conclusion.
         configuration.disableChangeValidation = true
-        #expect(try start().commit == LogIndex(1))
+        try expectEqual(start().commit, LogIndex(1))
     }
 
     @Test func `a leader of an earlier term learns of it from those that cannot campaign`() throws {
@@ -252,12 +253,12 @@ import Testing
             body: .vote(request)
         )
         cluster.with(2) { try? $0.step(vote) }
-        #expect(cluster.node(2).term == Term(6))
+        expectEqual(cluster.node(2).term, Term(6))
         cluster.run(ticks: 60)
-        #expect(cluster.node(1).role == .leader)
-        #expect(cluster.node(2).leader == ReplicaID(1))
-        #expect(cluster.node(2).lastIndex == cluster.node(1).lastIndex)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.node(1).role, .leader)
+        expectEqual(cluster.node(2).leader, ReplicaID(1))
+        expectEqual(cluster.node(2).lastIndex, cluster.node(1).lastIndex)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `a follower honours a leader's lease across a restart`() throws {
@@ -277,8 +278,8 @@ import Testing
         #expect(cluster.node(3).role != .leader, "1 still serves reads alone")
         for _ in 0..<3 { cluster.tick(2) }
         cluster.elect(3)
-        #expect(cluster.node(3).role == .leader)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.node(3).role, .leader)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `word of lost entries does not undo the search for where logs match`() throws {
@@ -298,11 +299,11 @@ import Testing
         }
         // It counts on three entries of 2, which has lost one of them: it looks again, once.
         #expect(receive(.appendResponse(Message.AppendResponse(index: LogIndex(3)))) >= 0)
-        #expect(receive(.lostEntries(last: LogIndex(2))) == 1)
+        expectEqual(receive(.lostEntries(last: LogIndex(2))), 1)
         // The leader counts on no entries here. If it probed again with every response, each of
         // which brings two more, the messages would double without end.
-        #expect(receive(.lostEntries(last: LogIndex(2))) == 0)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(receive(.lostEntries(last: LogIndex(2))), 0)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `a replica that comes back does not act on the memberships of its past`() throws {
@@ -363,7 +364,8 @@ import Testing
             return settle().contains { $0.body == .voteResponse(granted: true, commit: nil) }
         }
         try replicate([entry(1, 2, .init(.addVoter, own)), entry(2, 2)], after: 0, 0)
-        #expect(node.membership.voters == [own] && node.applied == LogIndex(2))
+        expectEqual(node.membership.voters, [own])
+        expectEqual(node.applied, LogIndex(2))
         node.campaign()
         for _ in 0..<100 {
             node.tick()
@@ -418,7 +420,7 @@ import Testing
                 for response in settle(&old) { try new.step(response) }
             }
         }
-        #expect(new.role == .leader)
-        #expect(new.term == Term(10))
+        expectEqual(new.role, .leader)
+        expectEqual(new.term, Term(10))
     }
 }

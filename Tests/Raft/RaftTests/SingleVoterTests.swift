@@ -1,4 +1,5 @@
 import Raft
+import TestSupport
 import Testing
 
 /// A group of one: everything hangs on the disk, nothing on the network.
@@ -31,36 +32,36 @@ import Testing
         var node = try makeNode()
         node.campaign()
         let ready = node.ready()
-        #expect(ready.hardState == HardState(term: Term(1), vote: ReplicaID(1)))
+        expectEqual(ready.hardState, HardState(term: Term(1), vote: ReplicaID(1)))
         #expect(ready.mustSync)
         #expect(ready.messages.isEmpty && ready.persistedMessages.isEmpty)
-        #expect(node.role == .candidate)
-        #expect(node.hasReady == false)
+        expectEqual(node.role, .candidate)
+        expectEqual(node.hasReady, false)
         node.onPersisted(ready.number)
-        #expect(node.role == .leader)
-        #expect(node.commit == .zero)
+        expectEqual(node.role, .leader)
+        expectEqual(node.commit, .zero)
     }
 
     @Test func `it commits an entry only once that is durable`() throws {
         var node = try makeLeader()
-        #expect(node.commit == LogIndex(1), "the no-op of its term")
+        expectEqual(node.commit, LogIndex(1), "the no-op of its term")
         let receipt = try node.propose(RaftPayload(copying: [7]))
-        #expect(receipt == ProposalReceipt(first: LogIndex(2), last: LogIndex(2), term: Term(1)))
+        expectEqual(receipt, ProposalReceipt(first: LogIndex(2), last: LogIndex(2), term: Term(1)))
         let writing = node.ready()
-        #expect(writing.entries.map(\.index) == [LogIndex(2)])
+        expectEqual(writing.entries.map(\.index), [LogIndex(2)])
         #expect(writing.committedEntries.isEmpty)
         #expect(writing.mustSync)
-        #expect(node.commit == LogIndex(1))
-        #expect(node.hasReady == false)
+        expectEqual(node.commit, LogIndex(1))
+        expectEqual(node.hasReady, false)
         log.write(writing)
         node.onPersisted(writing.number)
-        #expect(node.commit == LogIndex(2))
+        expectEqual(node.commit, LogIndex(2))
         let applying = node.ready()
-        #expect(applying.committedEntries.map(\.index) == [LogIndex(2)])
-        #expect(applying.hardState?.commit == LogIndex(2))
+        expectEqual(applying.committedEntries.map(\.index), [LogIndex(2)])
+        expectEqual(applying.hardState?.commit, LogIndex(2))
         #expect(!applying.mustSync, "a commit index alone need not be synced")
         node.onApplied(LogIndex(2))
-        #expect(node.applied == LogIndex(2))
+        expectEqual(node.applied, LogIndex(2))
     }
 
     @Test func `a recycled Ready says nothing of the turn before`() throws {
@@ -83,7 +84,7 @@ import Testing
             try node.propose(RaftPayload(copying: [value]))
         }
         let election = ["[] [] true candidate", "[1] [] true leader", "[] [1] false"]
-        #expect(turns == election + ["[2] [] true", "[] [2] false"])
+        expectEqual(turns, election + ["[2] [] true", "[] [2] false"])
     }
 
     @Test func `several writes are in flight and a later one covers the earlier`() throws {
@@ -92,18 +93,18 @@ import Testing
         for value in 0..<5 as Range<UInt8> {
             try node.propose(RaftPayload(copying: [value]))
             let ready = node.ready()
-            #expect(ready.entries.count == 1)
+            expectEqual(ready.entries.count, 1)
             log.write(ready)
             numbers.append(ready.number)
         }
         node.onPersisted(numbers[1])
-        #expect(node.commit == LogIndex(3))
+        expectEqual(node.commit, LogIndex(3))
         node.onPersisted(numbers[4])
-        #expect(node.commit == LogIndex(6))
+        expectEqual(node.commit, LogIndex(6))
         node.onPersisted(numbers[2])
-        #expect(node.commit == LogIndex(6))
+        expectEqual(node.commit, LogIndex(6))
         let ready = node.ready()
-        #expect(ready.committedEntries.map(\.payload.bytes) == [[0], [1], [2], [3], [4]])
+        expectEqual(ready.committedEntries.map(\.payload.bytes), [[0], [1], [2], [3], [4]])
     }
 
     @Test func `a crash before the write is durable loses what was never acknowledged`() throws {
@@ -112,9 +113,9 @@ import Testing
         _ = node.ready()
         // The power fails: nothing of that Ready was written.
         var restarted = try makeNode(hardState: HardState(term: Term(1), vote: ReplicaID(1)))
-        #expect(restarted.lastIndex == LogIndex(1))
+        expectEqual(restarted.lastIndex, LogIndex(1))
         restarted.campaign()
         let ready = restarted.ready()
-        #expect(ready.hardState?.term == Term(2))
+        expectEqual(ready.hardState?.term, Term(2))
     }
 }

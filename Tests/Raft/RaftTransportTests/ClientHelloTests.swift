@@ -1,6 +1,7 @@
 import Bytes
 import Platform
 import Raft
+import TestSupport
 import Testing
 
 @testable import RaftTransport
@@ -37,7 +38,7 @@ import Testing
     ) {
         for session in [0, 32] {
             let hello = Self.hello(protocols, session: session)
-            #expect(ClientHello.offersHTTP2(ByteSlice(hello)) == isOffered)
+            expectEqual(ClientHello.offersHTTP2(ByteSlice(hello)), isOffered)
         }
     }
 
@@ -94,7 +95,7 @@ import Testing
     @Test(arguments: [1, 7, 10_000])
     func `it is handed over with what was read of it`(_ pieces: Int) async throws {
         let hello = ClientHelloTests.hello(["h2"])
-        #expect(try await Self.taken(hello, in: pieces) == hello)
+        try await expectEqual(Self.taken(hello, in: pieces), hello)
     }
 }
 

@@ -2,7 +2,7 @@ import Bytes
 import Platform
 import Raft
 import RaftRuntime
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import RaftTransport
@@ -19,8 +19,8 @@ import Testing
 
     static func bytes(_ frame: PeerFrame) throws -> ByteSlice {
         let all = encoded(frame)
-        #expect(all.count == 1)
-        return try #require(all.first?.joined())
+        expectEqual(all.count, 1)
+        return try unwrap(all.first?.joined())
     }
 
     /// Reads bytes that hold exactly one frame.
@@ -38,7 +38,7 @@ import Testing
         var samples = FrameSamples(seed: seed)
         for _ in 0..<500 {
             let frame = samples.frame()
-            #expect(try Self.decoded(try Self.bytes(frame)) == frame)
+            try expectEqual(Self.decoded(try Self.bytes(frame)), frame)
         }
     }
 
@@ -53,7 +53,7 @@ import Testing
                 body: samples.body(choice)
             )
             let frame = PeerFrame.messages([GroupMessage(group: 7, message: message)])
-            #expect(try Self.decoded(try Self.bytes(frame)) == frame)
+            try expectEqual(Self.decoded(try Self.bytes(frame)), frame)
         }
     }
 
@@ -87,8 +87,8 @@ import Testing
                 for bytes in [bad, Array(body[..<place])] {
                     do {
                         let read = try FrameCodec.decode(header.kind, ByteSlice(bytes))
-                        let again = try Self.bytes(try #require(read))
-                        #expect(try Self.decoded(again) == read)
+                        let again = try Self.bytes(try unwrap(read))
+                        try expectEqual(Self.decoded(again), read)
                     } catch is FrameError {
                         refused += 1
                     }
@@ -111,7 +111,7 @@ import Testing
         }
         let bytes = try Self.bytes(.messages(messages))
         #expect(bytes.count <= 7_100, "\(bytes.count) bytes")
-        #expect(try Self.decoded(bytes) == .messages(messages))
+        try expectEqual(Self.decoded(bytes), .messages(messages))
     }
 
     @Test func `a large payload is copied neither on the way out nor on the way in`() throws {
@@ -130,12 +130,12 @@ import Testing
             body: .append(append)
         )
         let frame = PeerFrame.messages([GroupMessage(group: 1, message: message)])
-        let rope = try #require(Self.encoded(frame).first)
+        let rope = try unwrap(Self.encoded(frame).first)
         let pieces = rope.pieces.compactMap { piece -> UnsafeRawPointer? in
             if case .bytes(let slice) = piece { slice.start } else { nil }
         }
         #expect(pieces.contains { $0 == payload.start })
-        let received = try #require(rope.joined())
+        let received = try unwrap(rope.joined())
         guard case .messages(let messages) = try Self.decoded(received),
             case .append(let read) = messages.first?.message.body,
             let found = read.entries.first?.payload,
@@ -144,7 +144,7 @@ import Testing
             Issue.record("no append was read")
             return
         }
-        #expect(found == payload)
+        expectEqual(found, payload)
         #expect(found.owner === received.owner)
         #expect(start > whole && start < whole + received.count)
     }
@@ -158,17 +158,17 @@ import Testing
             (response, 0x17, [1] + [UInt8](repeating: 0xff, count: 9) + [1]),
         ]
         for (frame, tag, head) in heads {
-            let rope = try #require(Self.encoded(frame).first)
+            let rope = try unwrap(Self.encoded(frame).first)
             let pieces = rope.pieces.compactMap { piece -> UnsafeRawPointer? in
                 if case .bytes(let slice) = piece { slice.start } else { nil }
             }
             #expect(pieces.contains { $0 == payload.start })
-            let received = try #require(rope.joined())
-            #expect(received[4] == tag)
+            let received = try unwrap(rope.joined())
+            expectEqual(received[4], tag)
             let body = received.dropFirst(FrameHeader.byteCount)
-            #expect(body.prefix(head.count).array == head)
+            expectEqual(body.prefix(head.count).array, head)
             let read = try Self.decoded(received)
-            #expect(read == frame)
+            expectEqual(read, frame)
             switch read {
             case .call(let call): #expect(call.wholePayload.owner === received.owner)
             case .answer(let response): #expect(response.payload.owner === received.owner)
@@ -194,13 +194,13 @@ import Testing
         }
         var read: [GroupMessage] = []
         let ropes = Self.encoded(.messages(messages))
-        #expect(ropes.count == 3)
+        expectEqual(ropes.count, 3)
         for rope in ropes {
-            let frame = try Self.decoded(try #require(rope.joined()))
+            let frame = try Self.decoded(try unwrap(rope.joined()))
             guard case .messages(let part) = frame else { continue }
             read += part
         }
-        #expect(read == messages)
+        expectEqual(read, messages)
     }
 
     @Test func `a length beyond the limit is refused by its header`() throws {

@@ -3,6 +3,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
+import TestSupport
 import Testing
 
 @testable import RaftTransport
@@ -31,10 +32,11 @@ extension Simulations {
                 let (socket, response) = try await RawCaller.call(Wire.address(2), on: loop, hello)
                 return (response, try await RawCaller.read(1, from: socket))
             }
-            #expect(response.refusal == reason)
-            #expect(response.responder.node == node.id && response.responder.cluster == "test")
-            #expect(rest == [])
-            #expect(node.refused(by: "this_node", reason) == 1)
+            expectEqual(response.refusal, reason)
+            expectEqual(response.responder.node, node.id)
+            expectEqual(response.responder.cluster, "test")
+            expectEqual(rest, [])
+            expectEqual(node.refused(by: "this_node", reason), 1)
             let refusal = HandshakeRefusal(reason, of: hello, by: response)
             let text = "\(refusal)"
             #expect(text.contains("node \(hello.caller.node)") && text.contains("node 2"))
@@ -48,13 +50,13 @@ extension Simulations {
                 let hello = RawCaller.hello(versions: 1...7)
                 return try await RawCaller.call(Wire.address(2), on: loop, hello).response
             }
-            #expect(response.refusal == nil)
+            expectNil(response.refusal)
         }
 
         @Test func `fields that a later version adds are passed over`() throws {
             let sealed = RawCaller.hello().bytes
             let content = sealed.dropFirst(Envelope.headerBytes).array + [1, 2, 3]
-            #expect(try Hello.read(ByteSlice(content)) == RawCaller.hello())
+            try expectEqual(Hello.read(ByteSlice(content)), RawCaller.hello())
         }
 
         @Test func `no cut or changed greeting traps, and only a whole one is read`() throws {
@@ -64,8 +66,9 @@ extension Simulations {
                 responder: .init(cluster: "c", node: ReplicaID(7), incarnation: 8),
                 conflicting: PeerIncarnation(incarnation: 9, directory: "d")
             )
-            #expect(
-                try HelloResponse.read(response.bytes.dropFirst(Envelope.headerBytes)) == response
+            try expectEqual(
+                HelloResponse.read(response.bytes.dropFirst(Envelope.headerBytes)),
+                response
             )
             var generator = SeededGenerator(seed: 3)
             for bytes in [RawCaller.hello().bytes.array, response.bytes.array] {
@@ -123,12 +126,12 @@ extension Simulations {
             wire.run(milliseconds: 20_000)
             #expect(two.refused(by: "this_node", .duplicateNode) > 20)
             #expect(second.refused(by: "peer", .duplicateNode) > 20)
-            #expect(first.refused(by: "peer", .duplicateNode) == 0)
+            expectEqual(first.refused(by: "peer", .duplicateNode), 0)
             second.transport.send(Numbered.frame(1), to: two.id)
             first.transport.send(Numbered.frame(2), to: two.id)
             #expect(wire.run { two.recorder.seen.frames.count == 1 })
             wire.run(milliseconds: 1_000)
-            #expect(two.recorder.seen.frames(from: first.id) == [Numbered.frame(2)])
+            expectEqual(two.recorder.seen.frames(from: first.id), [Numbered.frame(2)])
         }
 
         @Test func `a refused second process learns of the first, and the first of none`() throws {
@@ -141,7 +144,7 @@ extension Simulations {
             let (sent, response) = try wire.asStranger { [hello] loop in
                 (hello, try await RawCaller.call(Wire.address(2), on: loop, hello).response)
             }
-            #expect(response.conflicting == PeerIncarnation(incarnation: 20, directory: "known"))
+            expectEqual(response.conflicting, PeerIncarnation(incarnation: 20, directory: "known"))
             let text = "\(HandshakeRefusal(.duplicateNode, of: sent, by: response))"
             #expect(text.contains("node 1 started at 30 with data directory other"))
             #expect(text.contains("node 1 started at 20 with data directory known"))
@@ -187,12 +190,12 @@ extension Simulations {
             #expect(wire.run { two.count(Self.incoming) == 4 })
             let node = wire.boot(1, incarnation: 20) { $0.identity.directory = "known" }
             #expect(wire.run { second.refused(by: "peer", .duplicateNode) >= 4 })
-            #expect(node.refused(by: "peer", .duplicateNode) == 0)
+            expectEqual(node.refused(by: "peer", .duplicateNode), 0)
             node.transport.send(Numbered.frame(2), to: two.id)
             second.transport.send(Numbered.frame(1), to: two.id)
             #expect(wire.run { two.recorder.seen.frames.count == 1 })
             wire.run(milliseconds: 10_000)
-            #expect(two.recorder.seen.frames(from: node.id) == [Numbered.frame(2)])
+            expectEqual(two.recorder.seen.frames(from: node.id), [Numbered.frame(2)])
         }
 
         @Test func `whoever says nothing is closed when the time for it is over`() throws {
@@ -207,7 +210,7 @@ extension Simulations {
             }
             let waited = wire.simulation.clock.now - before
             #expect(waited > .milliseconds(4_900) && waited < .milliseconds(5_200), "\(waited)")
-            #expect(node.count("raft_transport_handshake_timeouts_total") == 1)
+            expectEqual(node.count("raft_transport_handshake_timeouts_total"), 1)
         }
 
         @Test func `another protocol is closed at once and counted`() throws {
@@ -224,7 +227,7 @@ extension Simulations {
                 }
             }
             #expect(wire.simulation.clock.now - before < .seconds(1))
-            #expect(node.count("raft_transport_unknown_protocol_total") == 4)
+            expectEqual(node.count("raft_transport_unknown_protocol_total"), 4)
         }
 
         @Test func `a peer gets in while idle connections hold every handshake slot`() throws {
@@ -237,8 +240,8 @@ extension Simulations {
                 defer { for socket in open { socket.close() } }
                 return try await RawCaller.call(Wire.address(2), on: loop).response
             }
-            #expect(response.refusal == nil)
-            #expect(node.count("raft_transport_handshakes_evicted_total") == 1)
+            expectNil(response.refusal)
+            expectEqual(node.count("raft_transport_handshakes_evicted_total"), 1)
         }
 
         @Test func `too many that say nothing are closed, and others get in afterwards`() throws {
@@ -250,12 +253,12 @@ extension Simulations {
                 for _ in 0..<12 { open.append(try await loop.connect(Wire.address(2))) }
                 for socket in open { await RawCaller.waitForEnd(of: socket) }
             }
-            #expect(node.count("raft_transport_handshakes_evicted_total") == 4)
-            #expect(node.count("raft_transport_handshakes_crowded_out_total") == 4)
+            expectEqual(node.count("raft_transport_handshakes_evicted_total"), 4)
+            expectEqual(node.count("raft_transport_handshakes_crowded_out_total"), 4)
             let response = try wire.asStranger {
                 try await RawCaller.call(Wire.address(2), on: $0).response
             }
-            #expect(response.refusal == nil)
+            expectNil(response.refusal)
         }
     }
 }

@@ -3,7 +3,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import RaftTransport
@@ -24,7 +24,7 @@ extension Simulations {
                     on: loop,
                     RawCaller.hello(stream: stream)
                 )
-                #expect(response.refusal == nil)
+                expectNil(response.refusal)
                 for piece in pieces { try await socket.write(ByteRope(ByteSlice(piece))) }
                 if thenLeave { socket.close() } else { await RawCaller.waitForEnd(of: socket) }
             }
@@ -44,7 +44,7 @@ extension Simulations {
             let bytes = frames.flatMap { RawCaller.bytes($0) }
             try Self.send(bytes.map { [$0] }, on: wire, thenLeave: true)
             #expect(wire.run { node.recorder.seen.frames.count == 20 })
-            #expect(node.recorder.seen.frames(from: ReplicaID(1)) == frames)
+            expectEqual(node.recorder.seen.frames(from: ReplicaID(1)), frames)
         }
 
         @Test func `half a frame and then silence is closed after a while`() throws {
@@ -54,8 +54,8 @@ extension Simulations {
             try Self.send([whole, Array(whole.dropLast(3))], on: wire)
             let waited = wire.simulation.clock.now - before
             #expect(waited > .seconds(5) && waited < .seconds(8), "\(waited)")
-            #expect(node.stalls() == 1)
-            #expect(node.recorder.seen.frames.count == 1)
+            expectEqual(node.stalls(), 1)
+            expectEqual(node.recorder.seen.frames.count, 1)
         }
 
         @Test func `silence is closed after a while, and keep-alives are not silence`() throws {
@@ -82,8 +82,8 @@ extension Simulations {
             let before = wire.simulation.clock.now
             try Self.send([good, bad, good], on: wire)
             #expect(wire.simulation.clock.now - before < .seconds(1))
-            #expect(node.malformed() == 1)
-            #expect(node.recorder.seen.frames.count == 1)
+            expectEqual(node.malformed(), 1)
+            expectEqual(node.recorder.seen.frames.count, 1)
         }
 
         @Test func `garbage closes the connection and is counted`() throws {
@@ -93,7 +93,7 @@ extension Simulations {
                 let garbage = (0..<100).map { _ in UInt8(truncatingIfNeeded: generator.next()) }
                 try Self.send([garbage], on: wire)
                 let oversized = node.count("raft_transport_oversized_frames_received_total")
-                #expect(node.malformed() + oversized == 1, "seed \(seed)")
+                expectEqual(node.malformed() + oversized, 1, "seed \(seed)")
                 #expect(node.recorder.seen.frames.isEmpty)
             }
         }
@@ -105,7 +105,7 @@ extension Simulations {
             let before = wire.simulation.clock.now
             try Self.send([bytes], on: wire)
             #expect(wire.simulation.clock.now - before < .seconds(1))
-            #expect(node.count("raft_transport_oversized_frames_received_total") == 1)
+            expectEqual(node.count("raft_transport_oversized_frames_received_total"), 1)
         }
 
         @Test(arguments: [UInt8(0), 1, 2, 3])
@@ -117,10 +117,10 @@ extension Simulations {
             for (number, other) in others.enumerated() {
                 let bytes = RawCaller.bytes(Numbered.frame(1, on: other))
                 try Self.send([bytes], on: wire, stream: stream)
-                #expect(node.malformed() == number + 1)
+                expectEqual(node.malformed(), number + 1)
             }
             try Self.send([FrameCodec.receipt(0).joined()?.array ?? []], on: wire, stream: stream)
-            #expect(node.malformed() == others.count + 1)
+            expectEqual(node.malformed(), others.count + 1)
             #expect(node.recorder.seen.frames.isEmpty)
         }
 

@@ -3,6 +3,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import RaftTransport
@@ -22,7 +23,7 @@ import Testing
         let frames = two.recorder.seen.frames(from: one.id)
         for stream in PeerFrame.Stream.allCases {
             let expected = (0..<3_000).map { Numbered.frame($0, on: stream) }
-            #expect(frames.filter { $0.stream == stream } == expected)
+            expectEqual(frames.filter { $0.stream == stream }, expected)
         }
         #expect(one.counts("raft_transport_connections{direction=\"outgoing\"} 4"))
         #expect(two.counts("raft_transport_frames_received_total{stream=\"liveness\"} 3000"))
@@ -45,9 +46,9 @@ import Testing
         for node in nodes {
             await node.recorder.wait { $0.frames.count == 400 }
             for peer in nodes where peer !== node {
-                #expect(
-                    node.recorder.seen.frames(from: peer.id)
-                        == (0..<200).map { Numbered.frame($0) }
+                expectEqual(
+                    node.recorder.seen.frames(from: peer.id),
+                    (0..<200).map { Numbered.frame($0) }
                 )
             }
         }
@@ -66,7 +67,7 @@ import Testing
         let expected = sizes.enumerated().map {
             Numbered.messages(UInt64($0.offset), bytes: $0.element)
         }
-        #expect(two.recorder.seen.frames(from: one.id) == expected)
+        expectEqual(two.recorder.seen.frames(from: one.id), expected)
         await one.stop()
         await two.stop()
     }
@@ -91,7 +92,7 @@ import Testing
                 try Task.checkCancellation()
                 await Task.yield()
             }
-            #expect(recorder.seen.frames.first?.frame == Numbered.frame(number))
+            expectEqual(recorder.seen.frames.first?.frame, Numbered.frame(number))
         }
         await one.stop()
         await two.stop()
@@ -136,7 +137,7 @@ import Testing
             return socket
         }
         for await _ in stream { break }
-        let connection = try #require(handed.withLock { $0 })
+        let connection = try unwrap(handed.withLock { $0 })
         #expect(connection.descriptor >= 0)
         let read = try await Machine.on {
             let socket = try Machine.loop.adopt(connection)
@@ -145,7 +146,7 @@ import Testing
             client.close()
             return bytes
         }
-        #expect(read == Array(preface.utf8))
+        expectEqual(read, Array(preface.utf8))
         await node.stop()
     }
 

@@ -3,6 +3,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import RaftTransport
@@ -23,7 +24,7 @@ import Testing
         for size in [0, 1, 1_000, 3_000_000] {
             let payload = ByteSlice((0..<size).map { UInt8(truncatingIfNeeded: $0 &* 7) })
             let response = try await one.ask(two, payload)
-            #expect(response == ByteSlice([1] + payload.array))
+            expectEqual(response, ByteSlice([1] + payload.array))
         }
         await #expect(throws: PeerCallError.refused) { try await one.ask(two, operation: 2) }
         await #expect(throws: PeerCallError.refused) { try await two.ask(one) }
@@ -52,7 +53,7 @@ import Testing
         #expect(waited >= .milliseconds(300) && two.received == received + 1)
         // The connection still works, and a late response is dropped.
         two.isUnresponsive = false
-        #expect(try await one.ask(two, ByteSlice("again")) == ByteSlice("again"))
+        try await expectEqual(one.ask(two, ByteSlice("again")), ByteSlice("again"))
         for node in [one, two] { await node.transport.stop() }
     }
 }

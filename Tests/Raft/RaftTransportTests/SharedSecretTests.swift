@@ -4,6 +4,7 @@ import Raft
 import RaftRuntime
 import Simulator
 import TLS
+import TestSupport
 import Testing
 
 @testable import RaftTransport
@@ -43,9 +44,10 @@ extension Simulations {
             one.transport.send(frame, to: two.id)
             two.transport.send(frame, to: one.id)
             #expect(wire.run { [one, two].allSatisfy { !$0.recorder.seen.frames.isEmpty } })
-            #expect(one.recorder.seen.frames(from: two.id) == [frame])
-            #expect(two.recorder.seen.frames(from: one.id) == [frame])
-            #expect(one.count(failures) == 0 && two.count(failures) == 0)
+            expectEqual(one.recorder.seen.frames(from: two.id), [frame])
+            expectEqual(two.recorder.seen.frames(from: one.id), [frame])
+            expectEqual(one.count(failures), 0)
+            expectEqual(two.count(failures), 0)
         }
 
         @Test(
@@ -86,7 +88,7 @@ extension Simulations {
                     return try await RawCaller.read(4096, from: socket)
                 }
                 // A nonce, and so neither the cluster's name nor anything to guess the secret from.
-                #expect(response.count == Envelope.headerBytes + SecretExchange.nonceBytes)
+                expectEqual(response.count, Envelope.headerBytes + SecretExchange.nonceBytes)
             }
             #expect(node.recorder.seen.frames.isEmpty && node.count(incoming) == 0)
         }
@@ -107,7 +109,7 @@ extension Simulations {
                     return proof
                 }
             )
-            let earlier = try #require(recorded.value).get()
+            let earlier = try unwrap(recorded.value).get()
             #expect(try !isAccepted { _ in earlier })
             #expect(try !isAccepted { secret.proof(of: Self.message(role: 2, $0)) })
             #expect(try !isAccepted { secret.proof(of: Self.message(role: 1, $0, from: 3)) })

@@ -3,7 +3,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import RaftTransport
@@ -82,8 +82,9 @@ extension Simulations {
             for node in nodes {
                 for peer in nodes where peer !== node {
                     for stream in PeerFrame.Stream.allCases {
-                        #expect(
-                            numbers(node, from: peer.id.rawValue, on: stream) == Array(1...200)
+                        expectEqual(
+                            numbers(node, from: peer.id.rawValue, on: stream),
+                            Array(1...200)
                         )
                     }
                 }
@@ -152,8 +153,8 @@ extension Simulations {
         @Test func `two runs of one seed are the same to the last event`() {
             let first = Self.chaos(3)
             let second = Self.chaos(3)
-            #expect(first.0.simulation.trace == second.0.simulation.trace)
-            #expect(first.1 == second.1)
+            expectEqual(first.0.simulation.trace, second.0.simulation.trace)
+            expectEqual(first.1, second.1)
         }
 
         @Test func `a partition is noticed, reported, and over soon after it heals`() {
@@ -186,7 +187,7 @@ extension Simulations {
             let wire = Wire(seed: 3)
             let (one, _) = wire.bootPair { $0.maxQueuedFrames = 100 }
             for number in 0..<500 { one.transport.send(Numbered.frame(number), to: ReplicaID(2)) }
-            #expect(one.count("raft_transport_frames_dropped_total{stream=\"messages\"}") == 400)
+            expectEqual(one.count("raft_transport_frames_dropped_total{stream=\"messages\"}"), 400)
             #expect(wire.run { one.recorder.seen.unreachable.contains(ReplicaID(2)) })
         }
 
@@ -201,7 +202,7 @@ extension Simulations {
                 let before = one.count(sent)
                 #expect(wire.run { one.count(sent) > before })
                 wire.run(milliseconds: 500)
-                #expect(one.recorder.seen.unreachable.count == round)
+                expectEqual(one.recorder.seen.unreachable.count, round)
             }
         }
 
@@ -211,8 +212,8 @@ extension Simulations {
             one.transport.send(Numbered.messages(1, bytes: 20_000), to: two.id)
             one.transport.send(Numbered.messages(2, bytes: 9_000), to: two.id)
             #expect(wire.run { two.recorder.seen.frames.count == 1 })
-            #expect(Self.numbers(two, from: 1) == [2])
-            #expect(one.count("raft_transport_oversized_frames_sent_total") == 1)
+            expectEqual(Self.numbers(two, from: 1), [2])
+            expectEqual(one.count("raft_transport_oversized_frames_sent_total"), 1)
             #expect(one.recorder.seen.unreachable.contains(two.id))
         }
 
@@ -246,7 +247,7 @@ extension Simulations {
                 wire.run(milliseconds: 1_000)
             }
             wire.run(milliseconds: 120_000)
-            #expect(Self.numbers(two, from: 1) == Array(0..<120))
+            expectEqual(Self.numbers(two, from: 1), Array(0..<120))
             #expect(one.recorder.seen.unreachable.isEmpty)
             #expect(two.recorder.seen.unreachable.isEmpty)
         }

@@ -2,6 +2,7 @@ import Bytes
 import Platform
 import Raft
 import Simulator
+import TestSupport
 import Testing
 
 @testable import RaftTransport
@@ -17,15 +18,16 @@ extension Simulations {
             #expect(wire.run { one.count(line) == 4 && two.count(line) == 4 })
             for number in 0..<100 { one.transport.send(Numbered.frame(number), to: two.id) }
             #expect(wire.run { two.recorder.seen.frames.count == 100 })
-            #expect(
-                two.recorder.seen.frames(from: one.id) == (0..<100).map { Numbered.frame($0) }
+            expectEqual(
+                two.recorder.seen.frames(from: one.id),
+                (0..<100).map { Numbered.frame($0) }
             )
             try wire.asStranger { loop in
                 let socket = try await loop.connect(Wire.address(2))
                 try await socket.write(ByteRope(RawCaller.hello().bytes))
                 await RawCaller.waitForEnd(of: socket)
             }
-            #expect(two.count("raft_transport_unknown_protocol_total") == 1)
+            expectEqual(two.count("raft_transport_unknown_protocol_total"), 1)
         }
     }
 }

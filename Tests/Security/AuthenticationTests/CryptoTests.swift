@@ -3,19 +3,20 @@ import Bytes
 import Cryptography
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @Suite struct CryptoTests {
     // RFC 4648, section 10.
     @Test(arguments: [("", ""), ("f", "Zg=="), ("fo", "Zm8="), ("foobar", "Zm9vYmFy")])
     func `base64 has the RFC's examples`(_ plain: String, _ encoded: String) {
-        #expect(Base64.standard.encode(bytes(plain)) == encoded)
-        #expect(Base64.standard.decode(bytes(encoded)) == bytes(plain))
+        expectEqual(Base64.standard.encode(bytes(plain)), encoded)
+        expectEqual(Base64.standard.decode(bytes(encoded)), bytes(plain))
     }
 
     @Test(arguments: ["Zg", "Zh==", "Zg==Zg==", "====", "    Zg==", "Zg==\n\n\n\n", "Z-_=", "Z==="])
     func `base64 has one spelling`(_ encoded: String) {
-        #expect(Base64.standard.decode(bytes(encoded)) == nil)
+        expectNil(Base64.standard.decode(bytes(encoded)))
     }
 
     // CVE-2021-38153; the constant time itself is OpenSSL's.
@@ -37,33 +38,33 @@ import Testing
             let random = SecureRandom(platform)
             return (0..<50).map { _ in random.bytes(40) }
         }
-        #expect(draws(seed: 1) == draws(seed: 1))
-        #expect(Set(draws(seed: 1) + draws(seed: 2)).count == 100)
+        expectEqual(draws(seed: 1), draws(seed: 1))
+        expectEqual(Set(draws(seed: 1) + draws(seed: 2)).count, 100)
         #expect(draws(seed: 1).allSatisfy { $0.count == 40 })
     }
 
     @Test func `digests are those of the standard`() {
-        #expect(
-            HashFunction.sha256.hash(ByteSlice(Array("abc".utf8))).hexadecimal
-                == "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
+        expectEqual(
+            HashFunction.sha256.hash(ByteSlice(Array("abc".utf8))).hexadecimal,
+            "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
         )
-        #expect(
-            HashFunction.sha256.hash(ByteSlice()).hexadecimal
-                == "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
+        expectEqual(
+            HashFunction.sha256.hash(ByteSlice()).hexadecimal,
+            "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
         )
-        #expect(
-            HashFunction.sha256.hash(ByteSlice([UInt8](repeating: 97, count: 200))).hexadecimal
-                == "c2a908d98f5df987ade41b5fce213067efbcc21ef2240212a41e54b5e7c28ae5"
+        expectEqual(
+            HashFunction.sha256.hash(ByteSlice([UInt8](repeating: 97, count: 200))).hexadecimal,
+            "c2a908d98f5df987ade41b5fce213067efbcc21ef2240212a41e54b5e7c28ae5"
         )
     }
 
     @Test func `base64 goes there and back`() {
         for count in 0..<20 {
             let bytes = (0..<count).map { UInt8($0 * 37 % 256) }
-            #expect(Base64.standard.decode(Array(Base64.standard.encode(bytes).utf8)) == bytes)
+            expectEqual(Base64.standard.decode(Array(Base64.standard.encode(bytes).utf8)), bytes)
         }
-        #expect(Base64.standard.encode(Array("hello".utf8)) == "aGVsbG8=")
-        #expect(Base64.standard.decode(Array("aGVsbG8".utf8)) == nil)
-        #expect(Base64.standard.decode(Array("aG*s".utf8)) == nil)
+        expectEqual(Base64.standard.encode(Array("hello".utf8)), "aGVsbG8=")
+        expectNil(Base64.standard.decode(Array("aGVsbG8".utf8)))
+        expectNil(Base64.standard.decode(Array("aG*s".utf8)))
     }
 }

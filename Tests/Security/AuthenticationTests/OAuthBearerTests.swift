@@ -1,4 +1,5 @@
 import KafkaMessages
+import TestSupport
 import Testing
 
 @testable import Authentication
@@ -26,14 +27,15 @@ import Testing
         "n,,|host=broker|auth=Bearer a.B-9_~+/==|traceId=a b=c||",
     ])
     func `a valid token gives its subject and expiry`(_ message: String) async {
-        #expect(
-            await respond(to: message) == .authenticated(user: "alice", message: [], expiresAt: 7)
+        await expectEqual(
+            respond(to: message),
+            .authenticated(user: "alice", message: [], expiresAt: 7)
         )
     }
 
     @Test func `a subject is spelled as the names in ACLs are`() async {
         let user = await respond(to: "n,,|auth=Bearer accent||").user
-        #expect(user == String(wireBytes: bytes("jose\u{301}")))
+        expectEqual(user, String(wireBytes: bytes("jose\u{301}")))
         #expect(user != String(wireBytes: bytes("jos\u{e9}")))
     }
 
@@ -45,14 +47,14 @@ import Testing
             message: status,
             challenge: bytes(status)
         )
-        #expect(await respond(to: "n,,|auth=Bearer forged||") == .failed(failure))
-        #expect(await respond(to: "n,,|auth=Bearer early||") == .unavailable(reason: "no keys"))
+        await expectEqual(respond(to: "n,,|auth=Bearer forged||"), .failed(failure))
+        await expectEqual(respond(to: "n,,|auth=Bearer early||"), .unavailable(reason: "no keys"))
     }
 
     // CVE-2017-12610.
     @Test func `the authorization id must be the subject`() async {
         let step = await respond(to: "n,a=admin,|auth=Bearer a.B-9_~+/==||")
-        #expect(step == .failed(.otherAuthorizationID(user: "alice")))
+        expectEqual(step, .failed(.otherAuthorizationID(user: "alice")))
     }
 
     @Test(arguments: [
@@ -63,7 +65,7 @@ import Testing
         "n,,|auth=Bearer secret|a1=b||", "n,,|auth=Bearer secret|a=\u{e9}||",
     ])
     func `a malformed message fails without being quoted`(_ message: String) async throws {
-        let failure = try #require(await respond(to: message).failure)
+        let failure = try unwrap(await respond(to: message).failure)
         #expect(failure.reason.hasPrefix("malformed") && !"\(failure)".contains("secret"))
     }
 }

@@ -1,6 +1,7 @@
 import Platform
 import Security
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Authentication
@@ -50,31 +51,33 @@ import Testing
 
     @Test func `a password matches a credential of either mechanism`() async {
         let users = FixedUsers([("a", "one", .sha256), ("b", "two", .sha512)])
-        #expect(await respond(to: "\0a\0one", users: users).user == "a")
-        #expect(await respond(to: "b\0b\0two", users: users).user == "b")
-        #expect(await respond(to: "\0a\0two", users: users).failure?.reason == "wrong password")
+        await expectEqual(respond(to: "\0a\0one", users: users).user, "a")
+        await expectEqual(respond(to: "b\0b\0two", users: users).user, "b")
+        await expectEqual(respond(to: "\0a\0two", users: users).failure?.reason, "wrong password")
     }
 
     @Test func `an unknown user costs the same hashes and gets the same message`() async {
         let users = CountingUsers(FixedUsers([("a", "one", .sha256)]))
         let wrong = await respond(to: "\0a\0two", users: users).failure
-        #expect(users.lookups.exchange(0, ordering: .relaxed) == 2)
+        expectEqual(users.lookups.exchange(0, ordering: .relaxed), 2)
         let unknown = await respond(to: "\0b\0one", users: users).failure
-        #expect(users.lookups.exchange(0, ordering: .relaxed) == 2)
-        #expect(wrong?.message == "Authentication failed: Invalid username or password")
-        #expect(unknown?.message == wrong?.message && unknown?.reason == "unknown user")
+        expectEqual(users.lookups.exchange(0, ordering: .relaxed), 2)
+        expectEqual(wrong?.message, "Authentication failed: Invalid username or password")
+        expectEqual(unknown?.message, wrong?.message)
+        expectEqual(unknown?.reason, "unknown user")
     }
 
     // CVE-2017-12610.
     @Test func `the authorization id must be the user`() async {
-        #expect(
-            await respond(to: "admin\0user\0pencil") == .failed(.otherAuthorizationID(user: "user"))
+        await expectEqual(
+            respond(to: "admin\0user\0pencil"),
+            .failed(.otherAuthorizationID(user: "user"))
         )
     }
 
     @Test(arguments: ["", "pencil", "user\0pencil", "\0\0pencil", "\0user\0", "\0user\0pencil\0"])
     func `a malformed message fails without being quoted`(_ message: String) async throws {
-        let failure = try #require(await respond(to: message).failure)
+        let failure = try unwrap(await respond(to: message).failure)
         #expect(failure.reason.hasPrefix("malformed") && !"\(failure)".contains("pencil"))
     }
 
@@ -104,9 +107,9 @@ import Testing
         waiting += (1..<hosts).flatMap(fill)
         let overLimit = Task.immediate { await verify(hosts) }
         worker.release()
-        #expect(await overHostLimit.value == .busy)
-        #expect(await overLimit.value == .busy)
-        for task in waiting { #expect(await task.value == .accepted) }
-        #expect(await verify(0) == .accepted)
+        await expectEqual(overHostLimit.value, .busy)
+        await expectEqual(overLimit.value, .busy)
+        for task in waiting { await expectEqual(task.value, .accepted) }
+        await expectEqual(verify(0), .accepted)
     }
 }

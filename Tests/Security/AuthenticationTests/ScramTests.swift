@@ -3,6 +3,7 @@ import Cryptography
 import KafkaMessages
 import Platform
 import Security
+import TestSupport
 import Testing
 
 @testable import Authentication
@@ -48,13 +49,13 @@ import Testing
         var server = server(users: users)
         let client = ScramClient(.sha256, user: user, password: bytes(password), nonce: bytes("n"))
         let challenge = server.respond(to: client.firstMessage).challenge
-        return server.respond(to: try client.proof(for: try #require(challenge)).message)
+        return server.respond(to: try client.proof(for: try unwrap(challenge)).message)
     }
 
     private func challenge(for user: String, _ users: FixedUsers) throws -> ScramServerFirst {
         var server = server(users: users)
         let challenge = server.respond(to: bytes("n,,n=\(user),r=n")).challenge
-        return try ScramServerFirst(try #require(challenge))
+        return try ScramServerFirst(try unwrap(challenge))
     }
 
     // RFC 7677, section 3; for SHA-512 the same inputs through Python's hashlib.
@@ -81,15 +82,15 @@ import Testing
             password: bytes("pencil"),
             nonce: bytes(Self.clientNonce)
         )
-        #expect(text(client.firstMessage) == "n,," + Self.bare)
+        expectEqual(text(client.firstMessage), "n,," + Self.bare)
         let challenge = bytes("r=\(Self.nonce),s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096")
-        #expect(server.respond(to: client.firstMessage) == .challenge(challenge))
+        expectEqual(server.respond(to: client.firstMessage), .challenge(challenge))
         let final = try client.proof(for: challenge)
-        #expect(text(final.message) == "c=biws,r=\(Self.nonce),p=\(proof)")
+        expectEqual(text(final.message), "c=biws,r=\(Self.nonce),p=\(proof)")
         let last = bytes("v=\(signature)")
-        #expect(
-            server.respond(to: final.message)
-                == .authenticated(user: "user", message: last, expiresAt: nil)
+        expectEqual(
+            server.respond(to: final.message),
+            .authenticated(user: "user", message: last, expiresAt: nil)
         )
         #expect(final.accepts(serverFinal: last))
         #expect(!final.accepts(serverFinal: bytes("v=\(proof)")))
@@ -98,7 +99,7 @@ import Testing
 
     // Scenario 46: librdkafka #4895, kcat #462.
     @Test func `the repeated nonce of old librdkafka is accepted`() {
-        #expect(outcome(final: "c=biws,r=\(Self.clientNonce)\(Self.nonce)").user == "user")
+        expectEqual(outcome(final: "c=biws,r=\(Self.clientNonce)\(Self.nonce)").user, "user")
     }
 
     // Scenario 47: Redpanda #3015, CVE-2024-56128.
@@ -107,19 +108,19 @@ import Testing
         clientNonce + clientNonce + nonce, serverNonce + clientNonce,
     ])
     func `any other nonce fails, though the proof is right`(_ nonce: String) {
-        #expect(outcome(final: "c=biws,r=\(nonce)").failure?.reason == "wrong nonce")
+        expectEqual(outcome(final: "c=biws,r=\(nonce)").failure?.reason, "wrong nonce")
     }
 
     // Scenario 47.
     @Test func `the channel binding must repeat the first message's header`() {
         for binding in ["y,,", "n,a=user,", "p=tls-unique,,", "n,,x"] {
             let final = "c=\(Base64.standard.encode(bytes(binding))),r=\(Self.nonce)"
-            #expect(outcome(final: final).failure?.reason == "wrong channel binding")
+            expectEqual(outcome(final: final).failure?.reason, "wrong channel binding")
         }
-        #expect(outcome(header: "n,a=user,").failure?.reason == "wrong channel binding")
+        expectEqual(outcome(header: "n,a=user,").failure?.reason, "wrong channel binding")
         #expect(outcome(final: "r=\(Self.nonce)").failure != nil)
         for header in ["y,,", "p=tls-server-end-point,,"] {
-            #expect(outcome(header: header).failure?.reason.contains("channel binding") == true)
+            expectEqual(outcome(header: header).failure?.reason.contains("channel binding"), true)
         }
     }
 
@@ -137,10 +138,10 @@ import Testing
             ScramServer(.sha256, users: FixedUsers.example, nonce: Scram.nonce(from: random))
         )
         let challenge = first.respond(to: client.firstMessage).challenge
-        let final = try client.proof(for: try #require(challenge)).message
-        #expect(first.respond(to: final).user == "user")
+        let final = try client.proof(for: try unwrap(challenge)).message
+        expectEqual(first.respond(to: final).user, "user")
         #expect(second.respond(to: client.firstMessage).challenge != nil)
-        #expect(second.respond(to: final).failure?.reason == "wrong nonce")
+        expectEqual(second.respond(to: final).failure?.reason, "wrong nonce")
     }
 
     // CVE-2017-12610.
@@ -150,17 +151,19 @@ import Testing
             let binding = Base64.standard.encode(bytes(header))
             return self.outcome(header: header, final: "c=\(binding),r=\(Self.nonce)")
         }
-        #expect(outcome(as: "user").user == "user")
-        #expect(outcome(as: "admin") == .failed(.otherAuthorizationID(user: "user")))
+        expectEqual(outcome(as: "user").user, "user")
+        expectEqual(outcome(as: "admin"), .failed(.otherAuthorizationID(user: "user")))
     }
 
     @Test func `extensions are signed and ignored, except those that change the meaning`() {
-        #expect(
-            outcome(bare: Self.bare + ",a=b", final: "c=biws,r=\(Self.nonce),x=y").user == "user"
+        expectEqual(
+            outcome(bare: Self.bare + ",a=b", final: "c=biws,r=\(Self.nonce),x=y").user,
+            "user"
         )
-        #expect(outcome(bare: Self.bare + ",tokenauth=false").user == "user")
-        #expect(
-            outcome(bare: Self.bare + ",tokenauth=TRUE").failure?.reason.contains("token") == true
+        expectEqual(outcome(bare: Self.bare + ",tokenauth=false").user, "user")
+        expectEqual(
+            outcome(bare: Self.bare + ",tokenauth=TRUE").failure?.reason.contains("token"),
+            true
         )
         #expect(outcome(bare: "m=must," + Self.bare).failure != nil)
     }
@@ -172,7 +175,7 @@ import Testing
     ])
     func `a malformed first message fails`(_ message: String) {
         var server = server()
-        #expect(server.respond(to: bytes(message)).failure?.reason.hasPrefix("malformed") == true)
+        expectEqual(server.respond(to: bytes(message)).failure?.reason.hasPrefix("malformed"), true)
     }
 
     @Test func `no damaged final message authenticates`() throws {
@@ -184,7 +187,7 @@ import Testing
         )
         var server = server()
         let challenge = server.respond(to: client.firstMessage).challenge
-        let final = try client.proof(for: try #require(challenge)).message
+        let final = try client.proof(for: try unwrap(challenge)).message
         for index in final.indices {
             var damaged = [Array(final[..<index])]
             for bit in 0..<8 {
@@ -196,36 +199,39 @@ import Testing
                 #expect(copy.respond(to: message).failure != nil, "\(text(message))")
             }
         }
-        #expect(server.respond(to: final).user == "user")
+        expectEqual(server.respond(to: final).user, "user")
     }
 
     @Test func `names are unescaped, and match by their bytes`() throws {
         let composed = String(wireBytes: bytes("jos\u{e9}"))
         let decomposed = String(wireBytes: bytes("jose\u{301}"))
         let users = FixedUsers([("a,b=2C", "p", .sha256), (composed, "p", .sha256)])
-        #expect(try logIn("a,b=2C", "p", users: users).user == "a,b=2C")
-        #expect(try logIn(composed, "p", users: users).user == composed)
+        try expectEqual(logIn("a,b=2C", "p", users: users).user, "a,b=2C")
+        try expectEqual(logIn(composed, "p", users: users).user, composed)
         #expect(try logIn(decomposed, "p", users: users).failure != nil)
     }
 
     @Test func `an unknown user fails at the same step, with the same message`() throws {
-        let wrong = try #require(try logIn("user", "pen", users: .example).failure)
-        let unknown = try #require(try logIn("nobody", "pencil", users: .example).failure)
-        #expect(wrong.message == nil && unknown.message == nil)
-        #expect(wrong.reason == "wrong password" && unknown.user == "nobody")
+        let wrong = try unwrap(try logIn("user", "pen", users: .example).failure)
+        let unknown = try unwrap(try logIn("nobody", "pencil", users: .example).failure)
+        expectNil(wrong.message)
+        expectNil(unknown.message)
+        expectEqual(wrong.reason, "wrong password")
+        expectEqual(unknown.user, "nobody")
     }
 
     @Test func `a decoy's salt is stable, secret, and shaped like the stored ones`() throws {
         let javaSalt = bytes("1b9x0q7k3m5v2z8c4n6a1s3d5f")
         var users = FixedUsers([("user", "p", .sha256)], salt: javaSalt, iterations: 8_192)
         let decoy = try challenge(for: "nobody", users)
-        #expect(decoy.iterations == 8_192 && decoy.salt.count == javaSalt.count)
+        expectEqual(decoy.iterations, 8_192)
+        expectEqual(decoy.salt.count, javaSalt.count)
         #expect(decoy.salt.allSatisfy { $0.isASCIILetter || $0.isASCIIDigit })
-        #expect(try challenge(for: "nobody", users).salt == decoy.salt)
+        try expectEqual(challenge(for: "nobody", users).salt, decoy.salt)
         #expect(try challenge(for: "somebody", users).salt != decoy.salt)
         users.decoyKey = bytes("another cluster")
         #expect(try challenge(for: "nobody", users).salt != decoy.salt)
-        #expect(try challenge(for: "nobody", FixedUsers([])).salt.count == Scram.saltBytes)
+        try expectEqual(challenge(for: "nobody", FixedUsers([])).salt.count, Scram.saltBytes)
     }
 
     @Test(arguments: ["r=other,s=YQ==,i=4096", "r=n,s=YQ==,i=4096", "r=nx,s=YQ==,i=1"])

@@ -3,6 +3,7 @@ import Bytes
 import HTTP
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import OIDC
@@ -22,7 +23,7 @@ private final class Provider: HTTPClient, @unchecked Sendable {
         Logger.configure(level: .error, format: .text)
         platform = SimulatedPlatform(simulation, host: "node")
         published = keys
-        let source = KeySetEndpoint(try #require(HTTPURL("https://provider/keys")), http: self)
+        let source = KeySetEndpoint(try unwrap(HTTPURL("https://provider/keys")), http: self)
         validator = OIDCValidator(rules, keys: source, refreshMilliseconds: 3_600_000, on: platform)
     }
 
@@ -38,7 +39,7 @@ private final class Provider: HTTPClient, @unchecked Sendable {
     /// The kinds of the verdicts on a token that so many clients send at once.
     func verdicts(_ key: SigningKey, id: String, clients: Int = 1) throws -> Set<String> {
         let token = try key.sign(claims(), as: "ES256", header: #""kid":"\#(id)""#)
-        let validator = try #require(validator)
+        let validator = try unwrap(validator)
         nonisolated(unsafe) var verdicts: [TokenVerdict] = []
         for _ in 0..<clients {
             Task(executorPreference: platform.loops[0]) { @Sendable in
@@ -57,36 +58,37 @@ private final class Provider: HTTPClient, @unchecked Sendable {
 
     @Test func `clients that come during the first fetch share it`() throws {
         let provider = try Provider(publishing: keySet(old))
-        #expect(try provider.verdicts(.p256, id: "old", clients: 20) == ["valid"])
-        #expect(provider.fetches == 1)
+        try expectEqual(provider.verdicts(.p256, id: "old", clients: 20), ["valid"])
+        expectEqual(provider.fetches, 1)
     }
 
     @Test func `a new key is fetched for its first token, and a withdrawn one on time`() throws {
         let provider = try Provider(publishing: keySet(old))
         provider.wait(seconds: 1)
         provider.published = keySet(old, new)
-        #expect(try provider.verdicts(.otherP256, id: "new", clients: 5) == ["valid"])
+        try expectEqual(provider.verdicts(.otherP256, id: "new", clients: 5), ["valid"])
         provider.published = keySet(new)
         provider.wait(seconds: 3_590)
-        #expect(try provider.verdicts(.p256, id: "old") == ["valid"])
-        #expect(provider.fetches == 2)
+        try expectEqual(provider.verdicts(.p256, id: "old"), ["valid"])
+        expectEqual(provider.fetches, 2)
         provider.wait(seconds: 20)
-        #expect(provider.fetches == 3)
-        #expect(try provider.verdicts(.p256, id: "old") == ["invalid"])
+        expectEqual(provider.fetches, 3)
+        try expectEqual(provider.verdicts(.p256, id: "old"), ["invalid"])
     }
 
     @Test func `unknown keys cause one fetch in ten seconds, and wrong signatures none`() throws {
         let provider = try Provider(publishing: keySet(old))
         provider.wait(seconds: 1)
-        #expect(try provider.verdicts(.otherP256, id: "old") == ["invalid"])
-        #expect(provider.fetches == 1)
+        try expectEqual(provider.verdicts(.otherP256, id: "old"), ["invalid"])
+        expectEqual(provider.fetches, 1)
         for second in 0..<25 {
-            #expect(
-                try provider.verdicts(.otherP256, id: "guess\(second)", clients: 3) == ["invalid"]
+            try expectEqual(
+                provider.verdicts(.otherP256, id: "guess\(second)", clients: 3),
+                ["invalid"]
             )
             provider.wait(seconds: 1)
         }
-        #expect(provider.fetches == 1 + 3)
+        expectEqual(provider.fetches, 1 + 3)
     }
 
     @Test(arguments: ["down", "error", "redirect", "garbage"])
@@ -97,25 +99,26 @@ private final class Provider: HTTPClient, @unchecked Sendable {
         provider.status = ["error": 503, "redirect": 302][failure] ?? 200
         provider.wait(seconds: 4_200)
         #expect((10...20).contains(provider.fetches), "retries back off to one per minute")
-        #expect(try provider.verdicts(.p256, id: "old") == ["valid"])
-        #expect(try provider.verdicts(.otherP256, id: "new") == ["unavailable"])
+        try expectEqual(provider.verdicts(.p256, id: "old"), ["valid"])
+        try expectEqual(provider.verdicts(.otherP256, id: "new"), ["unavailable"])
     }
 
     @Test func `a provider that is down at the start is used once it is up`() throws {
         let provider = try Provider(publishing: nil)
-        #expect(try provider.verdicts(.p256, id: "old") == ["unavailable"])
+        try expectEqual(provider.verdicts(.p256, id: "old"), ["unavailable"])
         provider.published = keySet(old)
         provider.wait(seconds: 3)
         let fetches = provider.fetches
-        #expect(try provider.verdicts(.p256, id: "old") == ["valid"])
-        #expect(provider.fetches == fetches)
+        try expectEqual(provider.verdicts(.p256, id: "old"), ["valid"])
+        expectEqual(provider.fetches, fetches)
     }
 
     @Test func `only so many clients wait for a fetch`() throws {
         let provider = try Provider(publishing: keySet(old))
         let clients = KeyCache.maxWaiters + 1
-        #expect(
-            try provider.verdicts(.p256, id: "old", clients: clients) == ["valid", "unavailable"]
+        try expectEqual(
+            provider.verdicts(.p256, id: "old", clients: clients),
+            ["valid", "unavailable"]
         )
     }
 }

@@ -1,6 +1,7 @@
 import CJOSE
 import CJansson
 import Glibc
+import TestSupport
 import Testing
 
 @testable import OIDC
@@ -37,15 +38,15 @@ final class SigningKey: @unchecked Sendable {
         as algorithm: String,
         header members: String = #""kid":"k""#
     ) throws -> [UInt8] {
-        let header = try #require(json_loads(#"{"alg":"\#(algorithm)",\#(members)}"#, 0, nil))
+        let header = try unwrap(json_loads(#"{"alg":"\#(algorithm)",\#(members)}"#, 0, nil))
         defer { json_decref(header) }
-        let signed = try #require(
+        let signed = try unwrap(
             cjose_jws_sign(key, header, Array(claims.utf8), claims.utf8.count, nil)
         )
         defer { cjose_jws_release(signed) }
         var text: UnsafePointer<CChar>?
         cjose_jws_export(signed, &text, nil)
-        return Array(String(cString: try #require(text)).utf8)
+        return Array(String(cString: try unwrap(text)).utf8)
     }
 }
 

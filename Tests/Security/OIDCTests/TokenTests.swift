@@ -1,6 +1,7 @@
 import Bytes
 import JSONParsing
 import Platform
+import TestSupport
 import Testing
 
 @testable import OIDC
@@ -32,11 +33,11 @@ import Testing
         let keys: [(KeyType, SigningKey)] = [
             (.rsa, .rsa), (.curve(.p256), .p256), (.curve(.p384), .p384), (.curve(.p521), .p521),
         ]
-        let signer = try #require(keys.first { $0.0 == algorithm.keyType }).1
+        let signer = try unwrap(keys.first { $0.0 == algorithm.keyType }).1
         let token = try signer.sign(claims(), as: algorithm.rawValue)
         for (_, key) in keys {
             let found = try error(of: token, by: keySet(key.published()))
-            #expect(found == (key === signer ? nil : .wrongKeyType))
+            expectEqual(found, (key === signer ? nil : .wrongKeyType))
         }
     }
 
@@ -61,32 +62,35 @@ import Testing
         }
         let keys = keySet(#"{"kty":"OKP","crv":"\#(curve)","x":"\#(x)"}"#)
         let signed = token(#"{"sub":"a"}"#)
-        #expect(try KeySet(keys).claims(of: SignedToken(signed))["sub"]?.stringValue == "a")
-        #expect(try error(of: token(#"{"sub":"b"}"#), by: keys) == .unknownKey)
-        #expect(try error(of: signed, by: keySet(SigningKey.p256.published())) == .unknownKey)
+        try expectEqual(KeySet(keys).claims(of: SignedToken(signed))["sub"]?.stringValue, "a")
+        try expectEqual(error(of: token(#"{"sub":"b"}"#), by: keys), .unknownKey)
+        try expectEqual(error(of: signed, by: keySet(SigningKey.p256.published())), .unknownKey)
     }
 
     @Test(arguments: ["_", "/"])
     func `a modulus may be padded`(_ digit: String) throws {
         let modulus = String(repeating: digit, count: 341) + "w=="
-        #expect(try KeySet(keySet(#"{"kty":"RSA","n":"\#(modulus)","e":"AQAB"}"#)).keys.count == 1)
+        try expectEqual(
+            KeySet(keySet(#"{"kty":"RSA","n":"\#(modulus)","e":"AQAB"}"#)).keys.count,
+            1
+        )
     }
 
     @Test func `neither none nor the public key as a secret signs a token`() throws {
         let published = SigningKey.rsa.published()
         for name in ["none", "None", "rs256"] {
             let token = joined(#"{"alg":"\#(name)","kid":"k"}"#, claims(), "")
-            #expect(try error(of: token, by: keySet(published)) == .algorithm)
+            try expectEqual(error(of: token, by: keySet(published)), .algorithm)
         }
         let secret = SigningKey(secret: published)
         let token = try secret.sign(claims(), as: "HS256")
-        #expect(try error(of: token, by: keySet(published, secret.published())) == .algorithm)
+        try expectEqual(error(of: token, by: keySet(published, secret.published())), .algorithm)
     }
 
     @Test func `a key in the token's own header does not count`() throws {
         let header = #""kid":"k","jwk":\#(SigningKey.otherP256.published())"#
         let token = try SigningKey.otherP256.sign(claims(), as: "ES256", header: header)
-        #expect(try error(of: token, by: keySet(SigningKey.p256.published())) == .signature)
+        try expectEqual(error(of: token, by: keySet(SigningKey.p256.published())), .signature)
     }
 
     @Test(arguments: ["RS256", "PS256", "ES256"])
@@ -120,7 +124,7 @@ import Testing
     func `a bad header is refused`(_ header: String, _ expected: TokenError) throws {
         // Zero as both numbers of a curve's signature has passed some verifiers (CVE-2022-21449).
         let token = joined(header, claims(), String(repeating: "\0", count: 64))
-        #expect(try error(of: token, by: keySet(SigningKey.p256.published())) == expected)
+        try expectEqual(error(of: token, by: keySet(SigningKey.p256.published())), expected)
     }
 
     private static let changedClaims: [([String: String?], TokenError?)] = [
@@ -146,11 +150,11 @@ import Testing
     func `the claims of a well-signed token decide`(_ index: Int) throws {
         let (changes, expected) = Self.changedClaims[index]
         let token = try SigningKey.p256.sign(claims(changes), as: "ES256")
-        #expect(try error(of: token, by: keySet(SigningKey.p256.published())) == expected)
+        try expectEqual(error(of: token, by: keySet(SigningKey.p256.published())), expected)
     }
 
     @Test func `a session ends with the token, or with the skew if only that admits it`() throws {
-        let parsed = try #require(JSONReader.joseObject(Array(claims(["exp": "1000"]).utf8)))
+        let parsed = try unwrap(JSONReader.joseObject(Array(claims(["exp": "1000"]).utf8)))
         #expect(try rules.check(parsed, now: 999_999) == ("alice", 1_000_000))
         #expect(try rules.check(parsed, now: 1_000_000) == ("alice", 1_030_000))
     }
@@ -158,15 +162,16 @@ import Testing
     @Test func `a token without a key id is tried with the keys of its type`() throws {
         let token = try SigningKey.p256.sign(claims(), as: "ES256", header: #""typ":"JWT""#)
         let others = [SigningKey.rsa, .otherP256].map { $0.published() }.joined(separator: ",")
-        #expect(try error(of: token, by: keySet(others, SigningKey.p256.published())) == nil)
-        #expect(try error(of: token, by: keySet(others)) == .unknownKey)
+        try expectNil(error(of: token, by: keySet(others, SigningKey.p256.published())))
+        try expectEqual(error(of: token, by: keySet(others)), .unknownKey)
     }
 
     @Test func `a key serves only the algorithm that it names`() throws {
         let keys = keySet(SigningKey.rsa.published(#""kid":"k","alg":"RS256""#))
-        #expect(try error(of: SigningKey.rsa.sign(claims(), as: "RS256"), by: keys) == nil)
-        #expect(
-            try error(of: SigningKey.rsa.sign(claims(), as: "PS256"), by: keys) == .wrongKeyType
+        try expectNil(error(of: SigningKey.rsa.sign(claims(), as: "RS256"), by: keys))
+        try expectEqual(
+            error(of: SigningKey.rsa.sign(claims(), as: "PS256"), by: keys),
+            .wrongKeyType
         )
     }
 
@@ -184,7 +189,7 @@ import Testing
         ]
         for key in unusable {
             let set = try KeySet(keySet(key, SigningKey.p256.published(#""kid":"good""#)))
-            #expect(set.keys.map(\.id) == ["good"], "\(key)")
+            expectEqual(set.keys.map(\.id), ["good"], "\(key)")
         }
     }
 

@@ -1,5 +1,6 @@
 import Platform
 import Raft
+import TestSupport
 import Testing
 
 @testable import TLS
@@ -33,10 +34,10 @@ import Testing
             let called = try await pair.called.get()
             try second.check(called, isOf: ReplicaID(1))
             try await caller.say("ping")
-            #expect(try await called.peek() == UInt8(ascii: "p"))
-            #expect(try await called.receiveText(4) == "ping")
+            try await expectEqual(called.peek(), UInt8(ascii: "p"))
+            try await expectEqual(called.receiveText(4), "ping")
             try await called.say("pong")
-            #expect(try await caller.receiveText(4) == "pong")
+            try await expectEqual(caller.receiveText(4), "pong")
         }
     }
 
@@ -57,13 +58,13 @@ import Testing
                 _ = try await caller.receiveText(1)
                 Issue.record("the caller is not notified")
             } catch NetworkError.refused(_, let said) {
-                #expect(said == "TLS: tlsv1 alert unknown ca")
+                expectEqual(said, "TLS: tlsv1 alert unknown ca")
             }
-            #expect(await pair.refusal == .untrusted(reason: reason))
+            await expectEqual(pair.refusal, .untrusted(reason: reason))
         }
         try await meet(ours, foreign) { pair, _ in
-            #expect(pair.caller.failure == .untrusted(reason: reason))
-            #expect(await pair.refusal == .handshake(reason: "tlsv1 alert unknown ca"))
+            expectEqual(pair.caller.failure, .untrusted(reason: reason))
+            await expectEqual(pair.refusal, .handshake(reason: "tlsv1 alert unknown ca"))
         }
     }
 
@@ -71,8 +72,8 @@ import Testing
         let good = try authority.issue("good")
         let old = try authority.issue("old", expired: true)
         let reason = TLSError.untrusted(reason: "certificate has expired")
-        try await meet(old, good) { pair, _ in #expect(await pair.refusal == reason) }
-        try await meet(good, old) { pair, _ in #expect(pair.caller.failure == reason) }
+        try await meet(old, good) { pair, _ in await expectEqual(pair.refusal, reason) }
+        try await meet(good, old) { pair, _ in expectEqual(pair.caller.failure, reason) }
     }
 
     @Test func `a node at the wrong host is refused, and both hosts are named`() async throws {
@@ -94,13 +95,13 @@ import Testing
             }
         }
         try await meet(one, two, hosts: [1: "one.example", 2: "one.example"]) { pair, _ in
-            #expect(
-                pair.caller.failure
-                    == .wrongName(
-                        node: "2",
-                        expected: "one.example",
-                        presented: ["two.example", "10.0.0.2"]
-                    )
+            expectEqual(
+                pair.caller.failure,
+                .wrongName(
+                    node: "2",
+                    expected: "one.example",
+                    presented: ["two.example", "10.0.0.2"]
+                )
             )
         }
     }
@@ -108,9 +109,9 @@ import Testing
     @Test func `a common name counts for nothing`() async throws {
         let one = try authority.issue("one.example", for: "")
         try await meet(one, one, hosts: [2: "one.example"]) { pair, _ in
-            #expect(
-                pair.caller.failure
-                    == .wrongName(node: "2", expected: "one.example", presented: [])
+            expectEqual(
+                pair.caller.failure,
+                .wrongName(node: "2", expected: "one.example", presented: [])
             )
         }
     }

@@ -3,6 +3,7 @@ import Platform
 import Raft
 import RaftRuntime
 import TLS
+import TestSupport
 import Testing
 
 @Suite(.timeLimit(.minutes(5))) struct `The library's network with TLS` {
@@ -45,6 +46,6 @@ import Testing
     @Test func `a host with an unusable certificate does not open`() async throws {
         let files = try authority.issue("node", usage: "serverAuth")
         let error = await #expect(throws: RaftHostError.self) { try await open(1, files) }
-        #expect(error?.description.contains("serverAuth,clientAuth") == true)
+        expectEqual(error?.description.contains("serverAuth,clientAuth"), true)
     }
 }

@@ -3,6 +3,7 @@ import Platform
 import Raft
 import Security
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import TLS
@@ -97,7 +98,7 @@ extension Machine {
         _ authentication: ListenerTLSSettings.ClientAuthentication
     ) async throws {
         try await connect(authentication) { ends in
-            #expect(ends.subject == (authentication == .none ? nil : "CN=node"))
+            expectEqual(ends.subject, (authentication == .none ? nil : "CN=node"))
         }
     }
 
@@ -115,9 +116,9 @@ extension Machine {
 
     @Test(arguments: [[], [0x16], [0x16, 3, 1, 0, 4, 1, 0, 2, 0]] as [[UInt8]])
     func `a client that stops is cut off at the deadline`(bytes: [UInt8]) async throws {
-        #expect(
-            try await refusal(of: bytes, timeout: 20)
-                == .handshake("no TLS handshake within 20 ms (ssl.handshake.timeout.ms)")
+        try await expectEqual(
+            refusal(of: bytes, timeout: 20),
+            .handshake("no TLS handshake within 20 ms (ssl.handshake.timeout.ms)")
         )
     }
 
@@ -126,9 +127,9 @@ extension Machine {
             try await ends.client.say("last")
             ends.plainClient.close()
             let recorder = try await ends.server.receiveText(10)
-            #expect(recorder == "last")
+            expectEqual(recorder, "last")
             let next = try await ends.server.peek()
-            #expect(next == nil)
+            expectNil(next)
         }
     }
 
@@ -144,9 +145,9 @@ extension Machine {
             }
             try await ends.server.write(rope)
             let received = try await reader.value
-            #expect(received == bytes)
+            expectEqual(received, bytes)
             // Seven records, to each of which TLS 1.3 adds 22 bytes.
-            #expect(ends.wire.writes == [bytes.count + 7 * 22])
+            expectEqual(ends.wire.writes, [bytes.count + 7 * 22])
         }
     }
 
@@ -156,14 +157,14 @@ extension Machine {
         for block in [first, second, ByteStorage(capacity: 99)] { pool.giveBack(block) }
         let lent = [pool.take(), pool.take(), pool.take()].map { ObjectIdentifier($0) }
         #expect(lent.starts(with: [ObjectIdentifier(second), ObjectIdentifier(first)]))
-        #expect(Set(lent).count == 3)
+        expectEqual(Set(lent).count, 3)
     }
 
     @Test func `a short response leaves without a wait`() async throws {
         try await connect { ends in
-            #expect(ends.server.writeNow(ByteSlice("response")) == 8)
+            expectEqual(ends.server.writeNow(ByteSlice("response")), 8)
             let recorder = try await ends.client.receiveText(8)
-            #expect(recorder == "response")
+            expectEqual(recorder, "response")
         }
     }
 
@@ -177,12 +178,12 @@ extension Machine {
             ends.wire.immediateBytes = taken
             var rest = ByteSlice(bytes)
             for _ in 0..<2 { rest = rest.dropFirst(ends.server.writeNow(rest)) }
-            #expect(rest.isEmpty == (taken >= count + 22))
+            expectEqual(rest.isEmpty, (taken >= count + 22))
             var rope = ByteRope(rest)
             rope.append(ByteSlice("next"))
             try await ends.server.write(rope)
             let received = try await reader.value
-            #expect(received == bytes + Array("next".utf8))
+            expectEqual(received, bytes + Array("next".utf8))
         }
     }
 
@@ -202,8 +203,8 @@ extension Machine {
             try await ends.server.write(rope)
             let expected = Array("head".utf8) + bytes[7..<300_008] + Array("tail".utf8)
             let received = try await reader.value
-            #expect(received == expected)
-            #expect(file.readsOnLoop.withLock { $0 } == [false, false, false])
+            expectEqual(received, expected)
+            expectEqual(file.readsOnLoop.withLock { $0 }, [false, false, false])
             var beyond = ByteRope()
             beyond.append(ByteRope.FileRegion(file: file, offset: 399_999, count: 2))
             let error = await #expect(throws: NetworkError.self) {
@@ -217,10 +218,10 @@ extension Machine {
         let listener = try Machine.listener(files)
         func hosts() async -> [String] { await listener.store.current().chain[0].hosts }
         try authority.copy(try authority.issue("new", for: "DNS:new.example"), over: files)
-        #expect(await hosts() == ["new.example"])
+        await expectEqual(hosts(), ["new.example"])
         try authority.copy(try authority.issue("client", usage: "clientAuth"), over: files)
-        #expect(await hosts() == ["new.example"])
-        #expect(listener.store.latest.chain[0].hosts == ["new.example"])
+        await expectEqual(hosts(), ["new.example"])
+        expectEqual(listener.store.latest.chain[0].hosts, ["new.example"])
     }
 }
 

@@ -5,6 +5,7 @@ import Raft
 import RaftRuntime
 import RaftTransport
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import TLS
@@ -87,7 +88,7 @@ import Testing
             let socket = try Machine.loop.adopt(try await listener.accept())
             let end = await Result(catching: { try await stage.accepted(socket) })
             socket.close()
-            #expect(end.failure == refusal, "\(end)")
+            expectEqual(end.failure, refusal, "\(end)")
         }
     }
 

@@ -2,6 +2,7 @@ import Bytes
 import Platform
 import Raft
 import Security
+import TestSupport
 import Testing
 
 @testable import TLS
@@ -68,7 +69,7 @@ import Testing
                 let pair = try await Pair.connect(one, two)
                 defer { pair.close() }
                 try await pair.caller.get().say("ping")
-                #expect(try await pair.called.get().receiveText(4) == "ping")
+                try await expectEqual(pair.called.get().receiveText(4), "ping")
             }
             // Trusting an intermediate is not trusting its root.
             let pair = try await Pair.connect(sibling, trustingMiddle)
@@ -80,7 +81,7 @@ import Testing
 
     // The case tls_authorities.
     @Test func `a node refuses one that no other node would accept`() throws {
-        #expect(refusal(try authority.issue("good")) == "none")
+        expectEqual(refusal(try authority.issue("good")), "none")
         #expect(refusal(try authority.issue("a", usage: "serverAuth")).contains("a TLS client"))
         #expect(refusal(try authority.issue("b", usage: "clientAuth")).contains("a TLS server"))
         #expect(refusal(try authority.issue("c", expired: true)).contains("has expired, at 20"))
@@ -100,7 +101,7 @@ import Testing
             let pair = try await Pair.connect(one, two)
             defer { pair.close() }
             try await pair.caller.get().say("ping")
-            #expect(try await pair.called.get().receiveText(4) == "ping")
+            try await expectEqual(pair.called.get().receiveText(4), "ping")
         }
         withExtendedLifetime(other) {}
     }
@@ -113,14 +114,17 @@ import Testing
         #expect(
             try warnings(files, .chainAndBoundHost("127.0.0.1", peers: ["::1"])).contains(reason)
         )
-        #expect(try warnings(files, .chainAndBoundHost("127.0.0.1", peers: ["two.example"])) == "")
-        #expect(try warnings(files, .chainAndUnknownHost(peers: ["127.0.0.2"])) == "")
+        try expectEqual(
+            warnings(files, .chainAndBoundHost("127.0.0.1", peers: ["two.example"])),
+            ""
+        )
+        try expectEqual(warnings(files, .chainAndUnknownHost(peers: ["127.0.0.2"])), "")
     }
 
     @Test func `a node that trusts its peers' own certificates need not trust its own`() throws {
         var files = try authority.issue("one")
         files.authority = try authority.issue("two", for: "IP:127.0.0.2").certificate
-        #expect(try warnings(files) == "")
+        try expectEqual(warnings(files), "")
     }
 
     @Test func `one that is valid within an hour starts a node, and replaces no other`() throws {
@@ -133,7 +137,7 @@ import Testing
 
     @Test func `a node without peers starts with any, and is warned`() throws {
         let files = try authority.issue("node", expired: true, usage: "serverAuth")
-        #expect(refusal(files, .withoutPeers) == "none")
+        expectEqual(refusal(files, .withoutPeers), "none")
         let text = try warnings(files, .withoutPeers)
         #expect(text.contains("has expired") && text.contains("a TLS client"))
     }
@@ -142,7 +146,7 @@ import Testing
         func refusal(_ files: CredentialFiles) -> String {
             self.refusal { try Machine.listener(files) }
         }
-        #expect(refusal(try authority.issue("good", for: "", usage: "serverAuth")) == "none")
+        expectEqual(refusal(try authority.issue("good", for: "", usage: "serverAuth")), "none")
         #expect(refusal(try authority.issue("a", usage: "clientAuth")).contains("a TLS server"))
         #expect(refusal(try authority.issue("b", expired: true)).contains("has expired"))
         let middle = try CertificateAuthority(under: authority)
@@ -150,7 +154,7 @@ import Testing
         try authority.appendOwnCertificate(to: gap)
         #expect(refusal(gap).contains("none of the certificates after the first has issued it"))
         try middle.appendOwnCertificate(to: gap)
-        #expect(refusal(gap) == "none")
+        expectEqual(refusal(gap), "none")
         withExtendedLifetime(middle) {}
     }
 
@@ -175,11 +179,11 @@ import Testing
                 }
             }
         }
-        #expect(refusal("hunter2") == "none")
+        expectEqual(refusal("hunter2"), "none")
         #expect(refusal(nil).contains("its key is encrypted"))
-        #expect(
-            refusal("hunter3")
-                == "\(encrypted) cannot be used for TLS: ssl.key.password does not decrypt it"
+        expectEqual(
+            refusal("hunter3"),
+            "\(encrypted) cannot be used for TLS: ssl.key.password does not decrypt it"
         )
     }
 
@@ -199,7 +203,7 @@ import Testing
             store
         )
         (files.certificate, files.key) = (store, store)
-        #expect(refusal { try Machine.listener(files) } == "none")
+        expectEqual(refusal { try Machine.listener(files) }, "none")
     }
 
     // The texts are those of Java's X500Principal. GO-2026-4828 for the separators in values.
@@ -218,6 +222,6 @@ import Testing
     func `a subject is written as Java writes it`(given: String, written: String) throws {
         let files = try authority.issue("client", subject: given)
         let pem = try Machine.platform.files.readAll(files.certificate, limit: 1 << 20)
-        #expect(Certificate(pem: pem)?.subject == written)
+        expectEqual(Certificate(pem: pem)?.subject, written)
     }
 }

@@ -1,4 +1,5 @@
 import PrincipalMapping
+import TestSupport
 import Testing
 
 /// The expected names are those that Kafka's mapper and Java's `replaceAll` give.
@@ -14,7 +15,7 @@ import Testing
                 ,RULE:^CN=((\\, *|\w)+)(,.*|$)/$1/,DEFAULT,
                 """#
         )
-        #expect(mapper.name(for: subject) == name)
+        expectEqual(mapper.name(for: subject), name)
     }
 
     @Test(arguments: [
@@ -23,7 +24,7 @@ import Testing
         ("RULE:^CN=(.*)$/$1@$4/", "böb@$4"), ("RULE:^CN=([^,DEFAULT,]+)$/,RULE:,/", ",RULE:,"),
     ])
     func `a replacement means what it means in Kafka`(rules: String, name: String) throws {
-        #expect(try PrincipalMapper(rules: rules).name(for: "CN=böb") == name)
+        try expectEqual(PrincipalMapper(rules: rules).name(for: "CN=böb"), name)
     }
 
     // GO-2026-4828
@@ -33,8 +34,8 @@ import Testing
     ])
     func `a rule applies only to a subject that it matches whole`(subject: String) throws {
         let mapper = try PrincipalMapper(rules: "RULE:CN=(admin),OU=Staff/$1/")
-        #expect(mapper.name(for: "CN=admin,OU=Staff") == "admin")
-        #expect(mapper.name(for: subject) == nil)
+        expectEqual(mapper.name(for: "CN=admin,OU=Staff"), "admin")
+        expectNil(mapper.name(for: subject))
     }
 
     @Test(arguments: [
@@ -46,6 +47,6 @@ import Testing
         let error = #expect(throws: InvalidMappingRule.self) {
             try PrincipalMapper(rules: "DEFAULT," + rule)
         }
-        #expect(error?.description.hasPrefix("rule 2: ") == true)
+        expectEqual(error?.description.hasPrefix("rule 2: "), true)
     }
 }

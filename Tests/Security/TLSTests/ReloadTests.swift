@@ -1,4 +1,5 @@
 import Platform
+import TestSupport
 import Testing
 
 @testable import TLS
@@ -13,7 +14,7 @@ import Testing
         try await Machine.on {
             let pair = try await Pair.connect(caller, stage)
             defer { pair.close() }
-            let socket = try #require(try pair.caller.get() as? TLSSocket)
+            let socket = try unwrap(try pair.caller.get() as? TLSSocket)
             return socket.certificate?.hosts ?? []
         }
     }
@@ -23,9 +24,9 @@ import Testing
         let newer = try authority.issue("newer", for: "DNS:new.example,IP:127.0.0.1")
         let caller = try Machine.stage(try authority.issue("caller"))
         let stage = try Machine.stage(files)
-        #expect(try await shown(by: stage, to: caller) == ["127.0.0.1"])
+        try await expectEqual(shown(by: stage, to: caller), ["127.0.0.1"])
         try authority.copy(newer, over: files)
-        #expect(try await shown(by: stage, to: caller) == ["new.example", "127.0.0.1"])
+        try await expectEqual(shown(by: stage, to: caller), ["new.example", "127.0.0.1"])
     }
 
     @Test func `broken ones leave the old in force until they are repaired`() async throws {
@@ -34,9 +35,9 @@ import Testing
         let caller = try Machine.stage(try authority.issue("caller"))
         let stage = try Machine.stage(files)
         try authority.write("-----BEGIN CERTIFICATE-----\nMIIB", to: "node.pem")
-        #expect(try await shown(by: stage, to: caller) == ["127.0.0.1"])
+        try await expectEqual(shown(by: stage, to: caller), ["127.0.0.1"])
         try authority.write("", to: "node.key")
-        #expect(try await shown(by: stage, to: caller) == ["127.0.0.1"])
+        try await expectEqual(shown(by: stage, to: caller), ["127.0.0.1"])
         // A certificate whose key has not come yet.
         try authority.copy(
             CredentialFiles(
@@ -46,9 +47,9 @@ import Testing
             ),
             over: files
         )
-        #expect(try await shown(by: stage, to: caller) == ["127.0.0.1"])
+        try await expectEqual(shown(by: stage, to: caller), ["127.0.0.1"])
         try authority.copy(newer, over: files)
-        #expect(try await shown(by: stage, to: caller) == ["new.example", "127.0.0.1"])
+        try await expectEqual(shown(by: stage, to: caller), ["new.example", "127.0.0.1"])
     }
 
     @Test func `an expired one does not take the place of one that is valid`() async throws {
@@ -62,8 +63,8 @@ import Testing
             try authority.issue("old", for: "DNS:old.example,IP:127.0.0.1", expired: true),
             over: files
         )
-        #expect(try await shown(by: stage, to: caller) == ["127.0.0.1"])
-        #expect(stage.validUntil == end)
+        try await expectEqual(shown(by: stage, to: caller), ["127.0.0.1"])
+        expectEqual(stage.validUntil, end)
     }
 
     @Test func `an authority taken away lets nobody of its own in any more`() async throws {
@@ -79,7 +80,7 @@ import Testing
         )
         try authority.copy(files, over: mine)
         let stage = try Machine.stage(mine, checking: .chainAndUnknownHost(peers: []))
-        #expect(try await shown(by: stage, to: caller) == ["127.0.0.1"])
+        try await expectEqual(shown(by: stage, to: caller), ["127.0.0.1"])
         try authority.copy(
             CredentialFiles(
                 certificate: files.certificate,
@@ -111,7 +112,7 @@ import Testing
                 return "\(error)"
             }
         }
-        #expect(failure { _ in } == "none")
+        expectEqual(failure { _ in }, "none")
         #expect(failure { $0.key = other.key }.contains("key values mismatch"))
         #expect(failure { $0.certificate += ".gone" }.contains("no such file"))
         #expect(failure { $0.certificate = files.key }.contains("no certificate in it"))

@@ -1,6 +1,7 @@
 import Bytes
 import COpenSSL
 import Platform
+import TestSupport
 import Testing
 
 @testable import TLS
@@ -59,8 +60,8 @@ import Testing
                 try await called.read(there.count)
             }
             let arrivedBack = try await caller.read(back.count)
-            #expect(arrivedBack == back)
-            #expect(try await reader.value == there)
+            expectEqual(arrivedBack, back)
+            try await expectEqual(reader.value, there)
             for writer in writers { try await writer.value }
         }
     }
@@ -69,9 +70,9 @@ import Testing
         try await meet(wrap: { Trickle($0) }) { caller, called, _ in
             let text = Self.pattern(40_000, seed: 3)
             try await called.write(ByteRope(ByteSlice(text)))
-            #expect(try await caller.read(text.count) == text)
+            try await expectEqual(caller.read(text.count), text)
             try await caller.say("thanks")
-            #expect(try await called.receiveText(6) == "thanks")
+            try await expectEqual(called.receiveText(6), "thanks")
         }
     }
 
@@ -80,11 +81,11 @@ import Testing
     {
         let gate = Gate.Latch()
         try await meet(wrap: { Gate($0, gate) }) { caller, called, _ in
-            let asking = try #require(called as? TLSSocket)
+            let asking = try unwrap(called as? TLSSocket)
             gate.close()
             // Each key update asks for a response, and together the responses exceed the buffer.
             for _ in 0..<400 {
-                #expect(SSL_key_update(asking.ssl, SSL_KEY_UPDATE_REQUESTED) == 1)
+                expectEqual(SSL_key_update(asking.ssl, SSL_KEY_UPDATE_REQUESTED), 1)
                 try await called.say("k")
             }
             let reader = Task.immediate(executorPreference: Machine.loop) {
@@ -96,20 +97,20 @@ import Testing
             }
             gate.open()
             try await writer.value
-            #expect(try await reader.value == String(repeating: "k", count: 400))
-            #expect(try await called.receiveText(8) == "and this")
+            try await expectEqual(reader.value, String(repeating: "k", count: 400))
+            try await expectEqual(called.receiveText(8), "and this")
         }
     }
 
     @Test func `one who has said all can still listen`() async throws {
         try await meet { caller, called, _ in
-            let speaker = try #require(caller as? TLSSocket)
+            let speaker = try unwrap(caller as? TLSSocket)
             try await caller.say("last words")
             speaker.sendCloseNotify()
-            #expect(try await called.receiveText(100) == "last words")
-            #expect(try await called.peek() == nil)
+            try await expectEqual(called.receiveText(100), "last words")
+            try await expectNil(called.peek())
             try await called.say("amen")
-            #expect(try await caller.receiveText(4) == "amen")
+            try await expectEqual(caller.receiveText(4), "amen")
             await #expect(throws: NetworkError.closed) { try await caller.say("more") }
         }
     }
@@ -118,7 +119,7 @@ import Testing
         try await meet { caller, called, pair in
             try await caller.say("half a")
             pair.plainCaller.close()
-            #expect(try await called.receiveText(6) == "half a")
+            try await expectEqual(called.receiveText(6), "half a")
             await #expect(throws: NetworkError.closed) { try await called.receiveText(1) }
             await #expect(throws: NetworkError.closed) { try await called.receiveText(1) }
         }

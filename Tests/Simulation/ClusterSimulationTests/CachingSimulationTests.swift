@@ -1,7 +1,7 @@
 import KafkaHistory
 import Platform
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import ClusterSimulation
@@ -21,7 +21,7 @@ extension ClusterSimulationTests {
                 world.caching?.lastLosses.isEmpty == false
             }
         }
-        #expect(outcome.violations == [], "\(outcome.lastEvents.joined(separator: "\n"))")
-        #expect(hasLosses == records)
+        expectEqual(outcome.violations, [], "\(outcome.lastEvents.joined(separator: "\n"))")
+        expectEqual(hasLosses, records)
     }
 }

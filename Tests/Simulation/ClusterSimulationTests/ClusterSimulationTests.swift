@@ -1,5 +1,5 @@
 import Platform
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import ClusterSimulation
@@ -27,9 +27,9 @@ import Testing
     @Test func `two runs of one seed are the same to the last event, and another's are not`() {
         let seconds: Int64 = sized(1, full: 2)
         let runs = [13, 13, 11].map { Self.play(ClusterPlan(seed: $0, seconds: seconds)) }
-        #expect(runs[0].trace == runs[1].trace)
-        #expect(runs[0].steps == runs[1].steps)
-        #expect(runs[0].produced == runs[1].produced)
+        expectEqual(runs[0].trace, runs[1].trace)
+        expectEqual(runs[0].steps, runs[1].steps)
+        expectEqual(runs[0].produced, runs[1].produced)
         #expect(runs[0].trace != runs[2].trace)
     }
 
@@ -39,20 +39,20 @@ import Testing
             var generator = SeededGenerator(seed: UInt64(seed))
             let course = Course(seconds: 600, from: .seconds(7), &generator)
             #expect(course.episodeCount >= 4)
-            #expect(course.calm(at: .seconds(7)) == nil)
-            #expect(course.calm(at: .seconds(607)) == nil)
+            expectNil(course.calm(at: .seconds(7)))
+            expectNil(course.calm(at: .seconds(607)))
             var fault: Int64 = 0
             var time = Int64.seconds(7)
             while time < .seconds(607) {
                 if let calm = course.calm(at: time) {
                     time += calm
                 } else {
-                    #expect(course.delay(of: fault, at: .seconds(7)) == time - .seconds(7))
+                    expectEqual(course.delay(of: fault, at: .seconds(7)), time - .seconds(7))
                     fault += .milliseconds(1)
                     time += .milliseconds(1)
                 }
             }
-            #expect(course.delay(of: fault + 1, at: .seconds(7)) == nil)
+            expectNil(course.delay(of: fault + 1, at: .seconds(7)))
             #expect(fault < .seconds(120))
         }
     }
@@ -66,7 +66,7 @@ import Testing
             for second in 0..<60 * minutes {
                 longest = max(longest, course.calm(at: .seconds(second)) ?? 0)
             }
-            #expect((longest > .seconds(540)) == hasNights)
+            expectEqual((longest > .seconds(540)), hasNights)
         }
     }
 
@@ -103,18 +103,20 @@ import Testing
             faults: [.clogs, .wipes],
             plant: .lyingSync
         )
-        #expect(
-            plan.command == "chronik-sim cluster --seed 7 --nodes 5 --seconds 90"
+        expectEqual(
+            plan.command,
+            "chronik-sim cluster --seed 7 --nodes 5 --seconds 90"
                 + " --faults clogs,wipes --plant lying-sync"
         )
-        #expect(ClusterPlan(seed: 9).command == "chronik-sim cluster --seed 9")
+        expectEqual(ClusterPlan(seed: 9).command, "chronik-sim cluster --seed 9")
     }
 
     @Test func `faults are read as they are written`() {
         for fault in ClusterFaults.names.map(\.fault) + [.all, []] {
-            #expect(ClusterFaults(fault.text) == fault)
+            expectEqual(ClusterFaults(fault.text), fault)
         }
-        #expect(ClusterFaults("rain") == nil)
-        #expect(ClusterFaults("targeted") == .targeted && ClusterFaults("upsets") == .targeted)
+        expectNil(ClusterFaults("rain"))
+        expectEqual(ClusterFaults("targeted"), .targeted)
+        expectEqual(ClusterFaults("upsets"), .targeted)
     }
 }

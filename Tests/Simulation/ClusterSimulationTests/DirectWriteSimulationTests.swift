@@ -1,5 +1,6 @@
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import ClusterSimulation
@@ -13,7 +14,7 @@ extension ClusterSimulationTests {
     )
     func `an interrupted direct write loses nothing`(scenario: InterruptedWrites.Scenario) throws {
         let faults = ClusterFaults.interruptedWrites
-        let seed = try #require(
+        let seed = try unwrap(
             (firstSeed...200).first { (seed: UInt64) in
                 let world = ClusterWorld(ClusterPlan(seed: seed, faults: faults), narrate: nil)
                 return world.widePartitions.isEmpty && world.transactions == nil
@@ -41,6 +42,6 @@ extension ClusterSimulationTests {
             let plan = DirectWritePlan(ClusterPlan(seed: seed))
             return (1...3).count { plan.limits(of: $0) != .never }
         }
-        #expect(Set(directNodes) == [0, 2, 3])
+        expectEqual(Set(directNodes), [0, 2, 3])
     }
 }

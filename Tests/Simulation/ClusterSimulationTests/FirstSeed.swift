@@ -1,4 +1,4 @@
-import TestSizes
+import TestSupport
 
 /// The seed of a scripted run, or the start of a search for one.
 ///

@@ -1,6 +1,7 @@
 import KafkaHistory
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import ClusterSimulation
@@ -18,7 +19,7 @@ extension ClusterSimulationTests {
             for node in world.nodes { node.start() }
             world.expect("the nodes are back") { world.nodes.allSatisfy(\.isUp) }
         }
-        #expect(outcome.violations == [], "\(outcome.lastEvents.joined(separator: "\n"))")
+        expectEqual(outcome.violations, [], "\(outcome.lastEvents.joined(separator: "\n"))")
     }
 
     /// A group without members accepts the commit, as a coordinator that does not fence would.
@@ -33,6 +34,9 @@ extension ClusterSimulationTests {
             }
             world.expect("the commit is found") { !world.violations.isEmpty }
         }
-        #expect(outcome.violations.map { $0.hasPrefix("two owners: idle-m0 committed") } == [true])
+        expectEqual(
+            outcome.violations.map { $0.hasPrefix("two owners: idle-m0 committed") },
+            [true]
+        )
     }
 }

@@ -2,7 +2,7 @@ import ClusterMetadata
 import KafkaHistory
 import KafkaProtocol
 import Platform
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import ClusterSimulation
@@ -13,9 +13,9 @@ extension ClusterSimulationTests {
         var plan = ClusterPlan(seed: sized(4, full: 1), seconds: 1, faults: .kills)
         plan.link = LinkChoices(cutOver: .promotion, reverses: true)
         let runs = [LinkRun.play(plan), LinkRun.play(plan)]
-        #expect(runs[0].violations == [], "\(runs[0].lastEvents.joined(separator: "\n"))")
+        expectEqual(runs[0].violations, [], "\(runs[0].lastEvents.joined(separator: "\n"))")
         #expect(runs[0].polled > 0)
-        #expect(runs[0].trace == runs[1].trace)
+        expectEqual(runs[0].trace, runs[1].trace)
     }
 
     @Test func `a failover keeps one history of a source that went back`() {
@@ -26,7 +26,7 @@ extension ClusterSimulationTests {
         )
         plan.link = LinkChoices(cutOver: .failover, reverses: false, setback: .oldDisks)
         let outcome = LinkRun.play(plan)
-        #expect(outcome.violations == [], "\(outcome.lastEvents.joined(separator: "\n"))")
+        expectEqual(outcome.violations, [], "\(outcome.lastEvents.joined(separator: "\n"))")
         #expect(outcome.polled > 0)
     }
 
@@ -62,7 +62,7 @@ extension ClusterSimulationTests {
     @Test func `a topic may fail only if its source can have outrun the link`() throws {
         let plans = (1...50).map { LinkPlan(ClusterPlan(seed: $0)) }.filter { $0.isCompacted("t1") }
         func isAccepted(_ topic: String, _ reason: String, mayOutrun: Bool) throws -> Bool {
-            let plan = try #require(plans.first { $0.mayOutrun == mayOutrun })
+            let plan = try unwrap(plans.first { $0.mayOutrun == mayOutrun })
             return CutOverAudit(plan: plan, source: .init(), target: .init(), topics: [])
                 .check(failures: [topic: reason]).isEmpty
         }

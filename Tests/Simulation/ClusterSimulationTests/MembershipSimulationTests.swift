@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import ClusterSimulation
@@ -9,7 +10,7 @@ extension ClusterSimulationTests {
         ]
         let plan = ClusterPlan(seed: 13, seconds: 6, faults: faults)
         let outcome = ClusterRun.play(plan)
-        #expect(outcome.violations == [], "\(plan.command)")
+        expectEqual(outcome.violations, [], "\(plan.command)")
         #expect(outcome.faultCounts.contains { $0.name == "membership" } && outcome.produced > 0)
     }
 }

@@ -1,4 +1,5 @@
 import Platform
+import TestSupport
 import Testing
 
 @testable import ClusterSimulation
@@ -11,7 +12,7 @@ extension ClusterSimulationTests {
         let plans = (firstSeed...200).lazy.map {
             ClusterPlan(seed: $0, seconds: 3, faults: [.restores, .flakyStore])
         }
-        let plan = try #require(
+        let plan = try unwrap(
             plans.first {
                 let world = ClusterWorld($0, narrate: nil)
                 let restore = world.shape.objectStorage?.restore
@@ -21,7 +22,7 @@ extension ClusterSimulationTests {
             }
         )
         let outcome = ClusterRun.play(plan)
-        #expect(outcome.violations == [], "\(plan.command)")
+        expectEqual(outcome.violations, [], "\(plan.command)")
         #expect(outcome.faultCounts.contains { $0 == ("restores", 1) })
     }
 
@@ -33,7 +34,7 @@ extension ClusterSimulationTests {
         )
         plan.nodes = 1
         let outcome = ClusterRun.play(plan)
-        #expect(outcome.violations == [], "\(plan.command)")
+        expectEqual(outcome.violations, [], "\(plan.command)")
         #expect(outcome.faultCounts.contains { $0 == ("cloned-clusters", 1) })
         #expect(outcome.faultCounts.contains { $0 == ("rehearsals", 1) })
     }
@@ -48,10 +49,8 @@ extension ClusterSimulationTests {
             }
             if worlds[0].bucket != nil { withStore += 1 }
             #expect(worlds[1].bucket != nil && worlds[2].bucket == nil)
-            #expect(worlds[1].faults.subtracting(.ofStore) == worlds[2].faults)
-            #expect(
-                ClusterWorld(ClusterPlan(seed: seed, faults: .kills), narrate: nil).bucket == nil
-            )
+            expectEqual(worlds[1].faults.subtracting(.ofStore), worlds[2].faults)
+            expectNil(ClusterWorld(ClusterPlan(seed: seed, faults: .kills), narrate: nil).bucket)
         }
         #expect((1..<20).contains(withStore))
     }

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import ClusterSimulation
@@ -12,14 +13,14 @@ import Testing
 
     @Test mutating func `a partition that is granted within another lease has two owners`() {
         let conflicts = ledger.grant([second], to: "b", until: 200, now: 99)
-        #expect(conflicts == [OwnershipLedger.Conflict(partition: second, owner: "a")])
+        expectEqual(conflicts, [OwnershipLedger.Conflict(partition: second, owner: "a")])
     }
 
     @Test mutating func `a released partition is free, and the others stay owned`() {
         ledger.release([first], of: "a")
         let conflicts = ledger.grant([first, second], to: "b", until: 200, now: 50)
-        #expect(conflicts.map(\.partition) == [second])
-        #expect(ledger.successor(of: "a", for: first) == nil)
+        expectEqual(conflicts.map(\.partition), [second])
+        expectNil(ledger.successor(of: "a", for: first))
     }
 
     @Test mutating func `a renewed lease lasts longer`() {
@@ -31,8 +32,8 @@ import Testing
     @Test mutating func `a member whose lease has ended has a successor and no conflict`() {
         let conflicts = ledger.grant([first], to: "b", until: 200, now: 100)
         #expect(conflicts.isEmpty && ledger.partitions(of: "a", now: 100) == nil)
-        #expect(ledger.successor(of: "a", for: first) == "b")
-        #expect(ledger.successor(of: "a", for: second) == nil)
+        expectEqual(ledger.successor(of: "a", for: first), "b")
+        expectNil(ledger.successor(of: "a", for: second))
     }
 
     @Test mutating func `an assignment that arrives after its lease has ended takes nothing`() {

@@ -6,7 +6,7 @@ import Registry
 import SchemaRegistry
 import Simulator
 import Synchronization
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import ClusterSimulation
@@ -26,7 +26,7 @@ extension ClusterSimulationTests {
                 world.expect("the node is back") { node.isUp }
             }
         }
-        #expect(outcome.violations == [], "\(outcome.lastEvents.joined(separator: "\n"))")
+        expectEqual(outcome.violations, [], "\(outcome.lastEvents.joined(separator: "\n"))")
     }
 
     @Test func `reads and small registrations go on while large comparisons stand still`() {
@@ -60,13 +60,13 @@ extension ClusterSimulationTests {
                 return responses.all.withLock { exchange(&$0, with: []) }
             }
             send("POST", "subjects/held/versions", field: "first")
-            #expect(take(1) == ["subjects"])
+            expectEqual(take(1), ["subjects"])
             platform.holdUp(workers: "compare-large", for: .seconds(sized(2, full: 10)))
             for number in 0..<9 {
                 let path = "compatibility/subjects/held/versions"
                 send("POST", path, field: "large\(number)", padding: SchemaJob.smallBytes)
             }
-            #expect(take(1).first?.hasPrefix("8 requests already wait") == true)
+            expectEqual(take(1).first?.hasPrefix("8 requests already wait"), true)
             send("GET", "subjects")
             send("GET", "subjects/held/versions/1")
             send("POST", "subjects/held", field: "first", padding: SchemaJob.smallBytes)
@@ -74,11 +74,11 @@ extension ClusterSimulationTests {
             send("POST", "subjects/held/versions", field: "second")
             let small = [String](repeating: "subjects", count: 5)
             let large = [String](repeating: "compatibility", count: 8)
-            #expect(take(5) == small)
+            expectEqual(take(5), small)
             let compared: [String] = take(8)
-            #expect(compared == large)
+            expectEqual(compared, large)
         }
-        #expect(outcome.violations == [], "\(outcome.lastEvents.joined(separator: "\n"))")
+        expectEqual(outcome.violations, [], "\(outcome.lastEvents.joined(separator: "\n"))")
     }
 }
 

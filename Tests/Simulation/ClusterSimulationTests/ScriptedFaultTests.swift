@@ -3,7 +3,7 @@ import KafkaHistory
 import Platform
 import Simulator
 import Synchronization
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import ClusterSimulation
@@ -24,7 +24,7 @@ extension ClusterSimulationTests {
             if !faults.isEmpty { world.record(.fault("a script of \(faults)")) }
             script(world, injector)
         }
-        #expect(outcome.violations == [], "\(outcome.lastEvents.joined(separator: "\n"))")
+        expectEqual(outcome.violations, [], "\(outcome.lastEvents.joined(separator: "\n"))")
         #expect(outcome.produced > 0)
         return outcome
     }
@@ -44,7 +44,7 @@ extension ClusterSimulationTests {
             world.expect("the others do") { others.allSatisfy { $0.image.topic("doomed") == nil } }
             node.start()
             world.expect("it is back") { node.isUp }
-            #expect(node.image.topic("doomed") == nil)
+            expectNil(node.image.topic("doomed"))
         }
     }
 
@@ -83,7 +83,7 @@ extension ClusterSimulationTests {
             for other in others { network.heal(node.host, other.host) }
             world.expect("it is back") { node.isUp }
         }
-        #expect(outcome.replaced == 1)
+        expectEqual(outcome.replaced, 1)
     }
 
     @Test(arguments: sized([2], full: [1, 2]) as [UInt64])
@@ -111,7 +111,7 @@ extension ClusterSimulationTests {
             injector.replace(node)
             world.expect("it is back") { node.isUp }
         }
-        #expect(outcome.replaced == 1)
+        expectEqual(outcome.replaced, 1)
     }
 }
 

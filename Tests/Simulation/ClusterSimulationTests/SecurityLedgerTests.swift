@@ -1,5 +1,6 @@
 import ClusterMetadata
 import Security
+import TestSupport
 import Testing
 
 @testable import ClusterSimulation
@@ -24,33 +25,33 @@ import Testing
 
     @Test mutating func `a node may lag, but neither go back nor skip a change`() {
         commit(.acl(allow), .acl(deny), .removeAcl(allow))
-        #expect(ledger.position(of: [.acl(allow)], from: 0) == 1)
-        #expect(ledger.position(of: [.acl(allow)], from: 2) == nil)
-        #expect(ledger.position(of: [.acl(deny)], from: 0) == 3)
-        #expect(ledger.position(of: [], from: 1) == nil)
-        #expect(ledger.position { $0.time < 3 } == 2)
+        expectEqual(ledger.position(of: [.acl(allow)], from: 0), 1)
+        expectNil(ledger.position(of: [.acl(allow)], from: 2))
+        expectEqual(ledger.position(of: [.acl(deny)], from: 0), 3)
+        expectNil(ledger.position(of: [], from: 1))
+        expectEqual(ledger.position { $0.time < 3 }, 2)
     }
 
     @Test mutating func `a change without a response may take effect at any later time`() {
         ledger.propose(.acl(allow))
         commit(.removeAcl(allow))
-        #expect(ledger.position(of: [.acl(allow)], from: 2) == 2)
-        #expect(ledger.position(of: [], from: 2) == 2)
-        #expect(write(from: 2) == [true, true])
+        expectEqual(ledger.position(of: [.acl(allow)], from: 2), 2)
+        expectEqual(ledger.position(of: [], from: 2), 2)
+        expectEqual(write(from: 2), [true, true])
     }
 
     @Test mutating func `an ACL that nobody proposed fits no position`() {
         commit(.acl(allow))
-        #expect(ledger.position(of: [.acl(allow), .acl(deny)], from: 0) == nil)
+        expectNil(ledger.position(of: [.acl(allow), .acl(deny)], from: 0))
     }
 
     @Test mutating func `a response is judged by the positions that its node can have`() {
         commit(.acl(allow))
-        #expect(write(from: 0) == [true, true])
-        #expect(write(from: 1) == [true, false])
-        #expect(write(by: "mallory", from: 0) == [false, true])
+        expectEqual(write(from: 0), [true, true])
+        expectEqual(write(from: 1), [true, false])
+        expectEqual(write(by: "mallory", from: 0), [false, true])
         commit(.acl(deny))
-        #expect(write(from: 1) == [true, true])
-        #expect(write(from: 2) == [false, true])
+        expectEqual(write(from: 1), [true, true])
+        expectEqual(write(from: 2), [false, true])
     }
 }

@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import ClusterSimulation
@@ -15,7 +16,7 @@ extension ClusterSimulationTests {
             world.nodes[0].start()
             world.expect("the node is back") { world.nodes[0].isUp }
         }
-        #expect(outcome.violations == [], "\(outcome.lastEvents.joined(separator: "\n"))")
+        expectEqual(outcome.violations, [], "\(outcome.lastEvents.joined(separator: "\n"))")
     }
 
     @Test func `a share of the seeds is secured, unless the faults are given`() {
@@ -24,6 +25,6 @@ extension ClusterSimulationTests {
         #expect(!seeds.contains { SecurityPlan.isSecured(ClusterPlan(seed: $0, faults: .kills)) })
         var plan = ClusterPlan(seed: 9)
         plan.isSecured = true
-        #expect(plan.command == "chronik-sim cluster --seed 9 --security yes")
+        expectEqual(plan.command, "chronik-sim cluster --seed 9 --security yes")
     }
 }

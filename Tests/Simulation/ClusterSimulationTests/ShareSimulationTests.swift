@@ -1,7 +1,7 @@
 import KafkaHistory
 import Platform
 import ShareDelivery
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import ClusterSimulation
@@ -21,7 +21,7 @@ extension ClusterSimulationTests {
                 world.expect("the node is back") { node.isUp }
             }
         }
-        #expect(outcome.violations == [], "\(outcome.lastEvents.joined(separator: "\n"))")
+        expectEqual(outcome.violations, [], "\(outcome.lastEvents.joined(separator: "\n"))")
     }
 
     /// Plays the first seed that draws such queues, without faults, until each mark is reached.
@@ -39,10 +39,10 @@ extension ClusterSimulationTests {
             guard sized(world.widePartitions.isEmpty, full: true) else { return false }
             return world.shares.map { fits($0, world.shape) } ?? false
         }
-        let outcome = ClusterRun.play(try #require(found)) { world, _ in
+        let outcome = ClusterRun.play(try unwrap(found)) { world, _ in
             for mark in marks { world.expect("\(mark.rawValue) is reached") { mark.count > 0 } }
         }
-        #expect(outcome.violations == [], "\(outcome.lastEvents.joined(separator: "\n"))")
+        expectEqual(outcome.violations, [], "\(outcome.lastEvents.joined(separator: "\n"))")
     }
 
     @Test func `a deserted queue's jobs become dead letters, also those at the size limit`() throws
@@ -86,6 +86,6 @@ extension ClusterSimulationTests {
         }
         var plan = ClusterPlan(seed: 9)
         plan.hasShareGroups = true
-        #expect(plan.command == "chronik-sim cluster --seed 9 --share-groups yes")
+        expectEqual(plan.command, "chronik-sim cluster --seed 9 --share-groups yes")
     }
 }

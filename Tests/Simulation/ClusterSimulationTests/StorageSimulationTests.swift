@@ -2,6 +2,7 @@ import KafkaHistory
 import LogStorage
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import ClusterSimulation
@@ -11,7 +12,7 @@ extension ClusterSimulationTests {
     /// The first seed that draws such a world; a change of the code may make it another one.
     private func seed(_ faults: ClusterFaults, where fits: (ClusterWorld) -> Bool) throws -> UInt64
     {
-        try #require(
+        try unwrap(
             (firstSeed...200).first {
                 fits(ClusterWorld(ClusterPlan(seed: $0, faults: faults), narrate: nil))
             }
@@ -63,7 +64,7 @@ extension ClusterSimulationTests {
             let directory = "/data/topics/__chronik_metadata-0/"
             node.stop()
             world.expect("the node has stopped") { node.state == .down }
-            #expect(FileCheck.damage(on: node, in: world) == [])
+            expectEqual(FileCheck.damage(on: node, in: world), [])
             for path in node.disk.paths where path.hasPrefix(directory) && path.hasSuffix(".log") {
                 node.disk.lose(path)
             }

@@ -2,6 +2,7 @@ import KafkaHistory
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import ClusterSimulation
@@ -52,29 +53,29 @@ import Testing
         group.members[0].revoke([task])
         await respond(to: 1, epoch: 3, active: [0])
         await respond(to: 1, epoch: 3)
-        #expect(rules == [])
-        #expect(group.instability(of: [task]) == nil)
+        expectEqual(rules, [])
+        expectNil(group.instability(of: [task]))
     }
 
     @Test mutating func `a task that is active on a second member has two owners`() async {
         await respond(to: 0, epoch: 2, active: [])
         await respond(to: 1, epoch: 3, active: [0])
-        #expect(rules == [.twoOwners])
+        expectEqual(rules, [.twoOwners])
     }
 
     @Test mutating func `a member has a task in one role`() async {
         await respond(to: 0, epoch: 3, active: [0], standby: [0])
-        #expect(rules == [.wrongResponse])
+        expectEqual(rules, [.wrongResponse])
     }
 
     @Test mutating func `an epoch does not go back`() async {
         await respond(to: 1, epoch: 1)
-        #expect(rules == [.wrongResponse])
+        expectEqual(rules, [.wrongResponse])
     }
 
     @Test func `a group with a task that nobody has is not stable`() {
         let other = TopicPartition(topic: StreamsHeartbeats.repartitionTopic, partition: 0)
-        #expect(group.instability(of: [task]) == nil)
-        #expect(group.instability(of: [task, other]) == "\(other) has no owner in group streams")
+        expectNil(group.instability(of: [task]))
+        expectEqual(group.instability(of: [task, other]), "\(other) has no owner in group streams")
     }
 }

@@ -1,5 +1,5 @@
 import Platform
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import ClusterSimulation
@@ -39,7 +39,7 @@ extension ClusterSimulationTests {
                 CoverageMark.transactionTimedOut.count > 0
             }
         }
-        #expect(outcome.violations == [], "\(outcome.lastEvents.joined(separator: "\n"))")
+        expectEqual(outcome.violations, [], "\(outcome.lastEvents.joined(separator: "\n"))")
         #expect(outcome.transactions >= 3 * commits)
     }
 }

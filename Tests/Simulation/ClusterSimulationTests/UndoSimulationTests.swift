@@ -1,6 +1,7 @@
 import Bytes
 import KafkaWire
 import Platform
+import TestSupport
 import Testing
 
 @testable import ClusterSimulation
@@ -10,8 +11,8 @@ extension ClusterSimulationTests {
         var plan = ClusterPlan(seed: firstSeed, seconds: 4, faults: .wrongNode)
         plan.hasUndo = true
         let outcome = ClusterRun.play(plan)
-        #expect(outcome.violations == [], "\(outcome.lastEvents.joined(separator: "\n"))")
-        #expect(outcome.faultCounts.map(\.name) == ["wrong-settings", "wrong-clock"])
+        expectEqual(outcome.violations, [], "\(outcome.lastEvents.joined(separator: "\n"))")
+        expectEqual(outcome.faultCounts.map(\.name), ["wrong-settings", "wrong-clock"])
         let acts = UndoRound.Mistake.allCases.map(CoverageMark.made)
         #expect(outcome.marks.filter { acts.contains($0.mark) }.reduce(0) { $0 + $1.count } >= 2)
     }
@@ -26,22 +27,22 @@ extension ClusterSimulationTests {
     }
 
     @Test func `only an acknowledged record from the start on is missed`() {
-        #expect(ledger.ends == [4, 0])
-        #expect(ledger.firstMissing(in: [1: "b", 3: "d"], of: 0, from: 0) == 0)
-        #expect(ledger.firstMissing(in: [1: "b", 3: "d"], of: 0, from: 1) == nil)
-        #expect(ledger.names(below: [2, 0]) == ["a", "b"])
+        expectEqual(ledger.ends, [4, 0])
+        expectEqual(ledger.firstMissing(in: [1: "b", 3: "d"], of: 0, from: 0), 0)
+        expectNil(ledger.firstMissing(in: [1: "b", 3: "d"], of: 0, from: 1))
+        expectEqual(ledger.names(below: [2, 0]), ["a", "b"])
     }
 
     @Test func `a record is wrong at another's offset, and where nobody sent it`() {
-        #expect(ledger.firstWrong(in: [0: "a", 2: "c"], of: 0, unacknowledged: ["c"]) == nil)
-        #expect(ledger.firstWrong(in: [0: "a", 1: "c"], of: 0, unacknowledged: ["c"]) == 1)
-        #expect(ledger.firstWrong(in: [0: "a", 2: "b"], of: 0, unacknowledged: ["c"]) == 2)
+        expectNil(ledger.firstWrong(in: [0: "a", 2: "c"], of: 0, unacknowledged: ["c"]))
+        expectEqual(ledger.firstWrong(in: [0: "a", 1: "c"], of: 0, unacknowledged: ["c"]), 1)
+        expectEqual(ledger.firstWrong(in: [0: "a", 2: "b"], of: 0, unacknowledged: ["c"]), 2)
     }
 
     @Test func `values are found anywhere in a file`() {
         let values = ["t:1", "t:12"].map { UndoLedger.value(named: $0).array }
         let file = values[0] + Array("uu".utf8) + values[1] + Array("undo".utf8)
-        #expect(UndoLedger.names(in: file) == ["t:1", "t:12"])
-        #expect(UndoLedger.names(in: []) == [])
+        expectEqual(UndoLedger.names(in: file), ["t:1", "t:12"])
+        expectEqual(UndoLedger.names(in: []), [])
     }
 }

@@ -1,4 +1,4 @@
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import ClusterSimulation
@@ -10,7 +10,7 @@ extension ClusterSimulationTests {
         let faults: ClusterFaults = [.upgrades, .kills, .partitions]
         let plan = ClusterPlan(seed: seed, seconds: sized(8, full: 20), faults: faults)
         let outcome = ClusterRun.play(plan)
-        #expect(outcome.violations == [], "\(plan.command)")
+        expectEqual(outcome.violations, [], "\(plan.command)")
         #expect(outcome.faultCounts.contains { $0.name == "upgrades" } && outcome.produced > 0)
     }
 }

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import KafkaHistory
@@ -18,21 +19,22 @@ import Testing
     }
 
     @Test func `records may be missing only at the offsets that a loss names`() {
-        #expect(story(records: Self.skipped).violations(high: 100) == [])
+        expectEqual(story(records: Self.skipped).violations(high: 100), [])
         for loss in [nil, 5..<100] as [Range<Int64>?] {
             #expect(story(records: loss).rules(high: 100).contains(.acknowledgedRecordLost))
         }
     }
 
     @Test func `a record that was due to be synced is not excused`() {
-        #expect(
-            story(records: Self.skipped, since: 1000).rules(high: 100) == [.acknowledgedRecordLost]
+        expectEqual(
+            story(records: Self.skipped, since: 1000).rules(high: 100),
+            [.acknowledgedRecordLost]
         )
     }
 
     @Test func `no skipped offset is used`() {
         var story = Story()
         story.add(.cacheLoss(Story.place, offsets: Self.skipped, since: 0))
-        #expect(story.rules() == [.inconsistentOffset])
+        expectEqual(story.rules(), [.inconsistentOffset])
     }
 }

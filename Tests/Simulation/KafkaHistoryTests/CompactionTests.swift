@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import KafkaHistory
@@ -18,26 +19,26 @@ import Testing
         story.poll([2, 3])
         story.poll([5])
         story.add(.finished(process: "c", Story.place))
-        #expect(story.rules([0, 1, 2, 3, 4, 5], [2, 3, 4, 5], [2, 3, 5]) == [])
+        expectEqual(story.rules([0, 1, 2, 3, 4, 5], [2, 3, 4, 5], [2, 3, 5]), [])
     }
 
     @Test func `a record that was read must be the one written at its offset`() {
         var story = late
         story.add(.poll(process: "c", Story.place, [.init(offset: 2, key: "a", value: "0")]))
-        #expect(story.rules() == [.inconsistentOffset])
+        expectEqual(story.rules(), [.inconsistentOffset])
     }
 
     @Test func `a record that a replica holds must be the one written at its offset`() {
         var batches = late.batches([2, 3, 5])
         batches[0] = CompactedStory.batch(2..<3, [.init(offset: 2, key: "a", value: "0")])
-        #expect(late.rules(batches: [batches]) == [.inconsistentOffset])
+        expectEqual(late.rules(batches: [batches]), [.inconsistentOffset])
     }
 
     @Test(arguments: ["6", "5", nil] as [String?])
     func `a value or a tombstone that nobody sent for that key is found`(value: String?) {
         var story = late
         story.append("e", value)
-        #expect(story.rules() == [.phantomRecord])
+        expectEqual(story.rules(), [.phantomRecord])
     }
 
     @Test func `a topic that no producer of the history writes to may have tombstones`() {
@@ -52,7 +53,7 @@ import Testing
     @Test func `a duplicate is found although its first copy was cleaned away`() {
         var story = late
         story.append("d", "5")
-        #expect(story.rules([2, 3, 6]) == [.duplicate])
+        expectEqual(story.rules([2, 3, 6]), [.duplicate])
     }
 
     @Test(arguments: [[2, 5], [3, 2]])
@@ -60,7 +61,7 @@ import Testing
         var story = late
         story.assign()
         story.poll(offsets)
-        #expect(story.rules() == [.pollOutOfOrder])
+        expectEqual(story.rules(), [.pollOutOfOrder])
     }
 
     @Test func `a record that is sent later does not explain a skip`() {
@@ -69,7 +70,7 @@ import Testing
         story.poll([2, 5])
         story.milliseconds += 1
         story.produce("c", "6")
-        #expect(story.rules() == [.pollOutOfOrder])
+        expectEqual(story.rules(), [.pollOutOfOrder])
     }
 
     @Test func `a consumer that finishes before a last value is found`() {
@@ -77,7 +78,7 @@ import Testing
         story.assign()
         story.poll([2, 3])
         story.add(.finished(process: "c", Story.place))
-        #expect(story.rules() == [.unseenRecords])
+        expectEqual(story.rules(), [.unseenRecords])
     }
 
     @Test(
@@ -89,17 +90,17 @@ import Testing
     func `records and tombstones stay for their time`(time: Int64, held: [Int], isEarly: Bool) {
         var story = CompactedStory()
         story.milliseconds = time
-        #expect(story.rules(held) == (isEarly ? [.compactedEarly] : []))
+        expectEqual(story.rules(held), (isEarly ? [.compactedEarly] : []))
         story.assign()
         story.poll(held)
-        #expect(story.rules() == (isEarly ? [.compactedEarly] : []))
+        expectEqual(story.rules(), (isEarly ? [.compactedEarly] : []))
     }
 
     @Test func `a tombstone that is superseded need not stay`() {
         var story = CompactedStory()
         story.produce("b", "6")
         story.milliseconds = 10
-        #expect(story.rules([2, 3, 5, 6]) == [])
+        expectEqual(story.rules([2, 3, 5, 6]), [])
     }
 
     @Test(arguments: [(99, true), (100, false)] as [(Int64, Bool)])
@@ -109,16 +110,16 @@ import Testing
         story.poll([0, 1])
         story.milliseconds += duration
         story.poll([2, 3, 5])
-        #expect(story.rules() == (isFound ? [.deletedKeyReturned] : []))
+        expectEqual(story.rules(), (isFound ? [.deletedKeyReturned] : []))
     }
 
     @Test func `a replica with a value and without its tombstone is found`() {
-        #expect(late.rules([2, 3, 5], [1, 2, 3, 5]) == [.deletedKeyReturned])
+        expectEqual(late.rules([2, 3, 5], [1, 2, 3, 5]), [.deletedKeyReturned])
     }
 
     @Test(arguments: [[0, 3, 5], [2, 5], [2, 3]])
     func `a replica without the last value of a key is found`(held: [Int]) {
-        #expect(late.rules([2, 3, 5], held) == [.acknowledgedRecordLost])
+        expectEqual(late.rules([2, 3, 5], held), [.acknowledgedRecordLost])
     }
 
     @Test func `a last value that was only read is missed too`() {
@@ -126,26 +127,26 @@ import Testing
         story.send("e", "6")
         story.append("e", "6")
         story.poll([6])
-        #expect(story.rules([2, 3, 5]) == [.readRecordLost])
+        expectEqual(story.rules([2, 3, 5]), [.readRecordLost])
     }
 
     @Test func `what retention deleted is not missed`() {
-        #expect(late.rules([5], low: 4) == [])
+        expectEqual(late.rules([5], low: 4), [])
     }
 
     @Test func `a tombstone without a response explains a loss only if an offset is left for it`() {
         var story = late
         story.send("c", nil)
-        #expect(story.rules([2, 5]) == [.acknowledgedRecordLost])
+        expectEqual(story.rules([2, 5]), [.acknowledgedRecordLost])
         story.append("c", nil)
-        #expect(story.rules([2, 5]) == [])
+        expectEqual(story.rules([2, 5]), [])
     }
 
     @Test func `a value without a response does not explain that its key is gone`() {
         var story = late
         story.send("c", "6")
         story.append("c", "6")
-        #expect(story.rules([2, 5]) == [.acknowledgedRecordLost])
+        expectEqual(story.rules([2, 5]), [.acknowledgedRecordLost])
     }
 
     @Test func `batches that overlap or end early are found`() {
@@ -153,24 +154,25 @@ import Testing
         story.produce("d", nil)
         story.milliseconds += 100
         let batches = story.batches([2, 3])
-        #expect(story.rules(batches: [batches]) == [])
-        #expect(story.rules(batches: [batches.dropLast()]) == [.gapInOffsets])
-        #expect(
-            story.rules(batches: [batches + [CompactedStory.batch(5..<7, [])]]) == [.gapInOffsets]
+        expectEqual(story.rules(batches: [batches]), [])
+        expectEqual(story.rules(batches: [batches.dropLast()]), [.gapInOffsets])
+        expectEqual(
+            story.rules(batches: [batches + [CompactedStory.batch(5..<7, [])]]),
+            [.gapInOffsets]
         )
     }
 
     @Test func `a thinned batch must keep its header`() {
         var other = late.batches([2, 3, 5])
         other[1] = CompactedStory.batch(3..<5, [.init(offset: 3, key: "c", value: "3")])
-        #expect(late.rules(batches: [late.batches([2, 3, 5]), other]) == [.replicasDiffer])
+        expectEqual(late.rules(batches: [late.batches([2, 3, 5]), other]), [.replicasDiffer])
     }
 
     @Test(arguments: [([2, 3, 5], false), ([0, 2, 3, 5], true), ([2, 3, 4, 5], true)])
     func `cleaning must have happened when it is due`(held: [Int], isFound: Bool) {
         var story = late
         story.add(.cleaned(Story.place, offset: 6))
-        #expect(story.rules([2, 3, 5], held) == (isFound ? [.notCompacted] : []))
+        expectEqual(story.rules([2, 3, 5], held), (isFound ? [.notCompacted] : []))
     }
 
     @Test func `cleaned replicas agree on a tombstone that nobody saw`() {
@@ -178,6 +180,6 @@ import Testing
         story.send("c", nil)
         story.append("c", nil)
         story.add(.cleaned(Story.place, offset: 7))
-        #expect(story.rules([2, 5], [2, 3, 5]) == [.replicasDiffer])
+        expectEqual(story.rules([2, 5], [2, 3, 5]), [.replicasDiffer])
     }
 }

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import KafkaHistory
@@ -25,7 +26,7 @@ import Testing
 
     @Test func `equal state needs no report`() {
         for value in [.position(3), .essential("a"), .grant, .setting("a"), nil] as [Value?] {
-            #expect(Self.passes(value, value) == [true, true, true])
+            expectEqual(Self.passes(value, value), [true, true, true])
         }
     }
 
@@ -35,7 +36,7 @@ import Testing
             (.essential("a"), nil), (.essential("a"), .essential("b")), (nil, .grant),
         ]
         for (source, target) in pairs {
-            #expect(Self.passes(source, target) == [false, false, true])
+            expectEqual(Self.passes(source, target), [false, false, true])
         }
     }
 
@@ -45,7 +46,7 @@ import Testing
             (.setting("a"), .setting("b")), (.setting("a"), nil),
         ]
         for (source, target) in pairs {
-            #expect(Self.passes(source, target) == [false, true, true])
+            expectEqual(Self.passes(source, target), [false, true, true])
         }
     }
 
@@ -56,9 +57,9 @@ import Testing
             Self.state(.position(3)).checkSkips(in: Self.state(.position(target)), listed: listed)
                 .map(\.rule)
         }
-        #expect(rules(2) == [])
-        #expect(rules(4) == [.differenceNotReported])
-        #expect(rules(4, listed: ["kind:name"]) == [])
+        expectEqual(rules(2), [])
+        expectEqual(rules(4), [.differenceNotReported])
+        expectEqual(rules(4, listed: ["kind:name"]), [])
     }
 
     /// The source has processed the inputs 0..<5 and 5..<9; each has one record and one marker.
@@ -96,23 +97,23 @@ import Testing
 
     @Test func `a failover may repeat input`() {
         for (position, mirrored) in [(9, 4), (5, 4), (5, 3), (5, 2), (0, 0)] as [(Int64, Int)] {
-            #expect(Self.rules(position: position, mirrored: mirrored) == [])
+            expectEqual(Self.rules(position: position, mirrored: mirrored), [])
         }
     }
 
     @Test func `a position beyond a missing or aborted output is found`() {
         for (position, mirrored) in [(9, 3), (9, 2), (6, 2), (5, 0)] as [(Int64, Int)] {
-            #expect(Self.rules(position: position, mirrored: mirrored) == [.inputSkipped])
+            expectEqual(Self.rules(position: position, mirrored: mirrored), [.inputSkipped])
         }
     }
 
     @Test func `input that the source has lost is not skipped`() {
-        #expect(Self.rules(position: 7, mirrored: 2, inputStart: 7) == [])
-        #expect(Self.rules(position: 8, mirrored: 2, inputStart: 7) == [.inputSkipped])
+        expectEqual(Self.rules(position: 7, mirrored: 2, inputStart: 7), [])
+        expectEqual(Self.rules(position: 8, mirrored: 2, inputStart: 7), [.inputSkipped])
     }
 
     @Test func `a transaction that the source aborted has no output to miss`() {
-        #expect(Self.rules(position: 9, mirrored: 2, second: .abort) == [])
+        expectEqual(Self.rules(position: 9, mirrored: 2, second: .abort), [])
     }
 
     /// The source has rejected the first job, and then fails over with these dead letters mirrored.
@@ -132,13 +133,13 @@ import Testing
         {
             var story = try Self.failedOver(letters: letters)
             story.end(accepting: 1, 2, 3)
-            #expect(try story.rules() == rules)
+            try expectEqual(story.rules(), rules)
         }
     }
 
     @Test func `a job may be delivered again although its dead letter was mirrored`() throws {
         var story = try Self.failedOver(letters: 1)
         story.end(accepting: 0, 1, 2, 3)
-        #expect(try story.rules() == [])
+        try expectEqual(story.rules(), [])
     }
 }

@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import KafkaHistory
@@ -49,7 +50,7 @@ import Testing
         ]
         let lines = all.enumerated().map { HistoryEvent(time: Int64($0), $1).line }
         let read = try HistoryReading.events(of: lines.joined(separator: "\n") + "\n")
-        #expect(read.map(\.line) == lines)
+        expectEqual(read.map(\.line), lines)
     }
 
     @Test func `a last line that was cut is left out`() throws {
@@ -57,7 +58,7 @@ import Testing
             {"time":1,"op":"delete_topic","topic":"t"}
             {"time":2,"op":"delete_to
             """
-        #expect(try HistoryReading.events(of: text).count == 1)
+        try expectEqual(HistoryReading.events(of: text).count, 1)
     }
 
     @Test func `what is not known is passed over`() throws {

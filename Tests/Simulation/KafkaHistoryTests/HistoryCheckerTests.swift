@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import KafkaHistory
@@ -28,7 +29,7 @@ import Testing
             story.add(.leader(node: Int32(node), Story.place, epoch: Int32(epoch)))
         }
         story.add(.durable(process: "p1", id: 1, nodes: 2, replicas: 3))
-        #expect(story.violations() == [])
+        expectEqual(story.violations(), [])
     }
 
     @Test func `a lost record is found`() {
@@ -38,14 +39,14 @@ import Testing
             Story.renumber(&log, from: 2, by: -1)
         }
         let found = story.violations(high: 6)
-        #expect(Set(found.map(\.rule)) == [.acknowledgedRecordLost])
+        expectEqual(Set(found.map(\.rule)), [.acknowledgedRecordLost])
         #expect(found.contains { $0.what.contains("p1:2 was acknowledged at offset 2") })
     }
 
     @Test func `a lost tail is found`() {
         var story = Story()
         story.each { $0.removeLast(2) }
-        #expect(story.rules(high: 5) == [.acknowledgedRecordLost])
+        expectEqual(story.rules(high: 5), [.acknowledgedRecordLost])
     }
 
     @Test func `what acks one may lose is lost only with a fault`() {
@@ -53,14 +54,14 @@ import Testing
             var story = Story()
             story.each { $0.removeLast() }
             if hasFault { story.add(.fault("kill")) }
-            #expect(story.rules(high: 6) == (hasFault ? [] : [.acknowledgedRecordLost]))
+            expectEqual(story.rules(high: 6), (hasFault ? [] : [.acknowledgedRecordLost]))
         }
     }
 
     @Test func `a duplicate of an idempotent producer is found`() {
         var story = Story()
         story.each { $0.append(Story.batch("p1:4", "value 4", at: 7, epoch: 2)) }
-        #expect(story.rules(high: 8) == [.duplicate])
+        expectEqual(story.rules(high: 8), [.duplicate])
     }
 
     @Test func `records out of order are found`() {
@@ -71,20 +72,20 @@ import Testing
             $0.append(Story.batch("p1:7", "value 7", at: 7, epoch: 2))
             $0.append(Story.batch("p1:6", "value 6", at: 8, epoch: 2))
         }
-        #expect(story.rules(high: 9) == [.reordering])
+        expectEqual(story.rules(high: 9), [.reordering])
     }
 
     @Test func `a record that nobody sent is found`() {
         var story = Story()
         story.each { $0.append(Story.batch("p9:1", "value", at: 7, epoch: 2)) }
-        #expect(story.rules(high: 8) == [.phantomRecord])
+        expectEqual(story.rules(high: 8), [.phantomRecord])
     }
 
     @Test func `another value than was sent is found`() {
         var story = Story()
         story.send("p1", 6)
         story.each { $0.append(Story.batch("p1:6", "another", at: 7, epoch: 2)) }
-        #expect(story.rules(high: 8) == [.phantomRecord])
+        expectEqual(story.rules(high: 8), [.phantomRecord])
     }
 
     @Test func `a record that was refused is found`() {
@@ -92,7 +93,7 @@ import Testing
         story.send("p1", 6)
         story.add(.sent(.fail, process: "p1", id: 6, partition: 0, offset: -1))
         story.each { $0.append(Story.batch("p1:6", "value 6", at: 7, epoch: 2)) }
-        #expect(story.rules(high: 8) == [.phantomRecord])
+        expectEqual(story.rules(high: 8), [.phantomRecord])
     }
 
     @Test func `two records acknowledged at one offset are found`() {
@@ -127,7 +128,7 @@ import Testing
     @Test func `an epoch that goes back is found`() {
         var story = Story()
         story.each { $0[6] = Story.batch("p2:0", "value 0", at: 6, epoch: 1) }
-        #expect(story.rules() == [.epochGoingBack])
+        expectEqual(story.rules(), [.epochGoingBack])
     }
 
     @Test func `a damaged batch is found`() {
@@ -143,7 +144,7 @@ import Testing
         var story = Story()
         story.add(.assign(process: "c", Story.place, offset: 0))
         story.poll(offsets)
-        #expect(story.rules() == [.pollOutOfOrder])
+        expectEqual(story.rules(), [.pollOutOfOrder])
     }
 
     @Test func `a record that was read and is gone is found`() {
@@ -151,7 +152,7 @@ import Testing
         story.send("p1", 6)
         let entry = HistoryEvent.Entry(offset: 7, key: "p1:6", value: "value 6")
         story.add(.poll(process: "c", Story.place, [entry]))
-        #expect(story.rules() == [.readRecordLost])
+        expectEqual(story.rules(), [.readRecordLost])
     }
 
     @Test func `records that a consumer never saw are found`() {
@@ -159,7 +160,7 @@ import Testing
         story.add(.assign(process: "c", Story.place, offset: 0))
         story.poll([0, 1])
         story.add(.finished(process: "c", Story.place))
-        #expect(story.rules() == [.unseenRecords])
+        expectEqual(story.rules(), [.unseenRecords])
     }
 
     @Test(arguments: [true, false])
@@ -177,7 +178,7 @@ import Testing
                 )
             )
         }
-        #expect(story.rules() == [.watermarkGoingBack])
+        expectEqual(story.rules(), [.watermarkGoingBack])
     }
 
     @Test func `another incarnation of a node may be behind`() {
@@ -194,22 +195,22 @@ import Testing
                 )
             )
         }
-        #expect(story.rules() == [])
+        expectEqual(story.rules(), [])
     }
 
     @Test func `two leaders of an epoch are found`() {
         var story = Story()
         story.add(.leader(node: 1, Story.place, epoch: 4))
         story.add(.leader(node: 2, Story.place, epoch: 4))
-        #expect(story.rules() == [.twoLeaders])
+        expectEqual(story.rules(), [.twoLeaders])
     }
 
     @Test func `a topic that is gone is found`() {
         var story = Story()
         story.add(.createTopic(.ok, topic: "u", partitions: 2))
-        #expect(story.rules() == [.topicLost])
+        expectEqual(story.rules(), [.topicLost])
         story.add(.deleteTopic("u"))
-        #expect(story.rules() == [])
+        expectEqual(story.rules(), [])
     }
 
     @Test func `a topic that is created after the last listing is not missed`() {
@@ -222,25 +223,25 @@ import Testing
     @Test func `an acknowledgement before it is durable is found`() {
         var story = Story()
         story.add(.durable(process: "p1", id: 1, nodes: 1, replicas: 3))
-        #expect(story.rules() == [.acknowledgedBeforeDurable])
+        expectEqual(story.rules(), [.acknowledgedBeforeDurable])
     }
 
     @Test func `a response without a request is found`() {
         var story = Story()
         story.acknowledge("p1", 77, at: 3)
-        #expect(story.rules() == [.malformedHistory])
+        expectEqual(story.rules(), [.malformedHistory])
     }
 
     @Test func `a record lost on one replica is found`() {
         var story = Story()
         story.logs[2].remove(at: 3)
-        #expect(story.rules() == [.gapInOffsets, .replicasDiffer, .acknowledgedRecordLost])
+        expectEqual(story.rules(), [.gapInOffsets, .replicasDiffer, .acknowledgedRecordLost])
     }
 
     @Test func `a producer that is not idempotent may have duplicates`() {
         var story = Story()
         story.each { $0.append(Story.batch("p2:0", "value 0", at: 7, epoch: 2)) }
-        #expect(story.rules(high: 8) == [])
+        expectEqual(story.rules(high: 8), [])
     }
 
     @Test(arguments: [true, false])
@@ -249,7 +250,7 @@ import Testing
         story.send("p1", 6)
         if isRecorded { story.add(.sent(.unknown, process: "p1", id: 6, partition: 0, offset: -1)) }
         story.each { $0.append(Story.batch("p1:6", "value 6", at: 7, epoch: 2)) }
-        #expect(story.rules(high: 8) == [])
+        expectEqual(story.rules(high: 8), [])
     }
 
     @Test func `the same records in other batches are found`() {
@@ -264,7 +265,7 @@ import Testing
         let batch = builder.finish()
         batch.assign(baseOffset: Offset(0), leaderEpoch: LeaderEpoch(1))
         story.logs[2].replaceSubrange(0..<2, with: [batch.bytes])
-        #expect(story.rules() == [.replicasDiffer])
+        expectEqual(story.rules(), [.replicasDiffer])
     }
 
     @Test func `a high watermark that stays behind is found`() {
@@ -274,14 +275,14 @@ import Testing
     }
 
     @Test func `a gap at the end is found`() {
-        #expect(Story().rules(high: 9) == [.gapInOffsets])
+        expectEqual(Story().rules(high: 9), [.gapInOffsets])
     }
 
     @Test func `a batch with fewer records than offsets is found`() {
         var story = Story()
         let thinned = CompactedStory.batch(7..<9, [])
         story.each { $0.append(thinned) }
-        #expect(story.rules(high: 9) == [.damagedBatch])
+        expectEqual(story.rules(high: 9), [.damagedBatch])
     }
 
     @Test func `a consumer that is assigned anew may go back`() {
@@ -289,19 +290,19 @@ import Testing
         story.poll([0, 1, 2])
         story.add(.assign(process: "c", Story.place, offset: 1))
         story.poll([1, 2])
-        #expect(story.rules() == [])
+        expectEqual(story.rules(), [])
     }
 
     @Test func `what retention deleted is not missed`() {
         var story = Story()
         story.each { $0.removeFirst(3) }
-        #expect(story.rules(low: 3) == [])
+        expectEqual(story.rules(low: 3), [])
     }
 
     @Test func `a topic whose creation had no response is not missed`() {
         var story = Story()
         story.add(.createTopic(.unknown, topic: "u", partitions: 2))
-        #expect(story.rules() == [])
+        expectEqual(story.rules(), [])
     }
 
     @Test(arguments: [(9, true), (12, true), (5, false)] as [(Int64, Bool)])
@@ -312,7 +313,7 @@ import Testing
             story.add(.commit(phase, process: "", group: "g", Story.place, offset: offset))
         }
         story.add(.committed(process: "", group: "g", Story.place, offset: read))
-        #expect(story.rules() == (isRight ? [] : [.committedOffsetLost]))
+        expectEqual(story.rules(), (isRight ? [] : [.committedOffsetLost]))
     }
 
     @Test func `every rule of a history has a test`() {
@@ -321,6 +322,6 @@ import Testing
             .notConverged, .wrongResponse, .twoOwners, .objectLost, .objectLeaked, .notOwner,
             .unauthorized, .securityChangeLost, .twoSchemas, .schemaChangeLost, .purgedRecordKept,
         ]
-        #expect(HistoryViolation.Rule.allCases.count - elsewhere.count == 45)
+        expectEqual(HistoryViolation.Rule.allCases.count - elsewhere.count, 45)
     }
 }

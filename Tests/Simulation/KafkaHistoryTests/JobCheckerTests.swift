@@ -1,5 +1,6 @@
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import KafkaHistory
@@ -20,9 +21,9 @@ struct JobCheckerTests {
     @Test func `retention is no excuse for a job without a letter`() throws {
         var story = try limited()
         story.pass(100)
-        #expect(try story.rules() == [.recordNotSettled])
+        try expectEqual(story.rules(), [.recordNotSettled])
         story.expire(0)
-        #expect(try story.rules() == [])
+        try expectEqual(story.rules(), [])
     }
 
     @Test(arguments: [(-1, false), (0, true)])
@@ -32,7 +33,7 @@ struct JobCheckerTests {
     ) throws {
         var story = try limited()
         story.history.jobsDroppedAt[Story.place] = .milliseconds(Int64(droppedAt))
-        #expect(try story.rules() == (isRight ? [] : [.recordNotSettled]))
+        try expectEqual(story.rules(), (isRight ? [] : [.recordNotSettled]))
     }
 
     @Test(arguments: [false, true])
@@ -42,7 +43,7 @@ struct JobCheckerTests {
         story.end(accepting: 2, 3)
         story.pass(isPast ? 100 : 50)
         story.end(accepting: 1)
-        #expect(try story.rules() == (isPast ? [] : [.recordNotSettled, .keyOrder]))
+        try expectEqual(story.rules(), (isPast ? [] : [.recordNotSettled, .keyOrder]))
     }
 
     @Test func `a job expires before its bound only by the cluster's clock or for space`() throws {
@@ -51,11 +52,11 @@ struct JobCheckerTests {
         story.expire(0)
         story.pass(100)
         story.history.clocks.note(offset: 10)
-        #expect(try story.rules() == [.expiredEarly])
+        try expectEqual(story.rules(), [.expiredEarly])
         story.history.clocks.note(offset: 50)
-        #expect(try story.rules() == [])
+        try expectEqual(story.rules(), [])
         (story.history.clocks, story.history.spaceShortUntil) = (ClockError(), story.now)
-        #expect(try story.rules() == [])
+        try expectEqual(story.rules(), [])
     }
 
     @Test func `no job expires in a topic that keeps everything`() throws {
@@ -63,7 +64,7 @@ struct JobCheckerTests {
         story.removal.minAges = [:]
         story.pass(100)
         story.expire(0)
-        #expect(try story.rules() == [.expiredEarly, .recordNotSettled])
+        try expectEqual(story.rules(), [.expiredEarly, .recordNotSettled])
     }
 
     @Test(arguments: [true, nil] as [Bool?], ["", "value"])
@@ -71,7 +72,7 @@ struct JobCheckerTests {
         var story = try limited(copies: copies)
         story.pass(100)
         story.expire(0, without: omitted)
-        #expect(try story.rules() == (omitted.isEmpty ? [] : [.wrongDeadLetter]))
+        try expectEqual(story.rules(), (omitted.isEmpty ? [] : [.wrongDeadLetter]))
     }
 
     @Test(arguments: [0, -1], [false, true])
@@ -87,7 +88,7 @@ struct JobCheckerTests {
         story.deliver(0)
         story.acknowledge(.reject, 0)
         story.writeLetter(0, without: "value", adding: saysSo ? [("incomplete", "size")] : [])
-        #expect(try story.rules() == (spare < 0 && saysSo ? [] : [.wrongDeadLetter]))
+        try expectEqual(story.rules(), (spare < 0 && saysSo ? [] : [.wrongDeadLetter]))
     }
 
     @Test(arguments: ["t", "dlq"])
@@ -96,14 +97,14 @@ struct JobCheckerTests {
         story.deliver(0)
         story.acknowledge(.reject, 0)
         story.writeLetter(0, adding: [("topic", source)])
-        #expect(try story.rules() == (source == "t" ? [] : [.deadLetterCircle]))
+        try expectEqual(story.rules(), (source == "t" ? [] : [.deadLetterCircle]))
     }
 
     @Test(arguments: [2, 3])
     func `the last attempt is made alone`(count: Int) throws {
         var story = try ShareStory()
         story.deliver(0, 2, count: count)
-        #expect(try story.rules() == (count == 2 ? [] : [.lastAttemptShared]))
+        try expectEqual(story.rules(), (count == 2 ? [] : [.lastAttemptShared]))
     }
 
     @Test(arguments: [
@@ -118,7 +119,7 @@ struct JobCheckerTests {
         story.pass(10)
         story.deliver(Int64(offset))
         story.history.fetches[0].clocks.note(offset: Int64(error))
-        #expect(try story.rules() == (isRight ? [] : [.deliveredEarly]))
+        try expectEqual(story.rules(), (isRight ? [] : [.deliveredEarly]))
     }
 
     @Test(arguments: [(10, false), (-10, false), (100, true), (-100, true)])
@@ -129,7 +130,7 @@ struct JobCheckerTests {
         story.acknowledge(.release, 0)
         story.deliver(0, count: 2, term: 2)
         story.history.fetches[1].clocks.note(offset: Int64(error))
-        #expect(try story.rules() == (isRight ? [] : [.deliveredEarly]))
+        try expectEqual(story.rules(), (isRight ? [] : [.deliveredEarly]))
     }
 
     @Test(arguments: [(1_000, false), (2_000, true)])
@@ -137,7 +138,7 @@ struct JobCheckerTests {
         var story = try ShareStory { ($0.backoff, $0.maxBackoff) = (1, Int64(maxBackoff)) }
         story.pass(7_000)
         story.history.idleSpans[Story.place] = [0...story.now]
-        #expect(try story.rules() == (isRight ? [] : [.waitTooLong]))
+        try expectEqual(story.rules(), (isRight ? [] : [.waitTooLong]))
     }
 
     @Test func `a time header may hold a job for any time`() throws {
@@ -147,9 +148,9 @@ struct JobCheckerTests {
         let from = story.now
         story.pass(7_000)
         story.history.idleSpans[Story.place] = [from...story.now]
-        #expect(try story.rules() == [])
+        try expectEqual(story.rules(), [])
         story.history.idleSpans[Story.place] = [from + .milliseconds(50)...story.now]
-        #expect(try story.rules() == [.waitTooLong])
+        try expectEqual(story.rules(), [.waitTooLong])
     }
 
     @Test(arguments: [(0, false), (1, true)])
@@ -174,6 +175,6 @@ struct JobCheckerTests {
             removal: removal
         )
         let found = ShareChecker.check(history, sources).map(\.rule)
-        #expect(found == (isRight ? [] : [.recordNotSettled]))
+        expectEqual(found, (isRight ? [] : [.recordNotSettled]))
     }
 }

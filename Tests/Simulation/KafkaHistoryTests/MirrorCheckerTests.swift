@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import KafkaHistory
@@ -58,7 +59,7 @@ import Testing
 
     @Test func `a copy has its own epochs, and may keep what the source has deleted`() {
         let items: [Item] = [.record(key: "a"), .record(key: "b"), .record(key: "c")]
-        #expect(Self.checker(items, items, sourceLow: 1).checkBatches(below: 3) == [])
+        expectEqual(Self.checker(items, items, sourceLow: 1).checkBatches(below: 3), [])
     }
 
     @Test(arguments: [false, true])
@@ -66,8 +67,9 @@ import Testing
         let (a, b) = (Item.record(key: "a"), Item.record(key: "b"))
         for mirror in [[a, .record(key: "b", value: "w")], [a, .gap], [b, a], [a, b, b]] {
             let checker = Self.checker([a, b], mirror, isCompacted: isCompacted)
-            #expect(
-                checker.checkBatches(below: Int64(mirror.count)).map(\.rule) == [.mirrorDiffers]
+            expectEqual(
+                checker.checkBatches(below: Int64(mirror.count)).map(\.rule),
+                [.mirrorDiffers]
             )
         }
     }
@@ -75,7 +77,7 @@ import Testing
     @Test func `either side may have cleaned a superseded record`() {
         let (old, new) = (Item.record(key: "a"), Item.record(key: "a", value: "w"))
         for (source, mirror) in [([old, new], [.gap, new]), ([Item.gap, new], [old, new])] {
-            #expect(Self.checker(source, mirror, isCompacted: true).checkBatches(below: 2) == [])
+            expectEqual(Self.checker(source, mirror, isCompacted: true).checkBatches(below: 2), [])
         }
     }
 
@@ -83,7 +85,7 @@ import Testing
         for (key, count) in [("a", 0), ("b", 1)] {
             let mirror: [Item] = [.gap, .record(key: key, value: "own")]
             let checker = Self.checker([.record(key: "a")], mirror, isCompacted: true)
-            #expect(checker.checkBatches(below: 1).count == count)
+            expectEqual(checker.checkBatches(below: 1).count, count)
         }
     }
 
@@ -96,9 +98,9 @@ import Testing
             return Self.checker([shared, lost], mirror)
                 .checkOneHistory(below: Int64(mirror.count), or: after).map(\.rule)
         }
-        #expect(rules([shared, lost]) == [])
-        #expect(rules([shared, new, new]) == [])
-        #expect(rules([shared, lost, new]) == [.mirrorDiffers])
+        expectEqual(rules([shared, lost]), [])
+        expectEqual(rules([shared, new, new]), [])
+        expectEqual(rules([shared, lost, new]), [.mirrorDiffers])
     }
 
     // MARK: Promotions
@@ -123,20 +125,20 @@ import Testing
     }
 
     @Test func `only a failover may leave records behind`() {
-        #expect(Self.rules() == [])
-        #expect(Self.rules(isForced: false) == [.wrongPromotion])
+        expectEqual(Self.rules(), [])
+        expectEqual(Self.rules(isForced: false), [.wrongPromotion])
     }
 
     @Test func `a failover aborts the open transactions, and reports exactly those`() {
-        #expect(Self.rules(after: []) == [.hangingTransaction])
-        #expect(Self.rules(aborted: [:]) == [.wrongPromotion])
-        #expect(Self.rules(aborted: [7: 1, 8: 0]) == [.wrongPromotion])
+        expectEqual(Self.rules(after: []), [.hangingTransaction])
+        expectEqual(Self.rules(aborted: [:]), [.wrongPromotion])
+        expectEqual(Self.rules(aborted: [7: 1, 8: 0]), [.wrongPromotion])
     }
 
     @Test func `a failover reports no more than was lost, and all of it if the source responds`() {
-        #expect(Self.rules(sourceEnd: 2) == [])
-        #expect(Self.rules(sourceEnd: 2, knowsSourceEnd: true) == [.wrongPromotion])
-        #expect(Self.rules(sourceEnd: 4) == [.wrongPromotion])
+        expectEqual(Self.rules(sourceEnd: 2), [])
+        expectEqual(Self.rules(sourceEnd: 2, knowsSourceEnd: true), [.wrongPromotion])
+        expectEqual(Self.rules(sourceEnd: 4), [.wrongPromotion])
     }
 
     // MARK: Positions
@@ -150,13 +152,13 @@ import Testing
         let found = [(5, 5), (5, nil), (4, 9), (10, 9)].map { (offset: Int64, end: Int64?) in
             ledger.see(Self.position(offset), end: end).map(\.rule)
         }
-        #expect(found == [[], [], [.wrongPosition], [.wrongPosition]])
+        expectEqual(found, [[], [], [.wrongPosition], [.wrongPosition]])
     }
 
     @Test func `a position may follow a rewind, but not beyond the end`() {
         var ledger = PositionLedger()
         let found = [5, 4, 10].map { ledger.see(Self.position($0), end: 9, mayRewind: true).count }
-        #expect(found == [0, 0, 1])
+        expectEqual(found, [0, 0, 1])
     }
 
     @Test func `a group that moves skips and repeats nothing`() {
@@ -168,7 +170,7 @@ import Testing
                 + PositionLedger.checkRepeats(moved, of: [Self.position(5)])
             return found.map(\.rule)
         }
-        #expect(rules([5]) == [])
-        for moved in [[], [4], [6]] as [[Int64]] { #expect(rules(moved) == [.wrongPosition]) }
+        expectEqual(rules([5]), [])
+        for moved in [[], [4], [6]] as [[Int64]] { expectEqual(rules(moved), [.wrongPosition]) }
     }
 }

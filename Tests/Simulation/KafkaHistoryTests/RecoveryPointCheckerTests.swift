@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import KafkaHistory
@@ -49,17 +50,18 @@ import Testing
 
     @Test func `a transaction may be whole, open or absent`() {
         let story = committed()
-        #expect(
-            rules(story, point(story, [0, 1, 2], end: 3, offset: 5, isRequestedLast: true)) == []
+        expectEqual(
+            rules(story, point(story, [0, 1, 2], end: 3, offset: 5, isRequestedLast: true)),
+            []
         )
-        #expect(rules(story, point(story, [0], end: 1, offset: nil)) == [])
-        #expect(rules(story, point(story, [], end: 0, offset: nil)) == [])
+        expectEqual(rules(story, point(story, [0], end: 1, offset: nil)), [])
+        expectEqual(rules(story, point(story, [], end: 0, offset: nil)), [])
     }
 
     @Test func `what was acknowledged before the request must be there`() {
         let story = committed()
         let early = point(story, [0], end: 1, offset: nil, isRequestedLast: true)
-        #expect(rules(story, early) == [.acknowledgedRecordLost, .committedTransactionLost])
+        expectEqual(rules(story, early), [.acknowledgedRecordLost, .committedTransactionLost])
     }
 
     @Test func `a commit in one partition with a record beyond the end of another is torn`() {
@@ -71,20 +73,24 @@ import Testing
         story.add(.sent(.ok, process: "a", id: 7, partition: 0, offset: 9))
         story.commit("a")
         story.mark("a", .commit)
-        #expect(rules(story, point(story, [0, 1], end: 2, offset: nil)) == [.tornTransaction])
-        #expect(rules(story, point(story, [0, 1], end: 2, offset: nil, inputEnd: 10)) == [])
+        expectEqual(rules(story, point(story, [0, 1], end: 2, offset: nil)), [.tornTransaction])
+        expectEqual(rules(story, point(story, [0, 1], end: 2, offset: nil, inputEnd: 10)), [])
     }
 
     @Test func `offsets are saved if and only if their transaction is`() {
         let story = committed()
-        #expect(rules(story, point(story, [0, 1, 2], end: 3, offset: nil)) == [.offsetsNotAtomic])
-        #expect(rules(story, point(story, [0, 1], end: 2, offset: 5)) == [.offsetsNotAtomic])
+        expectEqual(
+            rules(story, point(story, [0, 1, 2], end: 3, offset: nil)),
+            [.offsetsNotAtomic]
+        )
+        expectEqual(rules(story, point(story, [0, 1], end: 2, offset: 5)), [.offsetsNotAtomic])
     }
 
     @Test func `a consumer's offset lies within the saved log`() {
         let story = committed()
-        #expect(
-            rules(story, point(story, [0, 1, 2], end: 3, offset: 5, inputEnd: 4)) == [
+        expectEqual(
+            rules(story, point(story, [0, 1, 2], end: 3, offset: 5, inputEnd: 4)),
+            [
                 .wrongResponse
             ]
         )
@@ -95,16 +101,16 @@ import Testing
         let results = [[0, 1, 2], [1, 2], [2], [0, 2]].map {
             rules(story, point(story, $0, end: 3, offset: 5), compacted: ["t"])
         }
-        #expect(results == [[], [], [], [.deletedKeyReturned]])
+        expectEqual(results, [[], [], [], [.deletedKeyReturned]])
     }
 
     @Test func `acknowledged commits and topics are saved`() {
         var story = TransactionStory()
         story.add(.commit(.ok, process: "c", group: "g", TransactionStory.input, offset: 3))
-        #expect(rules(story, point(story, [], end: 0, offset: 3, isRequestedLast: true)) == [])
+        expectEqual(rules(story, point(story, [], end: 0, offset: 3, isRequestedLast: true)), [])
         story.add(.createTopic(.ok, topic: "other", partitions: 1))
         let late = point(story, [], end: 0, offset: nil, isRequestedLast: true)
-        #expect(rules(story, late) == [.committedOffsetLost, .topicLost])
+        expectEqual(rules(story, late), [.committedOffsetLost, .topicLost])
     }
 
     @Test func `a restored cluster must abort what was open at its point`() {
@@ -120,6 +126,6 @@ import Testing
                 opening + [.replica(node: 1, Story.place, low: 0, high: 3, batches: batches)]
             return HistoryChecker.check(events.map { HistoryEvent(time: 0, $0) }).map(\.rule)
         }
-        #expect(results == [[], [.abortedRead]])
+        expectEqual(results, [[], [.abortedRead]])
     }
 }

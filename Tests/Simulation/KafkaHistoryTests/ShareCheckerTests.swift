@@ -1,5 +1,6 @@
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import KafkaHistory
@@ -15,15 +16,15 @@ struct ShareCheckerTests {
         story.deliver(0)
         story.acknowledge(kind, 0, isConfirmed: isConfirmed)
         story.deliver(0, term: 2)
-        #expect(try story.rules() == (isConfirmed ? [.settledRecordDelivered] : []))
+        try expectEqual(story.rules(), (isConfirmed ? [.settledRecordDelivered] : []))
     }
 
     @Test func `a record that nobody was delivered is lost, unless retention took it`() throws {
         var story = try ShareStory()
         story.end(accepting: 1, 2, 3)
-        #expect(try story.rules() == [.recordNotSettled])
+        try expectEqual(story.rules(), [.recordNotSettled])
         story.remove(before: 1)
-        #expect(try story.rules() == [])
+        try expectEqual(story.rules(), [])
     }
 
     @Test func `a record may use up its deliveries in lost responses`() throws {
@@ -32,9 +33,9 @@ struct ShareCheckerTests {
         story.acknowledge(.release, 0)
         story.loseFetch()
         story.end(accepting: 1, 2, 3)
-        #expect(try story.rules() == [.recordNotSettled])
+        try expectEqual(story.rules(), [.recordNotSettled])
         story.loseFetch()
-        #expect(try story.rules() == [])
+        try expectEqual(story.rules(), [])
     }
 
     @Test(arguments: [(.reject, 1), (.release, 3)] as [(ShareStory.Kind, Int)])
@@ -46,10 +47,10 @@ struct ShareCheckerTests {
         story.deliver(0, count: count)
         story.acknowledge(kind, 0)
         story.end(accepting: 1, 2, 3)
-        #expect(try story.rules() == [.recordNotSettled])
+        try expectEqual(story.rules(), [.recordNotSettled])
         story.writeLetter(0, count: count)
         story.writeLetter(0, count: count)
-        #expect(try story.rules() == [])
+        try expectEqual(story.rules(), [])
     }
 
     @Test(arguments: ["", "trace", "__dlq.errors.offset"])
@@ -58,7 +59,7 @@ struct ShareCheckerTests {
         story.deliver(0)
         story.acknowledge(.reject, 0)
         story.writeLetter(0, without: omitted)
-        #expect(try story.rules() == (omitted.isEmpty ? [] : [.wrongDeadLetter]))
+        try expectEqual(story.rules(), (omitted.isEmpty ? [] : [.wrongDeadLetter]))
     }
 
     @Test(arguments: [.accept, .release] as [ShareStory.Kind])
@@ -67,7 +68,7 @@ struct ShareCheckerTests {
         story.deliver(0)
         story.acknowledge(kind, 0)
         story.writeLetter(0)
-        #expect(try story.rules() == [.wrongDeadLetter])
+        try expectEqual(story.rules(), [.wrongDeadLetter])
     }
 
     @Test(arguments: [
@@ -91,14 +92,14 @@ struct ShareCheckerTests {
         story.pass(Int64(wait))
         story.deliver(0, count: 2, session: 2, term: UInt64(term))
         if isOpen { story.keepOpen(1) }
-        #expect(try story.rules() == (isRight ? [] : [.twoLocks]))
+        try expectEqual(story.rules(), (isRight ? [] : [.twoLocks]))
     }
 
     @Test func `a record is delivered as it was produced`() throws {
         var story = try ShareStory()
         story.records[0].headers = []
         story.deliver(0)
-        #expect(try story.rules() == [.phantomRecord])
+        try expectEqual(story.rules(), [.phantomRecord])
     }
 
     @Test(arguments: [(1, false), (2, true), (3, true), (4, false)])
@@ -107,7 +108,7 @@ struct ShareCheckerTests {
         story.deliver(0)
         story.acknowledge(.release, 0)
         story.deliver(0, count: count, term: 2)
-        #expect(try story.rules() == (isRight ? [] : [.wrongDeliveryCount]))
+        try expectEqual(story.rules(), (isRight ? [] : [.wrongDeliveryCount]))
     }
 
     @Test(arguments: [.accept, .reject, .release, .renew] as [ShareStory.Kind])
@@ -116,7 +117,7 @@ struct ShareCheckerTests {
         story.deliver(0, 2, 3)
         story.acknowledge(kind, 0, isConfirmed: false)
         story.deliver(1, term: 2)
-        #expect(try story.rules() == (kind == .accept || kind == .reject ? [] : [.keyOrder]))
+        try expectEqual(story.rules(), (kind == .accept || kind == .reject ? [] : [.keyOrder]))
     }
 
     @Test func `a later delivery shows that an earlier record was not settled`() throws {
@@ -125,7 +126,7 @@ struct ShareCheckerTests {
         story.acknowledge(.accept, 0, isConfirmed: false)
         story.deliver(1, term: 2)
         story.deliver(0, term: 2)
-        #expect(try story.rules() == [.keyOrder])
+        try expectEqual(story.rules(), [.keyOrder])
     }
 
     @Test(arguments: [false, true])
@@ -133,7 +134,7 @@ struct ShareCheckerTests {
         var story = try ShareStory { $0.ordersByKey = ordersByKey }
         story.remove(before: 4)
         story.deliver(0, 1)
-        #expect(try story.rules() == (ordersByKey ? [.keyOrder] : []))
+        try expectEqual(story.rules(), (ordersByKey ? [.keyOrder] : []))
     }
 
     @Test(arguments: [(1, 5, false), (1, 20, true), (2, 20, false), (2, 30, true)])
@@ -143,7 +144,7 @@ struct ShareCheckerTests {
         story.acknowledge(.release, 0)
         story.pass(Int64(wait))
         story.deliver(0, count: count + 1, term: 2)
-        #expect(try story.rules() == (isRight ? [] : [.deliveredEarly]))
+        try expectEqual(story.rules(), (isRight ? [] : [.deliveredEarly]))
     }
 
     @Test(arguments: [(0, 10, false), (0, 20, true), (3, 20, false), (3, 50, true)])
@@ -155,7 +156,7 @@ struct ShareCheckerTests {
         var story = try ShareStory { ($0.delay, $0.timeHeader) = (20, "due") }
         story.pass(Int64(wait))
         story.deliver(Int64(offset))
-        #expect(try story.rules() == (isRight ? [] : [.deliveredEarly]))
+        try expectEqual(story.rules(), (isRight ? [] : [.deliveredEarly]))
     }
 
     @Test(arguments: [(0, 4, false), (2, 4, true), (0, 0, true)])
@@ -175,7 +176,7 @@ struct ShareCheckerTests {
             ends: [Story.place: Int64(end)]
         )
         story.deliver(Int64(offset))
-        #expect(try story.rules() == (isRight ? [] : [.settledRecordDelivered]))
+        try expectEqual(story.rules(), (isRight ? [] : [.settledRecordDelivered]))
     }
 
     @Test(arguments: [
@@ -202,6 +203,9 @@ struct ShareCheckerTests {
         fetch.deliveries = try story.batches[0].records().map { .init($0, count: 1) }
         history.fetches = [fetch]
         let sources = ShareSources(story.events, queued: [:], topics: [])
-        #expect(ShareChecker.check(history, sources).map(\.rule) == (isRight ? [] : [.abortedRead]))
+        expectEqual(
+            ShareChecker.check(history, sources).map(\.rule),
+            (isRight ? [] : [.abortedRead])
+        )
     }
 }

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import KafkaHistory
@@ -37,13 +38,13 @@ import Testing
         var story = Self.story()
         story.read([0, 2])
         story.fetchOffset(3)
-        #expect(story.rules() == [])
+        expectEqual(story.rules(), [])
     }
 
     @Test func `a read of an aborted record is found`() {
         var story = Self.story()
         story.read([0, 1, 2])
-        #expect(story.rules() == [.abortedRead])
+        expectEqual(story.rules(), [.abortedRead])
     }
 
     @Test func `a read of a transaction that commits later is found`() {
@@ -51,7 +52,7 @@ import Testing
         story.read([0, 2, 5], toEnd: false)
         story.commit("p")
         story.mark("p", .commit)
-        #expect(story.rules() == [.abortedRead])
+        expectEqual(story.rules(), [.abortedRead])
     }
 
     @Test(arguments: [false, true])
@@ -59,27 +60,27 @@ import Testing
         var story = Self.openStory()
         if isRefused { story.commit("p", .fail) }
         story.mark("p", .commit)
-        #expect(story.rules() == [.abortedRead])
+        expectEqual(story.rules(), [.abortedRead])
     }
 
     @Test(arguments: [[0], [2], []] as [[Int64]])
     func `a consumer that skips a committed record is found`(offsets: [Int64]) {
         var story = Self.story()
         story.read(offsets)
-        #expect(story.rules() == [.committedTransactionLost])
+        expectEqual(story.rules(), [.committedTransactionLost])
     }
 
     @Test func `a consumer that goes back is found`() {
         var story = Self.story()
         story.read([0, 2, 2])
-        #expect(story.rules() == [.pollOutOfOrder])
+        expectEqual(story.rules(), [.pollOutOfOrder])
     }
 
     @Test func `an abort marker of an acknowledged commit is found`() {
         var story = Self.openStory()
         story.commit("p")
         story.mark("p", .abort)
-        #expect(story.rules() == [.committedTransactionLost])
+        expectEqual(story.rules(), [.committedTransactionLost])
     }
 
     @Test(arguments: [true, false])
@@ -90,9 +91,9 @@ import Testing
         story.read(commits ? [0, 2, 5, 6] : [0, 2])
         var (right, wrong) = (story, story)
         right.fetchOffset(commits ? 5 : 3)
-        #expect(right.rules() == [])
+        expectEqual(right.rules(), [])
         wrong.fetchOffset(commits ? 3 : 5)
-        #expect(wrong.rules() == [.offsetsNotAtomic])
+        expectEqual(wrong.rules(), [.offsetsNotAtomic])
     }
 
     @Test(arguments: [3, 5] as [Int64])
@@ -101,7 +102,7 @@ import Testing
         story.commit("p", .unknown)
         story.mark("p", .commit)
         story.fetchOffset(offset)
-        #expect(story.rules(low: 8) == [])
+        expectEqual(story.rules(low: 8), [])
     }
 
     @Test func `a consumer that gets half a transaction is found`() {
@@ -109,7 +110,7 @@ import Testing
         story.commit("p", .unknown)
         story.mark("p", .commit)
         story.read([0, 2, 6])
-        #expect(story.rules() == [.tornTransaction])
+        expectEqual(story.rules(), [.tornTransaction])
     }
 
     @Test func `a transaction with both markers is found`() {
@@ -118,13 +119,13 @@ import Testing
         story.produce("p")
         story.commit("p", .unknown)
         story.mark("p", .commit)
-        #expect(story.rules() == [.tornTransaction])
+        expectEqual(story.rules(), [.tornTransaction])
     }
 
     @Test func `offsets that lag behind an acknowledged commit are found`() {
         var story = Self.story()
         story.fetchOffset(-1)
-        #expect(story.rules() == [.offsetsNotAtomic])
+        expectEqual(story.rules(), [.offsetsNotAtomic])
     }
 
     @Test(arguments: [true, false])
@@ -133,7 +134,7 @@ import Testing
         story.fetchOffset(5)
         if commits { story.commit("p") }
         story.mark("p", commits ? .commit : .abort)
-        #expect(story.rules() == [.offsetsNotAtomic])
+        expectEqual(story.rules(), [.offsetsNotAtomic])
     }
 
     @Test(arguments: [true, false])
@@ -146,7 +147,7 @@ import Testing
         story.send("p", offsets: 3..<6)
         story.commit("p")
         story.mark("p", .commit)
-        #expect(story.rules() == (commits ? [.inputProcessedTwice] : []))
+        expectEqual(story.rules(), (commits ? [.inputProcessedTwice] : []))
     }
 
     @Test func `a zombie that produces, commits or gets a new epoch is found`() {
@@ -155,16 +156,16 @@ import Testing
         var (produces, commits, initializes) = (story, story, story)
         produces.produce("p")
         produces.mark("p", .abort)
-        #expect(produces.rules() == [.zombieNotFenced])
+        expectEqual(produces.rules(), [.zombieNotFenced])
         commits.commit("p")
         commits.mark("p", .commit)
-        #expect(commits.rules() == [.zombieNotFenced])
+        expectEqual(commits.rules(), [.zombieNotFenced])
         initializes.mark("p", .abort)
         initializes.initialize("p", as: "a")
-        #expect(initializes.rules() == [.zombieNotFenced])
+        expectEqual(initializes.rules(), [.zombieNotFenced])
         story.commit("p", .fail)
         story.mark("p", .abort)
-        #expect(story.rules() == [])
+        expectEqual(story.rules(), [])
     }
 
     @Test func `a commit that began before the successor had its epoch may succeed`() {
@@ -174,7 +175,7 @@ import Testing
         story.initialize("successor", as: "a", phases: [.ok])
         story.add(.transaction(.commit(.ok, process: "p")))
         story.mark("p", .commit)
-        #expect(story.rules() == [])
+        expectEqual(story.rules(), [])
     }
 
     @Test func `of two that initialize at the same time either may win`() {
@@ -186,17 +187,17 @@ import Testing
         story.produce("p")
         story.commit("p")
         story.mark("p", .commit)
-        #expect(story.rules() == [])
+        expectEqual(story.rules(), [])
     }
 
     @Test func `records without a marker are found`() {
-        #expect(Self.openStory().rules() == [.hangingTransaction])
+        expectEqual(Self.openStory().rules(), [.hangingTransaction])
     }
 
     @Test func `a commit outside a transaction is malformed`() {
         var story = TransactionStory()
         story.commit("p")
-        #expect(story.rules() == [.malformedHistory])
+        expectEqual(story.rules(), [.malformedHistory])
     }
 
     // MARK: Compaction
@@ -218,13 +219,16 @@ import Testing
 
     @Test(arguments: [false, true])
     func `only a committed record supersedes another`(deletes: Bool) {
-        #expect(Self.compactedStory(commits: true, deletes: deletes).rules(removed: [0, 1]) == [])
+        expectEqual(
+            Self.compactedStory(commits: true, deletes: deletes).rules(removed: [0, 1]),
+            []
+        )
         var story = Self.compactedStory(commits: false, deletes: deletes)
-        #expect(story.rules() == [])
-        #expect(story.rules(removed: [2]) == [])
-        #expect(story.rules(removed: [0]) == [.acknowledgedRecordLost])
+        expectEqual(story.rules(), [])
+        expectEqual(story.rules(removed: [2]), [])
+        expectEqual(story.rules(removed: [0]), [.acknowledgedRecordLost])
         story.read([])
-        #expect(story.rules() == [.unseenRecords])
+        expectEqual(story.rules(), [.unseenRecords])
     }
 
     @Test(arguments: [false, true])
@@ -242,8 +246,8 @@ import Testing
     @Test func `aborted records that outlast the cleaning are found`() {
         var story = Self.compactedStory(commits: false, deletes: false)
         story.add(.cleaned(Story.place, offset: 4))
-        #expect(story.rules() == [.notCompacted])
-        #expect(story.rules(removed: [2]) == [])
+        expectEqual(story.rules(), [.notCompacted])
+        expectEqual(story.rules(removed: [2]), [])
     }
 
     // MARK: The format
@@ -251,7 +255,7 @@ import Testing
     @Test func `the events of transactions are read as they are written`() throws {
         let lines = Self.story().events.map(\.line)
         let read = try HistoryReading.events(of: lines.joined(separator: "\n") + "\n")
-        #expect(read.map(\.line) == lines)
+        expectEqual(read.map(\.line), lines)
     }
 
     @Test func `consumed offsets that end before they begin are refused`() {

@@ -1,4 +1,5 @@
 import Foundation
+import TestSupport
 import Testing
 
 /// The program `chronik-sim` of this build.
@@ -25,7 +26,7 @@ enum ChronikSim {
         defer { try? FileManager.default.removeItem(at: folder) }
         let path = folder.appendingPathComponent("output").path
         #expect(FileManager.default.createFile(atPath: path, contents: nil))
-        let file = try #require(FileHandle(forWritingAtPath: path))
+        let file = try unwrap(FileHandle(forWritingAtPath: path))
         let tests = Bundle.allBundles.first { $0.bundlePath.hasSuffix(".xctest") }
         let programs = tests?.bundleURL.deletingLastPathComponent() ?? Bundle.main.bundleURL
         let program = Process()

@@ -1,4 +1,5 @@
 import ClusterSimulation
+import TestSupport
 import Testing
 
 @testable import chronik_sim
@@ -17,9 +18,9 @@ import Testing
             Issue.record("\(command)")
             return
         }
-        #expect(
-            settings.plan
-                == ClusterPlan(seed: 7, nodes: 5, seconds: 120, faults: [.kills, .clogs])
+        expectEqual(
+            settings.plan,
+            ClusterPlan(seed: 7, nodes: 5, seconds: 120, faults: [.kills, .clogs])
         )
         #expect(settings.isVerbose)
     }
@@ -30,7 +31,7 @@ import Testing
         plan.hasUndo = true
         let line = String(plan.command.dropFirst("chronik-sim ".count))
         guard case .cluster(let settings) = try Self.parse(line) else { return }
-        #expect(settings.plan == plan)
+        expectEqual(settings.plan, plan)
     }
 
     @Test func `a run with a link is played again by its command`() throws {
@@ -41,14 +42,15 @@ import Testing
             Issue.record("\(line) is no run of clusters")
             return
         }
-        #expect(
-            settings.plan.link == LinkChoices(cutOver: .failover, reverses: true, setback: .never)
+        expectEqual(
+            settings.plan.link,
+            LinkChoices(cutOver: .failover, reverses: true, setback: .never)
         )
-        #expect(settings.plan.command == "chronik-sim " + line)
+        expectEqual(settings.plan.command, "chronik-sim " + line)
     }
 
     @Test func `a history is named`() throws {
-        #expect(try Self.parse("check history.jsonl") == .check(path: "history.jsonl"))
+        try expectEqual(Self.parse("check history.jsonl"), .check(path: "history.jsonl"))
     }
 
     @Test(arguments: [

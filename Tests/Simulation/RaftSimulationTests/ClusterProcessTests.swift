@@ -1,5 +1,5 @@
 import ClusterSimulation
-import TestSizes
+import TestSupport
 import Testing
 
 /// Simulated clusters in processes of their own, as `chronik-sim cluster` plays them.
@@ -16,6 +16,6 @@ import Testing
         let traces = lines.map {
             $0.split(separator: " ").prefix(2).joined(separator: " ")
         }
-        #expect(traces == here.reversed())
+        expectEqual(traces, here.reversed())
     }
 }

@@ -1,5 +1,5 @@
 import RaftSimulation
-import TestSizes
+import TestSupport
 import Testing
 
 /// One seed is one run: whatever the process, its hash seed, and what it played before.
@@ -7,15 +7,15 @@ import Testing
     @Test func `a seed is the same run in every process, alone or among others`() async throws {
         let last: Int = sized(10, full: 30)
         let together = try await ChronikSim.said(by: ["groups", "--tally", "--seeds", "1-\(last)"])
-        #expect(together.count == last)
+        expectEqual(together.count, last)
         let alike = try await ChronikSim.said(
             by: ["groups", "--tally", "--seeds", "1-\(last)"],
             hashesAlike: true
         )
-        #expect(together == alike)
+        expectEqual(together, alike)
         for seed in [last, 7, 1] {
             let alone = try await ChronikSim.said(by: ["groups", "--tally", "--seeds", "\(seed)"])
-            #expect(alone == [together[seed - 1]])
+            expectEqual(alone, [together[seed - 1]])
         }
         // In this process, backwards.
         let here: [String] = (1...last).reversed().map { seed in
@@ -23,13 +23,13 @@ import Testing
             return "\(seed) \(String(outcome.trace, radix: 16)) ok"
         }
         let there: [String] = together.reversed().map { String($0) }
-        #expect(there == here)
+        expectEqual(there, here)
     }
 
     @Test func `a run is narrated in the same words in every process`() async throws {
         let arguments = ["groups", "--seed", "9", "--events", "300", "--verbose"]
         let words = try await ChronikSim.said(by: arguments)
         #expect(words.count > 100)
-        #expect(try await ChronikSim.said(by: arguments, hashesAlike: true) == words)
+        try await expectEqual(ChronikSim.said(by: arguments, hashesAlike: true), words)
     }
 }

@@ -1,4 +1,5 @@
 import RaftSimulation
+import TestSupport
 import Testing
 
 @testable import chronik_sim
@@ -16,9 +17,9 @@ import Testing
         settings.events = 500
         settings.faults = [.loss, .tornWrites]
         let line = "groups --seed 7 --replicas=3 --events 500 --faults=loss,torn-writes"
-        #expect(try parse(line) == .groups(settings))
+        try expectEqual(parse(line), .groups(settings))
         settings.seeds = 1...9
-        #expect(try parse(line.replacing("--seed 7", with: "--seeds 1-9")) == .groups(settings))
+        try expectEqual(parse(line.replacing("--seed 7", with: "--seeds 1-9")), .groups(settings))
     }
 
     @Test func `the command of a plan means that plan`() throws {
@@ -28,7 +29,7 @@ import Testing
             Issue.record("\(words)")
             return
         }
-        #expect(settings.plan(seed: 12) == plan)
+        expectEqual(settings.plan(seed: 12), plan)
     }
 
     @Test(arguments: [
@@ -45,12 +46,12 @@ import Testing
             _ = try parse(line)
             Issue.record("accepted: \(line)")
         } catch {
-            #expect(error.exitCode == 64)
+            expectEqual(error.exitCode, 64)
         }
     }
 
     @Test func `the released spelling of the verbose flag is accepted`() throws {
-        #expect(try parse("groups --seed 1 --tell") == parse("groups --seed 1 --verbose"))
+        try expectEqual(parse("groups --seed 1 --tell"), parse("groups --seed 1 --verbose"))
         #expect(try parse("groups --seed 1 --tell") != parse("groups --seed 1"))
     }
 

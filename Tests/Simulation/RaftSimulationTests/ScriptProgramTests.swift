@@ -1,4 +1,5 @@
 import Foundation
+import TestSupport
 import Testing
 
 @testable import chronik_sim
@@ -14,7 +15,7 @@ import Testing
         try ScriptRun.run(path: path) { text += $0 }
         return try text.split(separator: "\n").map { line in
             let object = try JSONSerialization.jsonObject(with: Data(line.utf8))
-            return try #require(object as? [String: Any])
+            return try unwrap(object as? [String: Any])
         }
     }
 
@@ -48,19 +49,21 @@ import Testing
             stabilize 1
             """
         )
-        #expect(
-            states.map { $0["Cmd"] as? String } == [
+        expectEqual(
+            states.map { $0["Cmd"] as? String },
+            [
                 "add-nodes", "campaign", "stabilize", "propose", "stabilize",
             ]
         )
-        #expect(
-            nodes(states[2]).map { $0["Role"] as? String } == ["Leader", "Follower", "Follower"]
+        expectEqual(
+            nodes(states[2]).map { $0["Role"] as? String },
+            ["Leader", "Follower", "Follower"]
         )
         #expect(nodes(states[2]).allSatisfy { $0["Commit"] as? Int == 11 })
         let network = states[4]["Net"] as? [[String: Any]] ?? []
-        #expect(network.map { $0["Type"] as? String } == ["MsgApp", "MsgApp"])
+        expectEqual(network.map { $0["Type"] as? String }, ["MsgApp", "MsgApp"])
         let stable = nodes(states[4])[0]["Stable"] as? [[String: Any]] ?? []
-        #expect(stable.last?["d"] as? String == "68656c6c6f")
+        expectEqual(stable.last?["d"] as? String, "68656c6c6f")
     }
 
     @Test func `a change of membership is its input`() throws {
@@ -80,8 +83,8 @@ import Testing
             stabilize 1 2 3
             """
         )
-        #expect(nodes(states[4])[0]["Voters"] as? String == "(1 2 3)")
-        #expect(nodes(states[4])[2]["Commit"] as? Int == nodes(states[4])[0]["Commit"] as? Int)
+        expectEqual(nodes(states[4])[0]["Voters"] as? String, "(1 2 3)")
+        expectEqual(nodes(states[4])[2]["Commit"] as? Int, nodes(states[4])[0]["Commit"] as? Int)
     }
 
     @Test(arguments: [
@@ -103,13 +106,13 @@ import Testing
             Issue.record("accepted: \(script)")
             return
         }
-        #expect(number == line)
-        #expect(error(script)?.exitCode == 65)
+        expectEqual(number, line)
+        expectEqual(error(script)?.exitCode, 65)
     }
 
     @Test func `a file that is not there is another matter`() {
         #expect(throws: SimError.self) { try ScriptRun.run(path: "/nowhere/at/all") { _ in } }
-        #expect(SimError.unreadable(path: "x", reason: "y").exitCode == 66)
+        expectEqual(SimError.unreadable(path: "x", reason: "y").exitCode, 66)
     }
 
     @Test(arguments: [[], ["raft"], ["raft", "a", "b"], ["raft", "--fast"], ["dance"]])
@@ -118,7 +121,7 @@ import Testing
             _ = try SimCommandLine.parse(arguments)
             Issue.record("accepted: \(arguments)")
         } catch {
-            #expect(error.exitCode == 64)
+            expectEqual(error.exitCode, 64)
         }
     }
 }

@@ -1,5 +1,5 @@
 import Foundation
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import RaftSimulation
@@ -13,14 +13,14 @@ import Testing
 
     @Test(arguments: 1...sized(7, full: 20))
     func `a fixed seed breaks no invariant`(seed: UInt64) {
-        #expect(violations(SimulationPlan(seed: seed, events: 1_500)) == [])
+        expectEqual(violations(SimulationPlan(seed: seed, events: 1_500)), [])
     }
 
     @Test func `fresh seeds break no invariant`() {
         let commit = ProcessInfo.processInfo.environment["COMMIT_SEED"].flatMap { UInt64($0) } ?? 0
         let first = (1 << 32) + 40 * commit
         for seed in first..<(first + sized(14, full: 40)) {
-            #expect(violations(SimulationPlan(seed: seed)) == [])
+            expectEqual(violations(SimulationPlan(seed: seed)), [])
         }
     }
 
@@ -28,23 +28,23 @@ import Testing
     func `groups of any size stand all faults at once`(replicas: Int) {
         for seed in UInt64(1)...sized(1, full: 3) {
             let plan = SimulationPlan(seed: seed, replicas: replicas, faults: .all)
-            #expect(violations(plan) == [])
+            expectEqual(violations(plan), [])
         }
     }
 
     @Test(arguments: Faults.names.map(\.name))
     func `each kind of fault alone is stood`(name: String) throws {
-        let faults = try #require(Faults(name))
+        let faults = try unwrap(Faults(name))
         for seed in UInt64(1)...sized(1, full: 2) {
-            #expect(violations(SimulationPlan(seed: seed, faults: faults)) == [])
+            expectEqual(violations(SimulationPlan(seed: seed, faults: faults)), [])
         }
     }
 
     @Test func `a group without faults works and is whole at once`() {
         let plan = SimulationPlan(seed: 5, replicas: 3, events: 3_000, faults: Faults.none)
         let outcome = Simulation(plan).run()
-        #expect(outcome.violations == [])
-        #expect(outcome.crashes == 0)
+        expectEqual(outcome.violations, [])
+        expectEqual(outcome.crashes, 0)
         #expect(outcome.elections >= 1)
         #expect(outcome.acknowledged > 50)
         #expect(outcome.reads > 10)
@@ -56,16 +56,17 @@ import Testing
         for seed in UInt64(1)...sized(2, full: 5) {
             let plan = SimulationPlan(seed: seed, faults: .all)
             let outcome = Simulation(plan).run()
-            #expect(outcome == Simulation(plan).run())
+            expectEqual(outcome, Simulation(plan).run())
             var reported = 0
-            #expect(
-                outcome == Simulation(plan) { _ in reported += 1 }.run(),
+            expectEqual(
+                outcome,
+                Simulation(plan) { _ in reported += 1 }.run(),
                 "listening changes it"
             )
             #expect(reported > 100)
         }
         let traces = (UInt64(1)...50).map { Simulation(SimulationPlan(seed: $0)).run().trace }
-        #expect(Set(traces).count == 50)
+        expectEqual(Set(traces).count, 50)
     }
 
     @Test func `runs meet everything they are meant to meet`() {
@@ -98,7 +99,7 @@ import Testing
         30_103_767,
     ])
     func `a seed that broke an invariant once does not again`(seed: UInt64) {
-        #expect(violations(SimulationPlan(seed: seed)) == [])
+        expectEqual(violations(SimulationPlan(seed: seed)), [])
     }
 
     @Test(arguments: PlantedBug.allCases.filter { !$0.isWithinCore && $0 != .snapshotKeepsTail })
@@ -111,18 +112,18 @@ import Testing
 
     @Test func `a failure names the command that plays it again`() {
         var plan = SimulationPlan(seed: 7, plant: .acknowledgementBeforeSync)
-        #expect(
-            plan.command
-                == "chronik-sim groups --seed 7 --events 1000 --plant acknowledgement-before-sync"
+        expectEqual(
+            plan.command,
+            "chronik-sim groups --seed 7 --events 1000 --plant acknowledgement-before-sync"
         )
         plan.plant = nil
         plan.replicas = 5
         plan.faults = [.loss, .crashes]
-        #expect(
-            plan.command
-                == "chronik-sim groups --seed 7 --replicas 5 --events 1000 --faults loss,crashes"
+        expectEqual(
+            plan.command,
+            "chronik-sim groups --seed 7 --replicas 5 --events 1000 --faults loss,crashes"
         )
-        #expect(Faults(Faults.all.text) == .all)
-        #expect(Faults("loss,rain") == nil)
+        expectEqual(Faults(Faults.all.text), .all)
+        expectNil(Faults("loss,rain"))
     }
 }

@@ -1,6 +1,6 @@
 import Platform
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 extension Simulations {
@@ -16,7 +16,7 @@ extension Simulations {
         func `two runs of one seed are the same to the last event`(_ seed: UInt64) {
             let first = Self.run(seed)
             #expect(first.acknowledged > 0)
-            #expect(Self.run(seed) == first)
+            expectEqual(Self.run(seed), first)
         }
 
         @Test func `another seed is another run`() {
@@ -27,7 +27,7 @@ extension Simulations {
             let world = World(seed: seed)
             var incarnations = PowerCuts(world)
             incarnations.run(cuts: 2)
-            #expect(world.ledger.violations == [])
+            expectEqual(world.ledger.violations, [])
             return History(
                 trace: world.simulation.trace,
                 steps: world.simulation.steps,

@@ -1,7 +1,7 @@
 import KafkaProtocol
 import Platform
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 extension Simulations {
@@ -38,7 +38,7 @@ extension Simulations {
             #expect(world.audit(), "seed \(seed)")
             world.settle()
             #expect(world.audit(), "seed \(seed)")
-            #expect(world.ledger.violations == [], "seed \(seed)")
+            expectEqual(world.ledger.violations, [], "seed \(seed)")
         }
 
         @Test(arguments: 1...sized(3, full: 10))
@@ -88,7 +88,7 @@ extension Simulations {
             let before = world.ledger.acknowledged
             world.forgetResponses()
             _ = world.run(for: .milliseconds(500))
-            #expect(world.ledger.acknowledged == before, "seed \(seed)")
+            expectEqual(world.ledger.acknowledged, before, "seed \(seed)")
             #expect(
                 world.responses[.kafkaStorageError] ?? 0 > 0,
                 "seed \(seed): \(world.responses)"
@@ -141,7 +141,7 @@ extension Simulations {
                 incarnations.run(cuts: 20)
                 if !world.ledger.violations.isEmpty { found += 1 }
             }
-            #expect(found == 5)
+            expectEqual(found, 5)
         }
     }
 }

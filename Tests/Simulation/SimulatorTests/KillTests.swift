@@ -1,5 +1,6 @@
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 extension Simulations {
@@ -24,7 +25,7 @@ extension Simulations {
                 world.start()
                 #expect(world.runToReady(), "seed \(seed)")
                 #expect(world.audit(), "seed \(seed)")
-                #expect(world.ledger.violations == [], "seed \(seed)")
+                expectEqual(world.ledger.violations, [], "seed \(seed)")
             }
         }
 
@@ -46,7 +47,7 @@ extension Simulations {
                 world.start()
                 #expect(world.runToReady(), "seed \(seed)")
                 #expect(world.audit(), "seed \(seed)")
-                #expect(world.ledger.violations == [], "seed \(seed)")
+                expectEqual(world.ledger.violations, [], "seed \(seed)")
             }
         }
 
@@ -75,7 +76,7 @@ extension Simulations {
                 world.start()
                 #expect(world.runToReady(), "seed \(seed)")
                 #expect(world.audit(), "seed \(seed)")
-                #expect(world.ledger.violations == [], "seed \(seed)")
+                expectEqual(world.ledger.violations, [], "seed \(seed)")
             }
         }
     }

@@ -1,5 +1,6 @@
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 extension Simulations {
@@ -64,7 +65,7 @@ extension Simulations {
                 before = clock.monotonicNanoseconds
             }
             #expect(simulation.run(for: .seconds(2)) { fired.times.count == 400 })
-            #expect(early.times == [])
+            expectEqual(early.times, [])
         }
     }
 }

@@ -1,7 +1,7 @@
 import Foundation
 import Platform
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 extension Simulations {

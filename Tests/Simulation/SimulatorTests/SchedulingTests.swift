@@ -1,5 +1,6 @@
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 extension Simulations {
@@ -51,7 +52,7 @@ extension Simulations {
         @Test func `half of the seeds interleave, whatever their remainder`() {
             for remainder in 0..<4 as Range<UInt64> {
                 let seeds = stride(from: remainder, to: 400, by: 4)
-                #expect(seeds.count { Simulation(seed: $0).scheduling == .interleaving } == 50)
+                expectEqual(seeds.count { Simulation(seed: $0).scheduling == .interleaving }, 50)
             }
         }
     }

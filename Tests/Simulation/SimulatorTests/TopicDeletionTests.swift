@@ -4,7 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 extension Simulations {
@@ -41,7 +41,7 @@ extension Simulations {
                 return offset.value != nil
             }
             #expect(isProduced, "seed \(seed)")
-            #expect(offset.value == 0, "seed \(seed)")
+            expectEqual(offset.value, 0, "seed \(seed)")
             world.end(.powerCut)
 
             world.start()
@@ -51,9 +51,9 @@ extension Simulations {
                 return offset.value != nil
             }
             #expect(isProducedAgain, "seed \(seed)")
-            #expect(offset.value == 1, "seed \(seed)")
+            expectEqual(offset.value, 1, "seed \(seed)")
             #expect(world.audit(), "seed \(seed)")
-            #expect(world.ledger.violations == [], "seed \(seed)")
+            expectEqual(world.ledger.violations, [], "seed \(seed)")
         }
 
         private final class Holder<Value>: @unchecked Sendable {

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -8,34 +9,36 @@ import Testing
 @Suite struct AppendAndReadTests {
     @Test func `an empty log has nothing and nothing beyond`() throws {
         let fixture = try LogFixture()
-        #expect(fixture.log.logStartOffset == .zero && fixture.log.logEndOffset == .zero)
-        #expect(try fixture.read(from: 0)?.bytes.isEmpty == true)
-        #expect(try fixture.read(from: 1) == nil)
-        #expect(try fixture.read(from: -1) == nil)
+        expectEqual(fixture.log.logStartOffset, .zero)
+        expectEqual(fixture.log.logEndOffset, .zero)
+        try expectEqual(fixture.read(from: 0)?.bytes.isEmpty, true)
+        try expectNil(fixture.read(from: 1))
+        try expectNil(fixture.read(from: -1))
         #expect(try !fixture.flush())
-        #expect(fixture.log.maxTimestamp == nil)
+        expectNil(fixture.log.maxTimestamp)
     }
 
     @Test func `what is appended is read from memory`() throws {
         let fixture = try LogFixture()
         fixture.append(count: 10)
-        #expect(fixture.log.logEndOffset == Offset(10))
+        expectEqual(fixture.log.logEndOffset, Offset(10))
         for offset in Int64(0)..<10 {
-            let found = try #require(try fixture.read(from: offset))
-            #expect(found.source == .memory && found.bytes == fixture.bytes(from: offset))
+            let found = try unwrap(try fixture.read(from: offset))
+            expectEqual(found.source, .memory)
+            expectEqual(found.bytes, fixture.bytes(from: offset))
         }
-        #expect(try fixture.read(from: 10)?.bytes.isEmpty == true)
-        #expect(try fixture.read(from: 11) == nil)
+        try expectEqual(fixture.read(from: 10)?.bytes.isEmpty, true)
+        try expectNil(fixture.read(from: 11))
     }
 
     @Test func `an offset inside a batch gives the whole batch`() throws {
         let fixture = try LogFixture()
         for records in [5, 1, 7] { fixture.append(LogFixture.batch(records: records)) }
-        #expect(fixture.log.logEndOffset == Offset(13))
+        expectEqual(fixture.log.logEndOffset, Offset(13))
         for round in 0..<2 {
             for offset in Int64(0)..<13 {
                 let found = try fixture.read(from: offset)
-                #expect(found?.bytes == fixture.bytes(from: offset), "round \(round)")
+                expectEqual(found?.bytes, fixture.bytes(from: offset), "round \(round)")
             }
             // The second round reads segments.
             try fixture.flush()
@@ -83,7 +86,7 @@ import Testing
                 (size * 100, 10),
             ] {
                 let found = try fixture.read(from: 0, maxBytes: maxBytes, minOneBatch: false)
-                #expect(found?.bytes.count == count * size, "\(maxBytes), cold: \(cold)")
+                expectEqual(found?.bytes.count, count * size, "\(maxBytes), cold: \(cold)")
             }
             for (minOneBatch, count) in [(false, 0), (true, 1)] {
                 for maxBytes in [0, 1, size - 1] {
@@ -92,7 +95,7 @@ import Testing
                         maxBytes: maxBytes,
                         minOneBatch: minOneBatch
                     )
-                    #expect(found?.bytes.count == count * size, "\(maxBytes), cold: \(cold)")
+                    expectEqual(found?.bytes.count, count * size, "\(maxBytes), cold: \(cold)")
                 }
             }
         }
@@ -108,9 +111,9 @@ import Testing
             return
         }
         let rope = found.records
-        #expect(rope.pieces.count == 2)
+        expectEqual(rope.pieces.count, 2)
         guard case .bytes(let large) = rope.pieces[1] else { return }
-        #expect(large.start == fixture.batches[5].bytes.start, "not a copy")
+        expectEqual(large.start, fixture.batches[5].bytes.start, "not a copy")
     }
 
     // MARK: The tail cache
@@ -122,9 +125,9 @@ import Testing
             try fixture.flush()
         }
         #expect(fixture.cache.bytes <= 20_000 && fixture.cache.bytes > 5_000)
-        #expect(fixture.cache.unflushedBytes == 0)
-        #expect(try fixture.read(from: 0)?.source == .segments)
-        #expect(try fixture.read(from: 99)?.source == .memory)
+        expectEqual(fixture.cache.unflushedBytes, 0)
+        try expectEqual(fixture.read(from: 0)?.source, .segments)
+        try expectEqual(fixture.read(from: 99)?.source, .memory)
         try fixture.checkAll(maxBytes: 3_000)
     }
 
@@ -140,10 +143,10 @@ import Testing
         fixture.append(count: 20, valueBytes: 500)
         #expect(fixture.cache.isOverBudget)
         #expect(fixture.cache.bytes > 2_000 && fixture.log.unflushedMemory == fixture.cache.bytes)
-        #expect(try fixture.read(from: 0)?.source == .memory)
+        try expectEqual(fixture.read(from: 0)?.source, .memory)
         try fixture.flush()
         #expect(!fixture.cache.isOverBudget && fixture.log.unflushedBytes == 0)
-        #expect(try fixture.read(from: 0)?.source == .segments)
+        try expectEqual(fixture.read(from: 0)?.source, .segments)
         try fixture.checkAll()
     }
 
@@ -162,28 +165,30 @@ import Testing
         let batch = LogFixture.batch()
         batch.assign(baseOffset: .zero, leaderEpoch: LeaderEpoch(1))
         second.append(batch: batch, raftIndex: 1, term: LeaderEpoch(1))
-        #expect(cache.bytes == own + batch.bytes.count + BatchWindow.overhead)
+        expectEqual(cache.bytes, own + batch.bytes.count + BatchWindow.overhead)
         second.discard()
-        #expect(cache.bytes == own && cache.unflushedBytes == own)
+        expectEqual(cache.bytes, own)
+        expectEqual(cache.unflushedBytes, own)
         try first.flush()
-        #expect(cache.unflushedBytes == 0)
+        expectEqual(cache.unflushedBytes, 0)
         try first.checkAll()
     }
 
     @Test func `batches appended during a flush are kept for the next`() throws {
         let fixture = try LogFixture()
         fixture.append(count: 5)
-        let work = try #require(fixture.log.beginFlush(now: 1, membership: ByteSlice()))
-        #expect(fixture.log.beginFlush(now: 1, membership: ByteSlice()) == nil, "one at a time")
+        let work = try unwrap(fixture.log.beginFlush(now: 1, membership: ByteSlice()))
+        expectNil(fixture.log.beginFlush(now: 1, membership: ByteSlice()), "one at a time")
         fixture.append(count: 3)
         let result = work.perform()
         try fixture.log.finishFlush(result)
-        #expect(fixture.log.flushedRaftIndex == 5 && fixture.log.appliedRaftIndex == 8)
-        #expect(fixture.log.unflushedBytes == fixture.bytes(from: 5).count)
+        expectEqual(fixture.log.flushedRaftIndex, 5)
+        expectEqual(fixture.log.appliedRaftIndex, 8)
+        expectEqual(fixture.log.unflushedBytes, fixture.bytes(from: 5).count)
         try fixture.flush()
-        #expect(fixture.log.flushedRaftIndex == 8)
+        expectEqual(fixture.log.flushedRaftIndex, 8)
         try fixture.reopen()
-        #expect(fixture.log.logEndOffset == Offset(8))
+        expectEqual(fixture.log.logEndOffset, Offset(8))
         try fixture.checkAll()
     }
 
@@ -216,17 +221,17 @@ import Testing
             return
         }
         #expect((region.file as? File)?.descriptor != nil)
-        #expect(region.offset == fixture.bytes(from: 0, to: 3).count)
+        expectEqual(region.offset, fixture.bytes(from: 0, to: 3).count)
         #expect(found.end.rawValue - 3 == (1 << 20) / fixture.batches[0].bytes.count)
         let expected = fixture.bytes(from: 3, to: found.end.rawValue)
-        #expect(try LogFixture.contents(of: found.records) == expected)
+        try expectEqual(LogFixture.contents(of: found.records), expected)
     }
 
     @Test func `a cold read copies the bytes whose cached pages an append would drop`() throws {
         let fixture = try coldFixture()
         let found = try coldRead(fixture, from: 200)
         #expect(found.end > Offset(300))
-        #expect(found.records.contiguous == fixture.bytes(from: 200, to: found.end.rawValue))
+        expectEqual(found.records.contiguous, fixture.bytes(from: 200, to: found.end.rawValue))
     }
 
     @Test func `a range that was served is checked again for the next consumer`() throws {
@@ -235,7 +240,8 @@ import Testing
         let position = fixture.bytes(from: 0, to: 50).count + 5_000
         try fixture.damage(LogFixture.name(0)) { $0[position] ^= 1 }
         let found = try coldRead(fixture, from: 0)
-        #expect(found.records.contiguous == nil && found.end == Offset(50))
+        expectNil(found.records.contiguous)
+        expectEqual(found.end, Offset(50))
         #expect(throws: SegmentDamage.self) { try coldRead(fixture, from: 50) }
     }
 
@@ -246,7 +252,7 @@ import Testing
         try fixture.reopen()
         let bases = fixture.names.filter { $0.hasSuffix(".log") }
         #expect(bases.count > 1)
-        let first = try #require(try fixture.read(from: 0))
+        let first = try unwrap(try fixture.read(from: 0))
         #expect(first.bytes.count < fixture.bytes(from: 0).count)
         try fixture.checkAll()
     }
@@ -261,12 +267,12 @@ import Testing
         for round in 0..<20 {
             for reader in next.indices {
                 let maxBytes = 300 + reader * 40 + round
-                let bytes = try #require(try fixture.read(from: next[reader], maxBytes: maxBytes))
+                let bytes = try unwrap(try fixture.read(from: next[reader], maxBytes: maxBytes))
                     .bytes
                 var rest = bytes
                 while !rest.isEmpty {
                     let batch = try RecordBatch.framed(rest)
-                    #expect(batch.baseOffset.rawValue == next[reader])
+                    expectEqual(batch.baseOffset.rawValue, next[reader])
                     next[reader] = batch.nextOffset.rawValue
                     rest = rest.dropFirst(batch.bytes.count)
                 }
@@ -285,7 +291,7 @@ import Testing
         }
         fixture.append(count: 10)
         try fixture.flush()
-        #expect(try read.perform().records.contiguous == fixture.bytes(from: 0, to: 10))
+        try expectEqual(read.perform().records.contiguous, fixture.bytes(from: 0, to: 10))
         try fixture.checkAll()
     }
 
@@ -296,6 +302,6 @@ import Testing
         fixture.log.deleteRecords(before: Offset(7))
         var found: [RecordBatch] = []
         try fixture.log.replay.forEachBatch { found.append($0) }
-        #expect(found == Array(fixture.batches[3...]))
+        expectEqual(found, Array(fixture.batches[3...]))
     }
 }

@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -21,8 +22,8 @@ import Testing
         for (first, pieces) in [(0, 3), (1, 3), (2, 2)] {
             let offsets = Offset(Int64(first))..<all.upperBound
             let rope = window.read(offsets, maxBytes: .max, minOneBatch: false).records
-            #expect(rope.pieces.count == pieces)
-            #expect(rope.joined()?.array == batches[first...].flatMap(\.array))
+            expectEqual(rope.pieces.count, pieces)
+            expectEqual(rope.joined()?.array, batches[first...].flatMap(\.array))
         }
     }
 
@@ -36,10 +37,10 @@ import Testing
             }
             return window.takeUnflushed().map(\.baseOffset.rawValue)
         }
-        #expect(take(afterAppending: 0..<2) == [0, 1])
-        #expect(take(afterAppending: 2..<4) == [0, 1, 2, 3])
+        expectEqual(take(afterAppending: 0..<2), [0, 1])
+        expectEqual(take(afterAppending: 2..<4), [0, 1, 2, 3])
         _ = window.markFlushed(through: Offset(4))
-        #expect(take(afterAppending: 4..<5) == [4])
+        expectEqual(take(afterAppending: 4..<5), [4])
     }
 
     @Test func `gap batches are left out, unless no record follows`() {
@@ -59,8 +60,9 @@ import Testing
             let range = Offset(offsets.lowerBound)..<Offset(offsets.upperBound)
             let found = window.read(range, maxBytes: maxBytes, minOneBatch: true)
             let last = batches[expected[expected.count - 1]]
-            #expect(found.records.joined()?.array == expected.flatMap { batches[$0].bytes.array })
-            #expect(found.end == last.nextOffset && found.isGap == last.isGap)
+            expectEqual(found.records.joined()?.array, expected.flatMap { batches[$0].bytes.array })
+            expectEqual(found.end, last.nextOffset)
+            expectEqual(found.isGap, last.isGap)
         }
         let small = window.read(.zero..<Offset(9), maxBytes: 70, minOneBatch: false)
         #expect(small.records.isEmpty && small.end == .zero && !small.isGap)

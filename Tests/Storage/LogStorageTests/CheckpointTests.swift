@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -20,22 +21,22 @@ import Testing
         batch.setLogAppendTime(777)
         fixture.append(batch)
         let work = fixture.log.beginFlush(now: 1, membership: ByteSlice(), format: format)
-        try fixture.log.finishFlush(try #require(work).perform())
+        try fixture.log.finishFlush(try unwrap(work).perform())
         try fixture.reopen()
         let time = fixture.log.producers.producers[3]?.recent.first?.logAppendTime
-        #expect(time == (format == .initial ? -1 : 777))
-        #expect(try version(fixture) == (format == .initial ? 3 : 4))
+        expectEqual(time, (format == .initial ? -1 : 777))
+        try expectEqual(version(fixture), (format == .initial ? 3 : 4))
     }
 
     @Test func `a changed section makes a flush due, and comes back`() throws {
         let fixture = try LogFixture()
         fixture.append()
         try fixture.flush()
-        #expect(try version(fixture) == 3)
+        try expectEqual(version(fixture), 3)
         fixture.log.sections[.compaction] = ByteSlice("state")
         #expect(try fixture.flush())
         try fixture.reopen()
-        #expect(fixture.log.sections[.compaction] == ByteSlice("state"))
+        expectEqual(fixture.log.sections[.compaction], ByteSlice("state"))
         #expect(try !fixture.flush())
     }
 
@@ -49,7 +50,8 @@ import Testing
             decoding: checkpoint.encoded(.level2),
             in: fixture.claimed.place
         )
-        #expect(decoded == checkpoint && decoded.features.encoded() == [0x7f7f: ByteSlice([8, 9])])
+        expectEqual(decoded, checkpoint)
+        expectEqual(decoded.features.encoded(), [0x7f7f: ByteSlice([8, 9])])
     }
 
     @Test func `any bytes with a right CRC are decoded or refused`() throws {

@@ -2,7 +2,7 @@ import Bytes
 import Compression
 import Platform
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import KafkaProtocol
@@ -41,12 +41,12 @@ import Testing
             for log in [tight, spacious, late] { log.decide(upTo: upTo, dropBefore: dropBefore) }
             try await tight.clean(keyMapBytes: 200)
             try await spacious.clean()
-            #expect(try tight.records() == tight.survivors)
-            #expect(try spacious.records() == tight.survivors)
+            try expectEqual(tight.records(), tight.survivors)
+            try expectEqual(spacious.records(), tight.survivors)
         }
         try await late.clean(keyMapBytes: 300)
         try late.restart()
-        #expect(try late.records() == tight.survivors)
+        try expectEqual(late.records(), tight.survivors)
         #expect(!late.state.needsCleaning)
     }
 
@@ -69,11 +69,11 @@ import Testing
             try log.restart()
             cuts += 1
             try #require(cuts < 200)
-            #expect(CompactedLog.table(try log.records()) == CompactedLog.table(log.history))
+            expectEqual(CompactedLog.table(try log.records()), CompactedLog.table(log.history))
         }
         #expect(cuts > 2)
-        #expect(try log.records() == log.survivors)
-        #expect(log.disk.paths.count { $0.hasSuffix(".log") } == log.log.segments.count)
+        try expectEqual(log.records(), log.survivors)
+        expectEqual(log.disk.paths.count { $0.hasSuffix(".log") }, log.log.segments.count)
     }
 
     @Test func `a full key map means more passes, also within a batch`() async throws {
@@ -82,8 +82,8 @@ import Testing
         log.append(CompactedLog.batch(records, Compressor(.zstd)))
         log.decide()
         // Four keys fit beside the table.
-        #expect(try await log.clean(keyMapBytes: 128 + 4 * 18).count == 10)
-        #expect(try log.offsets() == Array(20..<40))
+        try await expectEqual(log.clean(keyMapBytes: 128 + 4 * 18).count, 10)
+        try expectEqual(log.offsets(), Array(20..<40))
     }
 
     @Test func `unchanged segments keep their files, and unchanged batches their bytes`()
@@ -103,7 +103,7 @@ import Testing
         try await log.clean()
         let after = log.log.segments.map(\.files.logPath)
         #expect(after.count == 3 && after[0] == files[0] && after[2] == files[2])
-        #expect(try log.fetched() == [batches[0], batches[2], batches[3]])
+        try expectEqual(log.fetched(), [batches[0], batches[2], batches[3]])
     }
 
     @Test func `small segments are merged, but not across much of the retention time`() async throws
@@ -117,8 +117,8 @@ import Testing
             }
             log.decide()
             try await log.clean()
-            #expect(log.log.segments.count == segments)
-            #expect(try log.records() == log.history)
+            expectEqual(log.log.segments.count, segments)
+            try expectEqual(log.records(), log.history)
         }
     }
 
@@ -129,8 +129,8 @@ import Testing
         log.put("gone", nil)
         log.decide(dropBefore: 3)
         try await log.clean()
-        #expect(try log.offsets() == [0])
-        #expect(try log.fetched(maxBytes: 1).last?.nextOffset == Offset(3))
+        try expectEqual(log.offsets(), [0])
+        try expectEqual(log.fetched(maxBytes: 1).last?.nextOffset, Offset(3))
     }
 
     @Test func `large offset gaps neither loop the cleaner nor overflow indexes`() async throws {
@@ -143,15 +143,15 @@ import Testing
             for key in 0..<3 { log.put("key \(n % 2) \(key)", "\(n)") }
         }
         log.decide()
-        #expect(try await log.clean().count == 1)
+        try await expectEqual(log.clean().count, 1)
         // The next pass begins in the gaps, and ends in one.
         log.put("wide", nil)
         log.decide(dropBefore: log.log.logEndOffset.rawValue)
-        #expect(try await log.clean().count == 2)
+        try await expectEqual(log.clean().count, 2)
         try log.restart()
         #expect(log.log.logEndOffset.rawValue > 1 << 33)
-        #expect(try log.records() == log.survivors)
-        #expect(log.survivors.count == 6)
+        try expectEqual(log.records(), log.survivors)
+        expectEqual(log.survivors.count, 6)
         #expect(log.log.segments.allSatisfy { !$0.files.isIndexDamaged })
     }
 
@@ -171,7 +171,7 @@ import Testing
         try await log.clean()
         #expect(log.log.byteCount > limit)
         #expect(log.log.segments.allSatisfy { $0.size <= limit })
-        #expect(try log.records() == log.survivors)
+        try expectEqual(log.records(), log.survivors)
     }
 
     @Test func `a producer's last batch stays as a header until it writes again`() async throws {
@@ -195,14 +195,14 @@ import Testing
         log.decide()
         try await log.clean()
         try log.restart()
-        #expect(try log.offsets() == [3])
-        #expect(try storedSequences() == [2])
-        #expect(log.log.producers.check(send(1), now: log.now) == .duplicate(Offset(1)))
-        #expect(log.log.producers.check(send(3), now: log.now) == .new)
+        try expectEqual(log.offsets(), [3])
+        try expectEqual(storedSequences(), [2])
+        expectEqual(log.log.producers.check(send(1), now: log.now), .duplicate(Offset(1)))
+        expectEqual(log.log.producers.check(send(3), now: log.now), .new)
         log.append(send(3))
         log.decide()
         try await log.clean()
-        #expect(try storedSequences() == [3])
+        try expectEqual(storedSequences(), [3])
     }
 
     @Test func `keyless records and unreadable batches stay, with the tombstones after those`()
@@ -221,9 +221,9 @@ import Testing
         log.put("c", nil)
         log.decide(dropBefore: 9)
         let passes = try await log.clean()
-        #expect(passes.map(\.keylessRecords) == [2, 0])
-        #expect(passes.map(\.unreadableBatches) == [1, 0])
-        #expect(try log.offsets() == [1, 3, 4, 7, 8])
+        expectEqual(passes.map(\.keylessRecords), [2, 0])
+        expectEqual(passes.map(\.unreadableBatches), [1, 0])
+        try expectEqual(log.offsets(), [1, 3, 4, 7, 8])
         #expect(try log.fetched().contains(unreadable))
     }
 
@@ -238,7 +238,7 @@ import Testing
         }
         log.decide(dropBefore: 3)
         try await log.clean()
-        #expect(try log.offsets() == [0, 1, 2])
+        try expectEqual(log.offsets(), [0, 1, 2])
     }
 
     @Test func `a step is bounded by what it decompresses`() async throws {
@@ -264,23 +264,23 @@ import Testing
             late = log.log.beginFlush(now: log.now, membership: ByteSlice())?.perform()
         }
         try await log.clean()
-        try log.log.finishFlush(#require(late))
+        try log.log.finishFlush(unwrap(late))
         log.flush()
         try log.restart()
-        #expect(try log.offsets() == [1, 2])
-        #expect(log.log.segments.map(\.generation) == [1, 0])
+        try expectEqual(log.offsets(), [1, 2])
+        expectEqual(log.log.segments.map(\.generation), [1, 0])
     }
 
     @Test func `damage ends the pass and replaces nothing`() async throws {
         let log = try CompactedLog()
         for n in 0..<10 { log.put("key", "\(n)") }
         log.flush()
-        let path = try #require(log.log.segments.first).files.logPath
+        let path = try unwrap(log.log.segments.first).files.logPath
         log.disk.damage(path) { $0[400] ^= 1 }
         log.decide()
         await #expect(throws: SegmentDamage.self) { try await log.clean() }
-        #expect(log.log.segments.map(\.files.logPath) == [path])
-        #expect(log.state.cleanedThrough == .zero)
+        expectEqual(log.log.segments.map(\.files.logPath), [path])
+        expectEqual(log.state.cleanedThrough, .zero)
     }
 
     @Test func `a segment that is replaced behind the pass is not taken for clean`() async throws {
@@ -292,7 +292,7 @@ import Testing
         }
         log.put("key", nil)
         log.decide()
-        let original = try #require(log.fetched().first)
+        let original = try unwrap(log.fetched().first)
         var isReplaced = false
         // As a repair does, with the copy of a peer that has not cleaned yet.
         log.beforeStep = { [unowned log] in
@@ -306,6 +306,6 @@ import Testing
         await #expect(throws: CleaningInterrupted.self) { try await log.clean() }
         #expect(isReplaced && log.state.cleanedThrough == .zero)
         try await log.clean()
-        #expect(try log.offsets() == [2])
+        try expectEqual(log.offsets(), [2])
     }
 }

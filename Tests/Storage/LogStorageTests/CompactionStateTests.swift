@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -17,10 +18,10 @@ import Testing
             if key.withUnsafeBytes({ map.put($0, at: Offset(Int64(n))) }) {
                 model[key] = Offset(Int64(n))
             } else {
-                #expect(model[key] == nil)
+                expectNil(model[key])
                 refused += 1
             }
-            #expect(key.withUnsafeBytes(map.offset(of:)) == model[key])
+            expectEqual(key.withUnsafeBytes(map.offset(of:)), model[key])
         }
         #expect(model.allSatisfy { $0.key.withUnsafeBytes(map.offset(of:)) == $0.value })
         #expect(refused > 0 && model.count > 100 && map.count == model.count)
@@ -32,7 +33,7 @@ import Testing
         let key = [UInt8](repeating: 1, count: 5_000)
         #expect(key.withUnsafeBytes { map.put($0, at: Offset(4)) })
         #expect(![UInt8]().withUnsafeBytes { map.put($0, at: Offset(5)) })
-        #expect(key.withUnsafeBytes(map.offset(of:)) == Offset(4))
+        expectEqual(key.withUnsafeBytes(map.offset(of:)), Offset(4))
     }
 }
 
@@ -68,10 +69,11 @@ import Testing
     @Test func `decisions move forward only, and stay within the log`() {
         var state = CompactionState()
         state.apply(Self.command(50, drop: 90, clean: 20, at: 7), logEnd: Offset(40))
-        #expect(state.upTo == Offset(40) && state.dropBefore == Offset(20))
+        expectEqual(state.upTo, Offset(40))
+        expectEqual(state.dropBefore, Offset(20))
         let before = state
         state.apply(Self.command(30, drop: -5, clean: 10, at: 9), logEnd: Offset(60))
-        #expect(state == before)
+        expectEqual(state, before)
         #expect(state.isStale && state.needsCleaning)
     }
 
@@ -86,7 +88,7 @@ import Testing
         }
         (state.cleanedThrough, state.tombstonesDroppedBefore) = (Offset(3_000), Offset(2_000))
         let bytes = state.encoded()
-        #expect(try CompactionState(decoding: bytes) == state)
+        try expectEqual(CompactionState(decoding: bytes), state)
         for count in 0..<bytes.count {
             #expect(throws: MalformedBytes.self) {
                 try CompactionState(decoding: bytes.prefix(count))
@@ -108,16 +110,16 @@ import Testing
             return policy.upTo(log.log.segments, state: state, limit: Offset(limit), now: 14_000)
                 .rawValue
         }
-        #expect(upTo(Self.policy(), clean: 1) == 4)
-        #expect(upTo(Self.policy(), clean: 1, limit: 3) == 3)
-        #expect(upTo(Self.policy(), clean: 2) == 2)
-        #expect(upTo(Self.policy(ratio: 0), clean: 3) == 4)
-        #expect(upTo(Self.policy(ratio: 1), clean: 0) == 0)
-        #expect(upTo(Self.policy(minLag: 1_900), clean: 0) == 3)
-        #expect(upTo(Self.policy(minLag: 1_901), clean: 0) == 2)
-        #expect(upTo(Self.policy(minLag: .max), clean: 0) == 0)
-        #expect(upTo(Self.policy(maxLag: 2_000), clean: 2) == 4)
-        #expect(upTo(Self.policy(maxLag: 2_001), clean: 2) == 2)
+        expectEqual(upTo(Self.policy(), clean: 1), 4)
+        expectEqual(upTo(Self.policy(), clean: 1, limit: 3), 3)
+        expectEqual(upTo(Self.policy(), clean: 2), 2)
+        expectEqual(upTo(Self.policy(ratio: 0), clean: 3), 4)
+        expectEqual(upTo(Self.policy(ratio: 1), clean: 0), 0)
+        expectEqual(upTo(Self.policy(minLag: 1_900), clean: 0), 3)
+        expectEqual(upTo(Self.policy(minLag: 1_901), clean: 0), 2)
+        expectEqual(upTo(Self.policy(minLag: .max), clean: 0), 0)
+        expectEqual(upTo(Self.policy(maxLag: 2_000), clean: 2), 4)
+        expectEqual(upTo(Self.policy(maxLag: 2_001), clean: 2), 2)
     }
 
     @Test(arguments: [-1, Int64.max])
@@ -129,6 +131,6 @@ import Testing
             Self.policy(minLag: 1_000)
                 .upTo(log.log.segments, state: CompactionState(), limit: Offset(1), now: now)
         }
-        #expect(found == [.zero, Offset(1)])
+        expectEqual(found, [.zero, Offset(1)])
     }
 }

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -25,8 +26,8 @@ import Testing
                 $0[place] ^= 1 << UInt8(place % 8)
             }
             let damage = #expect(throws: LogDamage.self) { try fixture.reopen() }
-            #expect(damage?.description.contains("checkpoint") == true)
-            #expect(damage?.isLaterVersion == false)
+            expectEqual(damage?.description.contains("checkpoint"), true)
+            expectEqual(damage?.isLaterVersion, false)
         }
     }
 
@@ -57,8 +58,8 @@ import Testing
             try fixture.damage(name) { $0 = Array($0[..<(segment.size - 1)]) }
         }
         try fixture.reopen()
-        #expect(fixture.log.damage.map(\.path) == [segment.files.logPath])
-        #expect(fixture.log.damage.map(\.offsets) == [segment.offsets])
+        expectEqual(fixture.log.damage.map(\.path), [segment.files.logPath])
+        expectEqual(fixture.log.damage.map(\.offsets), [segment.offsets])
         #expect(throws: SegmentDamage.self) { try fixture.checkAll() }
         fixture.append(count: 3)
         try fixture.flush()
@@ -72,7 +73,7 @@ import Testing
         fixture.append(count: 3)
         try fixture.flush()
         try fixture.reopen()
-        #expect(fixture.log.segments.map(\.baseOffset) == [.zero, Offset(3)])
+        expectEqual(fixture.log.segments.map(\.baseOffset), [.zero, Offset(3)])
         try fixture.checkAll(from: 3)
     }
 
@@ -93,12 +94,12 @@ import Testing
                 guard case .cold(let read) = result else { throw UnexpectedRead() }
                 if offset < damaged {
                     let bytes = try LogFixture.contents(of: read.perform().records)
-                    #expect(bytes == fixture.bytes(from: offset, to: damaged), "byte \(place)")
+                    expectEqual(bytes, fixture.bytes(from: offset, to: damaged), "byte \(place)")
                 } else {
                     let found = #expect(throws: SegmentDamage.self, "byte \(place)") {
                         try read.perform()
                     }
-                    #expect(found?.offsets.lowerBound == Offset(damaged), "byte \(place)")
+                    expectEqual(found?.offsets.lowerBound, Offset(damaged), "byte \(place)")
                 }
             }
             try fixture.damage(LogFixture.name(0)) { $0[place] ^= bit }
@@ -148,9 +149,9 @@ import Testing
                 }
                 try fixture.reopen()
                 for offset in Int64(0)..<6 {
-                    let bytes = try #require(try fixture.read(from: offset, maxBytes: 400)).bytes
+                    let bytes = try unwrap(try fixture.read(from: offset, maxBytes: 400)).bytes
                     let first = try? RecordBatch.framed(bytes)
-                    #expect(first?.baseOffset == Offset(offset), "byte \(place), bit \(bit)")
+                    expectEqual(first?.baseOffset, Offset(offset), "byte \(place), bit \(bit)")
                 }
             }
         }
@@ -173,9 +174,9 @@ import Testing
             try fixture.reopen()
             for offset in (Int64(0)..<10).reversed() {
                 let found = try fixture.log.lookUp(timestamp: 1_000 + offset * 1_000).perform()
-                #expect(found?.offset == Offset(offset))
+                expectEqual(found?.offset, Offset(offset))
                 let bytes = try fixture.read(from: offset, maxBytes: 1)?.bytes
-                #expect(bytes == fixture.bytes(from: offset, to: offset + 1))
+                expectEqual(bytes, fixture.bytes(from: offset, to: offset + 1))
             }
             let isNoticed = fixture.log.segments[0].files.isIndexDamaged
             #expect(isNoticed || content?.count == whole.count)

@@ -2,6 +2,7 @@ import Bytes
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -29,16 +30,16 @@ import Testing
                 if round % 2 == 0 { replica.commit() }
                 replica.propose(2_000, 30, 3_000)
             }
-            written += try #require(try direct.writeDirectly())
+            written += try unwrap(try direct.writeDirectly())
         }
-        #expect(written == direct.batches.reduce(0) { $0 + $1.bytes.count })
+        expectEqual(written, direct.batches.reduce(0) { $0 + $1.bytes.count })
         let writes = countWrites(of: direct)
         for replica in [direct, flushed] { try replica.checkAll() }
-        #expect(writes() == 0)
+        expectEqual(writes(), 0)
         #expect(direct.log.segments.count > 2 && direct.log.segments == flushed.log.segments)
-        #expect(direct.disk.paths.sorted() == flushed.disk.paths.sorted())
+        expectEqual(direct.disk.paths.sorted(), flushed.disk.paths.sorted())
         for path in direct.disk.paths where path.hasSuffix("log") || path.hasSuffix("index") {
-            #expect(direct.disk.contents(path) == flushed.disk.contents(path), "\(path)")
+            expectEqual(direct.disk.contents(path), flushed.disk.contents(path), "\(path)")
         }
     }
 
@@ -50,7 +51,8 @@ import Testing
         let before = disk.syncs + disk.directorySyncs
         replica.propose(2_000, 2_000)
         try replica.writeDirectly()
-        #expect(writes() == 1 && disk.syncs + disk.directorySyncs == before + 1)
+        expectEqual(writes(), 1)
+        expectEqual(disk.syncs + disk.directorySyncs, before + 1)
     }
 
     @Test func `an uncommitted batch is not read, padded over or trimmed`() throws {
@@ -58,10 +60,11 @@ import Testing
         replica.propose(2_000, 2_000, 2_000)
         try replica.writeDirectly()
         replica.commit(through: 2)
-        #expect(try replica.flush() == 0)
+        try expectEqual(replica.flush(), 0)
         var count = 0
         try replica.log.replay.forEachBatch { _ in count += 1 }
-        #expect(count == 2 && replica.log.beginTrim() == nil)
+        expectEqual(count, 2)
+        expectNil(replica.log.beginTrim())
         // Nor by a flush that finds the disk full.
         replica.log.requireCheckpoint()
         replica.disk.failure = { operation, _ in operation == .write ? .noSpace : nil }
@@ -77,13 +80,13 @@ import Testing
         replica.writeInline()
         replica.commit()
         replica.propose(2_000)
-        let work = try #require(replica.log.beginFlush(now: 1, membership: ByteSlice()))
-        #expect(replica.beginDirectWrite() == nil)
+        let work = try unwrap(replica.log.beginFlush(now: 1, membership: ByteSlice()))
+        expectNil(replica.beginDirectWrite())
         try replica.log.finishFlush(work.perform())
         replica.log.requireCheckpoint()
-        let write = try #require(replica.beginDirectWrite())
+        let write = try unwrap(replica.beginDirectWrite())
         #expect(replica.log.isWritingDirectly && replica.beginDirectWrite() == nil)
-        #expect(replica.log.beginFlush(now: 1, membership: ByteSlice()) == nil)
+        expectNil(replica.log.beginFlush(now: 1, membership: ByteSlice()))
         #expect(replica.log.beginTrim() == nil && !replica.log.sealNewestSegment())
         replica.log.discard()
         try replica.log.finishDirectWrite(write.perform())
@@ -97,9 +100,7 @@ import Testing
         replica.propose(2_000, 2_000)
         for given in [[], [replica.batches[2]], [replica.batches[2], replica.batches[0]]] {
             let log = replica.log
-            #expect(
-                log.beginDirectWrite(unappliedNewestFirst: given, reserveBytes: 0, now: 1) == nil
-            )
+            expectNil(log.beginDirectWrite(unappliedNewestFirst: given, reserveBytes: 0, now: 1))
         }
         #expect(replica.log.location(of: replica.batches[0]) != nil)
     }
@@ -114,8 +115,8 @@ import Testing
         let retry = RecordBatch(committed: replica.batches[1].bytes.copied())
         replica.elect(keeping: 1)
         replica.append(retry)
-        #expect(replica.log.location(of: retry) == nil)
-        if isDirect { #expect(try replica.writeDirectly() == retry.bytes.count) }
+        expectNil(replica.log.location(of: retry))
+        if isDirect { try expectEqual(replica.writeDirectly(), retry.bytes.count) }
         try replica.checkAll()
         try replica.checkIndexes()
     }
@@ -135,7 +136,7 @@ import Testing
         replica.elect(keeping: 2)
         replica.propose(2_000)
         let length = replica.batches[0].bytes.count
-        #expect(try replica.writeDirectly() == (isOverwritten ? 2 : 1) * length)
+        try expectEqual(replica.writeDirectly(), (isOverwritten ? 2 : 1) * length)
         try replica.restart()
         try replica.checkAll()
     }
@@ -147,11 +148,11 @@ import Testing
         try replica.writeDirectly()
         replica.elect(keeping: kept)
         replica.commit()
-        #expect(try replica.flush() == 0)
+        try expectEqual(replica.flush(), 0)
         #expect(!replica.log.hasWrittenAhead)
-        #expect(
-            replica.logFiles.flatMap(replica.disk.contents)
-                == replica.batches.flatMap(\.bytes.array)
+        expectEqual(
+            replica.logFiles.flatMap(replica.disk.contents),
+            replica.batches.flatMap(\.bytes.array)
         )
     }
 
@@ -197,11 +198,11 @@ import Testing
         replica.disk.failure = { operation, _ in operation == .sync ? .inputOutput : nil }
         #expect(throws: DirectWriteError.self) { try replica.writeDirectly() }
         replica.disk.failure = nil
-        #expect(replica.log.location(of: replica.batches[1]) == nil)
+        expectNil(replica.log.location(of: replica.batches[1]))
         replica.commit()
         replica.propose(2_000)
-        #expect(try replica.writeDirectly() == nil)
-        #expect(try replica.flush() == replica.batches[1].bytes.count)
+        try expectNil(replica.writeDirectly())
+        try expectEqual(replica.flush(), replica.batches[1].bytes.count)
         replica.propose(2_000)
         #expect(try replica.writeDirectly() != nil)
         try replica.restart()
@@ -221,7 +222,7 @@ import Testing
         replica.commit()
         try replica.flush()
         try replica.restart()
-        #expect(replica.log.logEndOffset == Offset(1))
+        expectEqual(replica.log.logEndOffset, Offset(1))
     }
 
     @Test(arguments: [0, 2, 4], [false, true])
@@ -261,7 +262,7 @@ import Testing
         try replica.flush()
         #expect(log.applyDeferredRetention(now: replica.now))
         try replica.flush()
-        #expect(replica.logFiles == [replica.file(2)])
+        expectEqual(replica.logFiles, [replica.file(2)])
         try replica.restart()
         try replica.checkAll()
     }
@@ -272,7 +273,7 @@ import Testing
         try replica.writeDirectly()
         replica.commit(through: 2)
         replica.log.deleteRecords(before: Offset(2))
-        #expect(try replica.flush() == 0)
+        try expectEqual(replica.flush(), 0)
         try replica.checkAll()
         replica.log.deleteRecords(before: Offset(3))
         #expect(replica.log.applyRetention(now: replica.now))
@@ -296,7 +297,7 @@ import Testing
         #expect(try replica.rewrite(.zero..<Offset(3)))
         replica.propose(2_000)
         try replica.writeDirectly()
-        #expect(replica.entries[3].location?.path(in: replica.log.home) == replica.file(3))
+        expectEqual(replica.entries[3].location?.path(in: replica.log.home), replica.file(3))
         try replica.restart()
         try replica.checkAll()
     }
@@ -318,7 +319,7 @@ import Testing
                 return nil
             }
             try replica.flush(isPaced: isPaced)
-            #expect(calls == expected)
+            expectEqual(calls, expected)
             try replica.checkAll()
         }
     }

@@ -2,6 +2,7 @@ import Bytes
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -56,12 +57,12 @@ import Testing
         try Self.flush(log)
         let identity = ByteSlice("version: 1\ntopic_id: one\nshape: round\n")
         try files.replaceAtomically(Self.identity, with: identity)
-        #expect(try Self.open(files).logEndOffset == log.logEndOffset)
+        try expectEqual(Self.open(files).logEndOffset, log.logEndOffset)
         // Of a damaged one it is not known whose the log is.
         try files.replaceAtomically(Self.identity, with: ByteSlice("version: 1\ntopic?id: one\n"))
         #expect(throws: ForeignDirectory.self) { try Self.open(files) }
         try files.replaceAtomically(Self.identity, with: identity)
-        #expect(try Self.open(files).logEndOffset == log.logEndOffset)
+        try expectEqual(Self.open(files).logEndOffset, log.logEndOffset)
     }
 
     @Test func `a log is used without a directory until it is flushed`() throws {
@@ -81,18 +82,19 @@ import Testing
         let names = try files.list(Self.path)
         #expect(names.contains("partition.metadata") && names.contains("checkpoint"))
         let again = try Self.open(files)
-        #expect(again.logStartOffset == Offset(5) && again.logEndOffset == Offset(20))
+        expectEqual(again.logStartOffset, Offset(5))
+        expectEqual(again.logEndOffset, Offset(20))
     }
 
     @Test func `a removal of what is not there yet makes the directory as a flush does`() throws {
         let files = try Self.disk(seed: 1)
         let log = try Self.open(files)
         Self.append(to: log)
-        let work = try #require(log.beginRemoval(now: 10_000))
+        let work = try unwrap(log.beginRemoval(now: 10_000))
         try log.finishFlush(work.perform())
-        #expect(try Self.open(files).logEndOffset == .zero)
+        try expectEqual(Self.open(files).logEndOffset, .zero)
         try Self.flush(log)
-        #expect(try Self.open(files).logEndOffset == Offset(20))
+        try expectEqual(Self.open(files).logEndOffset, Offset(20))
     }
 
     @Test func `the power may fail at any moment of the first flush`() throws {
@@ -116,7 +118,7 @@ import Testing
                 Self.append(to: after, until: 23)
                 try Self.flush(after)
                 files.powerOn()
-                #expect(try Self.open(files).logEndOffset == Offset(23), "\(place), \(seed)")
+                try expectEqual(Self.open(files).logEndOffset, Offset(23), "\(place), \(seed)")
             }
         }
         #expect(cuts > 100 && cuts < 300, "the power has failed in every change once")
@@ -136,14 +138,14 @@ import Testing
                     return left == 0 ? .noSpace : nil
                 }
                 do { try Self.flush(log) } catch {
-                    #expect(error.reason == .noSpace)
+                    expectEqual(error.reason, .noSpace)
                     failures += 1
-                    #expect(log.flushedRaftIndex == 0, "vouched for without a checkpoint")
+                    expectEqual(log.flushedRaftIndex, 0, "vouched for without a checkpoint")
                     try Self.flush(log)
                 }
                 files.failure = nil
                 files.powerOn()
-                #expect(try Self.open(files).logEndOffset == Offset(20), "\(place), seed \(seed)")
+                try expectEqual(Self.open(files).logEndOffset, Offset(20), "\(place), seed \(seed)")
                 #expect(files.exists(Self.identity))
             }
         }
@@ -156,7 +158,7 @@ import Testing
         Self.append(to: old)
         try Self.flush(old)
         #expect(throws: ForeignDirectory.self) { try Self.open(files, topic: "new") }
-        #expect(try Self.open(files, topic: "old").logEndOffset == Offset(20))
+        try expectEqual(Self.open(files, topic: "old").logEndOffset, Offset(20))
     }
 
     @Test func `what the interrupted removal of another topic left is obsolete`() throws {
@@ -166,11 +168,12 @@ import Testing
         try Self.flush(old)
         try files.remove(Self.path + "/checkpoint")
         let log = try Self.open(files, topic: "new")
-        #expect(log.logEndOffset == .zero && log.leftovers.obsolete.sorted() == files.paths)
+        expectEqual(log.logEndOffset, .zero)
+        expectEqual(log.leftovers.obsolete.sorted(), files.paths)
         try log.leftovers.removeExplained(files)
         Self.append(to: log, until: 3)
         try Self.flush(log)
-        #expect(try Self.open(files, topic: "new").logEndOffset == Offset(3))
+        try expectEqual(Self.open(files, topic: "new").logEndOffset, Offset(3))
     }
 
     @Test func `files that the checkpoint does not name are classified, and not deleted`() throws {
@@ -187,23 +190,23 @@ import Testing
         let before = files.paths
         let found = try Self.open(files).leftovers
         func paths(_ names: [String]) -> [String] { names.map { Self.path + "/" + $0 } }
-        #expect(found.obsolete == paths(obsolete) && found.unflushed == paths(unflushed))
-        #expect(found.unknown == paths(unknown) && files.paths == before)
+        expectEqual(found.obsolete, paths(obsolete))
+        expectEqual(found.unflushed, paths(unflushed))
+        expectEqual(found.unknown, paths(unknown))
+        expectEqual(files.paths, before)
     }
 
     @Test func `a log that is deleted writes nothing any more`() throws {
         let files = try Self.disk(seed: 1)
         let log = try Self.open(files)
         Self.append(to: log)
-        let work = try #require(log.beginFlush(now: 10_000, membership: ByteSlice()))
+        let work = try unwrap(log.beginFlush(now: 10_000, membership: ByteSlice()))
         log.discard()
         try log.finishFlush(work.perform())
         try PartitionDirectory(path: Self.path, files: files).remove()
         log.deleteRecords(before: Offset(3))
-        #expect(
-            log.beginFlush(now: 10_000, membership: ByteSlice()) == nil
-                && log.beginRemoval(now: 10_000) == nil
-        )
+        expectNil(log.beginFlush(now: 10_000, membership: ByteSlice()))
+        expectNil(log.beginRemoval(now: 10_000))
         #expect(!files.exists(Self.path))
         // One that never had a directory is removed as well.
         try PartitionDirectory(path: Self.path, files: files).remove()
@@ -226,6 +229,6 @@ import Testing
             try Self.flush(log)
         }
         files.powerOn()
-        #expect(try Self.open(files).logEndOffset == Offset(20))
+        try expectEqual(Self.open(files).logEndOffset, Offset(20))
     }
 }

@@ -2,6 +2,7 @@ import Bytes
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -37,7 +38,7 @@ import Testing
 
     private func flush(_ log: PartitionLog, _ format: LogFormat = .level3) throws {
         let work = log.beginFlush(now: 0, membership: ByteSlice(), format: format)
-        try log.finishFlush(FlushRound([try #require(work)]).perform()[0])
+        try log.finishFlush(FlushRound([try unwrap(work)]).perform()[0])
     }
 
     private func makeLog(extents: Int64, _ format: LogFormat = .level3) throws -> CompactedLog {
@@ -55,15 +56,17 @@ import Testing
     @Test func `a flush writes only the runs that changed`() throws {
         let replica = try makeLog(extents: 4 * Self.run + 5)
         let (log, before) = (replica.log, files(replica))
-        #expect(before.count == 4)
+        expectEqual(before.count, 4)
         upload(2 * Self.run + 1..<2 * Self.run + 3, writer: 2, to: log)
         log.deleteRecords(before: Offset(Self.run + 7), raftIndex: log.appliedRaftIndex + 1)
         try flush(log)
-        #expect(files(replica).count == 3 && files(replica).intersection(before).count == 1)
+        expectEqual(files(replica).count, 3)
+        expectEqual(files(replica).intersection(before).count, 1)
         #expect(replica.disk.contents(log.directory.place.checkpointPath).count < 1024)
         let remote = log.remote
         try replica.restart()
-        #expect(replica.log.remote == remote && files(replica).count == 3)
+        expectEqual(replica.log.remote, remote)
+        expectEqual(files(replica).count, 3)
     }
 
     @Test func `below feature level 3 the checkpoint holds them all`() throws {
@@ -85,14 +88,14 @@ import Testing
             #expect([old, new].contains(replica.log.remote) && files(replica).count == 1)
             outcomes.insert(replica.log.remote == new)
         }
-        #expect(outcomes.count == 2)
+        expectEqual(outcomes.count, 2)
     }
 
     @Test func `a damaged file is written again, or else stops the log from opening`() throws {
         let replica = try makeLog(extents: Self.run)
-        let path = try #require(files(replica).first)
+        let path = try unwrap(files(replica).first)
         replica.disk.lose(path)
-        #expect(try PartitionFileCheck(replica.log)?.perform().restoredExtents == [path])
+        try expectEqual(PartitionFileCheck(replica.log)?.perform().restoredExtents, [path])
         try replica.restart()
         replica.disk.damage(path) { $0[30] ^= 1 }
         #expect(throws: LogDamage.self) { try replica.restart() }
@@ -102,14 +105,15 @@ import Testing
         let (leader, follower) = (try makeLog(extents: 2 * Self.run + 1), try CompactedLog())
         try leader.sendSnapshot(to: follower)
         try follower.restart()
-        #expect(follower.log.remote == leader.log.remote)
+        expectEqual(follower.log.remote, leader.log.remote)
 
         let capture = PartitionManifest.Capture(of: leader.log, isUploading: true)
-        let manifest = try #require(PartitionManifest(capture, of: leader.log, now: 0))
+        let manifest = try unwrap(PartitionManifest(capture, of: leader.log, now: 0))
         let entries = manifest.entries(in: LeaderEpoch(1))
         let restored = try TieredReplicas().restore(entries.first)
         // The second leader begins again.
         for upload in entries.rest.prefix(1) + entries.rest { apply(upload, to: restored.log) }
-        #expect(entries.rest.count == 3 && restored.log.remote.extents == manifest.extents)
+        expectEqual(entries.rest.count, 3)
+        expectEqual(restored.log.remote.extents, manifest.extents)
     }
 }

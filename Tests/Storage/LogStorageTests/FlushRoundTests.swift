@@ -2,6 +2,7 @@ import Bytes
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -77,8 +78,8 @@ import Testing
         for (end, expected) in [(1, 3), (2, 2), (7, 2)] as [(Int64, Int)] {
             partitions.append(until: end)
             let before = partitions.syncs
-            #expect(partitions.flush() == 0)
-            #expect(partitions.syncs - before == expected)
+            expectEqual(partitions.flush(), 0)
+            expectEqual(partitions.syncs - before, expected)
         }
         partitions.disk.powerOn()
         try partitions.open(200)
@@ -103,15 +104,16 @@ import Testing
             }
             return nil
         }
-        #expect(partitions.flush() == 0)
-        #expect(partitions.disk.paths.sorted() == before && before.count == 6 * count)
+        expectEqual(partitions.flush(), 0)
+        expectEqual(partitions.disk.paths.sorted(), before)
+        expectEqual(before.count, 6 * count)
         // No sync lies between two changes of a step, so a journal commits each step once.
         let steps: [(SimulatedFileSystem.Operation, Int)] =
             count == 4
             ? [(.write, 8), (.sync, 8), (.rename, 4), (.syncDirectory, 4)]
             : [(.write, 200), (.sync, 1), (.rename, 100), (.sync, 1)]
         #expect(try PartitionSurvey(partitions.logs[0].directory.place).unnamedFiles.isEmpty)
-        #expect(calls == steps.flatMap { Array(repeating: $0.0, count: $0.1) })
+        expectEqual(calls, steps.flatMap { Array(repeating: $0.0, count: $0.1) })
     }
 
     @Test func `a paced round of many small partitions leaves little in the disk's cache`() throws {
@@ -126,7 +128,8 @@ import Testing
             most = max(most, writes)
             return nil
         }
-        #expect(partitions.flush(isPaced: true) == 0 && most == 3)
+        expectEqual(partitions.flush(isPaced: true), 0)
+        expectEqual(most, 3)
     }
 
     @Test func `without a sync of the volume a flush costs three`() throws {
@@ -136,8 +139,8 @@ import Testing
         partitions.flush()
         partitions.append(until: 2)
         let before = partitions.syncs
-        #expect(partitions.flush() == 0)
-        #expect(partitions.syncs - before == 3 * 20)
+        expectEqual(partitions.flush(), 0)
+        expectEqual(partitions.syncs - before, 3 * 20)
     }
 
     @Test(arguments: [0, 1] as [Int64], [3, 9])
@@ -163,7 +166,7 @@ import Testing
             #expect(zip(counts, vouched).allSatisfy { $0 >= $1 }, "after \(place) changes")
             outcomes.formUnion(counts)
         }
-        #expect(outcomes == [Int(before), 3])
+        expectEqual(outcomes, [Int(before), 3])
     }
 
     @Test(arguments: 1...3)
@@ -178,9 +181,10 @@ import Testing
             count += 1
             return count == failing ? .inputOutput : nil
         }
-        #expect(partitions.flush() == 12)
+        expectEqual(partitions.flush(), 12)
         #expect(partitions.logs.allSatisfy { $0.flushedRaftIndex == 0 })
-        #expect(partitions.flush() == 0 && count == failing)
+        expectEqual(partitions.flush(), 0)
+        expectEqual(count, failing)
         partitions.disk.powerOn()
         try partitions.open(12)
         #expect(try partitions.readAll().allSatisfy { $0 == 3 })
@@ -208,7 +212,7 @@ import Testing
                 return hasFailed && isExchanged && isSync ? .inputOutput : nil
             }
             partitions.append(until: 3)
-            #expect(partitions.flush() == (hasFailed ? count : 0))
+            expectEqual(partitions.flush(), (hasFailed ? count : 0))
             partitions.disk.failure = nil
             partitions.append(until: 9)
             partitions.disk.changesUntilPowerCut = place
@@ -225,8 +229,8 @@ import Testing
         let partitions = try Partitions(12)
         partitions.append(until: 3)
         partitions.disk.failure = { $0 == .write && $1.contains("/t-5/0") ? .inputOutput : nil }
-        #expect(partitions.flush() == 1)
-        #expect(partitions.logs.map(\.flushedRaftIndex) == (0..<12).map { $0 == 5 ? 0 : 3 })
+        expectEqual(partitions.flush(), 1)
+        expectEqual(partitions.logs.map(\.flushedRaftIndex), (0..<12).map { $0 == 5 ? 0 : 3 })
     }
 
     @Test func `responses that are never sent hold a bounded number of files`() throws {
@@ -239,7 +243,8 @@ import Testing
             if case .cold(let read) = result { responses.append(try read.perform().records) }
             #expect(partitions.openFiles.count <= 16)
         }
-        #expect(responses.count == 40 && responses.count { $0.contiguous == nil } == 8)
+        expectEqual(responses.count, 40)
+        expectEqual(responses.count { $0.contiguous == nil }, 8)
         for rope in responses {
             #expect(try RecordBatch.framed(LogFixture.contents(of: rope)).isIntact)
         }

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -18,11 +19,11 @@ import Testing
         let bytes = fixture.bytes(from: 0)
         let name = LogFixture.name(0)
         let padded = try LogFixture.realFiles.readAll(fixture.path(name), limit: 1 << 20)
-        #expect(padded.count % FileSystem.directAlignment == 0)
-        #expect(padded.prefix(bytes.count) == bytes)
+        expectEqual(padded.count % FileSystem.directAlignment, 0)
+        expectEqual(padded.prefix(bytes.count), bytes)
         #expect(padded.dropFirst(bytes.count).array.allSatisfy { $0 == 0 })
         fixture.log.beginTrim()?()
-        #expect(try LogFixture.realFiles.readAll(fixture.path(name), limit: 1 << 20) == bytes)
+        try expectEqual(LogFixture.realFiles.readAll(fixture.path(name), limit: 1 << 20), bytes)
         fixture.append(count: 5)
         try fixture.flush()
         try fixture.reopen()
@@ -32,10 +33,10 @@ import Testing
     @Test func `planning a flush makes no place for batches that were not written ahead`() throws {
         let fixture = try LogFixture()
         fixture.append(count: 30)
-        let work = try #require(fixture.log.beginFlush(now: 0, membership: ByteSlice()))
-        #expect(work.batches.count == 30)
+        let work = try unwrap(fixture.log.beginFlush(now: 0, membership: ByteSlice()))
+        expectEqual(work.batches.count, 30)
         #expect(work.places.isEmpty)
-        #expect(work.byteCount == fixture.bytes(from: 0).count)
+        expectEqual(work.byteCount, fixture.bytes(from: 0).count)
     }
 
     @Test func `many small flushes write what one large would`() throws {
@@ -54,7 +55,7 @@ import Testing
         for ending in ["log", "index", "timeindex"] {
             let name = LogFixture.name(0, ending)
             let whole = try LogFixture.realFiles.readAll(one.path(name), limit: 1 << 20)
-            #expect(try LogFixture.realFiles.readAll(many.path(name), limit: 1 << 20) == whole)
+            try expectEqual(LogFixture.realFiles.readAll(many.path(name), limit: 1 << 20), whole)
         }
     }
 
@@ -75,17 +76,17 @@ import Testing
         let fixture = try LogFixture(configuration: LogConfiguration(segmentBytes: size * 4))
         fixture.append(count: 10)
         try fixture.flush()
-        #expect(bases(fixture) == [0, 4, 8])
+        expectEqual(bases(fixture), [0, 4, 8])
         // The closed ones hold nothing but batches.
-        #expect(try fixture.size(LogFixture.name(0)) == size * 4)
-        #expect(try fixture.size(LogFixture.name(4)) == size * 4)
+        try expectEqual(fixture.size(LogFixture.name(0)), size * 4)
+        try expectEqual(fixture.size(LogFixture.name(4)), size * 4)
         fixture.append(count: 3)
         try fixture.flush()
-        #expect(bases(fixture) == [0, 4, 8, 12])
-        #expect(fixture.log.byteCount == size * 13)
+        expectEqual(bases(fixture), [0, 4, 8, 12])
+        expectEqual(fixture.log.byteCount, size * 13)
         fixture.append(LogFixture.batch(valueBytes: 5_000))
         try fixture.flush()
-        #expect(bases(fixture).last == 13, "larger than a segment may be: one of its own")
+        expectEqual(bases(fixture).last, 13, "larger than a segment may be: one of its own")
         try fixture.reopen()
         try fixture.checkAll()
     }
@@ -97,7 +98,7 @@ import Testing
         for (now, expected) in [(5_000, [0]), (6_000, [0]), (6_001, [0, 2])] as [(Int64, [Int64])] {
             fixture.append()
             try fixture.flush(now: now)
-            #expect(bases(fixture) == expected, "at \(now)")
+            expectEqual(bases(fixture), expected, "at \(now)")
         }
     }
 
@@ -117,7 +118,7 @@ import Testing
             let reach = segment.nextOffset - segment.baseOffset.rawValue - 1
             #expect(reach.rawValue <= Int64(Int32.max))
         }
-        #expect(bases(fixture).count == 4)
+        expectEqual(bases(fixture).count, 4)
     }
 
     @Test func `index and time index are in Kafka's format`() throws {
@@ -139,14 +140,17 @@ import Testing
             limit: 1 << 20
         )
         let marked = stride(from: 0, to: 20, by: step)
-        #expect(index.count == marked.underestimatedCount * 8)
-        #expect(times.count == marked.underestimatedCount * 12)
+        expectEqual(index.count, marked.underestimatedCount * 8)
+        expectEqual(times.count, marked.underestimatedCount * 12)
         for (entry, batch) in marked.enumerated() {
             let last = UInt32(batch * 2 + 1)
-            #expect(index.loadBigEndian(at: entry * 8, as: UInt32.self) == last)
-            #expect(index.loadBigEndian(at: entry * 8 + 4, as: UInt32.self) == UInt32(batch * size))
-            #expect(times.loadBigEndian(at: entry * 12, as: Int64.self) == Int64(batch) * 10 + 1)
-            #expect(times.loadBigEndian(at: entry * 12 + 8, as: UInt32.self) == last)
+            expectEqual(index.loadBigEndian(at: entry * 8, as: UInt32.self), last)
+            expectEqual(
+                index.loadBigEndian(at: entry * 8 + 4, as: UInt32.self),
+                UInt32(batch * size)
+            )
+            expectEqual(times.loadBigEndian(at: entry * 12, as: Int64.self), Int64(batch) * 10 + 1)
+            expectEqual(times.loadBigEndian(at: entry * 12 + 8, as: UInt32.self), last)
         }
     }
 
@@ -168,17 +172,17 @@ import Testing
                 try fixture.flush()
             } catch {
                 failures += 1
-                #expect(fixture.log.flushedRaftIndex == 6)
+                expectEqual(fixture.log.flushedRaftIndex, 6)
                 // Nothing is in the segments, or all of it and only the checkpoint is missing.
                 #expect([fixture.bytes(from: 6).count, 0].contains(fixture.log.unflushedBytes))
                 try fixture.checkAll()
                 #expect(try fixture.flush(), "another flush is due")
             }
-            #expect(fixture.log.flushedRaftIndex == 26)
+            expectEqual(fixture.log.flushedRaftIndex, 26)
             try fixture.checkAll()
             files.failsAt = .max
             try fixture.reopen()
-            #expect(fixture.log.logEndOffset == Offset(26))
+            expectEqual(fixture.log.logEndOffset, Offset(26))
             try fixture.checkAll()
         }
         #expect(failures > 20 && failures < 40, "every operation of the flush has failed once")
@@ -194,6 +198,6 @@ import Testing
         #expect(throws: FileError.self) { try fixture.flush() }
         #expect(try fixture.flush())
         try fixture.reopen()
-        #expect(fixture.log.logStartOffset == Offset(2))
+        expectEqual(fixture.log.logStartOffset, Offset(2))
     }
 }

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -34,14 +35,14 @@ import Testing
         #expect(!fixture.log.applyRetention(now: 50_000))
         try fixture.flush()
         try fixture.reopen()
-        #expect(fixture.log.visibleStartOffset == Offset(12))
-        #expect(fixture.log.visibleByteCount == 10 * Self.batchBytes)
-        #expect(fixture.log.localByteCount(before: Offset(10)) == 10 * Self.batchBytes)
+        expectEqual(fixture.log.visibleStartOffset, Offset(12))
+        expectEqual(fixture.log.visibleByteCount, 10 * Self.batchBytes)
+        expectEqual(fixture.log.localByteCount(before: Offset(10)), 10 * Self.batchBytes)
         try fixture.checkAll(from: 0)
 
         fixture.log.apply(.finalize(acts: [1]), raftIndex: 103)
         fixture.log.apply(.reveal(acts: [2]), raftIndex: 104)
-        #expect(fixture.log.visibleStartOffset == Offset(7))
+        expectEqual(fixture.log.visibleStartOffset, Offset(7))
         #expect(fixture.log.applyRetention(now: 50_000) && fixture.log.segments.count == 3)
     }
 
@@ -51,7 +52,7 @@ import Testing
         fixture.log.apply(.reveal(acts: [1, 2]), raftIndex: 102)
         fixture.log.apply(Self.hide(2, 0..<9), raftIndex: 103)
         fixture.log.apply(.finalize(acts: [1, 2]), raftIndex: 104)
-        #expect(fixture.log.visibleStartOffset == .zero)
+        expectEqual(fixture.log.visibleStartOffset, .zero)
     }
 
     @Test func `a replay onto a newer section ends in the same state`() throws {
@@ -69,13 +70,14 @@ import Testing
         play()
         let state = fixture.log.hidden
         // Its checkpoint has the section, and neither the new batches nor the start among them.
-        try fixture.log.finishFlush(try #require(fixture.log.beginRemoval(now: 1)).perform())
+        try fixture.log.finishFlush(try unwrap(fixture.log.beginRemoval(now: 1)).perform())
         try fixture.reopen()
-        #expect(fixture.log.hidden == state && fixture.log.visibleStartOffset == Offset(20))
+        expectEqual(fixture.log.hidden, state)
+        expectEqual(fixture.log.visibleStartOffset, Offset(20))
         play()
-        #expect(fixture.log.hidden == state)
-        #expect(fixture.log.logStartOffset == Offset(23))
-        #expect(fixture.log.visibleStartOffset == Offset(24))
+        expectEqual(fixture.log.hidden, state)
+        expectEqual(fixture.log.logStartOffset, Offset(23))
+        expectEqual(fixture.log.visibleStartOffset, Offset(24))
     }
 
     @Test func `stricter limits put the visible start where they would put the start`() throws {
@@ -90,7 +92,7 @@ import Testing
                 milliseconds: Int64(milliseconds),
                 now: 25_000
             )
-            #expect(start == deleting.log.logStartOffset)
+            expectEqual(start, deleting.log.logStartOffset)
         }
     }
 
@@ -102,26 +104,26 @@ import Testing
         _ = fixture.log.applyRetention(now: 50_000)
         fixture.append()
         try fixture.flush()
-        #expect(fixture.log.segments.last?.baseOffset == Offset(21))
+        expectEqual(fixture.log.segments.last?.baseOffset, Offset(21))
     }
 
     @Test func `beyond the limit of acts the oldest is final`() throws {
         let fixture = try makeFixture()
         fixture.log.apply(Self.hide(1, 0..<3), raftIndex: 101)
         for act in 2...Int64(HiddenRecords.maxActs) + 1 {
-            #expect(fixture.log.logStartOffset == .zero)
+            expectEqual(fixture.log.logStartOffset, .zero)
             fixture.log.apply(Self.hide(act, 3..<4), raftIndex: 100 + UInt64(act))
         }
-        #expect(fixture.log.logStartOffset == Offset(3))
-        #expect(fixture.log.hidden.entries.count == HiddenRecords.maxActs)
+        expectEqual(fixture.log.logStartOffset, Offset(3))
+        expectEqual(fixture.log.hidden.entries.count, HiddenRecords.maxActs)
     }
 
     @Test func `a recovery point has neither hidden records nor acts`() throws {
         let fixture = try makeFixture()
         fixture.log.apply(Self.hide(1, 0..<20), raftIndex: 101)
         let capture = PartitionManifest.Capture(of: fixture.log, isUploading: true)
-        let saved = try #require(PartitionManifest(capture, of: fixture.log, now: 1))
-        #expect(saved.offsets == Offset(20)..<Offset(20))
-        #expect(saved.state.sections.hidden == HiddenRecords())
+        let saved = try unwrap(PartitionManifest(capture, of: fixture.log, now: 1))
+        expectEqual(saved.offsets, Offset(20)..<Offset(20))
+        expectEqual(saved.state.sections.hidden, HiddenRecords())
     }
 }

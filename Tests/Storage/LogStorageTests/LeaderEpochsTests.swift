@@ -1,4 +1,5 @@
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -23,41 +24,42 @@ import Testing
 
     @Test func `an epoch ends where the next one begins, the last at the log's end`() {
         let known = epochs([(2, 0), (3, 10), (7, 40)])
-        #expect(end(known, 2) == [2, 10])
-        #expect(end(known, 3) == [3, 40])
-        #expect(end(known, 7) == [7, 100])
+        expectEqual(end(known, 2), [2, 10])
+        expectEqual(end(known, 3), [3, 40])
+        expectEqual(end(known, 7), [7, 100])
     }
 
     @Test func `for an epoch without records the result is the epoch before it`() {
         let known = epochs([(2, 0), (3, 10), (7, 40)])
-        for epoch in [4, 5, 6] as [Int32] { #expect(end(known, epoch) == [3, 40]) }
+        for epoch in [4, 5, 6] as [Int32] { expectEqual(end(known, epoch), [3, 40]) }
     }
 
     @Test func `a position from before the first record is no truncation`() {
         // A client that read an empty log in epoch 1 goes on at 0, wherever epoch 2 has written.
-        #expect(end(epochs([(2, 0), (3, 10)]), 1) == [1, 0])
-        #expect(end(LeaderEpochs(), 1, current: 2) == [1, 100])
-        #expect(end(LeaderEpochs(), 2, current: 2) == [2, 100])
+        expectEqual(end(epochs([(2, 0), (3, 10)]), 1), [1, 0])
+        expectEqual(end(LeaderEpochs(), 1, current: 2), [1, 100])
+        expectEqual(end(LeaderEpochs(), 2, current: 2), [2, 100])
     }
 
     @Test func `a position of an epoch that wrote nothing is no truncation`() {
         let known = epochs([(2, 0), (3, 10)])
-        #expect(end(known, 4, current: 6) == [3, 100])
-        #expect(end(known, 6, current: 6) == [6, 100])
+        expectEqual(end(known, 4, current: 6), [3, 100])
+        expectEqual(end(known, 6, current: 6), [6, 100])
     }
 
     @Test func `epochs above the leader's are unknown`() {
         let known = epochs([(2, 0), (3, 10)])
-        #expect(end(known, 4, current: 3) == [-1, -1])
-        #expect(end(known, 8) == [-1, -1])
-        #expect(end(known, -1) == [-1, -1])
-        #expect(LeaderEpochs().latest == .none && known.latest == LeaderEpoch(3))
+        expectEqual(end(known, 4, current: 3), [-1, -1])
+        expectEqual(end(known, 8), [-1, -1])
+        expectEqual(end(known, -1), [-1, -1])
+        expectEqual(LeaderEpochs().latest, .none)
+        expectEqual(known.latest, LeaderEpoch(3))
     }
 
     @Test func `an epoch that did not write leaves no trace, an older one is not taken in`() {
         let known = epochs([(1, 0), (2, 10), (3, 10), (3, 20), (2, 30)])
-        #expect(known.entries.map(\.epoch.rawValue) == [1, 3])
-        #expect(known.entries.map(\.startOffset.rawValue) == [0, 10])
+        expectEqual(known.entries.map(\.epoch.rawValue), [1, 3])
+        expectEqual(known.entries.map(\.startOffset.rawValue), [0, 10])
     }
 
     @Test func `cutting keeps the epoch that the offset lies in`() {
@@ -66,7 +68,7 @@ import Testing
         ] as [(Int64, [Int32])] {
             var known = epochs([(1, 0), (2, 10), (3, 20)])
             known.truncate(before: Offset(offset))
-            #expect(known.entries.map(\.epoch.rawValue) == kept, "\(offset)")
+            expectEqual(known.entries.map(\.epoch.rawValue), kept, "\(offset)")
         }
     }
 
@@ -81,7 +83,7 @@ import Testing
                 epoch: LeaderEpoch(epoch),
                 current: LeaderEpoch(3)
             )
-            #expect(found == nil, "\(offset) of epoch \(epoch)")
+            expectNil(found, "\(offset) of epoch \(epoch)")
         }
     }
 
@@ -93,18 +95,21 @@ import Testing
             epoch: LeaderEpoch(1),
             current: LeaderEpoch(3)
         )
-        #expect(longer?.epoch == LeaderEpoch(1) && longer?.endOffset == Offset(2))
+        expectEqual(longer?.epoch, LeaderEpoch(1))
+        expectEqual(longer?.endOffset, Offset(2))
         let other = fixture.log.divergence(
             offset: Offset(3),
             epoch: LeaderEpoch(2),
             current: LeaderEpoch(3)
         )
-        #expect(other?.epoch == LeaderEpoch(1) && other?.endOffset == Offset(2))
+        expectEqual(other?.epoch, LeaderEpoch(1))
+        expectEqual(other?.endOffset, Offset(2))
         let beyond = fixture.log.divergence(
             offset: Offset(9),
             epoch: LeaderEpoch(3),
             current: LeaderEpoch(3)
         )
-        #expect(beyond?.epoch == LeaderEpoch(3) && beyond?.endOffset == Offset(4))
+        expectEqual(beyond?.epoch, LeaderEpoch(3))
+        expectEqual(beyond?.endOffset, Offset(4))
     }
 }

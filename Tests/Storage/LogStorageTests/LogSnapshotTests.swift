@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -83,7 +84,7 @@ import Testing
         var next = fixture.log.logStartOffset.rawValue
         var found: [UInt8] = []
         while next < fixture.log.logEndOffset.rawValue {
-            let (bytes, _) = try #require(try fixture.read(from: next))
+            let (bytes, _) = try unwrap(try fixture.read(from: next))
             var rest = bytes
             try #require(!rest.isEmpty)
             while !rest.isEmpty {
@@ -97,11 +98,11 @@ import Testing
         return found
     }
 
-    private static func expectEqual(_ follower: LogFixture, _ leader: LogFixture) throws {
-        #expect(try content(follower) == content(leader))
-        #expect(follower.log.epochs == leader.log.epochs)
-        #expect(follower.log.logStartOffset == leader.log.logStartOffset)
-        #expect(follower.log.maxTimestamp == leader.log.maxTimestamp)
+    private static func expectSameLog(_ follower: LogFixture, _ leader: LogFixture) throws {
+        try expectEqual(content(follower), content(leader))
+        expectEqual(follower.log.epochs, leader.log.epochs)
+        expectEqual(follower.log.logStartOffset, leader.log.logStartOffset)
+        expectEqual(follower.log.maxTimestamp, leader.log.maxTimestamp)
     }
 
     @Test(arguments: 0...40)
@@ -115,15 +116,15 @@ import Testing
         // index entry before the end of what is kept; and what is lacking.
         let overlap = 300 + 2 * (leader.batches.map(\.bytes.count).max() ?? 0)
         #expect(Int(sent) <= Int(whole) - own + 2 * 700 + overlap, "\(sent) of \(whole)")
-        try Self.expectEqual(follower, leader)
+        try Self.expectSameLog(follower, leader)
         try follower.reopen()
-        try Self.expectEqual(follower, leader)
+        try Self.expectSameLog(follower, leader)
         // Each offset is found where the index of a kept or a new segment leads.
         for batch in leader.batches {
-            let (bytes, _) = try #require(
+            let (bytes, _) = try unwrap(
                 try follower.read(from: batch.lastOffset.rawValue, maxBytes: 1)
             )
-            #expect(bytes == batch.bytes)
+            expectEqual(bytes, batch.bytes)
         }
     }
 
@@ -136,7 +137,7 @@ import Testing
         let sent = try Self.send(leader, to: follower, format: format)
         // Release 0.1.0 sends no index to look the offset up in.
         #expect(format == .initial ? sent > 300_000 : sent < 20_000)
-        try Self.expectEqual(follower, leader)
+        try Self.expectSameLog(follower, leader)
     }
 
     @Test func `the sender finds a damaged batch before it sends a byte of it`() throws {
@@ -147,7 +148,7 @@ import Testing
         let found = #expect(throws: SegmentDamage.self) {
             try Self.send(leader, to: follower, chunkBytes: 1)
         }
-        #expect(found?.offsets == damaged.offsets)
+        expectEqual(found?.offsets, damaged.offsets)
     }
 
     @Test func `segments from a damaged one on are not kept`() throws {
@@ -157,7 +158,7 @@ import Testing
         try follower.damage(name) { $0.removeLast() }
         try follower.reopen()
         try Self.send(leader, to: follower)
-        try Self.expectEqual(follower, leader)
+        try Self.expectSameLog(follower, leader)
         #expect(follower.log.damage.isEmpty)
     }
 
@@ -166,7 +167,7 @@ import Testing
         let leader = try Self.makeLeader()
         let follower = try Self.makeFollower(of: leader, having: 23)
         try Self.send(leader, to: follower, chunkBytes: chunkBytes)
-        try Self.expectEqual(follower, leader)
+        try Self.expectSameLog(follower, leader)
     }
 
     @Test(arguments: [5, 30, 55])
@@ -177,7 +178,7 @@ import Testing
         _ = leader.log.applyRetention(now: 1)
         try leader.flush()
         try Self.send(leader, to: follower)
-        try Self.expectEqual(follower, leader)
+        try Self.expectSameLog(follower, leader)
         #expect(follower.log.segments.first?.nextOffset ?? .zero > Offset(start))
     }
 
@@ -189,7 +190,7 @@ import Testing
         for _ in 0..<8 { follower.append(LogFixture.batch(valueBytes: 77), term: 9) }
         try follower.flush()
         try Self.send(leader, to: follower)
-        try Self.expectEqual(follower, leader)
+        try Self.expectSameLog(follower, leader)
     }
 
     @Test func `a log that does not fit behind what was kept is found damaged`() throws {
@@ -205,7 +206,7 @@ import Testing
         let before = try Self.content(follower)
         #expect(throws: LogDamage.self) { try Self.send(leader, to: follower) }
         try follower.reopen()
-        #expect(try Self.content(follower) == before)
+        try expectEqual(Self.content(follower), before)
     }
 
     @Test(arguments: [0, 3, 500, 2_500])
@@ -223,7 +224,7 @@ import Testing
             try intake.checkWhole()
         } else {
             let damage = #expect(throws: LogDamage.self) { try intake.checkWhole() }
-            #expect(damage?.failure.contains("its end is missing") == true)
+            expectEqual(damage?.failure.contains("its end is missing"), true)
         }
     }
 
@@ -232,8 +233,8 @@ import Testing
         let follower = try Self.makeFollower(of: one, having: 40)
         let snapshots = [one, one, follower].map { $0.log.snapshot() }
         defer { for snapshot in snapshots { try? snapshot.release() } }
-        #expect(snapshots[0].contentID == snapshots[1].contentID)
-        #expect(snapshots[0].raftIndex == snapshots[2].raftIndex)
+        expectEqual(snapshots[0].contentID, snapshots[1].contentID)
+        expectEqual(snapshots[0].raftIndex, snapshots[2].raftIndex)
         #expect(snapshots[0].contentID != snapshots[2].contentID)
     }
 
@@ -255,13 +256,13 @@ import Testing
             try follower.reopen(LogFixture.realFiles)
             outcomes[follower.log.logEndOffset, default: 0] += 1
             if follower.log.logEndOffset == leader.log.logEndOffset {
-                try Self.expectEqual(follower, leader)
+                try Self.expectSameLog(follower, leader)
             } else {
-                #expect(try Self.content(follower) == before)
+                try expectEqual(Self.content(follower), before)
             }
             // Either way it is a log that goes on, and a later transfer ends well.
             try Self.send(leader, to: follower)
-            try Self.expectEqual(follower, leader)
+            try Self.expectSameLog(follower, leader)
             endsAt += 1
         }
         #expect(outcomes.count == 2 && endsAt > 30, "\(outcomes)")
@@ -283,7 +284,7 @@ import Testing
                 try Self.send(leader, to: follower)
                 isOver = files.operations < files.failsAt
                 try follower.reopen(LogFixture.realFiles)
-                try Self.expectEqual(follower, leader)
+                try Self.expectSameLog(follower, leader)
             } catch is FileError {
                 failures += 1
                 follower.log.finishReplacing(with: nil)
@@ -291,7 +292,7 @@ import Testing
                 let end = follower.log.logEndOffset
                 try follower.flush()
                 try follower.reopen(LogFixture.realFiles)
-                #expect(follower.log.logEndOffset == end)
+                expectEqual(follower.log.logEndOffset, end)
                 try follower.checkAll()
             }
         }
@@ -305,6 +306,6 @@ import Testing
         files.hasLinks = false
         try follower.reopen(files)
         #expect(try Self.send(leader, to: follower) > UInt64(leader.log.byteCount))
-        try Self.expectEqual(follower, leader)
+        try Self.expectSameLog(follower, leader)
     }
 }

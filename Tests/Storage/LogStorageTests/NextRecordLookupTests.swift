@@ -1,6 +1,7 @@
 import Bytes
 import Compression
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -21,14 +22,14 @@ import Testing
             try fixture.reopen()
         }
         let log: PartitionLog = fixture.log
-        #expect(log.lookUpNextRecord(from: .zero).needsDisk(given: nil) == inSegments)
+        expectEqual(log.lookUpNextRecord(from: .zero).needsDisk(given: nil), inSegments)
         for batch in fixture.batches {
-            #expect(try time(log, from: batch.lastOffset.rawValue) == .at(batch.maxTimestamp))
+            try expectEqual(time(log, from: batch.lastOffset.rawValue), .at(batch.maxTimestamp))
         }
-        #expect(try time(log, from: log.logEndOffset.rawValue) == .noRecord)
-        #expect(try time(log, from: .max) == .noRecord)
+        try expectEqual(time(log, from: log.logEndOffset.rawValue), .noRecord)
+        try expectEqual(time(log, from: .max), .noRecord)
         log.deleteRecords(before: fixture.batches[2].baseOffset)
-        #expect(try time(log, from: 0) == .at(fixture.batches[2].maxTimestamp))
+        try expectEqual(time(log, from: 0), .at(fixture.batches[2].maxTimestamp))
     }
 
     @Test func `a marker is no record, and what was found before the log grew is not trusted`()
@@ -36,16 +37,16 @@ import Testing
     {
         let fixture = try LogFixture()
         fixture.append(CompactedLog.marker(.commit, by: 7))
-        #expect(try time(fixture.log, from: 0) == .noRecord)
+        try expectEqual(time(fixture.log, from: 0), .noRecord)
         try fixture.flush()
         try fixture.reopen()
         let before = try fixture.log.lookUpNextRecord(from: .zero).perform()
-        #expect(fixture.log.lookUpNextRecord(from: .zero).time(given: before) == .noRecord)
+        expectEqual(fixture.log.lookUpNextRecord(from: .zero).time(given: before), .noRecord)
         let batch = fixture.append()
         try fixture.flush()
         try fixture.reopen()
-        #expect(fixture.log.lookUpNextRecord(from: .zero).time(given: before) == .unknown)
-        #expect(try time(fixture.log, from: 0) == .at(batch.maxTimestamp))
+        expectEqual(fixture.log.lookUpNextRecord(from: .zero).time(given: before), .unknown)
+        try expectEqual(time(fixture.log, from: 0), .at(batch.maxTimestamp))
     }
 
     @Test func `a record that was found while its transaction was open is gone with the abort`()
@@ -56,10 +57,10 @@ import Testing
         try fixture.flush()
         try fixture.reopen()
         let open = try fixture.log.lookUpNextRecord(from: .zero).perform()
-        #expect(fixture.log.lookUpNextRecord(from: .zero).time(given: open) == .at(1_000))
+        expectEqual(fixture.log.lookUpNextRecord(from: .zero).time(given: open), .at(1_000))
         fixture.append(CompactedLog.marker(.abort, by: 7))
         #expect(fixture.log.lookUpNextRecord(from: .zero).needsDisk(given: open))
-        #expect(try time(fixture.log, from: 0) == .noRecord)
+        try expectEqual(time(fixture.log, from: 0), .noRecord)
     }
 
     @Test func `a record that compaction has removed is looked up again`() async throws {
@@ -72,10 +73,10 @@ import Testing
         compacted.roll()
         try compacted.restart()
         let before = try compacted.log.lookUpNextRecord(from: .zero).perform()
-        #expect(compacted.log.lookUpNextRecord(from: .zero).time(given: before) == .at(1_000))
+        expectEqual(compacted.log.lookUpNextRecord(from: .zero).time(given: before), .at(1_000))
         compacted.decide()
         try await compacted.clean()
         #expect(compacted.log.lookUpNextRecord(from: .zero).needsDisk(given: before))
-        #expect(try time(compacted.log, from: 0) == .at(2_000))
+        try expectEqual(time(compacted.log, from: 0), .at(2_000))
     }
 }

@@ -1,7 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Platform
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -30,7 +30,7 @@ import Testing
     /// `nil` if a checksum refuses any of it.
     private static func read(_ extent: RemoteExtent, in object: ByteSlice) throws -> [RecordBatch]?
     {
-        let content = try #require(extent.content)
+        let content = try unwrap(extent.content)
         guard let index = ExtentIndex(object[content.indexRange], of: content) else { return nil }
         var found: [RecordBatch] = []
         for block in index.blocks {
@@ -41,10 +41,10 @@ import Testing
                 found.append(try RecordBatch.framed(rest))
                 rest = rest.dropFirst(found[found.count - 1].bytes.count)
             }
-            #expect(block.offsets == found[first].baseOffset..<found[found.count - 1].nextOffset)
-            #expect(block.maxTimestamp == found[first...].map(\.maxTimestamp).max())
-            #expect(index.blocks(from: block.offsets.lowerBound).first == block)
-            #expect(index.blocks(from: block.offsets.upperBound - 1).first == block)
+            expectEqual(block.offsets, found[first].baseOffset..<found[found.count - 1].nextOffset)
+            expectEqual(block.maxTimestamp, found[first...].map(\.maxTimestamp).max())
+            expectEqual(index.blocks(from: block.offsets.lowerBound).first, block)
+            expectEqual(index.blocks(from: block.offsets.upperBound - 1).first, block)
         }
         #expect(index.blocks(from: extent.offsets.upperBound).isEmpty)
         return found
@@ -57,19 +57,19 @@ import Testing
         let parts = (0...random.below(4)).map { _ in Self.batches(&random) }
         let extents = parts.map { builder.add($0, uploaded: 9) }
         let body = builder.finish()
-        #expect(body.bytes.count == builder.byteCount)
-        #expect(body.checksum == body.bytes.withUnsafeBytes { CRC32C.checksum($0) })
+        expectEqual(body.bytes.count, builder.byteCount)
+        expectEqual(body.checksum, body.bytes.withUnsafeBytes { CRC32C.checksum($0) })
         for (batches, extent) in zip(parts, extents) {
-            #expect(try Self.read(extent, in: body.bytes) == batches)
-            #expect(extent.offsets.upperBound == batches.last?.nextOffset)
-            #expect(extent.maxTimestamp == batches.map(\.maxTimestamp).max())
-            #expect(extent.byteCount == batches.reduce(0) { $0 + $1.bytes.count })
+            try expectEqual(Self.read(extent, in: body.bytes), batches)
+            expectEqual(extent.offsets.upperBound, batches.last?.nextOffset)
+            expectEqual(extent.maxTimestamp, batches.map(\.maxTimestamp).max())
+            expectEqual(extent.byteCount, batches.reduce(0) { $0 + $1.bytes.count })
         }
         for _ in 0..<20 {
             var changed = body.bytes.array
             changed[random.below(changed.count)] ^= 1 << random.below(8)
             let refused = try extents.count { try Self.read($0, in: ByteSlice(changed)) == nil }
-            #expect(refused == 1)
+            expectEqual(refused, 1)
         }
     }
 
@@ -90,9 +90,9 @@ import Testing
             var out = ByteWriter(capacity: 128)
             built.write(to: &out)
             var reader = ByteReader(out.finishContiguous())
-            let extent = try #require([RemoteExtent](from: &reader).first)
-            #expect(extent.offsets == .zero..<Offset(3 * step + 1))
-            #expect(try Self.read(extent, in: builder.finish().bytes) == batches)
+            let extent = try unwrap([RemoteExtent](from: &reader).first)
+            expectEqual(extent.offsets, .zero..<Offset(3 * step + 1))
+            try expectEqual(Self.read(extent, in: builder.finish().bytes), batches)
         }
     }
 }

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -45,16 +46,16 @@ import Testing
             leader.commit(batch(0, producer: id, at: id), now: 10)
             follower.commit(batch(0, producer: id, at: id), now: 9_000)
         }
-        #expect(leader.check(batch(0, producer: 0), now: 500) == .duplicate(Offset(0)))
+        expectEqual(leader.check(batch(0, producer: 0), now: 500), .duplicate(Offset(0)))
         var out = ByteWriter(capacity: 32)
-        try #require(leader.eviction(before: 100, logEnd: Offset(3))).write(to: &out)
+        try unwrap(leader.eviction(before: 100, logEnd: Offset(3))).write(to: &out)
         var reader = ByteReader(out.finishContiguous())
         let eviction = try ProducerEviction(from: &reader)
         for var replica in [leader, follower] {
             replica.commit(batch(1, producer: 1, at: 3), now: 10)
             replica.apply(eviction)
-            #expect(replica.producers.keys.sorted() == [0, 1])
-            #expect(check(replica, batch(1, producer: 2)) == .new)
+            expectEqual(replica.producers.keys.sorted(), [0, 1])
+            expectEqual(check(replica, batch(1, producer: 2)), .new)
         }
     }
 
@@ -64,34 +65,35 @@ import Testing
             if id % 500 == 100 { table.refuse(batch(3)) }
             table.refuse(batch(0, producer: id))
         }
-        #expect(check(table, batch(4)) == .rejected(.outOfOrderSequenceNumber))
+        expectEqual(check(table, batch(4)), .rejected(.outOfOrderSequenceNumber))
     }
 
     @Test func `a batch without a producer is always new and leaves no trace`() {
         var table = ProducerTable()
         let plain = LogFixture.batch()
-        #expect(check(table, plain) == .new)
+        expectEqual(check(table, plain), .new)
         table.stage(plain, now: 0)
         table.commit(plain)
-        #expect(check(table, plain) == .new && table == ProducerTable())
+        expectEqual(check(table, plain), .new)
+        expectEqual(table, ProducerTable())
     }
 
     @Test func `the next in order is new, a gap is not`() {
         let table = table(committed: 3)
-        #expect(check(table, batch(3)) == .new)
+        expectEqual(check(table, batch(3)), .new)
         for sequence in [4, 100, .max] as [Int32] {
-            #expect(check(table, batch(sequence)) == .rejected(.outOfOrderSequenceNumber))
+            expectEqual(check(table, batch(sequence)), .rejected(.outOfOrderSequenceNumber))
         }
-        #expect(check(table, batch(0, producer: 8)) == .new, "of another producer")
+        expectEqual(check(table, batch(0, producer: 8)), .new, "of another producer")
     }
 
     @Test func `a producer nobody knows begins at 0`() {
         var table = ProducerTable()
-        #expect(check(table, batch(42)) == .rejected(.outOfOrderSequenceNumber))
-        #expect(check(table, batch(42, epoch: 3)) == .rejected(.outOfOrderSequenceNumber))
-        #expect(check(table, batch(0, epoch: 3)) == .new)
+        expectEqual(check(table, batch(42)), .rejected(.outOfOrderSequenceNumber))
+        expectEqual(check(table, batch(42, epoch: 3)), .rejected(.outOfOrderSequenceNumber))
+        expectEqual(check(table, batch(0, epoch: 3)), .new)
         table.commit(batch(0, epoch: 3))
-        #expect(check(table, batch(1, epoch: 3)) == .new)
+        expectEqual(check(table, batch(1, epoch: 3)), .new)
     }
 
     /// aiokafka never begins anew: the batch that had its first sequences was given up before it left.
@@ -99,12 +101,12 @@ import Testing
         var table = ProducerTable()
         let end = ProducerTable.unknownProducerTimeout
         for time in [0, 60_000, end - 1] {
-            #expect(table.check(batch(7), now: time) == .rejected(.outOfOrderSequenceNumber))
+            expectEqual(table.check(batch(7), now: time), .rejected(.outOfOrderSequenceNumber))
         }
-        #expect(table.check(batch(9), now: end) == .new)
+        expectEqual(table.check(batch(9), now: end), .new)
         table.stage(batch(9), now: end)
-        #expect(table.check(batch(10), now: end) == .new)
-        #expect(table.check(batch(11), now: end) == .rejected(.outOfOrderSequenceNumber))
+        expectEqual(table.check(batch(10), now: end), .new)
+        expectEqual(table.check(batch(11), now: end), .rejected(.outOfOrderSequenceNumber))
     }
 
     @Test func `a producer with a clock ahead of all others is forgotten like them`() {
@@ -118,8 +120,8 @@ import Testing
         var table = ProducerTable()
         for n in Int32(0)..<3 { table.stage(batch(n, at: Int64(n)), now: 0) }
         table.dropStaged()
-        #expect(check(table, batch(3)) == .rejected(.outOfOrderSequenceNumber))
-        #expect(check(table, batch(0)) == .new)
+        expectEqual(check(table, batch(3)), .rejected(.outOfOrderSequenceNumber))
+        expectEqual(check(table, batch(0)), .new)
     }
 
     @Test func `one that may have been forgotten begins anywhere, a newer one does not`() throws {
@@ -130,12 +132,10 @@ import Testing
         try fixture.flush()
         for _ in 0..<2 {
             let table = fixture.log.producers
-            #expect(check(table, batch(42, producer: 7)) == .new)
-            #expect(check(table, batch(42, producer: 3)) == .new)
-            #expect(check(table, batch(1, producer: 9)) == .new)
-            #expect(
-                check(table, batch(42, producer: 8)) == .rejected(.outOfOrderSequenceNumber)
-            )
+            expectEqual(check(table, batch(42, producer: 7)), .new)
+            expectEqual(check(table, batch(42, producer: 3)), .new)
+            expectEqual(check(table, batch(1, producer: 9)), .new)
+            expectEqual(check(table, batch(42, producer: 8)), .rejected(.outOfOrderSequenceNumber))
             try fixture.reopen()
         }
     }
@@ -150,19 +150,19 @@ import Testing
         let sum = bytes.withUnsafeBytes { CRC32C.checksum($0) }
         for shift in [24, 16, 8, 0] as [UInt32] { bytes.append(UInt8(sum >> shift & 0xFF)) }
         let old = try Checkpoint(decoding: ByteSlice(bytes), in: fixture.claimed.place)
-        #expect(old.forgottenThrough == .max)
+        expectEqual(old.forgottenThrough, .max)
     }
 
     @Test func `a first batch that was refused is not overtaken by what follows it`() {
         var table = ProducerTable(producers: [:], forgottenThrough: 7)
         table.refuse(batch(0))
-        #expect(check(table, batch(1)) == .rejected(.outOfOrderSequenceNumber))
+        expectEqual(check(table, batch(1)), .rejected(.outOfOrderSequenceNumber))
         table.refuse(batch(1))
-        #expect(check(table, batch(0)) == .new)
+        expectEqual(check(table, batch(0)), .new)
         table.stage(batch(0), now: 0)
-        #expect(check(table, batch(1)) == .new)
+        expectEqual(check(table, batch(1)), .new)
         table.dropStaged()
-        #expect(check(table, batch(1)) == .new)
+        expectEqual(check(table, batch(1)), .new)
     }
 
     @Test func `a producer is idle from its last append on, whatever its own clock says`() {
@@ -170,52 +170,52 @@ import Testing
         table.stage(batch(0, timestamp: 1_000), now: 50_000)
         table.commit(batch(0, timestamp: 1_000))
         table.expire(before: 50_000)
-        #expect(check(table, batch(5)) == .rejected(.outOfOrderSequenceNumber))
+        expectEqual(check(table, batch(5)), .rejected(.outOfOrderSequenceNumber))
         table.expire(before: 50_001)
-        #expect(check(table, batch(5)) == .new)
+        expectEqual(check(table, batch(5)), .new)
     }
 
     @Test func `each of the last five batches is a duplicate with its own offset`() {
         let table = table(committed: 8)
         for sequence in Int32(3)..<8 {
-            #expect(check(table, batch(sequence)) == .duplicate(Offset(Int64(sequence))))
+            expectEqual(check(table, batch(sequence)), .duplicate(Offset(Int64(sequence))))
         }
         for sequence in Int32(0)..<3 {
-            #expect(check(table, batch(sequence)) == .rejected(.outOfOrderSequenceNumber))
+            expectEqual(check(table, batch(sequence)), .rejected(.outOfOrderSequenceNumber))
         }
     }
 
     @Test func `a batch that begins like another and ends elsewhere is no duplicate`() {
         var table = ProducerTable()
         table.commit(batch(0, records: 5))
-        #expect(check(table, batch(0, records: 5)) == .duplicate(.zero))
-        #expect(check(table, batch(0, records: 4)) == .rejected(.outOfOrderSequenceNumber))
-        #expect(check(table, batch(1, records: 4)) == .rejected(.outOfOrderSequenceNumber))
-        #expect(check(table, batch(5, records: 2)) == .new)
+        expectEqual(check(table, batch(0, records: 5)), .duplicate(.zero))
+        expectEqual(check(table, batch(0, records: 4)), .rejected(.outOfOrderSequenceNumber))
+        expectEqual(check(table, batch(1, records: 4)), .rejected(.outOfOrderSequenceNumber))
+        expectEqual(check(table, batch(5, records: 2)), .new)
     }
 
     @Test func `an older epoch is fenced, a newer one begins at 0`() {
         var table = ProducerTable()
         table.commit(batch(0, epoch: 3))
-        #expect(check(table, batch(1, epoch: 2)) == .rejected(.invalidProducerEpoch))
-        #expect(check(table, batch(0, epoch: 2)) == .rejected(.invalidProducerEpoch))
-        #expect(check(table, batch(1, epoch: 4)) == .rejected(.outOfOrderSequenceNumber))
-        #expect(check(table, batch(0, epoch: 4)) == .new)
+        expectEqual(check(table, batch(1, epoch: 2)), .rejected(.invalidProducerEpoch))
+        expectEqual(check(table, batch(0, epoch: 2)), .rejected(.invalidProducerEpoch))
+        expectEqual(check(table, batch(1, epoch: 4)), .rejected(.outOfOrderSequenceNumber))
+        expectEqual(check(table, batch(0, epoch: 4)), .new)
         table.commit(batch(0, epoch: 4, at: 1))
-        #expect(check(table, batch(1, epoch: 3)) == .rejected(.invalidProducerEpoch))
-        #expect(check(table, batch(0, epoch: 4)) == .duplicate(Offset(1)))
-        #expect(table.producers[7]?.recent.count == 1, "batches of the old epoch are forgotten")
+        expectEqual(check(table, batch(1, epoch: 3)), .rejected(.invalidProducerEpoch))
+        expectEqual(check(table, batch(0, epoch: 4)), .duplicate(Offset(1)))
+        expectEqual(table.producers[7]?.recent.count, 1, "batches of the old epoch are forgotten")
     }
 
     @Test func `sequences go on at 0 after the largest`() {
         var table = ProducerTable()
         table.commit(batch(.max - 2, records: 2, at: 0))
-        #expect(check(table, batch(0)) == .rejected(.outOfOrderSequenceNumber))
+        expectEqual(check(table, batch(0)), .rejected(.outOfOrderSequenceNumber))
         table.commit(batch(.max, at: 2))
-        #expect(check(table, batch(0)) == .new)
+        expectEqual(check(table, batch(0)), .new)
         table.commit(batch(.max, records: 3, at: 3))
-        #expect(table.producers[7]?.recent.last?.lastSequence == 1)
-        #expect(check(table, batch(2)) == .new)
+        expectEqual(table.producers[7]?.recent.last?.lastSequence, 1)
+        expectEqual(check(table, batch(2)), .new)
     }
 
     // MARK: Appended and not yet committed
@@ -223,29 +223,29 @@ import Testing
     @Test func `what is appended counts before it is committed`() {
         var table = table(committed: 2)
         table.stage(batch(2, at: 2), now: 0)
-        #expect(check(table, batch(2)) == .duplicatePending(Offset(2)))
-        #expect(check(table, batch(3)) == .new)
-        #expect(check(table, batch(1)) == .duplicate(Offset(1)))
-        #expect(check(table, batch(4)) == .rejected(.outOfOrderSequenceNumber))
+        expectEqual(check(table, batch(2)), .duplicatePending(Offset(2)))
+        expectEqual(check(table, batch(3)), .new)
+        expectEqual(check(table, batch(1)), .duplicate(Offset(1)))
+        expectEqual(check(table, batch(4)), .rejected(.outOfOrderSequenceNumber))
         table.commit(batch(2, at: 2))
-        #expect(check(table, batch(2)) == .duplicate(Offset(2)))
+        expectEqual(check(table, batch(2)), .duplicate(Offset(2)))
     }
 
     @Test func `what was appended and never committed is forgotten with the leadership`() {
         var table = table(committed: 2)
         for n in Int32(2)..<5 { table.stage(batch(n, at: Int64(n)), now: 0) }
-        #expect(check(table, batch(5)) == .new)
+        expectEqual(check(table, batch(5)), .new)
         table.dropStaged()
-        #expect(check(table, batch(5)) == .rejected(.outOfOrderSequenceNumber))
-        #expect(check(table, batch(2)) == .new)
+        expectEqual(check(table, batch(5)), .rejected(.outOfOrderSequenceNumber))
+        expectEqual(check(table, batch(2)), .new)
     }
 
     @Test func `a newer epoch that is only appended fences already`() {
         var table = table(committed: 2)
         table.stage(batch(0, epoch: 1, at: 2), now: 0)
-        #expect(check(table, batch(2)) == .rejected(.invalidProducerEpoch))
-        #expect(check(table, batch(0, epoch: 1)) == .duplicatePending(Offset(2)))
-        #expect(check(table, batch(1, epoch: 1)) == .new)
+        expectEqual(check(table, batch(2)), .rejected(.invalidProducerEpoch))
+        expectEqual(check(table, batch(0, epoch: 1)), .duplicatePending(Offset(2)))
+        expectEqual(check(table, batch(1, epoch: 1)), .new)
     }
 
     @Test func `batches are committed one by one while others wait`() {
@@ -253,9 +253,9 @@ import Testing
         for n in Int32(0)..<10 { table.stage(batch(n, at: Int64(n)), now: 0) }
         for n in Int32(0)..<10 {
             table.commit(batch(n, at: Int64(n)))
-            #expect(check(table, batch(n)) == .duplicate(Offset(Int64(n))))
-            if n < 9 { #expect(check(table, batch(9)) == .duplicatePending(Offset(9))) }
-            #expect(check(table, batch(10)) == .new)
+            expectEqual(check(table, batch(n)), .duplicate(Offset(Int64(n))))
+            if n < 9 { expectEqual(check(table, batch(9)), .duplicatePending(Offset(9))) }
+            expectEqual(check(table, batch(10)), .new)
         }
     }
 
@@ -268,8 +268,8 @@ import Testing
         table.commit(batch(0, producer: 3, timestamp: 1_000))
         table.stage(batch(1, producer: 3, at: 9), now: 0)
         table.expire(before: 3_000)
-        #expect(table.producers.keys.sorted() == [2, 3])
-        #expect(check(table, batch(5, producer: 1)) == .new)
+        expectEqual(table.producers.keys.sorted(), [2, 3])
+        expectEqual(check(table, batch(5, producer: 1)), .new)
     }
 
     @Test func `the number of producers has a limit; the least active go`() {
@@ -280,7 +280,7 @@ import Testing
             one.bytes.patchBigEndian(producer, at: 35)
             table.commit(one)
         }
-        #expect(table.producers.count == 90_001)
+        expectEqual(table.producers.count, 90_001)
         #expect(table.producers[0] == nil && table.producers[9_999] == nil)
         #expect(table.producers[10_000] != nil && table.producers[100_000] != nil)
     }
@@ -293,9 +293,9 @@ import Testing
         try fixture.flush()
         let before = fixture.log.producers
         try fixture.reopen()
-        #expect(fixture.log.producers == before)
+        expectEqual(fixture.log.producers, before)
         let again = LogFixture.batch(records: 2, producerID: 7, epoch: 1, sequence: 10)
-        #expect(fixture.log.producers.check(again, now: 0) == .duplicate(Offset(10)))
+        expectEqual(fixture.log.producers.check(again, now: 0), .duplicate(Offset(10)))
     }
 
     @Test func `a follower remembers a producer from when it received its batch`() {
@@ -303,8 +303,8 @@ import Testing
         let batch = LogFixture.batch(timestamp: 1_000, producerID: 4, epoch: 0, sequence: 0)
         table.commit(batch, now: 500_000)
         table.expire(before: 400_000)
-        #expect(table.check(batch, now: 500_000) == .duplicate(batch.baseOffset))
+        expectEqual(table.check(batch, now: 500_000), .duplicate(batch.baseOffset))
         table.expire(before: 600_000)
-        #expect(table.check(batch, now: 600_000) == .new)
+        expectEqual(table.check(batch, now: 600_000), .new)
     }
 }

@@ -2,6 +2,7 @@ import Bytes
 import Glibc
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -25,14 +26,14 @@ import Testing
     @Test func `files keep their paths below numbered entries`() throws {
         let files = try disk()
         let quarantine = Quarantine(dataDirectory: "/data", files: files)
-        #expect(try quarantine.move(["/data/topics/t-0"]) == "/data/quarantine/0001")
-        #expect(files.paths == Self.names.map { "/data/quarantine/0001/topics/t-0/" + $0 })
+        try expectEqual(quarantine.move(["/data/topics/t-0"]), "/data/quarantine/0001")
+        expectEqual(files.paths, Self.names.map { "/data/quarantine/0001/topics/t-0/" + $0 })
         try fill(files)
-        #expect(try quarantine.move(["/data/topics/t-0/checkpoint"]) == "/data/quarantine/0002")
-        #expect(quarantine.bytes == 26 + 10)
+        try expectEqual(quarantine.move(["/data/topics/t-0/checkpoint"]), "/data/quarantine/0002")
+        expectEqual(quarantine.bytes, 26 + 10)
         try files.removeTree("/data/quarantine/0001")
         quarantine.measure()
-        #expect(quarantine.bytes == 10)
+        expectEqual(quarantine.bytes, 10)
     }
 
     @Test func `an entry is found again only while it links the directory's segments`() throws {
@@ -40,15 +41,15 @@ import Testing
         let quarantine = Quarantine(dataDirectory: "/data", files: files)
         func found() -> String? { quarantine.entry(linking: directory, filesEndingWith: ".log") }
         try files.replaceAtomically(directory + "/0.log", with: ByteSlice("first"))
-        #expect(found() == nil)
+        expectNil(found())
         let entry = try quarantine.preserve([directory])
         try files.replaceAtomically(directory + "/checkpoint", with: ByteSlice("later"))
-        #expect(found() == entry)
+        expectEqual(found(), entry)
         try files.replaceAtomically(directory + "/0.log", with: ByteSlice("other"))
-        #expect(found() == nil)
-        #expect(try quarantine.preserve([directory]) == found())
+        expectNil(found())
+        try expectEqual(quarantine.preserve([directory]), found())
         try files.replaceAtomically(directory + "/5.log", with: ByteSlice("next"))
-        #expect(found() == nil)
+        expectNil(found())
     }
 
     @Test(arguments: 1...24)
@@ -70,9 +71,9 @@ import Testing
             return isAcross ? .other(errno: EXDEV) : nil
         }
         let quarantine = Quarantine(dataDirectory: "/data", files: files)
-        #expect(try quarantine.move(["/data/topics/t-0"]) == "/data/topics/quarantine/0001")
+        try expectEqual(quarantine.move(["/data/topics/t-0"]), "/data/topics/quarantine/0001")
         #expect(try files.list("/data/quarantine").isEmpty)
-        #expect(quarantine.bytes == 26)
+        expectEqual(quarantine.bytes, 26)
         files.failure = nil
     }
 
@@ -84,7 +85,7 @@ import Testing
         let before = files.paths
         files.capacity = 4 * 25
         #expect(throws: FileError.self) { try quarantine.move(["/data/topics/t-0"]) }
-        #expect(files.paths == before)
+        expectEqual(files.paths, before)
         files.capacity = 4 * 26
         try quarantine.move(["/data/topics/t-0"])
         #expect(!files.exists("/data/topics/t-0"))

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -30,11 +31,15 @@ import Testing
         let (producers, newest) = (before.producers, before.maxTimestamp)
         try fixture.reopen()
         let log = fixture.log
-        #expect(log.logStartOffset == Offset(2) && log.logEndOffset == Offset(20))
-        #expect(log.appliedRaftIndex == 33 && log.flushedRaftIndex == 33)
-        #expect(log.appliedTerm == LeaderEpoch(5))
-        #expect(log.epochs == epochs && log.producers == producers)
-        #expect(log.segments == segments && log.maxTimestamp == newest)
+        expectEqual(log.logStartOffset, Offset(2))
+        expectEqual(log.logEndOffset, Offset(20))
+        expectEqual(log.appliedRaftIndex, 33)
+        expectEqual(log.flushedRaftIndex, 33)
+        expectEqual(log.appliedTerm, LeaderEpoch(5))
+        expectEqual(log.epochs, epochs)
+        expectEqual(log.producers, producers)
+        expectEqual(log.segments, segments)
+        expectEqual(log.maxTimestamp, newest)
         #expect(try !fixture.flush(), "nothing is due")
         try fixture.checkAll()
     }
@@ -45,11 +50,12 @@ import Testing
         try fixture.flush()
         fixture.append(count: 5)
         try fixture.reopen()
-        #expect(fixture.log.logEndOffset == Offset(10) && fixture.log.appliedRaftIndex == 10)
+        expectEqual(fixture.log.logEndOffset, Offset(10))
+        expectEqual(fixture.log.appliedRaftIndex, 10)
         fixture.append(count: 7, valueBytes: 33)
         try fixture.flush()
         try fixture.reopen()
-        #expect(fixture.log.logEndOffset == Offset(17))
+        expectEqual(fixture.log.logEndOffset, Offset(17))
         try fixture.checkAll()
     }
 
@@ -58,7 +64,8 @@ import Testing
         fixture.log.advance(raftIndex: 7, term: LeaderEpoch(3))
         #expect(try fixture.flush())
         try fixture.reopen()
-        #expect(fixture.log.appliedRaftIndex == 7 && fixture.log.logEndOffset == .zero)
+        expectEqual(fixture.log.appliedRaftIndex, 7)
+        expectEqual(fixture.log.logEndOffset, .zero)
         fixture.append()
         try fixture.checkAll()
     }
@@ -68,7 +75,7 @@ import Testing
         fixture.append(count: 15)
         try fixture.flush()
         let names = fixture.names
-        let last = try #require(names.last { $0.hasSuffix(".log") })
+        let last = try unwrap(names.last { $0.hasSuffix(".log") })
         try fixture.damage(last) { $0 += [UInt8](repeating: 0xee, count: 10_000) }
         for ending in ["index", "timeindex"] {
             let name = last.replacing("log", with: ending)
@@ -79,8 +86,8 @@ import Testing
             "partition.metadata.tmp",
         ] { _ = try LogFixture.realFiles.open(fixture.path(name), .create) }
         try fixture.reopen()
-        #expect(fixture.names == names)
-        #expect(fixture.log.logEndOffset == Offset(15))
+        expectEqual(fixture.names, names)
+        expectEqual(fixture.log.logEndOffset, Offset(15))
         try fixture.checkAll()
         fixture.append(count: 30)
         try fixture.flush()
@@ -128,7 +135,7 @@ import Testing
             fixture.append(count: 3)
             try fixture.flush()
             try fixture.reopen()
-            #expect(fixture.log.logEndOffset == Offset(29))
+            expectEqual(fixture.log.logEndOffset, Offset(29))
             try fixture.checkAll()
         }
         #expect(ends > 20 && ends < 60, "the process has ended in every operation once")

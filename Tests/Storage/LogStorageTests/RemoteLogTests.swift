@@ -1,7 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Platform
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -98,7 +98,7 @@ import Testing
             try #require(log.end.rawValue == model.end)
 
             for offset in (model.start ?? 0)..<model.end {
-                let extent = try #require(log.extents(from: Offset(Int64(offset))).first)
+                let extent = try unwrap(log.extents(from: Offset(Int64(offset))).first)
                 try #require(extent.offsets.contains(Offset(Int64(offset))))
                 try #require(extent.content?.position == model.objects[offset])
             }
@@ -109,7 +109,7 @@ import Testing
         for index in 1...Int(max(1, log.raftIndex)) {
             commands[index - 1].apply(to: &replayed, at: index)
         }
-        #expect(replayed == log)
+        expectEqual(replayed, log)
     }
 
     @Test func `changed bytes are refused or give a list without gaps`() throws {
@@ -118,7 +118,7 @@ import Testing
             Command.upload(10 * index - 10..<10 * index, logStart: 3, term: Self.term)
                 .apply(to: &log, at: index)
         }
-        let bytes = try #require(log.encoded()).array
+        let bytes = try unwrap(log.encoded()).array
         var random = SeededGenerator(seed: 1)
         var refused = 0
         for _ in 0..<2_000 {
@@ -130,24 +130,25 @@ import Testing
                 continue
             }
             let ends = found.extents.map(\.offsets.upperBound)
-            #expect(found.extents.dropFirst().map(\.offsets.lowerBound) == ends.dropLast())
-            #expect(found.extents.first?.offsets.contains(try #require(found.start)) == true)
+            expectEqual(found.extents.dropFirst().map(\.offsets.lowerBound), ends.dropLast())
+            expectEqual(found.extents.first?.offsets.contains(try unwrap(found.start)), true)
         }
         #expect(refused > 500)
     }
 
     @Test func `a clamped extent keeps its content`() {
         let extent = Self.extent(10..<20, object: 1)
-        #expect(extent.clamped(to: Offset(20)..<Offset(30)) == nil)
+        expectNil(extent.clamped(to: Offset(20)..<Offset(30)))
         let part = extent.clamped(to: Offset(15)..<Offset(30))
-        #expect(part?.offsets == Offset(15)..<Offset(20) && part?.content == extent.content)
+        expectEqual(part?.offsets, Offset(15)..<Offset(20))
+        expectEqual(part?.content, extent.content)
     }
 
     @Test func `only a key that a node writes is an object's name`() {
         let name = ObjectName(incarnation: 2, writer: 0xab, sequence: 7)
-        #expect(ObjectName(key: name.key) == name)
+        expectEqual(ObjectName(key: name.key), name)
         for key in ["data/2/AB/7", "data/02/ab/7", "data/2/ab/7/", "xata/2/ab/7", "data/2/ab", ""] {
-            #expect(ObjectName(key: key) == nil)
+            expectNil(ObjectName(key: key))
         }
     }
 }

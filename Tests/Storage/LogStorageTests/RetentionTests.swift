@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -42,22 +43,23 @@ import Testing
     @Test func `without limits everything stays`() throws {
         let fixture = try fixture()
         #expect(try !retain(fixture, now: .max))
-        #expect(logNames(fixture).count == 5 && fixture.log.logStartOffset == .zero)
+        expectEqual(logNames(fixture).count, 5)
+        expectEqual(fixture.log.logStartOffset, .zero)
     }
 
     @Test func `segments whose newest record is too old go`() throws {
         let fixture = try fixture(retentionMilliseconds: 5_000)
         // The newest record of the second segment is of 8,000.
-        #expect(try retain(fixture, now: 9_000 + 0) == false)
+        try expectEqual(retain(fixture, now: 9_000 + 0), false)
         #expect(try retain(fixture, now: 9_001))
-        #expect(fixture.log.logStartOffset == Offset(4))
-        #expect(logNames(fixture).first == LogFixture.name(4))
+        expectEqual(fixture.log.logStartOffset, Offset(4))
+        expectEqual(logNames(fixture).first, LogFixture.name(4))
         #expect(try retain(fixture, now: 13_001))
-        #expect(fixture.log.logStartOffset == Offset(8))
-        #expect(try fixture.read(from: 7) == nil)
+        expectEqual(fixture.log.logStartOffset, Offset(8))
+        try expectNil(fixture.read(from: 7))
         try fixture.checkAll()
         try fixture.reopen()
-        #expect(fixture.log.logStartOffset == Offset(8))
+        expectEqual(fixture.log.logStartOffset, Offset(8))
         try fixture.checkAll()
     }
 
@@ -68,20 +70,20 @@ import Testing
         let fixture = try fixture(batches: 10, retentionMilliseconds: 1)
         #expect(try retain(fixture, now: 11_000))
         if isReopened { try fixture.reopen() }
-        #expect(fixture.log.logStartOffset == Offset(10))
-        #expect(fixture.log.logEndOffset == Offset(10))
+        expectEqual(fixture.log.logStartOffset, Offset(10))
+        expectEqual(fixture.log.logEndOffset, Offset(10))
         #expect(logNames(fixture).isEmpty && fixture.log.byteCount == 0)
-        #expect(try fixture.read(from: 9) == nil)
-        #expect(try fixture.read(from: 10)?.bytes.isEmpty == true)
-        #expect(fixture.log.maxTimestamp == nil)
+        try expectNil(fixture.read(from: 9))
+        try expectEqual(fixture.read(from: 10)?.bytes.isEmpty, true)
+        expectNil(fixture.log.maxTimestamp)
         #expect(try !retain(fixture, now: 12_000), "nothing is left to do")
         fixture.append(count: 3)
         try fixture.flush()
-        #expect(logNames(fixture) == [LogFixture.name(10)])
+        expectEqual(logNames(fixture), [LogFixture.name(10)])
         try fixture.checkAll()
         try fixture.reopen()
-        #expect(fixture.log.logStartOffset == Offset(10))
-        #expect(fixture.log.logEndOffset == Offset(13))
+        expectEqual(fixture.log.logStartOffset, Offset(10))
+        expectEqual(fixture.log.logEndOffset, Offset(13))
         try fixture.checkAll()
     }
 
@@ -92,12 +94,12 @@ import Testing
         for _ in 0..<10 { fixture.append(LogFixture.batch(timestamp: timestamp)) }
         #expect(try !retain(fixture, now: 6_000))
         #expect(try retain(fixture, now: 11_001))
-        #expect(fixture.log.logStartOffset == Offset(10))
+        expectEqual(fixture.log.logStartOffset, Offset(10))
         #expect(logNames(fixture).isEmpty && fixture.log.unflushedBytes == 0)
         try fixture.reopen()
-        #expect(fixture.log.logStartOffset == Offset(10))
+        expectEqual(fixture.log.logStartOffset, Offset(10))
         fixture.append()
-        #expect(fixture.log.logEndOffset == Offset(11))
+        expectEqual(fixture.log.logEndOffset, Offset(11))
         try fixture.checkAll()
     }
 
@@ -109,20 +111,22 @@ import Testing
         let fixture = try fixture(retentionBytes: bytes, retentionMilliseconds: milliseconds)
         let log = fixture.log
         log.holdRetention { max($0, Offset(6)) }
-        #expect(
-            log.visibleStart(retainingBytes: bytes, milliseconds: milliseconds, now: 99_000)
-                == Offset(6)
+        expectEqual(
+            log.visibleStart(retainingBytes: bytes, milliseconds: milliseconds, now: 99_000),
+            Offset(6)
         )
         #expect(
             log.unheldStart(retainingBytes: bytes, milliseconds: milliseconds, now: 99_000)
                 >= Offset(16)
         )
         #expect(try retain(fixture, now: 99_000))
-        #expect(log.logStartOffset == Offset(6) && logNames(fixture).first == LogFixture.name(4))
+        expectEqual(log.logStartOffset, Offset(6))
+        expectEqual(logNames(fixture).first, LogFixture.name(4))
         #expect(try !retain(fixture, now: 99_000))
         log.deleteRecords(before: Offset(9))
         #expect(try retain(fixture, now: 99_000))
-        #expect(log.logStartOffset == Offset(9) && logNames(fixture).first == LogFixture.name(8))
+        expectEqual(log.logStartOffset, Offset(9))
+        expectEqual(logNames(fixture).first, LogFixture.name(8))
     }
 
     @Test func `a hold keeps records that are in memory alone`() throws {
@@ -131,8 +135,9 @@ import Testing
         fixture.log.holdRetention { max($0, Offset(7)) }
         #expect(try retain(fixture, now: 99_000))
         try fixture.reopen()
-        #expect(fixture.log.logStartOffset == Offset(7) && fixture.log.logEndOffset == Offset(10))
-        #expect(try fixture.read(from: 7)?.bytes.isEmpty == false)
+        expectEqual(fixture.log.logStartOffset, Offset(7))
+        expectEqual(fixture.log.logEndOffset, Offset(10))
+        try expectEqual(fixture.read(from: 7)?.bytes.isEmpty, false)
     }
 
     @Test func `a record from the future keeps no others`() throws {
@@ -148,7 +153,7 @@ import Testing
         try fixture.flush()
         // What was flushed at second 10 ended then, whatever its records say.
         #expect(try retain(fixture, now: 16_001))
-        #expect(fixture.log.logStartOffset == Offset(8))
+        expectEqual(fixture.log.logStartOffset, Offset(8))
     }
 
     @Test(arguments: [Int64.max, 100_000, -1], [false, true])
@@ -164,23 +169,23 @@ import Testing
         }
         #expect(try !retain(fixture, now: 23_000))
         #expect(try retain(fixture, now: 23_001))
-        #expect(fixture.log.logStartOffset == Offset(3))
+        expectEqual(fixture.log.logStartOffset, Offset(3))
     }
 
     @Test func `an old segment goes though there are newer records in memory`() throws {
         let fixture = try fixture(batches: 4, retentionMilliseconds: 5_000)
         fixture.append(count: 2, from: 9_000)
         #expect(fixture.log.applyRetention(now: 9_001))
-        #expect(fixture.log.logStartOffset == Offset(4))
+        expectEqual(fixture.log.logStartOffset, Offset(4))
         // On a full disk, where those in memory cannot be written.
-        let work = try #require(fixture.log.beginRemoval(now: 9_001))
+        let work = try unwrap(fixture.log.beginRemoval(now: 9_001))
         try fixture.log.finishFlush(work.perform())
         #expect(logNames(fixture).isEmpty)
         try fixture.checkAll()
         try fixture.flush()
-        #expect(logNames(fixture) == [LogFixture.name(4)])
+        expectEqual(logNames(fixture), [LogFixture.name(4)])
         try fixture.reopen()
-        #expect(fixture.log.logStartOffset == Offset(4))
+        expectEqual(fixture.log.logStartOffset, Offset(4))
         try fixture.checkAll()
     }
 
@@ -191,7 +196,8 @@ import Testing
         fixture.append()
         #expect(try !retain(fixture, now: 6_000))
         #expect(try retain(fixture, now: 6_001))
-        #expect(fixture.log.logStartOffset == .zero && fixture.log.unflushedBytes == 0)
+        expectEqual(fixture.log.logStartOffset, .zero)
+        expectEqual(fixture.log.unflushedBytes, 0)
         #expect(try !retain(fixture, now: 9_000))
         try fixture.checkAll()
     }
@@ -203,7 +209,7 @@ import Testing
         {
             let fixture = try fixture(retentionBytes: limit * size)
             _ = try retain(fixture, now: 0)
-            #expect(fixture.log.logStartOffset == Offset(start), "\(limit) batches")
+            expectEqual(fixture.log.logStartOffset, Offset(start), "\(limit) batches")
             #expect(fixture.log.byteCount >= min(limit, 4) * size)
             try fixture.checkAll()
         }
@@ -213,7 +219,7 @@ import Testing
         let fixture = try fixture(retentionBytes: Int64(Self.batchBytes) * 20)
         fixture.append(count: 4)
         #expect(try retain(fixture, now: 0))
-        #expect(fixture.log.logStartOffset == Offset(4))
+        expectEqual(fixture.log.logStartOffset, Offset(4))
         try fixture.checkAll()
     }
 
@@ -228,7 +234,7 @@ import Testing
         try fixture.flush(now: 50_000)
         #expect(try !retain(fixture, now: 51_000))
         #expect(try retain(fixture, now: 51_001))
-        #expect(fixture.log.logStartOffset == Offset(6))
+        expectEqual(fixture.log.logStartOffset, Offset(6))
     }
 
     // MARK: DeleteRecords
@@ -236,15 +242,15 @@ import Testing
     @Test func `deleting records moves the start at once and frees whole segments later`() throws {
         let fixture = try fixture()
         fixture.log.deleteRecords(before: Offset(9))
-        #expect(fixture.log.logStartOffset == Offset(9))
-        #expect(try fixture.read(from: 8) == nil)
-        #expect(try fixture.read(from: 9)?.bytes.isEmpty == false)
-        #expect(logNames(fixture).count == 5)
+        expectEqual(fixture.log.logStartOffset, Offset(9))
+        try expectNil(fixture.read(from: 8))
+        try expectEqual(fixture.read(from: 9)?.bytes.isEmpty, false)
+        expectEqual(logNames(fixture).count, 5)
         #expect(try retain(fixture, now: 0))
-        #expect(logNames(fixture).first == LogFixture.name(8))
-        #expect(fixture.log.logStartOffset == Offset(9))
+        expectEqual(logNames(fixture).first, LogFixture.name(8))
+        expectEqual(fixture.log.logStartOffset, Offset(9))
         try fixture.reopen()
-        #expect(fixture.log.logStartOffset == Offset(9))
+        expectEqual(fixture.log.logStartOffset, Offset(9))
         try fixture.checkAll()
     }
 
@@ -254,7 +260,7 @@ import Testing
         #expect(try fixture.flush(), "a checkpoint is due")
         fixture.log.deleteRecords(before: Offset(5))
         try fixture.reopen()
-        #expect(fixture.log.logStartOffset == Offset(3))
+        expectEqual(fixture.log.logStartOffset, Offset(3))
     }
 
     @Test func `the start moves forward only, and not beyond the end`() throws {
@@ -262,12 +268,12 @@ import Testing
         fixture.log.deleteRecords(before: Offset(10))
         for offset in [-1, 0, 9, 10, 21, .max] as [Int64] {
             fixture.log.deleteRecords(before: Offset(offset))
-            #expect(fixture.log.logStartOffset == Offset(10))
+            expectEqual(fixture.log.logStartOffset, Offset(10))
         }
         fixture.log.deleteRecords(before: Offset(20))
-        #expect(fixture.log.logStartOffset == Offset(20))
-        #expect(try fixture.read(from: 20)?.bytes.isEmpty == true)
-        #expect(try fixture.read(from: 19) == nil)
+        expectEqual(fixture.log.logStartOffset, Offset(20))
+        try expectEqual(fixture.read(from: 20)?.bytes.isEmpty, true)
+        try expectNil(fixture.read(from: 19))
         fixture.append(count: 2)
         try fixture.checkAll()
     }
@@ -276,11 +282,11 @@ import Testing
         let fixture = try LogFixture()
         fixture.append(count: 5)
         fixture.log.deleteRecords(before: Offset(3))
-        #expect(try fixture.read(from: 2) == nil)
+        try expectNil(fixture.read(from: 2))
         try fixture.checkAll()
         try fixture.flush()
         try fixture.reopen()
-        #expect(fixture.log.logStartOffset == Offset(3))
+        expectEqual(fixture.log.logStartOffset, Offset(3))
         try fixture.checkAll()
     }
 
@@ -289,13 +295,13 @@ import Testing
     @Test func `while a flush is under way all may go but the segment it appends to`() throws {
         let fixture = try fixture(batches: 19, retentionMilliseconds: 0)
         fixture.append()
-        let work = try #require(fixture.log.beginFlush(now: 1, membership: ByteSlice()))
+        let work = try unwrap(fixture.log.beginFlush(now: 1, membership: ByteSlice()))
         #expect(fixture.log.applyRetention(now: 1 << 40))
         try fixture.log.finishFlush(work.perform())
-        #expect(fixture.log.segments.map(\.offsets) == [Offset(16)..<Offset(20)])
-        #expect(logNames(fixture).count == 5, "the checkpoint still names them")
+        expectEqual(fixture.log.segments.map(\.offsets), [Offset(16)..<Offset(20)])
+        expectEqual(logNames(fixture).count, 5, "the checkpoint still names them")
         #expect(try fixture.flush())
-        #expect(logNames(fixture) == [LogFixture.name(16)])
+        expectEqual(logNames(fixture), [LogFixture.name(16)])
         try fixture.reopen()
         try fixture.checkAll()
     }
@@ -311,16 +317,17 @@ import Testing
         #expect(logNames(fixture).count == 5 && fixture.log.hasRetiredSegments)
         fixture.files = LogFixture.realFiles
         try fixture.reopen()
-        #expect(logNames(fixture) == [LogFixture.name(16)])
+        expectEqual(logNames(fixture), [LogFixture.name(16)])
         try fixture.checkAll()
     }
 
     @Test func `a process that ends before the checkpoint has all as it was`() throws {
         let fixture = try fixture(retentionMilliseconds: 5_000)
         #expect(fixture.log.applyRetention(now: 22_000))
-        #expect(fixture.log.logStartOffset == Offset(16))
+        expectEqual(fixture.log.logStartOffset, Offset(16))
         try fixture.reopen()
-        #expect(fixture.log.logStartOffset == .zero && logNames(fixture).count == 5)
+        expectEqual(fixture.log.logStartOffset, .zero)
+        expectEqual(logNames(fixture).count, 5)
         try fixture.checkAll()
     }
 
@@ -336,8 +343,8 @@ import Testing
         }
         try fixture.flush(now: 16_000)
         #expect(try retain(fixture, now: 16_000))
-        #expect(fixture.log.logStartOffset == Offset(16))
-        #expect(fixture.log.epochs.entries.map(\.epoch.rawValue) == [5, 6])
+        expectEqual(fixture.log.logStartOffset, Offset(16))
+        expectEqual(fixture.log.epochs.entries.map(\.epoch.rawValue), [5, 6])
     }
 
     @Test func `a snapshot does not bring back what retention took`() throws {
@@ -357,11 +364,11 @@ import Testing
         try intake.write(snapshot.read(at: 0, count: Int(snapshot.byteCount)))
         receiver.log.beginReplacing()
         receiver.log.finishReplacing(with: try intake.install())
-        #expect(receiver.log.logStartOffset == Offset(6))
-        #expect(receiver.log.logEndOffset == Offset(20))
+        expectEqual(receiver.log.logStartOffset, Offset(6))
+        expectEqual(receiver.log.logEndOffset, Offset(20))
         // The checkpoint that came does not say so yet.
         #expect(try receiver.flush())
         try receiver.reopen()
-        #expect(receiver.log.logStartOffset == Offset(6))
+        expectEqual(receiver.log.logStartOffset, Offset(6))
     }
 }

@@ -1,7 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Platform
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -34,7 +34,7 @@ import Testing
         without removed: Set<Int64>
     ) throws -> SegmentRewrite {
         let offsets = Offset(removed.min() ?? 0)..<Offset((removed.max() ?? 0) + 1)
-        let rewrite = try #require(fixture.log.beginRewrite(of: offsets))
+        let rewrite = try unwrap(fixture.log.beginRewrite(of: offsets))
         for source in rewrite.sources {
             guard removed.contains(where: { source.offsets.contains(Offset($0)) }) else {
                 try rewrite.keep(source)
@@ -64,7 +64,7 @@ import Testing
     {
         var (next, found) = (start, [Int64]())
         while next < fixture.log.logEndOffset.rawValue {
-            var rest = try #require(try fixture.read(from: next, maxBytes: maxBytes)).bytes
+            var rest = try unwrap(try fixture.read(from: next, maxBytes: maxBytes)).bytes
             try #require(!rest.isEmpty)
             let whole = rest.count
             while !rest.isEmpty {
@@ -84,7 +84,7 @@ import Testing
         for start in fixture.log.logStartOffset.rawValue..<end {
             let expected = (start..<end).filter { !removed.contains($0) }
             for maxBytes in [1, 1 << 20] {
-                #expect(try consume(fixture, from: start, maxBytes: maxBytes) == expected)
+                try expectEqual(consume(fixture, from: start, maxBytes: maxBytes), expected)
             }
         }
     }
@@ -105,13 +105,13 @@ import Testing
         fixture.append(LogFixture.batch(timestamp: 20_000), term: 3)
         try fixture.flush()
         let named = fixture.log.segments.count * 3 + 2
-        #expect(fixture.names.count == named, "the old files are gone")
+        expectEqual(fixture.names.count, named, "the old files are gone")
         try fixture.reopen()
-        #expect(fixture.names.count == named)
+        expectEqual(fixture.names.count, named)
         try expectAll(of: fixture, but: removed)
         for offset in Int64(0)...20 {
             let found = try fixture.log.lookUp(timestamp: offset * 1_000).perform()
-            #expect(found?.offset.rawValue == (offset...20).first { !removed.contains($0) })
+            expectEqual(found?.offset.rawValue, (offset...20).first { !removed.contains($0) })
         }
     }
 
@@ -133,23 +133,23 @@ import Testing
         }
         let last = fixture.append().baseOffset.rawValue
         try fixture.flush()
-        let rewrite = try #require(fixture.log.beginRewrite(of: .zero..<Offset(.max)))
+        let rewrite = try unwrap(fixture.log.beginRewrite(of: .zero..<Offset(.max)))
         for batch in fixture.batches { try rewrite.append(batch) }
         try rewrite.finish()
         #expect(fixture.log.finishRewrite(rewrite))
         try fixture.flush()
         try fixture.reopen()
-        #expect(try consume(fixture, from: 0, maxBytes: 1 << 20) == [0, last])
+        try expectEqual(consume(fixture, from: 0, maxBytes: 1 << 20), [0, last])
     }
 
     @Test func `an edit is not lost to a flush that began before it`() throws {
         let fixture = try fixture(batches: 19)
         let rewrite = try written(fixture, without: [1, 9])
         fixture.append(term: 3)
-        let work = try #require(fixture.log.beginFlush(now: 10_000, membership: ByteSlice()))
-        #expect(fixture.log.beginRewrite(of: .zero..<Offset(1)) == nil, "one at a time")
+        let work = try unwrap(fixture.log.beginFlush(now: 10_000, membership: ByteSlice()))
+        expectNil(fixture.log.beginRewrite(of: .zero..<Offset(1)), "one at a time")
         #expect(fixture.log.finishRewrite(rewrite))
-        #expect(fixture.log.beginRewrite(of: Offset(18)..<Offset(19)) == nil, "it still grows")
+        expectNil(fixture.log.beginRewrite(of: Offset(18)..<Offset(19)), "it still grows")
         try fixture.log.finishFlush(work.perform())
         #expect(fixture.names.contains(LogFixture.name(0)), "that checkpoint names it")
         #expect(try fixture.flush())
@@ -163,22 +163,22 @@ import Testing
         let rewrite = try written(fixture, without: [1, 2, 5, 9])
         fixture.log.deleteRecords(before: Offset(start))
         #expect(fixture.log.applyRetention(now: 10_000))
-        #expect(fixture.log.finishRewrite(rewrite) == (start < 12))
+        expectEqual(fixture.log.finishRewrite(rewrite), (start < 12))
         try fixture.flush()
-        #expect(fixture.names.count == fixture.log.segments.count * 3 + 2)
+        expectEqual(fixture.names.count, fixture.log.segments.count * 3 + 2)
         try fixture.reopen()
-        #expect(fixture.log.logStartOffset == Offset(start))
+        expectEqual(fixture.log.logStartOffset, Offset(start))
         try expectAll(of: fixture, but: [1, 2, 5, 9])
     }
 
     @Test func `a rewrite of a deleted log writes nothing more`() throws {
         let fixture = try fixture()
-        let rewrite = try #require(fixture.log.beginRewrite(of: .zero..<Offset(1)))
+        let rewrite = try unwrap(fixture.log.beginRewrite(of: .zero..<Offset(1)))
         let names = fixture.names
         fixture.log.discard()
         #expect(throws: SegmentRewrite.Cancelled.self) { try rewrite.append(fixture.batches[0]) }
         #expect(throws: SegmentRewrite.Cancelled.self) { try rewrite.finish() }
-        #expect(fixture.names == names)
+        expectEqual(fixture.names, names)
     }
 
     @Test func `wherever the process ends, there are the old segments or the new`() throws {
@@ -195,10 +195,10 @@ import Testing
             let found = try consume(fixture, from: 0, maxBytes: 1 << 20)
             #expect(found == Array(0..<9) || found == [0, 2, 3, 4, 5, 7, 8])
             let names = fixture.names.filter { $0 != "checkpoint.tmp" }
-            #expect(names.count == fixture.log.segments.count * 3 + 2)
+            expectEqual(names.count, fixture.log.segments.count * 3 + 2)
             outcomes.insert(found.count)
         }
-        #expect(outcomes == [7, 9])
+        expectEqual(outcomes, [7, 9])
     }
 
     /// The follower has the offsets below 11.
@@ -223,8 +223,9 @@ import Testing
         }
         var checkpoint = leader.log.checkpoint
         checkpoint.sections = leader.log.sections
-        #expect(
-            follower.log.prefix.kept(in: checkpoint).last?.nextOffset == (isKept ? Offset(11) : nil)
+        expectEqual(
+            follower.log.prefix.kept(in: checkpoint).last?.nextOffset,
+            (isKept ? Offset(11) : nil)
         )
     }
 
@@ -256,6 +257,6 @@ import Testing
         follower.log.finishReplacing(with: try intake.install())
         try follower.reopen()
         try expectAll(of: follower, but: [2, 9, 10, 11, 15, 19])
-        #expect(follower.log.sections == leader.log.sections)
+        expectEqual(follower.log.sections, leader.log.sections)
     }
 }

@@ -2,6 +2,7 @@ import Bytes
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -25,7 +26,7 @@ private final class SurveyedSegment {
             fixture.append(batch, term: Int32(1 + place / 2))
         }
         try fixture.flush()
-        segment = try #require(fixture.log.segments.first)
+        segment = try unwrap(fixture.log.segments.first)
         for path in [segment.files.indexPath, segment.files.timeIndexPath] {
             try disk.open(path, .readWrite).sync()
         }
@@ -191,7 +192,7 @@ private final class SurveyedSegment {
         while let finding = try survey.next() {
             if case .damaged(let range) = finding { log.setSurveyed([range], of: small.segment) }
         }
-        #expect(try read() == small.fixture.batches[2])
+        try expectEqual(read(), small.fixture.batches[2])
     }
 
     @Test func `a device error is damage, and a lack of descriptors is not`() throws {

@@ -2,6 +2,7 @@ import Bytes
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -46,8 +47,8 @@ import Testing
         #expect(try roll(replica))
         replica.propose(20_000)
         try replica.writeDirectly()
-        #expect(replica.disk.contents(replica.file(8)) == replica.batches[8].bytes.array)
-        #expect(replica.segmentDisk?.spareBudget.reservedBytes == 0)
+        expectEqual(replica.disk.contents(replica.file(8)), replica.batches[8].bytes.array)
+        expectEqual(replica.segmentDisk?.spareBudget.reservedBytes, 0)
         try replica.checkAll()
         try replica.checkIndexes()
     }
@@ -72,7 +73,7 @@ import Testing
         try drop(of: replica)
         let lookalike = LogFixture.batch()
         lookalike.assign(baseOffset: Offset(9), leaderEpoch: LeaderEpoch(1))
-        replica.disk.damage(try #require(spares(of: replica).first)) {
+        replica.disk.damage(try unwrap(spares(of: replica).first)) {
             $0.replaceSubrange(4_096..<4_096 + lookalike.bytes.count, with: lookalike.bytes.array)
         }
         // The new batch ends with a block, so it needs no padding.
@@ -83,7 +84,8 @@ import Testing
         replica.disk.lose(directory.checkpointPath)
         replica.disk.lose(replica.file(8, "reused.tmp"))
         let survey = try PartitionSurvey(directory)
-        #expect(survey.logStartOffset == Offset(4) && survey.logEndOffset == Offset(9))
+        expectEqual(survey.logStartOffset, Offset(4))
+        expectEqual(survey.logEndOffset, Offset(9))
     }
 
     @Test func `without a checkpoint, an old batch behind a torn write's offset is not taken`()
@@ -101,7 +103,7 @@ import Testing
         }
         let directory = replica.log.directory.place
         replica.disk.lose(directory.checkpointPath)
-        #expect(try PartitionSurvey(directory).logEndOffset == Offset(9))
+        try expectEqual(PartitionSurvey(directory).logEndOffset, Offset(9))
     }
 
     @Test(arguments: ["reader", "link", "sendfile", "snapshot"])
@@ -125,8 +127,8 @@ import Testing
         }
         _ = replica.simulation.run(for: .seconds(1))
         #expect(cuts == 0 && spares(of: replica).isEmpty)
-        if let reader { #expect(try reader.read(old.count, at: 0).array == old) }
-        if holder == "link" { #expect(disk.contents("/data/copy") == old) }
+        if let reader { try expectEqual(reader.read(old.count, at: 0).array, old) }
+        if holder == "link" { expectEqual(disk.contents("/data/copy"), old) }
     }
 
     @Test func `a file beyond the budget is freed in steps, after the flush`() throws {
@@ -139,7 +141,7 @@ import Testing
         try drop(of: replica)
         #expect(cuts == 0 && spares(of: replica).isEmpty && replica.logFiles == [replica.file(4)])
         _ = replica.simulation.run(for: .seconds(1))
-        #expect(cuts == 3)
+        expectEqual(cuts, 3)
     }
 
     @Test(arguments: [false, true], [false, true])
@@ -156,7 +158,7 @@ import Testing
         }
         for job in replica.log.releaseSpares(all: false) { job() }
         #expect(spares(of: replica).isEmpty && replica.disk.contents(replica.file(8)).count < 4_096)
-        #expect(replica.segmentDisk?.spareBudget.reservedBytes == 0)
+        expectEqual(replica.segmentDisk?.spareBudget.reservedBytes, 0)
         try replica.checkAll()
     }
 
@@ -165,7 +167,7 @@ import Testing
         try drop(of: replica)
         #expect(try roll(replica))
         replica.propose(2_000)
-        let write = try #require(replica.beginDirectWrite())
+        let write = try unwrap(replica.beginDirectWrite())
         #expect(replica.log.releaseSpares(all: true).isEmpty)
         try replica.log.finishDirectWrite(write.perform())
         #expect(try !roll(replica))

@@ -2,6 +2,7 @@ import Bytes
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -36,11 +37,12 @@ import Testing
         }
         defer { disk.failure = nil }
         let error = await #expect(throws: FileError.self) { try await log.clean() }
-        #expect(error?.reason == .noSpace && disk.usedBytes == used)
+        expectEqual(error?.reason, .noSpace)
+        expectEqual(disk.usedBytes, used)
         #expect(most - used < 3 << 20)
         disk.capacity = .max
         try await log.clean()
-        #expect(try log.offsets() == Array(1..<Int64(records)))
+        try expectEqual(log.offsets(), Array(1..<Int64(records)))
     }
 
     @Test func `a rewrite that fails frees its space without a checkpoint`() async throws {
@@ -48,12 +50,13 @@ import Testing
         let (used, before) = (log.disk.usedBytes, Self.logFiles(log))
         log.disk.failure = { operation, _ in operation == .sync ? .noSpace : nil }
         await #expect(throws: FileError.self) { try await log.clean() }
-        #expect(Self.logFiles(log) == before && log.disk.usedBytes == used)
+        expectEqual(Self.logFiles(log), before)
+        expectEqual(log.disk.usedBytes, used)
     }
 
     @Test func `on a full disk the sources of a rewrite go, though no batch is flushed`() throws {
         let log = try Self.makeLog(records: 3)
-        let rewrite = try #require(log.log.beginRewrite(of: Offset(0)..<Offset(3)))
+        let rewrite = try unwrap(log.log.beginRewrite(of: Offset(0)..<Offset(3)))
         try rewrite.finish()
         #expect(log.log.finishRewrite(rewrite))
         var state = log.state
@@ -64,11 +67,12 @@ import Testing
         log.flush()
         #expect(log.log.unflushedBytes > 0 && Self.logFiles(log).count == 2)
 
-        try log.log.finishFlush(try #require(log.log.beginRemoval(now: log.now)).perform())
-        #expect(Self.logFiles(log) == [Self.directory + "/" + LogFixture.name(0, "1.log")])
+        try log.log.finishFlush(try unwrap(log.log.beginRemoval(now: log.now)).perform())
+        expectEqual(Self.logFiles(log), [Self.directory + "/" + LogFixture.name(0, "1.log")])
         try log.restart()
         #expect(log.log.damage.isEmpty && log.log.logEndOffset == Offset(3))
-        #expect(log.state == state && log.log.segments.map(\.generation) == [1])
+        expectEqual(log.state, state)
+        expectEqual(log.log.segments.map(\.generation), [1])
     }
 
     @Test(arguments: [1, 9])
@@ -119,7 +123,8 @@ import Testing
         }
         defer { log.disk.shortRead = nil }
         let damage = #expect(throws: SegmentDamage.self) { try read.perform() }
-        #expect(damage?.path == files.logPath && damage?.reason == "the file is missing")
+        expectEqual(damage?.path, files.logPath)
+        expectEqual(damage?.reason, "the file is missing")
         #expect(Self.logFiles(log).isEmpty)
     }
 
@@ -137,7 +142,7 @@ import Testing
             var reader = try SegmentReader(log.segments[0], from: Offset(2), epochs: log.epochs)
             _ = try reader.next()
         }
-        #expect(damage?.offsets == Offset(1)..<Offset(3))
+        expectEqual(damage?.offsets, Offset(1)..<Offset(3))
     }
 
     @Test func `an index entry that is one byte early costs no batch`() throws {
@@ -150,7 +155,7 @@ import Testing
         }
         let log = fixture.log
         var reader = try SegmentReader(log.segments[0], from: Offset(1), epochs: log.epochs)
-        #expect(try reader.next() == batches[1])
+        try expectEqual(reader.next(), batches[1])
         #expect(log.segments[0].files.isIndexDamaged)
     }
 
@@ -161,7 +166,8 @@ import Testing
             cache.flushed(300, of: ObjectIdentifier(cache)) { 0 }
             cache.evicted(300)
         }
-        #expect(cache.bytes == 0 && cache.evictableCount == 10)
+        expectEqual(cache.bytes, 0)
+        expectEqual(cache.evictableCount, 10)
     }
 
     @Test func `a checkpoint with a right CRC and impossible numbers is refused`() throws {
@@ -169,7 +175,7 @@ import Testing
         fixture.append(count: 2)
         try fixture.flush()
         let place = fixture.claimed.place
-        let good = try #require(try Checkpoint.read(from: place))
+        let good = try unwrap(try Checkpoint.read(from: place))
         let changes: [(inout Checkpoint) -> Void] = [
             { $0.raftIndex = .max }, { $0.raftTerm = LeaderEpoch(-1) },
             { $0.logStartOffset = Offset(-1) }, { $0.logStartOffset = Offset(3) },

@@ -2,7 +2,7 @@ import Bytes
 import KafkaProtocol
 import Platform
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -29,7 +29,7 @@ import Testing
         group.decide(cleanEverywhere: 5, dropBefore: 5)
         try await group[0].clean()
         #expect(try group[0].offsets() == [1, 3, 4] && group[0].transactions.aborted.count == 1)
-        #expect(try group.storedOffsets() == [0, 1, 2, 3, 4])
+        try expectEqual(group.storedOffsets(), [0, 1, 2, 3, 4])
         group.apply(try group.storeCleaned())
         #expect(try group.storedOffsets() == [1, 3, 4] && group.storeCleaned() == nil)
         group.decide(cleanEverywhere: 5, dropBefore: 5)
@@ -45,7 +45,7 @@ import Testing
         group.apply(try group.storeCleaned())
         group.decide(cleanEverywhere: 5)
         group.apply(raw)
-        #expect(try group.storedOffsets() == [1, 3, 4])
+        try expectEqual(group.storedOffsets(), [1, 3, 4])
     }
 
     @Test func `a decision that is applied again goes no further than it did`() async throws {
@@ -57,7 +57,7 @@ import Testing
         group.apply(try group.storeCleaned())
         let again = CompactionCommand(upTo: end, dropBefore: .zero, cleanEverywhere: end, time: 0)
         log.apply(again, raftIndex: index)
-        #expect(group[0].state.cleanEverywhere == .zero)
+        expectEqual(group[0].state.cleanEverywhere, .zero)
     }
 
     @Test func `a stale replica uploads nothing of a log that was compacted first`() async throws {
@@ -68,7 +68,7 @@ import Testing
         }
         group.decide(cleanEverywhere: 2, dropBefore: 2)
         try await group[0].clean()
-        #expect(try group.storeTail(from: 1, batches: 1) == nil)
+        try expectNil(group.storeTail(from: 1, batches: 1))
         group.apply(try group.storeTail(from: 0))
         #expect(try group.storedOffsets() == [] && group.remote.end == Offset(2))
     }
@@ -84,13 +84,13 @@ import Testing
             holds.add(capture)
             group[0].end(7, .commit)
             group.apply(try group.storeTail())
-            #expect(holds.limit == Offset(1))
+            expectEqual(holds.limit, Offset(1))
             group.decide(upTo: 1)
             #expect(PartitionManifest(capture, of: group[0].log, now: 0) != nil)
             group.decide(upTo: 2)
-            #expect(PartitionManifest(capture, of: group[0].log, now: 0) == nil)
+            expectNil(PartitionManifest(capture, of: group[0].log, now: 0))
         }
-        #expect(holds.limit == Offset(.max))
+        expectEqual(holds.limit, Offset(.max))
     }
 
     @Test func `a replica that still has a marker does not list it for the bucket`() async throws {
@@ -100,7 +100,7 @@ import Testing
         group.decide()
         try await group[0].clean()
         group.apply(try group.storeCleaned())
-        #expect(group[1].log.abortedInBucket.count == 1)
+        expectEqual(group[1].log.abortedInBucket.count, 1)
         group.decide(cleanEverywhere: 2, dropBefore: 2)
         #expect(group[1].transactions.aborted.count == 1 && group[1].log.abortedInBucket.count == 0)
     }
@@ -117,7 +117,7 @@ import Testing
         #expect(try restored.offsets() == [1, 3, 4] && !restored.state.isStale)
         try restored.restart()
         try await restored.clean()
-        #expect(try restored.offsets() == [4])
+        try expectEqual(restored.offsets(), [4])
     }
 
     @Test func `a download begins inside a batch, and ends if the start passes it`() async throws {
@@ -129,7 +129,7 @@ import Testing
             try group.restore(manifest(of: group)), try group.restore(manifest(of: group))
         )
         try await group.download(into: whole)
-        #expect(try whole.committed() == ["b=1", "c=1"])
+        try expectEqual(whole.committed(), ["b=1", "c=1"])
         emptied.beforeStep = { [unowned emptied] in emptied.log.deleteRecords(before: Offset(3)) }
         await #expect(throws: CleaningInterrupted.self) { try await group.download(into: emptied) }
         emptied.flush()
@@ -154,7 +154,7 @@ import Testing
             restored.put("later", "1")
             restored.flush()
             try restored.restart()
-            #expect(try restored.committed() == expected + ["later=1"], "change \(changes)")
+            try expectEqual(restored.committed(), expected + ["later=1"], "change \(changes)")
             if !wasCut { break }
         }
         #expect(resumed > 0)
@@ -214,7 +214,7 @@ import Testing
                 try saved.check(restored)
                 restored.decide(dropBefore: restored.log.logEndOffset.rawValue)
                 try await restored.clean()
-                #expect(try restored.committed().count == saved.table.count)
+                try expectEqual(restored.committed().count, saved.table.count)
                 try saved.check(restored)
                 (cut, restores) = (nil, restores + 1)
             }
@@ -262,7 +262,7 @@ import Testing
             for fields in read.map({ $0.split(separator: "=").map(String.init) }) {
                 found[fields[0]] = fields.dropFirst().first
             }
-            #expect(found == table)
+            expectEqual(found, table)
         }
     }
 }

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -65,14 +66,15 @@ import Testing
     @Test func `only segments that are wholly uploaded go, and the start stays`() throws {
         let tiered = try Tiered(localBytes: 0)
         try tiered.retain()
-        #expect(tiered.log.segments.count == 8)
+        expectEqual(tiered.log.segments.count, 8)
         try tiered.upload(0..<14)
         #expect(tiered.log.isRetentionDue && tiered.log.applyDeferredRetention(now: 50_000))
         try tiered.fixture.flush()
         try tiered.fixture.reopen()
-        #expect(tiered.log.logStartOffset == .zero && tiered.log.localStartOffset == Offset(10))
+        expectEqual(tiered.log.logStartOffset, .zero)
+        expectEqual(tiered.log.localStartOffset, Offset(10))
         #expect(!tiered.fixture.names.contains(LogFixture.name(5)))
-        #expect(try tiered.fixture.read(from: 9) == nil)
+        try expectNil(tiered.fixture.read(from: 9))
         try tiered.fixture.checkAll(from: 10)
     }
 
@@ -85,7 +87,7 @@ import Testing
         #expect(tiered.log.segments.isEmpty && tiered.log.logStartOffset == .zero)
         tiered.fixture.append(count: 2)
         try tiered.fixture.flush()
-        #expect(tiered.log.localStartOffset == Offset(40))
+        expectEqual(tiered.log.localStartOffset, Offset(40))
         try tiered.fixture.checkAll(from: 40)
     }
 
@@ -98,7 +100,8 @@ import Testing
         tiered.log.configuration.localRetention = nil
         tiered.log.configuration.retentionBytes = 0
         try tiered.retain()
-        #expect(tiered.log.segments.count == 8 && tiered.log.logStartOffset == .zero)
+        expectEqual(tiered.log.segments.count, 8)
+        expectEqual(tiered.log.logStartOffset, .zero)
     }
 
     @Test(arguments: [-1, 0, 12, 22])
@@ -121,9 +124,9 @@ import Testing
         try tiered.retain()
         tiered.log.configuration.retentionMilliseconds = 40_000
         // The record at offset 9 is just not too old.
-        #expect(tiered.log.tieredStart(now: 50_000) == Offset(8))
-        #expect(tiered.log.tieredStart(now: 90_000) == Offset(40))
-        #expect(tiered.log.tieredStart(now: 90_000, expires: false) == .zero)
+        expectEqual(tiered.log.tieredStart(now: 50_000), Offset(8))
+        expectEqual(tiered.log.tieredStart(now: 90_000), Offset(40))
+        expectEqual(tiered.log.tieredStart(now: 90_000, expires: false), .zero)
     }
 
     // KAFKA-17995
@@ -134,8 +137,8 @@ import Testing
             tiered.log.configuration.retentionMilliseconds = milliseconds
             try tiered.uploadAll()
             try tiered.retain()
-            #expect(tiered.log.tieredStart(now: 50_000) == .zero)
-            #expect(tiered.log.segments.count == (localBytes == 0 ? 1 : 8))
+            expectEqual(tiered.log.tieredStart(now: 50_000), .zero)
+            expectEqual(tiered.log.segments.count, (localBytes == 0 ? 1 : 8))
         }
     }
 
@@ -146,7 +149,8 @@ import Testing
         tiered.log.endTiering(logStart: Offset(5), raftIndex: tiered.nextIndex())
         #expect(!tiered.log.remote.isTiered && tiered.log.logStartOffset == Offset(10))
         try tiered.upload(10..<12)
-        #expect(tiered.log.remote.start == Offset(10) && tiered.log.remote.end == Offset(12))
+        expectEqual(tiered.log.remote.start, Offset(10))
+        expectEqual(tiered.log.remote.end, Offset(12))
     }
 
     @Test func `batches are read from segments and memory without a gap or a repeat`() throws {
@@ -162,7 +166,7 @@ import Testing
                 found.append($0)
                 return true
             }
-            #expect(found == Array(tiered.fixture.batches[first...]))
+            expectEqual(found, Array(tiered.fixture.batches[first...]))
             let error = tiered.log.estimatedBytes(from: offset) - found.count * Self.batchBytes
             #expect(abs(error) <= 1)
         }
@@ -179,8 +183,9 @@ import Testing
             written += Int(end - plan.start.rawValue)
             most = max(most, tiered.log.remote.extents.count)
         }
-        #expect(tiered.log.remote.extents.map(\.offsets.upperBound) == [Offset(64), Offset(128)])
-        #expect(most == 7 && written == 512)
+        expectEqual(tiered.log.remote.extents.map(\.offsets.upperBound), [Offset(64), Offset(128)])
+        expectEqual(most, 7)
+        expectEqual(written, 512)
     }
 
     @Test func `a long list of extents grows by objects instead of blocks`() throws {
@@ -208,7 +213,7 @@ import Testing
         for (now, start) in [(Int64(500), Offset.zero), (501, Offset(1))] {
             var plan = UploadPlan(tiered.log, from: Offset(1))
             plan.absorbExtents(of: tiered.log, maxBytes: 1 << 20, now: now)
-            #expect(plan.start == start)
+            expectEqual(plan.start, start)
         }
     }
 
@@ -239,8 +244,9 @@ import Testing
         follower.log.finishReplacing(with: try intake.install())
         try snapshot.release()
         try follower.fixture.reopen()
-        #expect(follower.log.remote == leader.log.remote && follower.log.logStartOffset == .zero)
-        #expect(follower.log.localStartOffset == Offset(localStart))
-        #expect(follower.log.byteCount == Int(40 - localStart) * Self.batchBytes)
+        expectEqual(follower.log.remote, leader.log.remote)
+        expectEqual(follower.log.logStartOffset, .zero)
+        expectEqual(follower.log.localStartOffset, Offset(localStart))
+        expectEqual(follower.log.byteCount, Int(40 - localStart) * Self.batchBytes)
     }
 }

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -39,7 +40,7 @@ import Testing
     }
 
     @Test func `an empty log has no record of any time`() throws {
-        #expect(try lookUp(try fixture(), 0) == nil)
+        try expectNil(lookUp(try fixture(), 0))
     }
 
     @Test func `the record itself is found in memory, in segments and across both`() throws {
@@ -51,7 +52,7 @@ import Testing
         for round in 0..<3 {
             for timestamp in stride(from: Int64(-5), to: 410, by: 1) {
                 let found = try lookUp(fixture, timestamp)
-                #expect(try found == expected(fixture, timestamp), "\(timestamp), \(round)")
+                try expectEqual(found, expected(fixture, timestamp), "\(timestamp), \(round)")
             }
             try fixture.flush()
             if round == 1 { try fixture.reopen() }
@@ -69,7 +70,7 @@ import Testing
         for reopened in [false, true] {
             for timestamp in stride(from: Int64(990), to: 2_010, by: 3) {
                 let found = try lookUp(fixture, timestamp)
-                #expect(try found == expected(fixture, timestamp), "\(timestamp)")
+                try expectEqual(found, expected(fixture, timestamp), "\(timestamp)")
             }
             guard !reopened else { break }
             try fixture.flush()
@@ -85,7 +86,11 @@ import Testing
                 fixture.log.deleteRecords(before: Offset(start))
                 for timestamp in stride(from: Int64(0), to: 410, by: 7) {
                     let found = try lookUp(fixture, timestamp)
-                    #expect(try found == expected(fixture, timestamp), "\(timestamp) from \(start)")
+                    try expectEqual(
+                        found,
+                        expected(fixture, timestamp),
+                        "\(timestamp) from \(start)"
+                    )
                 }
             }
             guard !flushed else { break }
@@ -107,7 +112,7 @@ import Testing
                 try fixture.flush()
                 try fixture.reopen()
             }
-            #expect(try lookUp(fixture, 500) == expected(fixture, 500), "flushed: \(flushed)")
+            try expectEqual(lookUp(fixture, 500), expected(fixture, 500), "flushed: \(flushed)")
         }
     }
 
@@ -116,14 +121,14 @@ import Testing
         fixture.append(LogFixture.batch(timestamp: 100))
         let batch = fixture.append(LogFixture.batch(records: 2, timestamp: 200))
         // The first record's offset delta is its fourth byte, behind two of length: 0 becomes 40.
-        let place = try #require(
+        let place = try unwrap(
             (61..<70).first { batch.bytes[$0] == 0 && batch.bytes[$0 + 1] == 0 }
         )
         batch.bytes.patchBigEndian(UInt8(80), at: place + 2)
         batch.bytes.patchBigEndian(Self.checksum(batch), at: 17)
-        #expect(try batch.records()[0].offset == Offset(41))
+        try expectEqual(batch.records()[0].offset, Offset(41))
         for _ in 0..<2 {
-            #expect(try lookUp(fixture, 150) == .init(offset: Offset(2), timestamp: 201))
+            try expectEqual(lookUp(fixture, 150), .init(offset: Offset(2), timestamp: 201))
             try fixture.flush()
             try fixture.reopen()
         }
@@ -140,12 +145,12 @@ import Testing
         fixture.append(batch)
         for flushed in [false, true] {
             let found = try lookUp(fixture, 203)
-            #expect(found == TimeLookup.Found(offset: Offset(1), timestamp: 204))
+            expectEqual(found, TimeLookup.Found(offset: Offset(1), timestamp: 204))
             fixture.log.deleteRecords(before: Offset(flushed ? 1 : 0))
             try fixture.flush()
         }
         fixture.log.deleteRecords(before: Offset(3))
-        #expect(try lookUp(fixture, 203)?.offset == Offset(3))
+        try expectEqual(lookUp(fixture, 203)?.offset, Offset(3))
     }
 
     @Test func `the largest timestamp leaves deleted records out`() throws {
@@ -166,7 +171,7 @@ import Testing
         for start in 0...timestamps.count {
             fixture.log.deleteRecords(before: Offset(Int64(start)))
             let found = try fixture.log.lookUpLargestTimestamp().perform()
-            #expect(found == timestamps[start...].max() ?? -1, "from \(start)")
+            expectEqual(found, timestamps[start...].max() ?? -1, "from \(start)")
         }
     }
 
@@ -176,13 +181,13 @@ import Testing
             fixture.append(LogFixture.batch(records: 2, timestamp: timestamp))
         }
         let newest = TimeLookup.Found(offset: Offset(3), timestamp: 9_001)
-        #expect(fixture.log.maxTimestamp == newest)
+        expectEqual(fixture.log.maxTimestamp, newest)
         try fixture.flush()
         try fixture.reopen()
-        #expect(fixture.log.maxTimestamp == newest)
+        expectEqual(fixture.log.maxTimestamp, newest)
         fixture.append(LogFixture.batch(timestamp: 9_500))
-        #expect(fixture.log.maxTimestamp == .init(offset: Offset(8), timestamp: 9_500))
+        expectEqual(fixture.log.maxTimestamp, .init(offset: Offset(8), timestamp: 9_500))
         fixture.log.deleteRecords(before: Offset(9))
-        #expect(fixture.log.maxTimestamp == nil)
+        expectNil(fixture.log.maxTimestamp)
     }
 }

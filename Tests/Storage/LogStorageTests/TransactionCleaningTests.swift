@@ -2,7 +2,7 @@ import Bytes
 import KafkaProtocol
 import Platform
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -22,8 +22,8 @@ import Testing
         log.end(7, .commit)
         log.decide()
         try await log.clean()
-        #expect(try log.markers() == [1, 3, 6])
-        #expect(try log.committed() == [keys[1] + "=committed", keys[0] + "=later", "b=1"])
+        try expectEqual(log.markers(), [1, 3, 6])
+        try expectEqual(log.committed(), [keys[1] + "=committed", keys[0] + "=later", "b=1"])
     }
 
     // KAFKA-13727
@@ -40,11 +40,11 @@ import Testing
         log.decide(dropBefore: log.log.logEndOffset.rawValue)
         log.beforeStep = { [unowned log] in
             let seen = try log.committed()
-            #expect(seen == expected)
+            expectEqual(seen, expected)
         }
         #expect(try await log.clean(keyMapBytes: 600).count > 2)
         #expect(try log.committed() == expected && log.offsets().count == 80)
-        #expect(log.transactions.aborted.count == 0)
+        expectEqual(log.transactions.aborted.count, 0)
     }
 
     // KAFKA-8351
@@ -85,7 +85,7 @@ import Testing
         try await log.clean()
         log.decide(dropBefore: 8)
         try await log.clean()
-        #expect(try log.markers() == [6])
+        try expectEqual(log.markers(), [6])
     }
 
     // Redpanda #6487
@@ -121,8 +121,8 @@ import Testing
             var reader = try SegmentReader(segment, from: .zero, epochs: log.log.epochs)
             while let batch = try reader.next() { derived.commit(batch) }
         }
-        #expect(derived.transactions.open.map(\.producerID) == [8])
-        #expect(derived.producers[7]?.recent.last?.lastSequence == 2)
+        expectEqual(derived.transactions.open.map(\.producerID), [8])
+        expectEqual(derived.producers[7]?.recent.last?.lastSequence, 2)
     }
 
     /// Replicas differ in segments, key maps, restarts and the decisions that they clean after.
@@ -154,11 +154,11 @@ import Testing
             try await eager.clean(keyMapBytes: 500)
             eager.flush()
             try eager.restart()
-            #expect(try table(eager.committed(maxBytes: 300)) == table(plain.committed()))
+            try expectEqual(table(eager.committed(maxBytes: 300)), table(plain.committed()))
         }
         try await lazy.clean()
-        #expect(try eager.records() == lazy.records())
-        #expect(try eager.committed() == lazy.committed())
+        try expectEqual(eager.records(), lazy.records())
+        try expectEqual(eager.committed(), lazy.committed())
         #expect(try eager.markers().count < plain.markers().count)
     }
 

@@ -2,6 +2,7 @@ import Bytes
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -36,16 +37,16 @@ import Testing
         log.end(1, .abort)
         log.send(1, ("a", "1"))
         log.put("plain", "2")
-        #expect(log.log.lastStableOffset == Offset(3))
-        #expect(try log.committed(maxBytes: maxBytes) == ["plain=1"])
+        expectEqual(log.log.lastStableOffset, Offset(3))
+        try expectEqual(log.committed(maxBytes: maxBytes), ["plain=1"])
         log.end(2, .commit)
-        #expect(try log.committed(maxBytes: maxBytes) == ["plain=1", "c=1"])
+        try expectEqual(log.committed(maxBytes: maxBytes), ["plain=1", "c=1"])
         log.flush()
         try log.restart()
-        #expect(log.log.lastStableOffset == Offset(5))
-        #expect(try log.committed(maxBytes: maxBytes) == ["plain=1", "c=1"])
+        expectEqual(log.log.lastStableOffset, Offset(5))
+        try expectEqual(log.committed(maxBytes: maxBytes), ["plain=1", "c=1"])
         log.end(1, .commit)
-        #expect(try log.committed(maxBytes: maxBytes) == ["plain=1", "c=1", "a=1", "plain=2"])
+        try expectEqual(log.committed(maxBytes: maxBytes), ["plain=1", "c=1", "a=1", "plain=2"])
     }
 
     @Test func `a read from a segment that no batch fits into ends where it began`() throws {
@@ -58,7 +59,7 @@ import Testing
             Issue.record("not read from a segment")
             return
         }
-        #expect(try read.perform().end == Offset(2))
+        try expectEqual(read.perform().end, Offset(2))
     }
 
     @Test func `the index finds what a search of all entries finds`() {
@@ -78,12 +79,12 @@ import Testing
         for start: Int64 in [0, 100, 50, 3_072, 3_073, 7_000, 9_300, 10_000] {
             index.remove(before: Offset(start))
             all.removeAll { $0.markerOffset < Offset(start) }
-            #expect(index.count == all.count)
+            expectEqual(index.count, all.count)
             for _ in 0..<30 {
                 let from = Offset(Int64(generator.below(9_500)))
                 let end = from + Int64(1 + generator.below(400))
                 let expected = all.filter { $0.markerOffset >= from && $0.firstOffset < end }
-                #expect(index.overlapping(from..<end) == expected)
+                expectEqual(index.overlapping(from..<end), expected)
             }
         }
     }
@@ -97,16 +98,15 @@ import Testing
             log.abort(count: Self.chunk)
             log.flush()
         }
-        #expect(abortedFiles(log).count == 3)
+        expectEqual(abortedFiles(log).count, 3)
         #expect(log.disk.contents(log.log.directory.place.checkpointPath).count < 500)
         log.log.deleteRecords(before: Offset(Int64(2 * Self.chunk + 21)))
         log.flush()
-        #expect(abortedFiles(log).count == 2)
+        expectEqual(abortedFiles(log).count, 2)
         let before = log.log.producers
         try log.restart()
-        #expect(
-            log.log.producers == before && log.transactions.aborted.count == 2 * Self.chunk - 10
-        )
+        expectEqual(log.log.producers, before)
+        expectEqual(log.transactions.aborted.count, 2 * Self.chunk - 10)
         #expect(try log.committed().isEmpty)
     }
 
@@ -119,12 +119,14 @@ import Testing
         _ = log.log.applyRetention(now: log.now, expires: false)
         log.flush()
         try log.restart()
-        #expect(log.log.segments.count == 1 && log.log.lastStableOffset == Offset(1))
+        expectEqual(log.log.segments.count, 1)
+        expectEqual(log.log.lastStableOffset, Offset(1))
         log.end(7, .abort)
         #expect(try log.committed().isEmpty && log.log.lastStableOffset == Offset(3))
         log.flush()
         for days: Int64 in [1, 2] { _ = log.log.applyRetention(now: days * 86_400_000) }
-        #expect(log.log.logStartOffset == Offset(3) && log.transactions.aborted.count == 0)
+        expectEqual(log.log.logStartOffset, Offset(3))
+        expectEqual(log.transactions.aborted.count, 0)
     }
 
     @Test func `a power cut in any step of a flush leaves a whole index`() throws {
@@ -138,7 +140,8 @@ import Testing
             log.flush()
             let isComplete = log.disk.isOn
             try log.restart()
-            #expect(log.transactions.aborted.count == Self.chunk && abortedFiles(log).count == 1)
+            expectEqual(log.transactions.aborted.count, Self.chunk)
+            expectEqual(abortedFiles(log).count, 1)
             if isComplete { break }
         }
     }
@@ -148,11 +151,11 @@ import Testing
         follower.abort(count: Self.chunk)
         follower.flush()
         try leader.sendSnapshot(to: follower)
-        #expect(follower.log.producers == leader.log.producers)
-        #expect(abortedFiles(follower).count == 1)
+        expectEqual(follower.log.producers, leader.log.producers)
+        expectEqual(abortedFiles(follower).count, 1)
         try follower.restart()
-        #expect(follower.log.producers == leader.log.producers)
-        #expect(try follower.committed() == ["kept=1"])
+        expectEqual(follower.log.producers, leader.log.producers)
+        try expectEqual(follower.committed(), ["kept=1"])
     }
 
     @Test(arguments: [false, true])
@@ -160,14 +163,14 @@ import Testing
         isMissing: Bool
     ) throws {
         let log = try makeLog()
-        let path = try #require(abortedFiles(log).first)
+        let path = try unwrap(abortedFiles(log).first)
         func damage() {
             if isMissing { log.disk.lose(path) } else { log.disk.damage(path) { $0[7] ^= 1 } }
         }
         damage()
-        #expect(try PartitionFileCheck(log.log)?.perform().restoredAborted == [path])
+        try expectEqual(PartitionFileCheck(log.log)?.perform().restoredAborted, [path])
         try log.restart()
-        #expect(try log.committed() == ["kept=1"])
+        try expectEqual(log.committed(), ["kept=1"])
         damage()
         #expect(throws: LogDamage.self) { try log.restart() }
     }
@@ -196,10 +199,11 @@ import Testing
     @Test func `a repair derives the transactions from the segments`() throws {
         let log = try makeLog()
         let (aborted, stable) = (log.transactions.aborted, log.log.lastStableOffset)
-        log.disk.lose(try #require(abortedFiles(log).first))
+        log.disk.lose(try unwrap(abortedFiles(log).first))
         try repair(log)
-        #expect(log.transactions.aborted == aborted && log.log.lastStableOffset == stable)
-        #expect(try log.committed() == ["kept=1"])
+        expectEqual(log.transactions.aborted, aborted)
+        expectEqual(log.log.lastStableOffset, stable)
+        try expectEqual(log.committed(), ["kept=1"])
     }
 
     @Test func `a repair writes a lost abort marker again`() throws {
@@ -212,7 +216,7 @@ import Testing
         log.flush()
         log.disk.damage(log.log.segments[0].files.logPath) { $0[position] ^= 1 }
         try repair(log)
-        #expect(try log.committed() == ["kept=1"])
+        try expectEqual(log.committed(), ["kept=1"])
     }
 
     @Test func `a log that never had a transaction has no section for them`() throws {
@@ -220,6 +224,6 @@ import Testing
         log.append(CompactedLog.batch([("a", "1")], producer: (7, 0)))
         log.flush()
         let bytes = log.disk.contents(log.log.directory.place.checkpointPath)
-        #expect(Array(bytes[4..<6]) == [0, 3])
+        expectEqual(Array(bytes[4..<6]), [0, 3])
     }
 }

@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -48,32 +49,32 @@ import Testing
     @Test(arguments: [false, true])
     func `in the old protocol sequences go on across markers`(commitsAtOnce: Bool) {
         let leader = Leader(commitsAtOnce: commitsAtOnce)
-        #expect(leader.append(data(0)) == .new)
+        expectEqual(leader.append(data(0)), .new)
         #expect(leader.isOpen(epoch: 0) && !leader.isOpen(epoch: 1))
         let plain = LogFixture.batch(producerID: 7, epoch: 0, sequence: 1)
-        #expect(leader.append(plain) == .rejected(.invalidTxnState))
-        #expect(leader.append(marker()) == .new)
+        expectEqual(leader.append(plain), .rejected(.invalidTxnState))
+        expectEqual(leader.append(marker()), .new)
         #expect(!leader.isOpen(epoch: 0))
-        #expect(leader.append(data(2)) == .rejected(.outOfOrderSequenceNumber))
-        #expect(leader.append(data(1)) == .new)
+        expectEqual(leader.append(data(2)), .rejected(.outOfOrderSequenceNumber))
+        expectEqual(leader.append(data(1)), .new)
         leader.commit()
-        #expect(leader.append(data(0)) == .duplicate(Offset(0)))
-        #expect(leader.table.transactions.open.map(\.firstOffset) == [Offset(2)])
+        expectEqual(leader.append(data(0)), .duplicate(Offset(0)))
+        expectEqual(leader.table.transactions.open.map(\.firstOffset), [Offset(2)])
     }
 
     @Test(arguments: [false, true])
     func `a marker of a higher epoch fences, and sequences begin again`(commitsAtOnce: Bool) {
         let leader = Leader(commitsAtOnce: commitsAtOnce)
         leader.append(data(0))
-        #expect(leader.append(marker(epoch: 1, coordinator: 5)) == .new)
-        #expect(leader.append(data(1)) == .rejected(.invalidProducerEpoch))
-        #expect(leader.append(data(-1)) == .rejected(.invalidProducerEpoch))
-        #expect(leader.append(marker(coordinator: 5)) == .rejected(.invalidProducerEpoch))
-        #expect(leader.append(data(1, epoch: 1)) == .rejected(.outOfOrderSequenceNumber))
-        #expect(leader.append(data(0, epoch: 2)) == .new)
-        #expect(
-            leader.append(marker(epoch: 2, coordinator: 4))
-                == .rejected(.transactionCoordinatorFenced)
+        expectEqual(leader.append(marker(epoch: 1, coordinator: 5)), .new)
+        expectEqual(leader.append(data(1)), .rejected(.invalidProducerEpoch))
+        expectEqual(leader.append(data(-1)), .rejected(.invalidProducerEpoch))
+        expectEqual(leader.append(marker(coordinator: 5)), .rejected(.invalidProducerEpoch))
+        expectEqual(leader.append(data(1, epoch: 1)), .rejected(.outOfOrderSequenceNumber))
+        expectEqual(leader.append(data(0, epoch: 2)), .new)
+        expectEqual(
+            leader.append(marker(epoch: 2, coordinator: 4)),
+            .rejected(.transactionCoordinatorFenced)
         )
         #expect(leader.isOpen(epoch: 2))
     }
@@ -89,10 +90,10 @@ import Testing
         leader.append(data(0), bumpsEpoch: bumpsEpoch)
         for coordinator: Int32 in [1, 1, 2] {
             let again = marker(epoch: epoch, coordinator: coordinator)
-            #expect(leader.append(again, bumpsEpoch: bumpsEpoch) == .new)
+            expectEqual(leader.append(again, bumpsEpoch: bumpsEpoch), .new)
         }
         leader.commit()
-        #expect(leader.table.transactions.aborted.count == 1)
+        expectEqual(leader.table.transactions.aborted.count, 1)
         #expect(leader.table.transactions.open.isEmpty)
     }
 
@@ -101,29 +102,30 @@ import Testing
     {
         let leader = Leader(commitsAtOnce: commitsAtOnce)
         leader.append(marker(epoch: 1), bumpsEpoch: true)
-        #expect(leader.append(data(0, epoch: 1), bumpsEpoch: true) == .new)
-        #expect(
-            leader.append(marker(epoch: 1), bumpsEpoch: true) == .rejected(.invalidProducerEpoch)
+        expectEqual(leader.append(data(0, epoch: 1), bumpsEpoch: true), .new)
+        expectEqual(
+            leader.append(marker(epoch: 1), bumpsEpoch: true),
+            .rejected(.invalidProducerEpoch)
         )
         // The largest epoch cannot be raised.
         leader.append(data(0, epoch: .max, by: 8), bumpsEpoch: true)
-        #expect(leader.append(marker(epoch: .max, by: 8), bumpsEpoch: true) == .new)
+        expectEqual(leader.append(marker(epoch: .max, by: 8), bumpsEpoch: true), .new)
     }
 
     @Test func `in the new protocol even a forgotten producer begins at sequence 0`() {
         let leader = Leader()
         leader.table = ProducerTable(producers: [:], forgottenThrough: 100)
-        #expect(leader.append(data(3), bumpsEpoch: true) == .rejected(.outOfOrderSequenceNumber))
-        #expect(leader.append(data(3)) == .new)
+        expectEqual(leader.append(data(3), bumpsEpoch: true), .rejected(.outOfOrderSequenceNumber))
+        expectEqual(leader.append(data(3)), .new)
     }
 
     @Test(arguments: [false, true])
     func `a coordinator's batches have no sequence`(commitsAtOnce: Bool) {
         let leader = Leader(commitsAtOnce: commitsAtOnce)
-        for _ in 0..<2 { #expect(leader.append(data(-1, epoch: 3), bumpsEpoch: true) == .new) }
+        for _ in 0..<2 { expectEqual(leader.append(data(-1, epoch: 3), bumpsEpoch: true), .new) }
         #expect(leader.isOpen(epoch: 3))
         leader.commit()
-        #expect(leader.table.transactions.open.map(\.firstOffset) == [.zero])
+        expectEqual(leader.table.transactions.open.map(\.firstOffset), [.zero])
     }
 
     @Test func `what was staged is gone with the leadership`() {
@@ -170,7 +172,7 @@ import Testing
         table.commit(LogFixture.batch(producerID: 8, epoch: 0, sequence: 0), now: 2)
         #expect(table.producers[7] != nil && table.producers[8] == nil)
         table.expire(before: 100)
-        #expect(Array(table.producers.keys) == [7])
+        expectEqual(Array(table.producers.keys), [7])
     }
 
     @Test func `no transaction begins beyond the limit of open ones`() {
@@ -184,10 +186,10 @@ import Testing
             Issue.record("one more was accepted")
             return
         }
-        #expect(leader.append(data(1, by: 7)) == .new)
+        expectEqual(leader.append(data(1, by: 7)), .new)
         leader.append(marker())
         leader.commit()
-        #expect(leader.append(data(0, by: limit)) == .new)
+        expectEqual(leader.append(data(0, by: limit)), .new)
     }
 
     @Test func `no transaction begins that could not be aborted within the limit`() throws {
@@ -207,12 +209,12 @@ import Testing
             compactedBefore: .zero,
             logEnd: Offset(.max)
         )
-        #expect(leader.append(data(0)) == .new)
+        expectEqual(leader.append(data(0)), .new)
         guard case .overLimit = leader.append(data(0, by: 8)) else {
             Issue.record("one more was accepted")
             return
         }
         leader.table.transactions.aborted.remove(before: Offset(2))
-        #expect(leader.append(data(0, by: 8)) == .new)
+        expectEqual(leader.append(data(0, by: 8)), .new)
     }
 }

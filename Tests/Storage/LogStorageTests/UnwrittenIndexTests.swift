@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -32,9 +33,9 @@ import Testing
     private func check(_ fixture: LogFixture) throws {
         for offset in (0..<fixture.log.logEndOffset.rawValue).reversed() {
             let bytes = try fixture.read(from: offset, maxBytes: 1)?.bytes
-            #expect(bytes == fixture.bytes(from: offset, to: offset + 1))
+            expectEqual(bytes, fixture.bytes(from: offset, to: offset + 1))
             let found = try fixture.log.lookUp(timestamp: 1_000 * offset).perform()
-            #expect(found?.offset == Offset(offset))
+            expectEqual(found?.offset, Offset(offset))
         }
         for segment in fixture.log.segments {
             let step = try SegmentScrub(segment, epochs: fixture.log.epochs, from: .zero).step()
@@ -46,8 +47,8 @@ import Testing
         let fixture = try makeFixture()
         let index = SegmentIndex(segment: fixture.log.segments[0])
         for offset in Int64(1)..<30 {
-            #expect(try index.location(before: Offset(offset))?.baseOffset == Offset(offset))
-            #expect(try index.entry(before: 1_000 * offset)?.offset == Offset(offset - 1))
+            try expectEqual(index.location(before: Offset(offset))?.baseOffset, Offset(offset))
+            try expectEqual(index.entry(before: 1_000 * offset)?.offset, Offset(offset - 1))
         }
         try check(fixture)
     }
@@ -57,12 +58,12 @@ import Testing
     {
         let fixture = try makeFixture()
         try fixture.reopen()
-        #expect(fixture.log.segments[0].indexEntries == 10)
+        expectEqual(fixture.log.segments[0].indexEntries, 10)
         try check(fixture)
         try flush(5, to: fixture)
-        #expect(try writtenEntries(fixture) == 15)
+        try expectEqual(writtenEntries(fixture), 15)
         try flush(5, to: fixture)
-        #expect(try writtenEntries(fixture) == 15)
+        try expectEqual(writtenEntries(fixture), 15)
         try check(fixture)
     }
 
@@ -71,7 +72,7 @@ import Testing
     {
         let fixture = try makeFixture()
         try flush(count, to: fixture, valueBytes: valueBytes)
-        #expect(try writtenEntries(fixture) == 30 + count)
+        try expectEqual(writtenEntries(fixture), 30 + count)
     }
 
     @Test(arguments: [false, true])
@@ -81,7 +82,8 @@ import Testing
         try flush(isStop ? 0 : 1, to: fixture)
         try fixture.reopen()
         let segment = fixture.log.segments[0]
-        #expect(segment.indexEntries == 30 && segment.timeIndexEntries == 30)
+        expectEqual(segment.indexEntries, 30)
+        expectEqual(segment.timeIndexEntries, 30)
         try check(fixture)
     }
 
@@ -92,7 +94,7 @@ import Testing
         let before = try snapshot.read(at: 0, count: Int(snapshot.byteCount))
         fixture.log.completeIndexes()
         try flush(0, to: fixture)
-        #expect(try writtenEntries(fixture) == 30)
-        #expect(try snapshot.read(at: 0, count: Int(snapshot.byteCount)) == before)
+        try expectEqual(writtenEntries(fixture), 30)
+        try expectEqual(snapshot.read(at: 0, count: Int(snapshot.byteCount)), before)
     }
 }

@@ -2,6 +2,7 @@ import Bytes
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -35,13 +36,13 @@ import Testing
             replica.propose(2_000)
             try replica.writeDirectly()
         }
-        #expect(calls == [.write, .sync])
-        #expect((replica.disk.contents(replica.file(0)).count == 8_192) == (mode == .unbuffered))
+        expectEqual(calls, [.write, .sync])
+        expectEqual((replica.disk.contents(replica.file(0)).count == 8_192), (mode == .unbuffered))
         // The descriptor that is kept does not hide the loss of its file.
         replica.disk.lose(replica.file(0))
         replica.propose(2_000)
         try replica.writeDirectly()
-        #expect(replica.entries[3].location?.path(in: replica.log.home) == replica.file(3))
+        expectEqual(replica.entries[3].location?.path(in: replica.log.home), replica.file(3))
     }
 
     private func beginAdoption(_ replica: DirectlyWrittenLog) -> FlushWork? {
@@ -59,16 +60,16 @@ import Testing
 
     @Test func `only a flush that adopts all its batches overlaps with direct writes`() throws {
         let replica = try committed()
-        let adoption = try #require(beginAdoption(replica))
+        let adoption = try unwrap(beginAdoption(replica))
         replica.propose(2_000, 2_000)
         #expect(try replica.writeDirectly() != nil)
         try replica.log.finishFlush(adoption.perform())
         replica.propose(20)
         replica.writeInline()
         replica.commit()
-        let flush = try #require(beginAdoption(replica))
+        let flush = try unwrap(beginAdoption(replica))
         replica.propose(2_000)
-        #expect(try replica.writeDirectly() == nil)
+        try expectNil(replica.writeDirectly())
         try replica.log.finishFlush(flush.perform())
         try replica.checkIndexes()
         try replica.restart()
@@ -78,7 +79,7 @@ import Testing
     @Test(arguments: 1...4 as ClosedRange<UInt64>)
     func `an adoption does not make up for a failed sync beside it`(seed: UInt64) throws {
         let replica = try committed(seed: seed)
-        let adoption = try #require(beginAdoption(replica))
+        let adoption = try unwrap(beginAdoption(replica))
         replica.propose(2_000)
         replica.disk.failure = { operation, _ in operation == .sync ? .inputOutput : nil }
         #expect(throws: DirectWriteError.self) { try replica.writeDirectly() }
@@ -86,8 +87,8 @@ import Testing
         try replica.log.finishFlush(adoption.perform())
         replica.commit()
         replica.propose(2_000)
-        #expect(try replica.writeDirectly() == nil)
-        #expect(try replica.flush() == replica.batches[2].bytes.count)
+        try expectNil(replica.writeDirectly())
+        try expectEqual(replica.flush(), replica.batches[2].bytes.count)
         try replica.restart()
         try replica.checkAll()
     }
@@ -95,7 +96,7 @@ import Testing
     @Test func `an adoption leaves a lost file to a flush that runs alone`() throws {
         let replica = try committed()
         replica.disk.lose(replica.file(0))
-        let adoption = try #require(beginAdoption(replica))
+        let adoption = try unwrap(beginAdoption(replica))
         #expect(throws: FileError.self) { try replica.log.finishFlush(adoption.perform()) }
         #expect(replica.logFiles.isEmpty && !replica.log.canFlushBesideWrites)
         try replica.flush()
@@ -113,8 +114,8 @@ import Testing
             }
             return count
         }
-        #expect(bufferedWrites(inCycleAt: 700) == 124)
-        #expect(bufferedWrites(inCycleAt: 1_500) == 4)
+        expectEqual(bufferedWrites(inCycleAt: 700), 124)
+        expectEqual(bufferedWrites(inCycleAt: 1_500), 4)
         chooser.record(.reuse, bytes: 1_000, nanoseconds: 600)
         #expect(chooser.reusesFiles)
         chooser.record(.reuse, bytes: 1_000, nanoseconds: 5_000)

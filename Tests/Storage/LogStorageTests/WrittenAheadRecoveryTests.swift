@@ -2,7 +2,7 @@ import Bytes
 import KafkaProtocol
 import Platform
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -109,11 +109,11 @@ import Testing
         replica.propose(2_500)
         try replica.writeDirectly()
         try replica.restart()
-        #expect(replica.logFiles == [replica.file(2)])
+        expectEqual(replica.logFiles, [replica.file(2)])
         replica.commit(through: 2)
         #expect(try replica.flush() > 0)
         replica.commit()
-        #expect(try replica.flush() == 0)
+        try expectEqual(replica.flush(), 0)
         try replica.checkAll()
         try replica.checkIndexes()
     }
@@ -140,12 +140,12 @@ import Testing
             try replica.flush()
         }
         replica.propose(100)
-        _ = try #require(replica.beginDirectWrite()).perform()
+        _ = try unwrap(replica.beginDirectWrite()).perform()
         let before = replica.disk.contents(replica.file(0))
-        #expect(try replica.reopen(cutsRest: cutsRest).damage == nil)
+        try expectNil(replica.reopen(cutsRest: cutsRest).damage)
         replica.disk.powerOn()
         let after = replica.disk.contents(replica.file(0))
-        #expect(after == (cutsRest ? replica.batches[0].bytes.array : before))
+        expectEqual(after, (cutsRest ? replica.batches[0].bytes.array : before))
     }
 
     @Test func `a start leaves padding alone`() throws {
@@ -153,8 +153,8 @@ import Testing
         replica.propose(2_000)
         try replica.writeDirectly()
         let syncs = replica.disk.syncs
-        #expect(try replica.reopen().intactCount == 1)
-        #expect(replica.disk.syncs == syncs)
+        try expectEqual(replica.reopen().intactCount, 1)
+        expectEqual(replica.disk.syncs, syncs)
     }
 
     // MARK: Damage
@@ -173,7 +173,7 @@ import Testing
         let before = replica.disk.paths.sorted().map(replica.disk.contents)
         let found = try replica.reopen()
         #expect(found.intactCount == 1 && found.damage != nil && !found.isReadError)
-        #expect(replica.disk.paths.sorted().map(replica.disk.contents) == before)
+        expectEqual(replica.disk.paths.sorted().map(replica.disk.contents), before)
         replica.log.finishScan(found)
         #expect(replica.log.leftovers.isEmpty)
         replica.elect(keeping: 2)
@@ -185,17 +185,17 @@ import Testing
         replica.propose(2_000, 2_000, 2_000)
         try replica.writeDirectly()
         replica.disk.failure = { operation, _ in operation == .read ? .inputOutput : nil }
-        let location = try #require(replica.entries[0].location)
+        let location = try unwrap(replica.entries[0].location)
         let damage = #expect(throws: SegmentDamage.self) {
             try location.read(in: replica.log.home, epoch: LeaderEpoch(1))
         }
-        #expect(damage?.isReadError == true)
+        expectEqual(damage?.isReadError, true)
         replica.disk.failure = { operation, path in
             operation == .read && path.hasSuffix(".log") ? .inputOutput : nil
         }
         #expect(try replica.reopen().isReadError)
         replica.disk.failure = nil
-        #expect(try replica.reopen().intactCount == 3)
+        try expectEqual(replica.reopen().intactCount, 3)
         replica.disk.lose(replica.file(1))
         let found = try replica.reopen()
         #expect(found.intactCount == 1 && !found.isReadError)
@@ -208,7 +208,7 @@ import Testing
         let replica = try DirectlyWrittenLog()
         replica.propose(2_000)
         try replica.writeDirectly()
-        let old = try #require(replica.entries[0].location)
+        let old = try unwrap(replica.entries[0].location)
         replica.elect(keeping: 0)
         replica.propose(2_000)
         try replica.writeDirectly()
@@ -221,7 +221,7 @@ import Testing
         let replica = try DirectlyWrittenLog()
         replica.propose(2_000, 2_000)
         try replica.writeDirectly()
-        let good = try #require(replica.entries[1].location).encoded().array
+        let good = try unwrap(replica.entries[1].location).encoded().array
         var changed = good.indices.map { Array(good[..<$0]) } + [good + [0]]
         for place in good.indices {
             for mask in [0x01, 0x7f, 0xff] as [UInt8] {

@@ -4,6 +4,7 @@ import LogStorage
 import ObjectStorage
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @Suite struct BucketTests {
@@ -27,7 +28,7 @@ import Testing
         let world = StoreWorld()
         let first = world.bucket()
         try world.run { try await first.write(body, to: "kept") }
-        #expect(refusal(world, world.bucket()) == .notOwner)
+        expectEqual(refusal(world, world.bucket()), .notOwner)
         let peer = world.bucket(claim: first.claim)
         try world.run { try await peer.write(body, to: "more") }
         #expect(peer.makeName() != first.makeName())
@@ -40,11 +41,12 @@ import Testing
         try world.run { try await restored.write(body, to: "new") }
         try world.run { try await old.write(body, to: "more") }
         try world.run { try await restored.ownership.takeOver() }
-        #expect(refusal(world, old) == .notOwner)
+        expectEqual(refusal(world, old), .notOwner)
         let (peer, new) = (world.bucket(claim: old.claim?.written), world.bucket())
-        #expect(refusal(world, peer) == .notOwner && refusal(world, new) == .notOwner)
-        #expect(peer.failure?.detail.hasSuffix("stop this cluster") == true)
-        #expect(new.failure?.detail.hasSuffix("`chronik-server restore`") == true)
+        expectEqual(refusal(world, peer), .notOwner)
+        expectEqual(refusal(world, new), .notOwner)
+        expectEqual(peer.failure?.detail.hasSuffix("stop this cluster"), true)
+        expectEqual(new.failure?.detail.hasSuffix("`chronik-server restore`"), true)
     }
 
     @Test(arguments: 1...40 as ClosedRange<UInt64>)
@@ -69,7 +71,7 @@ import Testing
             for race in races where await race.value { owners += 1 }
             return owners
         }
-        #expect(owners == 1)
+        expectEqual(owners, 1)
     }
 
     @Test func aFailureLastsUntilThatKindOfRequestSucceeds() throws {
@@ -79,9 +81,9 @@ import Testing
         world.store.condition = .full
         _ = try? world.run { try await bucket.write(body, to: "more") }
         _ = try world.run { try await bucket.reader.get("kept", .whole(limit: 100)) }
-        #expect(bucket.failure?.reason == .noSpace)
+        expectEqual(bucket.failure?.reason, .noSpace)
         world.store.condition = .healthy
         try world.run { try await bucket.write(body, to: "more") }
-        #expect(bucket.failure == nil)
+        expectNil(bucket.failure)
     }
 }

@@ -5,6 +5,7 @@ import LogStorage
 import ObjectStorage
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @Suite struct `Recovery points in the bucket` {
@@ -110,8 +111,8 @@ import Testing
 
     @Test func `the newest are kept with their parts, and nothing else`() throws {
         for _ in 0..<11 { try Round(world, bucket).finish() }
-        #expect(try points() == ["1-10", "1-11"])
-        #expect(world.store.objects.keys.count { $0.hasPrefix("data/") } == 4)
+        try expectEqual(points(), ["1-10", "1-11"])
+        expectEqual(world.store.objects.keys.count { $0.hasPrefix("data/") }, 4)
     }
 
     @Test func `objects stay if they are live, new, foreign or of a later cluster`() throws {
@@ -122,8 +123,9 @@ import Testing
         let round = try Round(world, bucket)
         let new = addObjects(1)
         let report = try round.finish(live: [old[0]])
-        #expect(existing(old + new) == [old[0]] + new)
-        #expect(report.deletedObjects == 1 && report.deletedBytes == 7)
+        expectEqual(existing(old + new), [old[0]] + new)
+        expectEqual(report.deletedObjects, 1)
+        expectEqual(report.deletedBytes, 7)
         #expect(foreign.allSatisfy { world.store.objects[$0] != nil })
     }
 
@@ -135,9 +137,9 @@ import Testing
         world.store.condition = .flaky(percent: 2)
         let report = try round.collect(after: published)
         #expect(!report.failures.isEmpty && report.failures.count == existing(names).count)
-        #expect(report.deletedObjects == 1_001 - report.failures.count)
+        expectEqual(report.deletedObjects, 1_001 - report.failures.count)
         world.store.condition = .healthy
-        #expect(try Round(world, bucket).finish().deletedObjects == report.failures.count)
+        try expectEqual(Round(world, bucket).finish().deletedObjects, report.failures.count)
         #expect(existing(names).isEmpty)
     }
 
@@ -145,7 +147,7 @@ import Testing
         let names = addObjects(Collector.maxPages + 50)
         world.store.pageKeys = 1
         let first = try Round(world, bucket)
-        #expect(try first.finish().deletedObjects == Collector.maxPages)
+        try expectEqual(first.finish().deletedObjects, Collector.maxPages)
         let second = try Round(world, bucket, after: first.collector.nextToken)
         #expect(try second.finish().missing.isEmpty)
         #expect(existing(names).isEmpty && second.collector.nextToken == nil)
@@ -156,7 +158,7 @@ import Testing
         let late = try deposed.writeParts()
         try Round(world, bucket).finish()
         #expect(!isWhole(late))
-        #expect(reason { try deposed.publish(late) } == .alreadyExists)
+        expectEqual(reason { try deposed.publish(late) }, .alreadyExists)
     }
 
     @Test func `a late root that wins is whole, and the loser collects nothing`() throws {
@@ -164,7 +166,7 @@ import Testing
         let late = try deposed.writeParts()
         let successor = try Round(world, bucket)
         _ = try deposed.publish(late)
-        #expect(reason { try successor.finish() } == .alreadyExists)
+        expectEqual(reason { try successor.finish() }, .alreadyExists)
         try Round(world, bucket).finish()
         #expect(isWhole(late))
     }
@@ -173,9 +175,9 @@ import Testing
         let deposed = try Round(world, bucket)
         let late = try deposed.writeParts()
         for _ in 0..<3 { try Round(world, bucket).finish() }
-        #expect(reason { try deposed.publish(late) } == .alreadyExists)
+        expectEqual(reason { try deposed.publish(late) }, .alreadyExists)
         #expect(try Round(world, bucket, kept: 10).finish().missing.isEmpty)
-        #expect(try points() == ["1-2", "1-3", "1-4"])
+        try expectEqual(points(), ["1-2", "1-3", "1-4"])
     }
 
     @Test func `a slow collector spares the points that follow its own`() throws {
@@ -184,7 +186,7 @@ import Testing
         let next = try Round(world, bucket)
         let point = try next.writeParts()
         _ = try next.publish(point)
-        #expect(try slow.collect(after: published).deletedObjects == 0)
+        try expectEqual(slow.collect(after: published).deletedObjects, 0)
         #expect(try isWhole(point) && points() == ["1-1", "1-2"])
     }
 
@@ -198,7 +200,7 @@ import Testing
         world.store.objects[key] = ByteSlice([UInt8](repeating: 1, count: 200))
         let garbage = addObjects(1)
         let error = #expect(throws: ObjectStoreError.self) { try Round(world, bucket).finish() }
-        #expect(error?.location.hasSuffix(key) == true)
+        expectEqual(error?.location.hasSuffix(key), true)
         #expect(try existing(garbage) == garbage && points() == ["1-1", "1-2", "1-3"])
         try Round(world, bucket).finish()
         #expect(try existing(garbage).isEmpty && points() == ["1-3", "1-4"])
@@ -214,8 +216,8 @@ import Testing
         let published = try old.publish(old.writeParts())
         let successor = try Round(world, world.bucket(incarnation: 2))
         try world.run { [new = successor.bucket] in try await new.ownership.takeOver() }
-        #expect(reason { try old.collect(after: published) } == .notOwner)
-        #expect(existing(garbage) == garbage)
+        expectEqual(reason { try old.collect(after: published) }, .notOwner)
+        expectEqual(existing(garbage), garbage)
         try successor.finish()
         #expect(try points() == ["1-2", "2-1"] && isWhole(published.point))
     }
@@ -227,18 +229,18 @@ import Testing
         let restored = world.bucket(incarnation: 2)
         for _ in 0..<3 { try Round(world, restored, kept: 1).finish(live: [shared[0]]) }
         #expect(try points() == ["1-1", "2-3"] && existing(shared) == shared)
-        #expect(try pointToRestore() == "2-3")
+        try expectEqual(pointToRestore(), "2-3")
         // The predecessor has no generation, so it may be of the release that these would stop.
         #expect(world.store.objects["points/2-3"] == nil && world.store.objects["owners/2"] == nil)
 
         try Round(world, bucket, kept: 1).finish()
         #expect(try points() == ["1-2", "2-3"] && existing(shared) == [shared[0]])
-        #expect(try pointToRestore() == "1-2")
+        try expectEqual(pointToRestore(), "1-2")
 
         let third = world.bucket(incarnation: 3)
         try world.run { try await third.ownership.takeOver() }
         #expect(world.store.objects["owners/2"] != nil)
-        #expect(reason { try Round(world, restored) } == .notOwner)
+        expectEqual(reason { try Round(world, restored) }, .notOwner)
         try Round(world, third, kept: 1).finish()
         #expect(try points() == ["3-1"] && existing(shared).isEmpty)
     }
@@ -254,9 +256,9 @@ import Testing
         let real = RecoveryPointID(incarnation: 1, number: ownerWentOn ? 2 : 1)
         let restored = world.bucket(incarnation: 3)
         try world.run { try await restored.ownership.takeOver() }
-        if ownerWentOn { #expect(try pointToRestore() == "1-2") }
+        if ownerWentOn { try expectEqual(pointToRestore(), "1-2") }
         try Round(world, restored, origin: real).finish()
-        #expect(try points() == [real.description, "3-1"])
+        try expectEqual(points(), [real.description, "3-1"])
     }
 
     private func pointToRestore() throws -> String? {
@@ -282,7 +284,7 @@ import Testing
         try world.pass(seconds: 86_400)
         try Round(world, restarted, kept: 1).finish()
         #expect(existing(unknown).isEmpty)
-        #expect(world.store.objects.keys.count { $0.hasPrefix("owners/1.") } == 2)
+        expectEqual(world.store.objects.keys.count { $0.hasPrefix("owners/1.") }, 2)
     }
 
     @Test func `many groups are divided into bounded parts`() throws {
@@ -292,13 +294,13 @@ import Testing
         let read = try point.parts.flatMap { part in
             try world.run { [world] in try await part.read(from: world.store).groups }
         }
-        #expect(read == groups)
+        expectEqual(read, groups)
     }
 
     @Test func `every changed or missing byte of a root is an error`() throws {
         let point = try Round(world, bucket).writeParts()
         let bytes = point.encoded().bytes
-        #expect(try RecoveryPoint(decoding: bytes) == point)
+        try expectEqual(RecoveryPoint(decoding: bytes), point)
         for place in 0..<bytes.count {
             var changed = bytes.withUnsafeBytes { Array($0) }
             changed[place] ^= 0x10

@@ -3,6 +3,7 @@ import LogStorage
 import ObjectStorage
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 /// Fetches that wait and fetches that do not, on a cache that is too small for both.
@@ -25,7 +26,7 @@ import Testing
             for extent in sample.extents[10...] { _ = sample.read(extent.offsets, stream: 2) }
             return await sample.consume(.zero..<Offset(40), maxBytes: 1 << 20)
         }
-        #expect(read.batches == Array(sample.batches[..<40]))
+        expectEqual(read.batches, Array(sample.batches[..<40]))
         // Those that started at once, and at most one more per awaited download.
         #expect(sample.store.requests.gets <= 7 + 2 * 10, "\(sample.store.requests)")
         #expect(sample.mostCachedBytes <= cacheBytes + 2 * (sample.blockBytes + 1_024))
@@ -41,7 +42,7 @@ import Testing
             }
             for extent in sample.extents[6...] { _ = sample.read(extent.offsets, waits: true) }
             await sample.world.platform.loops[0].sleep(nanoseconds: .milliseconds(1))
-            #expect(sample.store.requests.gets == 11)
+            expectEqual(sample.store.requests.gets, 11)
             #expect(sample.reader.cachedBytes <= 32 << 10)
             guard case .records = sample.read(polled[0].offsets) else {
                 Issue.record("the oldest download was evicted")
@@ -75,7 +76,7 @@ import Testing
                         next = found.end
                     }
                 }
-                #expect(next == Offset(12))
+                expectEqual(next, Offset(12))
             }
         }
         #expect(sample.mostCachedBytes <= cacheBytes + 2 * (sample.blockBytes + 1_024))

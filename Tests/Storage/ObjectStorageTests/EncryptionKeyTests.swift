@@ -1,4 +1,5 @@
 import Cryptography
+import TestSupport
 import Testing
 
 @testable import ObjectStorage
@@ -12,19 +13,19 @@ import Testing
     @Test func `the output is AES-256-GCM under the derived key and nonce`() {
         let hex = key.encrypt(plaintext, context: context)
             .map { String(String(0x100 + Int($0), radix: 16).dropFirst()) }.joined()
-        #expect(hex == "0af2e2890aef5bfc7122a724a3806a2ba3cef3f8f2d1dc750cf487e55294bb626d")
+        expectEqual(hex, "0af2e2890aef5bfc7122a724a3806a2ba3cef3f8f2d1dc750cf487e55294bb626d")
     }
 
     @Test func `another key, another context and any altered byte fail`() {
         let encrypted = key.encrypt(plaintext, context: context)
-        #expect(key.decrypt(encrypted, context: context) == plaintext)
-        #expect(EncryptionKey(Array(1...32)).decrypt(encrypted, context: context) == nil)
-        #expect(key.decrypt(encrypted, context: plaintext) == nil)
+        expectEqual(key.decrypt(encrypted, context: context), plaintext)
+        expectNil(EncryptionKey(Array(1...32)).decrypt(encrypted, context: context))
+        expectNil(key.decrypt(encrypted, context: plaintext))
         for place in encrypted.indices {
             var flipped = encrypted
             flipped[place] ^= 1
-            #expect(key.decrypt(flipped, context: context) == nil)
-            #expect(key.decrypt(Array(encrypted[..<place]), context: context) == nil)
+            expectNil(key.decrypt(flipped, context: context))
+            expectNil(key.decrypt(Array(encrypted[..<place]), context: context))
         }
     }
 
@@ -32,6 +33,6 @@ import Testing
         let inputs = [(plaintext, context), (plaintext, plaintext), (context, context)]
         let nonces = inputs.map { key.encrypt($0, context: $1).prefix(12) }
         let distinct: Int = Set(nonces).count
-        #expect(distinct == 3)
+        expectEqual(distinct, 3)
     }
 }

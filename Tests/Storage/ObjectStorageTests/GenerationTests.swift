@@ -4,6 +4,7 @@ import LogStorage
 import ObjectStorage
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 /// A cluster's metadata, which can be copied and can stop committing.
@@ -63,34 +64,40 @@ final class MemoryGenerationLog: GenerationLog, @unchecked Sendable {
 
     @Test func `an old copy changes nothing until it takes over, which fences the original`() {
         let copy = restart(from: log.copy())
-        #expect(raise(original) == nil)
+        expectNil(raise(original))
         let before = world.store.objects
-        #expect(raise(copy) == .notOwner && upload(copy) == .notOwner)
+        expectEqual(raise(copy), .notOwner)
+        expectEqual(upload(copy), .notOwner)
         #expect(world.store.objects == before && !copy.ownership.isConfirmed)
-        #expect(failure { try await copy.ownership.takeOver() } == nil)
-        #expect(upload(original) == .notOwner && upload(copy) == nil && copy.failure == nil)
+        expectNil(failure { try await copy.ownership.takeOver() })
+        expectEqual(upload(original), .notOwner)
+        expectNil(upload(copy))
+        expectNil(copy.failure)
     }
 
     @Test func `a fresh copy loses to the original that runs, however often it restarts`() {
         let copied = log.copy()
         let copies = (0..<3).map { _ in restart(from: copied) }
         for copy in copies {
-            #expect(raise(copy) == nil && copy.ownership.deletionScope == .nothing)
+            expectNil(raise(copy))
+            expectEqual(copy.ownership.deletionScope, .nothing)
         }
-        #expect(upload(original) == nil)
-        #expect(raise(restart(from: log)) == nil)
+        expectNil(upload(original))
+        expectNil(raise(restart(from: log)))
         for copy in copies { #expect(upload(copy) == .notOwner && raise(copy) == .notOwner) }
-        #expect(raise(original) == nil)
+        expectNil(raise(original))
     }
 
     @Test func `a process that slept through a copy's probation does not take the prefix back`()
         throws
     {
         let copy = restart(from: log.copy())
-        #expect(raise(copy) == nil)
+        expectNil(raise(copy))
         try world.pass(seconds: 31)
-        #expect(raise(copy) == nil && copy.ownership.deletionScope == .accountedFor)
-        #expect(upload(original) == .notOwner && upload(copy) == nil)
+        expectNil(raise(copy))
+        expectEqual(copy.ownership.deletionScope, .accountedFor)
+        expectEqual(upload(original), .notOwner)
+        expectNil(upload(copy))
     }
 
     @Test(arguments: [true, false])
@@ -100,8 +107,10 @@ final class MemoryGenerationLog: GenerationLog, @unchecked Sendable {
         #expect(raise(original) != nil && log.applied?.intended != nil)
         (log.commitsLeft, world.store.condition) = (.max, .healthy)
         let restarted = restart(from: log)
-        #expect(upload(restarted) == nil && raise(restarted) == nil)
-        #expect(log.applied?.written?.number == 3 && log.applied?.intended == nil)
+        expectNil(upload(restarted))
+        expectNil(raise(restarted))
+        expectEqual(log.applied?.written?.number, 3)
+        expectNil(log.applied?.intended)
     }
 
     @Test func `nodes that raise at once never take each other for copies`() throws {
@@ -125,15 +134,15 @@ final class MemoryGenerationLog: GenerationLog, @unchecked Sendable {
         throws
     {
         let old = world.store.objects
-        #expect(raise(original) == nil)
+        expectNil(raise(original))
         let current = world.store.objects
         for objects in [[:], ["owners/1": ByteSlice("another\n")], old] {
             world.store.objects = objects
             #expect(upload(original) == .notOwner && !original.ownership.isConfirmed)
             if objects != old {
-                #expect(failure { try await original.ownership.takeOver() } == .notOwner)
+                expectEqual(failure { try await original.ownership.takeOver() }, .notOwner)
             }
-            #expect(world.store.objects == objects)
+            expectEqual(world.store.objects, objects)
         }
         world.store.objects = current
         #expect(upload(original) == nil && original.ownership.isConfirmed)
@@ -145,22 +154,23 @@ final class MemoryGenerationLog: GenerationLog, @unchecked Sendable {
         world.store.onChange = { [store = world.store] key, _ in
             store.objects = isMountedAgain ? volume : store.objects.filter { $0.key == key }
         }
-        #expect(upload(original) == (isMountedAgain ? .unavailable : .notOwner))
+        expectEqual(upload(original), (isMountedAgain ? .unavailable : .notOwner))
         #expect(original.failure != nil)
     }
 
     @Test func `another cluster's prefix is not taken for the own by a stray generation`() {
         world.store.objects["owners/1"] = ByteSlice("another\n")
         #expect(upload(original) == .notOwner && !original.ownership.isConfirmed)
-        #expect(raise(original) == .notOwner)
+        expectEqual(raise(original), .notOwner)
     }
 
     @Test func `a copy of the prefix from before its generations gets no object`() {
         world.store.objects = world.store.objects.filter { $0.key == "owners/1" }
         world.store.objects[RecoveryPointID(incarnation: 1, number: 1).key] = ByteSlice("root")
-        #expect(upload(restart(from: log)) == .notOwner && world.store.objects.count == 2)
-        #expect(failure { try await original.ownership.takeOver() } == nil)
-        #expect(upload(original) == nil)
+        expectEqual(upload(restart(from: log)), .notOwner)
+        expectEqual(world.store.objects.count, 2)
+        expectNil(failure { try await original.ownership.takeOver() })
+        expectNil(upload(original))
     }
 
     @Test func `a rehearsal never takes over from a cluster that went on after it`() throws {
@@ -192,6 +202,6 @@ final class MemoryGenerationLog: GenerationLog, @unchecked Sendable {
             }
             return found
         }
-        #expect(found == [false, false, false, false, true])
+        expectEqual(found, [false, false, false, false, true])
     }
 }

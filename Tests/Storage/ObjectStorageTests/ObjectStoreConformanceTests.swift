@@ -3,6 +3,7 @@ import Glibc
 import ObjectStorage
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 extension ObjectStore {
@@ -59,7 +60,7 @@ private func directoryStore(_ path: String, on platform: any HostPlatform) -> Di
             return try world.run { try await body(one, other, world.platform.loops[0]) }
         }
         var template = Array("/tmp/chronik-objects-XXXXXX".utf8CString)
-        let path = try #require(
+        let path = try unwrap(
             template.withUnsafeMutableBufferPointer { buffer in
                 buffer.baseAddress.flatMap { mkdtemp($0) }.map { String(cString: $0) }
             }
@@ -75,12 +76,12 @@ private func directoryStore(_ path: String, on platform: any HostPlatform) -> Di
             try await store.put("a/b/c", "old")
             try await store.put("a/b/c", "0123456789")
             try await store.put("empty", "")
-            #expect(try await other.get("a/b/c", .whole(limit: 10)) == ByteSlice("0123456789"))
-            #expect(try await other.get("a/b/c", .range(7..<10)) == ByteSlice("789"))
+            try await expectEqual(other.get("a/b/c", .whole(limit: 10)), ByteSlice("0123456789"))
+            try await expectEqual(other.get("a/b/c", .range(7..<10)), ByteSlice("789"))
             #expect(try await other.get("empty", .whole(limit: 0)).isEmpty)
-            #expect(await reason { try await store.get("a/b/c", .whole(limit: 9)) } == .damaged)
-            #expect(await reason { try await store.get("a/b/c", .range(7..<11)) } == .damaged)
-            #expect(await reason { try await store.get("a/x/y", .range(0..<1)) } == .notFound)
+            await expectEqual(reason { try await store.get("a/b/c", .whole(limit: 9)) }, .damaged)
+            await expectEqual(reason { try await store.get("a/b/c", .range(7..<11)) }, .damaged)
+            await expectEqual(reason { try await store.get("a/x/y", .range(0..<1)) }, .notFound)
         }
     }
 
@@ -88,9 +89,9 @@ private func directoryStore(_ path: String, on platform: any HostPlatform) -> Di
     @Test(arguments: Kind.allCases)
     func `refuses a body that differs from its checksum`(kind: Kind) async throws {
         try await with(kind) { store, _, _ in
-            #expect(
-                await reason { try await store.put("a", ByteSlice("x"), checksum: 1, .always) }
-                    == .unavailable
+            await expectEqual(
+                reason { try await store.put("a", ByteSlice("x"), checksum: 1, .always) },
+                .unavailable
             )
             let stored = try await store.keys("")
             #expect(stored.isEmpty)
@@ -109,9 +110,9 @@ private func directoryStore(_ path: String, on platform: any HostPlatform) -> Di
             }
             var reasons: [ObjectStoreError.Reason?] = []
             for task in tasks { reasons.append(await task.value) }
-            #expect(reasons.count { $0 == .alreadyExists } == 7)
-            let winner = try #require(reasons.firstIndex(of: nil))
-            #expect(try await one.get("owners/1", .whole(limit: 1)) == ByteSlice("\(winner)"))
+            expectEqual(reasons.count { $0 == .alreadyExists }, 7)
+            let winner = try unwrap(reasons.firstIndex(of: nil))
+            try await expectEqual(one.get("owners/1", .whole(limit: 1)), ByteSlice("\(winner)"))
         }
     }
 
@@ -121,20 +122,22 @@ private func directoryStore(_ path: String, on platform: any HostPlatform) -> Di
             for key in ["data/1/a", "data/10/a", "data/2/b", "database", "points/1"] {
                 try await store.put(key, key)
             }
-            #expect(try await store.keys("data/") == ["data/1/a", "data/10/a", "data/2/b"])
-            #expect(try await store.keys("data/1") == ["data/1/a", "data/10/a"])
-            #expect(try await store.keys("none/") == [])
-            #expect(
-                try await store.list(prefix: "p", after: nil).entries == [
+            try await expectEqual(store.keys("data/"), ["data/1/a", "data/10/a", "data/2/b"])
+            try await expectEqual(store.keys("data/1"), ["data/1/a", "data/10/a"])
+            try await expectEqual(store.keys("none/"), [])
+            try await expectEqual(
+                store.list(prefix: "p", after: nil).entries,
+                [
                     .init(key: "points/1", size: 8)
                 ]
             )
-            #expect(
-                try await store.delete([
+            try await expectEqual(
+                store.delete([
                     "data/1/a", "data/2/b", "never/was", "database/x", "points/1/x",
-                ]) == []
+                ]),
+                []
             )
-            #expect(try await store.keys("") == ["data/10/a", "database", "points/1"])
+            try await expectEqual(store.keys(""), ["data/10/a", "database", "points/1"])
         }
     }
 
@@ -146,12 +149,12 @@ private func directoryStore(_ path: String, on platform: any HostPlatform) -> Di
             // By name "a-b" precedes "a/", but not by the parts of a path.
             let keys = (0...1_000).map { "data/\(["a", "a-b", "a0"][$0 % 3])/\($0)" }
             for key in keys { try await store.put(key, "") }
-            #expect(try await store.keys("data/") == keys.sorted())
+            try await expectEqual(store.keys("data/"), keys.sorted())
             let first = try await store.list(prefix: "data/", after: nil)
-            #expect(try await store.delete(first.entries.map(\.key)) == [])
+            try await expectEqual(store.delete(first.entries.map(\.key)), [])
             let second = try await store.list(prefix: "data/", after: first.nextToken)
-            #expect((first.entries + second.entries).map(\.key).sorted() == keys.sorted())
-            #expect(second.nextToken == nil)
+            expectEqual((first.entries + second.entries).map(\.key).sorted(), keys.sorted())
+            expectNil(second.nextToken)
         }
     }
 }
@@ -200,16 +203,19 @@ private func directoryStore(_ path: String, on platform: any HostPlatform) -> Di
             #expect(acknowledged < 2 || !files.exists("/bucket/data/1/gone"), "\(changes)")
             outcomes.insert(acknowledged)
         }
-        #expect(outcomes == [0, 1, 2])
+        expectEqual(outcomes, [0, 1, 2])
     }
 
     @Test func `a directory that is gone is not an empty store`() throws {
         try files.remove("/bucket")
         try world.run {
-            #expect(await reason { try await store.get("owners/2", .whole(limit: 9)) } == .refused)
-            #expect(await reason { try await store.keys("points/") } == .refused)
-            #expect(await reason { try await store.put("a", "x") } == .refused)
-            #expect(await reason { try await store.delete(["a"]) } == .refused)
+            await expectEqual(
+                reason { try await store.get("owners/2", .whole(limit: 9)) },
+                .refused
+            )
+            await expectEqual(reason { try await store.keys("points/") }, .refused)
+            await expectEqual(reason { try await store.put("a", "x") }, .refused)
+            await expectEqual(reason { try await store.delete(["a"]) }, .refused)
         }
         #expect(!files.exists("/bucket"))
     }
@@ -217,10 +223,10 @@ private func directoryStore(_ path: String, on platform: any HostPlatform) -> Di
     @Test(arguments: ["../a", "a/../../b", "/a", "a//b", "", ".staging/1", "a\0b"])
     func `a key cannot leave the directory`(key: String) throws {
         try world.run {
-            #expect(await reason { try await store.put(key, "x") } == .refused)
-            #expect(await reason { try await store.get(key, .whole(limit: 1)) } == .refused)
+            await expectEqual(reason { try await store.put(key, "x") }, .refused)
+            await expectEqual(reason { try await store.get(key, .whole(limit: 1)) }, .refused)
             let failures = try await store.delete([key])
-            #expect(failures.map(\.reason) == [.refused])
+            expectEqual(failures.map(\.reason), [.refused])
         }
     }
 
@@ -230,14 +236,14 @@ private func directoryStore(_ path: String, on platform: any HostPlatform) -> Di
         for path in ["/bucket/.staging/1-1", recent] { _ = try files.open(path, .replace) }
         files.capacity = 100
         let text = String(repeating: "x", count: 10_000)
-        #expect(try world.run { await reason { try await store.put("a/b", text) } } == .noSpace)
-        #expect(files.paths == [recent])
+        try expectEqual(world.run { await reason { try await store.put("a/b", text) } }, .noSpace)
+        expectEqual(files.paths, [recent])
         try world.run {
             try await store.put("a/b/c", "")
-            #expect(try await store.delete(["a/b/c"]) == [])
+            try await expectEqual(store.delete(["a/b/c"]), [])
         }
-        #expect(try files.list("/bucket") == [".staging", "a"])
-        #expect(try files.list("/bucket/a") == [])
+        try expectEqual(files.list("/bucket"), [".staging", "a"])
+        try expectEqual(files.list("/bucket/a"), [])
     }
 
     @Test func `a file system that hangs gives timeouts, and what had not begun never does`() throws
@@ -247,7 +253,7 @@ private func directoryStore(_ path: String, on platform: any HostPlatform) -> Di
         }
         let keys = try world.run {
             for key in ["a", "b", "c"] {
-                #expect(await reason { try await store.put(key, "") } == .unavailable)
+                await expectEqual(reason { try await store.put(key, "") }, .unavailable)
             }
             let stored = try await store.keys("")
             #expect(stored.isEmpty)
@@ -255,6 +261,6 @@ private func directoryStore(_ path: String, on platform: any HostPlatform) -> Di
             try await store.put("d", "")
             return try await store.keys("")
         }
-        #expect(keys == ["a", "b", "d"])
+        expectEqual(keys, ["a", "b", "d"])
     }
 }

@@ -4,6 +4,7 @@ import LogStorage
 import ObjectStorage
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @Suite struct RemoteReaderTests {
@@ -11,7 +12,8 @@ import Testing
         let sample = RemoteSample()
         sample.append(extents: 40, of: 64)
         let read = try sample.consumeAll()
-        #expect(read.error == nil && read.batches == sample.batches)
+        expectNil(read.error)
+        expectEqual(read.batches, sample.batches)
         // 16 blocks per extent.
         #expect(sample.store.requests.gets <= 40 + 8, "\(sample.store.requests)")
         #expect(sample.mostInFlight >= 4)
@@ -53,7 +55,7 @@ import Testing
         let sample = RemoteSample()
         sample.append(extents: 3, of: 200)
         let read = try sample.world.run { try await sample.fetch(Offset(250)..<sample.end) }
-        #expect(RemoteSample.batches(in: read.records).first == sample.batches[250])
+        expectEqual(RemoteSample.batches(in: read.records).first, sample.batches[250])
         try sample.wait(seconds: 1)
         #expect(sample.store.requests.bytesRead < 12 * sample.blockBytes)
     }
@@ -62,9 +64,9 @@ import Testing
         let sample = RemoteSample()
         sample.append(extents: 10, of: 2)
         let read = try sample.world.run { await sample.consume(.zero..<Offset(6)) }
-        #expect(read.batches == Array(sample.batches[..<6]))
+        expectEqual(read.batches, Array(sample.batches[..<6]))
         try sample.wait(seconds: 1)
-        #expect(sample.store.requests.gets == 3)
+        expectEqual(sample.store.requests.gets, 3)
     }
 
     @Test func `readers of the same block share one request`() throws {
@@ -75,12 +77,12 @@ import Testing
                 for stream: UInt64 in 0..<20 {
                     group.addTask {
                         let read = await sample.consume(.zero..<sample.end, stream: stream)
-                        #expect(read.batches == sample.batches)
+                        expectEqual(read.batches, sample.batches)
                     }
                 }
             }
         }
-        #expect(sample.store.requests.gets == 1)
+        expectEqual(sample.store.requests.gets, 1)
     }
 
     @Test(arguments: [1, 20 << 10, 256 << 10])
@@ -98,7 +100,7 @@ import Testing
                             maxBytes: 1 << 20,
                             stream: UInt64(number)
                         )
-                        #expect(read.batches[...] == sample.batches[(24 * number)...].prefix(24))
+                        expectEqual(read.batches[...], sample.batches[(24 * number)...].prefix(24))
                     }
                 }
             }
@@ -116,7 +118,7 @@ import Testing
             for extent in sample.extents.dropFirst() { _ = sample.read(extent.offsets, stream: 2) }
             return await sample.consume(sample.extents[0].offsets)
         }
-        #expect(read.batches == Array(sample.batches[..<4]))
+        expectEqual(read.batches, Array(sample.batches[..<4]))
     }
 
     @Test func `responses that are not sent keep at most half the cache alive`() throws {
@@ -126,11 +128,11 @@ import Testing
             let offsets = Offset(offset)..<Offset(offset + 1)
             let first = try sample.world.run { try await sample.fetch(offsets) }.records
             let second = try sample.world.run { try await sample.fetch(offsets) }.records
-            #expect(RemoteSample.batches(in: first) == [sample.batches[Int(offset)]])
+            expectEqual(RemoteSample.batches(in: first), [sample.batches[Int(offset)]])
             return (first.contiguous?.start == second.contiguous?.start, first)
         }
         var unsent = try (0..<19).map(isShared)
-        #expect(unsent.filter(\.0).count == 3)
+        expectEqual(unsent.filter(\.0).count, 3)
         unsent = []
         #expect(try isShared(19).0)
     }
@@ -145,7 +147,7 @@ import Testing
                 try await sample.fetch(offsets, maxBytes: 10, minOneBatch: false).records.count,
             ]
         }
-        #expect(counts == [sample.batches[0].bytes.count, 0])
+        expectEqual(counts, [sample.batches[0].bytes.count, 0])
     }
 
     // MARK: Gaps
@@ -161,21 +163,24 @@ import Testing
         ].compactMap { $0 }
         var expected = old
         expected.replaceSubrange(10..<20, with: new)
-        #expect(try sample.consumeAll().batches == expected)
+        try expectEqual(sample.consumeAll().batches, expected)
     }
 
     @Test func `a gap moves a consumer no further than its extent`() throws {
         let sample = RemoteSample()
         let gap = RecordBatch.gap(.zero..<Offset(100), leaderEpoch: LeaderEpoch(1))
-        let cut = try #require(sample.store([gap]).clamped(to: Offset(5)..<Offset(50)))
+        let cut = try unwrap(sample.store([gap]).clamped(to: Offset(5)..<Offset(50)))
         sample.extents = [cut]
         sample.append(extents: 1, of: 2)
         let read = try sample.world.run { await sample.consume(Offset(5)..<sample.end) }
-        #expect(read.batches == sample.batches)
+        expectEqual(read.batches, sample.batches)
         let alone = try sample.world.run { await sample.consume(cut.offsets) }
-        #expect(alone.batches.map { [$0.baseOffset, $0.nextOffset] } == [[Offset(5), Offset(50)]])
+        expectEqual(
+            alone.batches.map { [$0.baseOffset, $0.nextOffset] },
+            [[Offset(5), Offset(50)]]
+        )
         let listed = try sample.world.run { try await sample.reader.batches(of: cut, from: .zero) }
-        #expect(listed == [.gap(cut.offsets, leaderEpoch: LeaderEpoch(1))])
+        expectEqual(listed, [.gap(cut.offsets, leaderEpoch: LeaderEpoch(1))])
     }
 
     // AutoMQ #3339
@@ -184,11 +189,11 @@ import Testing
         let hole = RemoteExtent.gap(.zero..<Offset(5 << 31), at: 0)
         sample.extents = [hole]
         sample.append(extents: 1, of: 2)
-        #expect(try sample.consumeAll().batches == sample.batches)
+        try expectEqual(sample.consumeAll().batches, sample.batches)
         let alone = try sample.world.run { await sample.consume(hole.offsets) }
-        #expect(alone.batches.map(\.nextOffset) == [hole.offsets.upperBound])
+        expectEqual(alone.batches.map(\.nextOffset), [hole.offsets.upperBound])
         let listed = try sample.world.run { try await sample.reader.batches(of: hole, from: .zero) }
-        #expect(listed.map(\.nextOffset) == [Offset(1 << 31)])
+        expectEqual(listed.map(\.nextOffset), [Offset(1 << 31)])
     }
 
     @Test func `a fetch finds the record behind more gap batches than the cache holds`() throws {
@@ -204,7 +209,7 @@ import Testing
         sample.append(extents: 1, of: 2)
         let all = Offset.zero..<sample.end
         let first = try sample.world.run { try await sample.fetch(all, maxBytes: 1) }
-        #expect(RemoteSample.batches(in: first.records) == [sample.batches[0]])
+        expectEqual(RemoteSample.batches(in: first.records), [sample.batches[0]])
         let gets = sample.store.requests.gets
         let small = try sample.world.run {
             try await sample.fetch(all, maxBytes: 100, minOneBatch: false)
@@ -229,7 +234,7 @@ import Testing
             }
             return listed
         }
-        #expect(listed == batches)
+        expectEqual(listed, batches)
         #expect(sample.store.requests.gets <= 8, "\(sample.store.requests)")
     }
 
@@ -239,16 +244,16 @@ import Testing
         for position in stride(from: 0, to: 1_640, by: 7) {
             let sample = RemoteSample(blockBytes: 200)
             sample.append(extents: 3, of: 20, bytes: 5)
-            let content = try #require(sample.extents[1].content)
-            var bytes = try #require(sample.store.objects[content.object.key]).array
+            let content = try unwrap(sample.extents[1].content)
+            var bytes = try unwrap(sample.store.objects[content.object.key]).array
             bytes[content.position + position] ^= 0x10
             sample.store.objects[content.object.key] = ByteSlice(bytes)
             let read = try sample.consumeAll()
             #expect(sample.batches.starts(with: read.batches), "byte \(position)")
             // All before the damaged block is served.
             #expect(read.batches.count >= 20 + max(0, position - content.indexBytes) / 73 - 3)
-            #expect(read.error?.reason == .damaged, "byte \(position)")
-            #expect(read.error?.location.hasSuffix(content.object.key) == true)
+            expectEqual(read.error?.reason, .damaged, "byte \(position)")
+            expectEqual(read.error?.location.hasSuffix(content.object.key), true)
         }
     }
 
@@ -262,7 +267,7 @@ import Testing
         let object = sample.store.objects[key]
         sample.store.objects[key] = reason == .damaged ? object?.prefix(20_000) : nil
         let read = try sample.consumeAll()
-        let error = try #require(read.error)
+        let error = try unwrap(read.error)
         #expect(error.reason == reason && error.location.hasSuffix(key))
         #expect(read.batches.count >= (reason == .damaged ? 55 : 40))
         sample.reader.report(error)
@@ -270,13 +275,14 @@ import Testing
         let stuck = Offset(Int64(read.batches.count))..<sample.end
         let requests = sample.store.requests.gets
         for _ in 0..<10 {
-            #expect(try sample.world.run { await sample.consume(stuck) }.error == error)
+            try expectEqual(sample.world.run { await sample.consume(stuck) }.error, error)
         }
-        #expect(sample.store.requests.gets == requests && sample.reader.failure == error)
+        expectEqual(sample.store.requests.gets, requests)
+        expectEqual(sample.reader.failure, error)
         sample.store.objects[key] = object
         try sample.wait(seconds: 2)
-        #expect(try sample.consumeAll().batches == sample.batches)
-        #expect(sample.reader.failure == nil)
+        try expectEqual(sample.consumeAll().batches, sample.batches)
+        expectNil(sample.reader.failure)
     }
 
     @Test(arguments: 1...10 as ClosedRange<UInt64>)
@@ -292,7 +298,7 @@ import Testing
             }
             return batches
         }
-        #expect(batches == sample.batches)
+        expectEqual(batches, sample.batches)
         #expect(sample.mostCachedBytes <= (100 << 10) + 2 * sample.blockBytes)
     }
 
@@ -324,11 +330,14 @@ import Testing
             for time: Int64 in [0, 30, 57, 59, 60] {
                 let found = try sample.world.run { try await lookup.first(atOrAfter: time) }
                 let expected = times[start...].firstIndex { $0 >= time }
-                #expect(found.map { Int($0.offset.rawValue) } == expected)
+                expectEqual(found.map { Int($0.offset.rawValue) }, expected)
             }
-            let newest = try #require(try sample.world.run { try await lookup.newest(or: nil) })
-            #expect(newest.timestamp == times[start...].max())
-            #expect(Int(newest.offset.rawValue) == times[start...].firstIndex(of: newest.timestamp))
+            let newest = try unwrap(try sample.world.run { try await lookup.newest(or: nil) })
+            expectEqual(newest.timestamp, times[start...].max())
+            expectEqual(
+                Int(newest.offset.rawValue),
+                times[start...].firstIndex(of: newest.timestamp)
+            )
         }
     }
 
@@ -339,11 +348,12 @@ import Testing
             sample.append(offsets.map { RemoteSample.batch(at: $0, times: [10 * $0.rawValue]) })
         }
         let lookup = RemoteTimeLookup(in: sample.extents, with: sample.reader, until: .max)
-        #expect(
-            try sample.world.run { try await lookup.first(atOrAfter: 4_995) }?.timestamp == 5_000
+        try expectEqual(
+            sample.world.run { try await lookup.first(atOrAfter: 4_995) }?.timestamp,
+            5_000
         )
-        #expect(sample.store.requests.gets == 2)
-        #expect(try sample.world.run { try await lookup.newest(or: nil) }?.offset == Offset(799))
-        #expect(sample.store.requests.gets == 4)
+        expectEqual(sample.store.requests.gets, 2)
+        try expectEqual(sample.world.run { try await lookup.newest(or: nil) }?.offset, Offset(799))
+        expectEqual(sample.store.requests.gets, 4)
     }
 }

@@ -4,6 +4,7 @@ import KafkaMessages
 import ObjectStorage
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 /// One simulated machine and a store.
@@ -38,6 +39,6 @@ final class StoreWorld: @unchecked Sendable {
 
     /// Runs a task on the machine's loop to its end.
     func run<T: Sendable>(_ body: @escaping @Sendable () async throws -> T) throws -> T {
-        try #require(platform.run(for: .seconds(7 * 86_400), body)).get()
+        try unwrap(platform.run(for: .seconds(7 * 86_400), body)).get()
     }
 }

@@ -2,6 +2,7 @@ import Bytes
 import HTTP
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import S3
@@ -49,13 +50,13 @@ import Testing
         renewal: Int64
     ) throws {
         issuer.lifetimeSeconds = lifetime
-        #expect(try key() == "KEY-1")
-        #expect(try key(afterSeconds: renewal - 3) == "KEY-1")
-        #expect(try key(afterSeconds: 1) == "KEY-1")
-        #expect(issuer.loads == 1)
-        #expect(try key(afterSeconds: 3) == "KEY-1")
-        #expect(try key(afterSeconds: 1) == "KEY-2")
-        #expect(issuer.loads == 2)
+        try expectEqual(key(), "KEY-1")
+        try expectEqual(key(afterSeconds: renewal - 3), "KEY-1")
+        try expectEqual(key(afterSeconds: 1), "KEY-1")
+        expectEqual(issuer.loads, 1)
+        try expectEqual(key(afterSeconds: 3), "KEY-1")
+        try expectEqual(key(afterSeconds: 1), "KEY-2")
+        expectEqual(issuer.loads, 2)
     }
 
     @Test func `requests that wait share one load`() throws {
@@ -69,28 +70,28 @@ import Testing
             for task in tasks { keys.insert(try await task.value) }
             return keys
         }
-        #expect(keys == ["KEY-1"])
-        #expect(issuer.loads == 1)
+        expectEqual(keys, ["KEY-1"])
+        expectEqual(issuer.loads, 1)
     }
 
     @Test func `old ones serve while the service is down, until they expire`() throws {
-        #expect(try key() == "KEY-1")
+        try expectEqual(key(), "KEY-1")
         issuer.isDown = true
-        #expect(try key(afterSeconds: 3500) == "KEY-1")
-        for _ in 0..<8 { #expect(try key(afterSeconds: 1) == "KEY-1") }
-        #expect(issuer.loads == 2)
-        #expect(try key(afterSeconds: 100) == nil)
-        #expect(try key() == nil)
-        #expect(issuer.loads == 3)
+        try expectEqual(key(afterSeconds: 3500), "KEY-1")
+        for _ in 0..<8 { try expectEqual(key(afterSeconds: 1), "KEY-1") }
+        expectEqual(issuer.loads, 2)
+        try expectNil(key(afterSeconds: 100))
+        try expectNil(key())
+        expectEqual(issuer.loads, 3)
         issuer.isDown = false
-        #expect(try key(afterSeconds: 2) == "KEY-4")
+        try expectEqual(key(afterSeconds: 2), "KEY-4")
     }
 
     @Test func `those that seem expired by this clock are used, without a load per request`() throws
     {
         issuer.lifetimeSeconds = -500
-        for _ in 0..<5 { #expect(try key(afterSeconds: 1) == "KEY-1") }
-        #expect(try key(afterSeconds: 10) == "KEY-2")
+        for _ in 0..<5 { try expectEqual(key(afterSeconds: 1), "KEY-1") }
+        try expectEqual(key(afterSeconds: 10), "KEY-2")
     }
 
     @Test func `the store's refusal gets new ones, from a token that was rotated`() throws {
@@ -111,14 +112,14 @@ import Testing
         let error = #expect(throws: ObjectStoreError.self) {
             try world.run { try await store.get("k", .whole(limit: 1)) }
         }
-        #expect(error?.reason == .unavailable)
+        expectEqual(error?.reason, .unavailable)
         try world.platform.files.replaceAtomically("/token", with: ByteSlice("second"))
         let body = try world.run {
             await issuer.loop.sleep(nanoseconds: CredentialCache.failureBackoff)
             return try await store.get("k", .whole(limit: 1))
         }
-        #expect(body.text == "x")
-        #expect(world.requests.map(\.url.port) == [9001, 9000, 9001, 9000])
+        expectEqual(body.text, "x")
+        expectEqual(world.requests.map(\.url.port), [9001, 9000, 9001, 9000])
     }
 }
 
@@ -158,7 +159,7 @@ import Testing
     ) throws {
         let environment = S3World.keys.merging(["AWS_REGION": region, "AWS_ENDPOINT_URL": endpoint])
         { $1 }
-        #expect(try S3Settings.make(url, environment: environment).bucketURL.text == expected)
+        try expectEqual(S3Settings.make(url, environment: environment).bucketURL.text, expected)
     }
 
     @Test func `host style needs a host name`() throws {
@@ -166,20 +167,21 @@ import Testing
             try S3Settings.make { ($0.endpoint, $0.usesPathStyle) = (HTTPURL(endpoint), false) }
                 .bucketURL.text
         }
-        #expect(try address("https://store.example:9000") == "https://bucket.store.example:9000")
+        try expectEqual(address("https://store.example:9000"), "https://bucket.store.example:9000")
         #expect(throws: S3SetupError.self) { try address("http://127.0.0.1:9000") }
     }
 
     @Test func `settings win over the environment, and that over the profile`() {
-        #expect(source(Self.home, Self.identity, S3World.keys) == "AWS_ACCESS_KEY_ID")
-        #expect(
-            source(Self.home, Self.identity)
-                == "the role arn:r at https://sts.eu-north-1.amazonaws.com"
+        expectEqual(source(Self.home, Self.identity, S3World.keys), "AWS_ACCESS_KEY_ID")
+        expectEqual(
+            source(Self.home, Self.identity),
+            "the role arn:r at https://sts.eu-north-1.amazonaws.com"
         )
-        #expect(source(Self.home) == "the profile default")
-        #expect(source(Self.home, S3World.keys) { $0.profile = "backup" } == "the profile backup")
-        #expect(
-            source(Self.home, ["AWS_PROFILE": "pod"]) == "the role arn:pod at http://127.0.0.1:7"
+        expectEqual(source(Self.home), "the profile default")
+        expectEqual(source(Self.home, S3World.keys) { $0.profile = "backup" }, "the profile backup")
+        expectEqual(
+            source(Self.home, ["AWS_PROFILE": "pod"]),
+            "the role arn:pod at http://127.0.0.1:7"
         )
     }
 
@@ -189,17 +191,17 @@ import Testing
             "AWS_EC2_METADATA_SERVICE_ENDPOINT": "http://127.0.0.1:7",
         ]
         #expect(source(container).hasPrefix("error: there are no credentials"))
-        #expect(
-            source(container, S3World.keys) { $0.credentialService = .container }
-                == "the container's service at http://169.254.170.2/v2/id"
+        expectEqual(
+            source(container, S3World.keys) { $0.credentialService = .container },
+            "the container's service at http://169.254.170.2/v2/id"
         )
-        #expect(
-            source { $0.credentialService = .instance }
-                == "the instance's service at http://169.254.169.254"
+        expectEqual(
+            source { $0.credentialService = .instance },
+            "the instance's service at http://169.254.169.254"
         )
-        #expect(
-            source(container) { $0.credentialService = .instance }
-                == "the instance's service at http://127.0.0.1:7"
+        expectEqual(
+            source(container) { $0.credentialService = .instance },
+            "the instance's service at http://127.0.0.1:7"
         )
     }
 
@@ -240,9 +242,9 @@ import Testing
             credentialsFile: "/h/.aws/credentials",
             configFile: "/h/.aws/config"
         )
-        let profile = try #require(Profile(location) { Self.files[$0] })
-        #expect(profile.credentials == Credentials(id: "BACKUP", secret: "b=/+#", token: nil))
-        #expect(profile["region"] == "us-west-2")
+        let profile = try unwrap(Profile(location) { Self.files[$0] })
+        expectEqual(profile.credentials, Credentials(id: "BACKUP", secret: "b=/+#", token: nil))
+        expectEqual(profile["region"], "us-west-2")
     }
 
     @Test func `no description or dump of the settings has a secret`() throws {

@@ -1,5 +1,6 @@
 import Bytes
 import HTTP
+import TestSupport
 import Testing
 
 @testable import S3
@@ -20,7 +21,7 @@ import Testing
     /// The example of "Authenticating Requests: Using Query Parameters" in S3's API reference.
     @Test func `a URL is signed as AWS documents`() throws {
         let url = RequestSigner(region: "us-east-1").presign(
-            try #require(HTTPURL("https://examplebucket.s3.amazonaws.com/test.txt")),
+            try unwrap(HTTPURL("https://examplebucket.s3.amazonaws.com/test.txt")),
             parameters: [:],
             seconds: 86_400,
             payloadHash: RequestSigner.unsignedPayload,
@@ -47,7 +48,7 @@ import Testing
             atMilliseconds: time
         )
         let url = String(
-            decoding: try #require(Base64.url.decode(Array(token.utf8))),
+            decoding: try unwrap(Base64.url.decode(Array(token.utf8))),
             as: UTF8.self
         )
         #expect(
@@ -63,6 +64,9 @@ import Testing
             "b-1.shop.abc123.c2.kafka.cn-north-1.amazonaws.com.cn",
             "nlb.elb.eu-west-1.amazonaws.com", "amazonaws",
         ]
-        #expect(hosts.map(MSKOptions.region) == ["eu-west-1", "us-east-2", "cn-north-1", nil, nil])
+        expectEqual(
+            hosts.map(MSKOptions.region),
+            ["eu-west-1", "us-east-2", "cn-north-1", nil, nil]
+        )
     }
 }

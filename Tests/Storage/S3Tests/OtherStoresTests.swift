@@ -1,6 +1,7 @@
 import Bytes
 import HTTP
 import Platform
+import TestSupport
 import Testing
 
 @testable import S3
@@ -20,7 +21,7 @@ import Testing
             try world.run { try await Self.put(store) }
         }
         let hashes = world.requests.map { $0.headers["x-amz-content-sha256"]?.prefix(8) }
-        #expect(hashes == ["15e2b0d3", "15e2b0d3", "UNSIGNED", "15e2b0d3"])
+        expectEqual(hashes, ["15e2b0d3", "15e2b0d3", "UNSIGNED", "15e2b0d3"])
     }
 
     @Test(arguments: ["123456789", "123456788", "12345", "1234567890", nil])
@@ -31,13 +32,13 @@ import Testing
         let store = try world.store()
         if held == "123456789" {
             try world.run { try await Self.put(store) }
-            #expect(methods == [.put, .get])
+            expectEqual(methods, [.put, .get])
         } else {
             let error = #expect(throws: ObjectStoreError.self) {
                 try world.run { try await Self.put(store) }
             }
-            #expect(error?.reason == .unavailable)
-            #expect(methods == [.put, .get, .delete])
+            expectEqual(error?.reason, .unavailable)
+            expectEqual(methods, [.put, .get, .delete])
         }
     }
 
@@ -50,9 +51,9 @@ import Testing
             try await store.put("data/1", ByteSlice(head + "a"), checksum: 0, .ifAbsent)
             return true
         }
-        #expect((isStored == true) == (last == "a"))
+        expectEqual((isStored == true), (last == "a"))
         let ranges = world.requests.compactMap { $0.headers["range"] }
-        #expect(ranges == ["bytes=0-4194303", "bytes=4194304-4194304"])
+        expectEqual(ranges, ["bytes=0-4194303", "bytes=4194304-4194304"])
     }
 
     @Test func `encryption that was asked for must be confirmed`() throws {
@@ -60,9 +61,9 @@ import Testing
         world.respond = { _ in .reply(200, "", Self.md5) }
         #expect(throws: ObjectStoreError.self) { try world.run { try await Self.put(store) } }
         let sent = world.requests[0].headers
-        #expect(sent["x-amz-server-side-encryption"] == "aws:kms")
-        #expect(sent["x-amz-server-side-encryption-aws-kms-key-id"] == "alias/logs")
-        #expect(sent["x-amz-checksum-crc32c"] == nil)
+        expectEqual(sent["x-amz-server-side-encryption"], "aws:kms")
+        expectEqual(sent["x-amz-server-side-encryption-aws-kms-key-id"], "alias/logs")
+        expectNil(sent["x-amz-checksum-crc32c"])
         world.respond = { _ in .reply(200, "", Self.md5.merging(sent) { $1 }) }
         try world.run { try await Self.put(store) }
         #expect(throws: S3SetupError.self) {
@@ -82,15 +83,16 @@ import Testing
         }
         let store = try world.store()
         let failures = try world.run { try await store.delete((0..<40).map { "\($0)" }) }
-        #expect(failures.map(\.location) == ["s3://bucket/logs/20"])
-        #expect(Set(world.requests.map(\.url.path)).count == 41)
+        expectEqual(failures.map(\.location), ["s3://bucket/logs/20"])
+        expectEqual(Set(world.requests.map(\.url.path)).count, 41)
     }
 
     @Test func `a store that refuses every deletion is not asked for each key`() throws {
         let error = try world.failure(given: .error(403, "AccessDenied")) {
             try await $0.delete((0..<1_000).map { "\($0)" })
         }
-        #expect(error?.reason == .refused && methods.count == 17)
+        expectEqual(error?.reason, .refused)
+        expectEqual(methods.count, 17)
     }
 
     static let services = """
@@ -133,7 +135,7 @@ import Testing
         ),
     ])
     func `endpoints are those of AWS's tools`(profile: String, expected: String) throws {
-        #expect(try hosts(profile) == expected)
+        try expectEqual(hosts(profile), expected)
     }
 
     @Test func `a missing services section sends nothing to AWS`() {

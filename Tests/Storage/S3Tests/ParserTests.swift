@@ -1,6 +1,7 @@
 import Bytes
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import HTTP
@@ -49,7 +50,7 @@ enum Samples {
         ] as [(String, Int64?)]
     )
     func `times are read with their zone`(text: String, seconds: Int64?) {
-        #expect(Timestamp.parse(text) == seconds.map { 1_369_353_600_000 + $0 * 1000 })
+        expectEqual(Timestamp.parse(text), seconds.map { 1_369_353_600_000 + $0 * 1000 })
     }
 
     @Test(
@@ -62,7 +63,7 @@ enum Samples {
         ] as [(String, String?)]
     )
     func `a store's URL has one spelling`(text: String, expected: String?) {
-        #expect(ObjectStoreURL(text)?.description == expected)
+        expectEqual(ObjectStoreURL(text)?.description, expected)
     }
 
     @Test(arguments: [
@@ -70,12 +71,12 @@ enum Samples {
         "http://h?x",
         "http://h/a b", "http://h#x", "http://[::1", "http://[h]", "http://h\r\nx: y",
     ])
-    func `an endpoint is a plain URL`(text: String) { #expect(HTTPURL(text) == nil) }
+    func `an endpoint is a plain URL`(text: String) { expectNil(HTTPURL(text)) }
 
     @Test func `the URL of a key set may have an at sign in its path, and not before its host`() {
         let keys = "https://provider/jwk/robot@project.example?for=a@b"
-        #expect(HTTPURL(keys, allowsQuery: true)?.text == keys)
-        #expect(HTTPURL("https://user@provider/keys", allowsQuery: true) == nil)
+        expectEqual(HTTPURL(keys, allowsQuery: true)?.text, keys)
+        expectNil(HTTPURL("https://user@provider/keys", allowsQuery: true))
     }
 
     @Test func `XML with entities, or beyond the limits, is refused`() {
@@ -85,8 +86,8 @@ enum Samples {
             )
         }
         #expect(XMLElement.parse(nested(XMLElement.maxDepth)) != nil)
-        #expect(XMLElement.parse(nested(XMLElement.maxDepth + 1)) == nil)
-        #expect(XMLElement.parse(ByteSlice(#"<!DOCTYPE a [<!ENTITY b "c">]><a>&b;</a>"#)) == nil)
+        expectNil(XMLElement.parse(nested(XMLElement.maxDepth + 1)))
+        expectNil(XMLElement.parse(ByteSlice(#"<!DOCTYPE a [<!ENTITY b "c">]><a>&b;</a>"#)))
     }
 
     private func buffer(_ lines: [String], pieces: [Int], limit: Int) -> ResponseBuffer {
@@ -103,8 +104,8 @@ enum Samples {
     @Test func `a response is gathered within its limit`() {
         let lines = ["HTTP/1.1 100 Continue", "Old: 1", "", "HTTP/1.1 200 OK", "ETag:  a:b ", ""]
         let response = buffer(lines, pieces: [1, 2, 9], limit: 0).response
-        #expect(response?.headers == ["etag": "a:b"])
-        #expect(response?.body?.array == [0, 1, 1] + [UInt8](repeating: 2, count: 9))
+        expectEqual(response?.headers, ["etag": "a:b"])
+        expectEqual(response?.body?.array, [0, 1, 1] + [UInt8](repeating: 2, count: 9))
         #expect(!buffer(lines, pieces: [70_000, 30_000], limit: 100_000).isTooLarge)
         #expect(buffer(lines, pieces: [70_000, 30_001], limit: 100_000).isTooLarge)
         #expect(buffer(["HTTP/1.1 500 X"], pieces: [70_000], limit: 100_000).isTooLarge)
@@ -139,10 +140,10 @@ enum Samples {
             for url in ["s3://bucket/a/b", "file:///a%20b/c"].compactMap({
                 ObjectStoreURL(next($0))
             }) {
-                #expect(ObjectStoreURL("\(url)") == url)
+                expectEqual(ObjectStoreURL("\(url)"), url)
             }
             if let url = HTTPURL(next("https://[::1]:9000/a%20b?c=d"), allowsQuery: true) {
-                #expect(HTTPURL(url.text, allowsQuery: true) == url)
+                expectEqual(HTTPURL(url.text, allowsQuery: true), url)
             }
             #expect(abs(Timestamp.parse(next("2013-05-24T01:30:00.5+01:30")) ?? 0) < 1 << 48)
             let secrets = Profile(location) { _ in next(Samples.credentials) }?.credentials?.secrets
@@ -184,7 +185,7 @@ enum Samples {
                     successes += 1
                 }
                 if let bytes = try? await store.get("k", .range(2..<5)) {
-                    #expect(bytes.count == 3)
+                    expectEqual(bytes.count, 3)
                 }
             }
             return successes

@@ -1,6 +1,7 @@
 import Bytes
 import HTTP
 import Platform
+import TestSupport
 import Testing
 
 @testable import S3
@@ -29,14 +30,14 @@ import Testing
             "",
             ["etag": "1", "x-amz-checksum-crc32c": "4waSgw=="]
         )
-        #expect(try world.failure(given: stored, Self.put) == nil)
-        let request = try #require(world.requests.first)
-        #expect(request.url.text == "http://127.0.0.1:9000/bucket/logs/data/1")
-        #expect(request.headers["x-amz-checksum-crc32c"] == "4waSgw==")
+        try expectNil(world.failure(given: stored, Self.put))
+        let request = try unwrap(world.requests.first)
+        expectEqual(request.url.text, "http://127.0.0.1:9000/bucket/logs/data/1")
+        expectEqual(request.headers["x-amz-checksum-crc32c"], "4waSgw==")
         let names =
             "content-type;host;if-none-match;x-amz-checksum-crc32c;x-amz-content-sha256;"
             + "x-amz-date;x-amz-security-token,"
-        #expect(request.headers["authorization"]?.contains(names) == true)
+        expectEqual(request.headers["authorization"]?.contains(names), true)
     }
 
     @Test(arguments: [
@@ -62,37 +63,43 @@ import Testing
         reason: ObjectStoreError.Reason,
         text: String
     ) throws {
-        let error = try #require(try world.failure(given: .error(status, code), Self.put))
-        #expect(error.reason == reason)
-        #expect(error.location == "s3://bucket/logs/data/1")
+        let error = try unwrap(try world.failure(given: .error(status, code), Self.put))
+        expectEqual(error.reason, reason)
+        expectEqual(error.location, "s3://bucket/logs/data/1")
         #expect(error.detail.contains(text))
-        #expect(world.requests.count == 1)
+        expectEqual(world.requests.count, 1)
     }
 
     @Test func `a bucket in another region is named with it`() throws {
         let moved = HTTPResponse.reply(301, "", ["x-amz-bucket-region": "eu-west-1"])
-        #expect(
-            try world.failure(given: moved, Self.get)?.detail.hasSuffix("region to eu-west-1")
-                == true
+        try expectEqual(
+            world.failure(given: moved, Self.get)?.detail.hasSuffix("region to eu-west-1"),
+            true
         )
     }
 
     @Test func `a 200 of a server that is not S3 is no success`() throws {
         let page = HTTPResponse.reply(200, "<html></html>")
-        #expect(try world.failure(given: page, Self.put)?.reason == .refused)
-        #expect(try world.failure(given: page, Self.list)?.reason == .refused)
-        #expect(try world.failure(given: page, Self.delete)?.reason == .refused)
+        try expectEqual(world.failure(given: page, Self.put)?.reason, .refused)
+        try expectEqual(world.failure(given: page, Self.list)?.reason, .refused)
+        try expectEqual(world.failure(given: page, Self.delete)?.reason, .refused)
         let other = HTTPResponse.reply(200, "", ["etag": "1", "x-amz-checksum-crc32c": "AAAAAA=="])
-        #expect(try world.failure(given: other, Self.put)?.reason == .unavailable)
+        try expectEqual(world.failure(given: other, Self.put)?.reason, .unavailable)
     }
 
     @Test func `only NoSuchKey says that an object is absent`() throws {
-        #expect(try world.failure(given: .error(404, "NoSuchKey"), Self.get)?.reason == .notFound)
-        #expect(try world.failure(given: .error(404, "NoSuchBucket"), Self.get)?.reason == .refused)
-        #expect(try world.failure(given: .reply(404, "not found"), Self.get)?.reason == .refused)
-        #expect(try world.failure(given: .error(200, "SlowDown"), Self.get)?.reason == .unavailable)
-        #expect(try world.failure(given: .reply(200, "12345"), Self.get)?.reason == .damaged)
-        #expect(try world.failure(given: HTTPResponse(status: 200), Self.get)?.reason == .damaged)
+        try expectEqual(world.failure(given: .error(404, "NoSuchKey"), Self.get)?.reason, .notFound)
+        try expectEqual(
+            world.failure(given: .error(404, "NoSuchBucket"), Self.get)?.reason,
+            .refused
+        )
+        try expectEqual(world.failure(given: .reply(404, "not found"), Self.get)?.reason, .refused)
+        try expectEqual(
+            world.failure(given: .error(200, "SlowDown"), Self.get)?.reason,
+            .unavailable
+        )
+        try expectEqual(world.failure(given: .reply(200, "12345"), Self.get)?.reason, .damaged)
+        try expectEqual(world.failure(given: HTTPResponse(status: 200), Self.get)?.reason, .damaged)
     }
 
     @Test(arguments: [
@@ -101,8 +108,8 @@ import Testing
     func `a range is returned exactly`(status: Int, body: String, range: String) throws {
         world.respond = { _ in .reply(status, body, ["content-range": range]) }
         let store = try world.store()
-        #expect(try world.run { try await Self.getRange(store) }.text == "234")
-        #expect(world.requests.first?.headers["range"] == "bytes=2-4")
+        try expectEqual(world.run { try await Self.getRange(store) }.text, "234")
+        expectEqual(world.requests.first?.headers["range"], "bytes=2-4")
     }
 
     @Test(arguments: [
@@ -117,7 +124,7 @@ import Testing
         reason: ObjectStoreError.Reason
     ) throws {
         let response = HTTPResponse.reply(status, body, ["content-range": range])
-        #expect(try world.failure(given: response, Self.getRange)?.reason == reason)
+        try expectEqual(world.failure(given: response, Self.getRange)?.reason, reason)
     }
 
     static let listing = """
@@ -133,13 +140,13 @@ import Testing
     @Test func `a listing has decoded keys below the prefix, and its token`() throws {
         world.respond = { _ in .reply(200, Self.listing) }
         let store = try world.store()
-        #expect(
-            try world.run { try await Self.list(store) }
-                == ObjectPage(entries: [.init(key: "data/a b+", size: 7)], nextToken: "n&t+")
+        try expectEqual(
+            world.run { try await Self.list(store) },
+            ObjectPage(entries: [.init(key: "data/a b+", size: 7)], nextToken: "n&t+")
         )
-        #expect(
-            world.requests.first?.url.query
-                == "continuation-token=a%2Bb%2F%3D&encoding-type=url&list-type=2&prefix=logs%2Fdata%2F"
+        expectEqual(
+            world.requests.first?.url.query,
+            "continuation-token=a%2Bb%2F%3D&encoding-type=url&list-type=2&prefix=logs%2Fdata%2F"
         )
     }
 
@@ -162,10 +169,10 @@ import Testing
         world.respond = { _ in .reply(200, body) }
         let store = try world.store()
         let failures = try world.run { try await Self.delete(store) }
-        #expect(failures.map(\.location) == ["s3://bucket/logs/b&<c", "s3://bucket/logs/d"])
-        #expect(failures.map(\.reason) == [.unavailable, .refused])
-        let sent = XMLElement.parse(try #require(world.requests.first).body)
-        #expect(sent?.all("Object").map { $0["Key"]?.text } == ["logs/a", "logs/b&<c", "logs/d"])
+        expectEqual(failures.map(\.location), ["s3://bucket/logs/b&<c", "s3://bucket/logs/d"])
+        expectEqual(failures.map(\.reason), [.unavailable, .refused])
+        let sent = XMLElement.parse(try unwrap(world.requests.first).body)
+        expectEqual(sent?.all("Object").map { $0["Key"]?.text }, ["logs/a", "logs/b&<c", "logs/d"])
     }
 
     @Test func `what a server repeats of the credentials is hidden`() throws {
@@ -173,10 +180,11 @@ import Testing
             "Bad token:FwoGZXIvYXdzEBYa%2Fsession%2Btoken for 'AKIDEXAMPLE'&#10;and &#127;K7MDENG "
             + "or XUtnFEMI/K7"
         let error = try world.failure(given: .error(400, "InvalidToken", message), Self.get)
-        #expect(
+        expectEqual(
             error?.detail.hasPrefix(
                 "HTTP 400 InvalidToken: Bad [hidden] for [hidden] and K7MDENG or [hidden];"
-            ) == true,
+            ),
+            true,
             "\(error?.detail ?? "")"
         )
     }

@@ -2,6 +2,7 @@ import Bytes
 import HTTP
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import S3
@@ -38,7 +39,7 @@ final class S3World: HTTPClient, @unchecked Sendable {
     }
 
     func run<T: Sendable>(_ body: @escaping @Sendable () async throws -> T) throws -> T {
-        try #require(platform.run(for: .seconds(100_000), body)).get()
+        try unwrap(platform.run(for: .seconds(100_000), body)).get()
     }
 
     /// The error of a call that gets `response`; `nil` if it succeeds.

@@ -1,6 +1,7 @@
 import Bytes
 import Cryptography
 import HTTP
+import TestSupport
 import Testing
 
 @testable import S3
@@ -14,7 +15,7 @@ import Testing
         headers: [String: String] = [:],
         body: String = ""
     ) throws -> String {
-        var url = try #require(HTTPURL("https://examplebucket.s3.amazonaws.com:443")).appending(key)
+        var url = try unwrap(HTTPURL("https://examplebucket.s3.amazonaws.com:443")).appending(key)
         url.query = HTTPURL.encode(query)
         let hash = HashFunction.sha256.hash(ByteSlice(body)).hexadecimal
         var request = HTTPRequest(method, url)
@@ -28,16 +29,16 @@ import Testing
         RequestSigner(region: "us-east-1").sign(
             &request,
             payloadHash: hash,
-            credentials: try #require(credentials),
+            credentials: try unwrap(credentials),
             atMilliseconds: 1_369_353_600_000
         )
-        return try #require(request.headers["authorization"])
+        return try unwrap(request.headers["authorization"])
     }
 
     @Test func `a ranged GET`() throws {
-        #expect(
-            try authorization(.get, key: "test.txt", headers: ["range": "bytes=0-9"])
-                == "AWS4-HMAC-SHA256 Credential=AKIAIOSFODNN7EXAMPLE/20130524/us-east-1/s3/aws4_request, "
+        try expectEqual(
+            authorization(.get, key: "test.txt", headers: ["range": "bytes=0-9"]),
+            "AWS4-HMAC-SHA256 Credential=AKIAIOSFODNN7EXAMPLE/20130524/us-east-1/s3/aws4_request, "
                 + "SignedHeaders=host;range;x-amz-content-sha256;x-amz-date, "
                 + "Signature=f0e8bdb87c964420e857bd35b5d6ed310bd44f0170aba48dd91039c6036bdb41"
         )
@@ -70,9 +71,9 @@ import Testing
     }
 
     @Test func `only unreserved characters stay unencoded`() {
-        #expect(
-            HTTPURL.encode(["a-b": "é +/=~@`[{", "a": "*"])
-                == "a=%2A&a-b=%C3%A9%20%2B%2F%3D~%40%60%5B%7B"
+        expectEqual(
+            HTTPURL.encode(["a-b": "é +/=~@`[{", "a": "*"]),
+            "a=%2A&a-b=%C3%A9%20%2B%2F%3D~%40%60%5B%7B"
         )
     }
 }

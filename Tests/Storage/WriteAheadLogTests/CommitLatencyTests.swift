@@ -1,5 +1,6 @@
 import Bytes
 import Platform
+import TestSupport
 import Testing
 
 @testable import WriteAheadLog
@@ -24,41 +25,41 @@ import Testing
     @Test func `a reference ends the gathering`() throws {
         try harness.open()
         submit(.entry, count: 64)
-        #expect(durableAtOnce() == 64)
+        expectEqual(durableAtOnce(), 64)
         submit(.entry)
-        #expect(durableAtOnce() == 64)
+        expectEqual(durableAtOnce(), 64)
         submit(.entryReference)
-        #expect(durableAtOnce() == 66)
+        expectEqual(durableAtOnce(), 66)
     }
 
     @Test func `nothing gathers because there were many references`() throws {
         try harness.open()
         submit(.entryReference, count: 64)
-        #expect(durableAtOnce() == 64)
+        expectEqual(durableAtOnce(), 64)
         submit(.entry)
-        #expect(durableAtOnce() == 65)
+        expectEqual(durableAtOnce(), 65)
     }
 
     @Test func `a group of 128 KiB does not gather`() throws {
         try harness.open()
         submit(.entry, count: 64)
-        #expect(durableAtOnce() == 64)
+        expectEqual(durableAtOnce(), 64)
         submit(.entry, count: 7, bytes: 16 << 10)
-        #expect(durableAtOnce() == 64)
+        expectEqual(durableAtOnce(), 64)
         submit(.entry, bytes: 16 << 10)
-        #expect(durableAtOnce() == 72)
+        expectEqual(durableAtOnce(), 72)
     }
 
     @Test func `on a fast disk the loop writes an entry, and the worker a reference`() throws {
         harness.configuration.inlineSyncNanoseconds = 300_000
         let log = try harness.open()
         submit(.entry)
-        #expect(durableAtOnce() == 1)
+        expectEqual(durableAtOnce(), 1)
         submit(.entry)
-        #expect(log.metrics.records.current == 2)
+        expectEqual(log.metrics.records.current, 2)
         submit(.entryReference)
-        #expect(log.metrics.records.current == 2)
-        #expect(durableAtOnce() == 3)
+        expectEqual(log.metrics.records.current, 2)
+        expectEqual(durableAtOnce(), 3)
     }
 
     /// Makes so many commits, one after the other, and counts those that ran inside `submit`.
@@ -78,8 +79,8 @@ import Testing
             WALConfiguration(directory: "").inlineSyncNanoseconds
         let log = try harness.open()
         harness.charge(slow, .milliseconds(1))
-        #expect(commitsOnLoop(of: 100) == 0)
-        #expect(log.metrics.records.current == 100)
+        expectEqual(commitsOnLoop(of: 100), 0)
+        expectEqual(log.metrics.records.current, 100)
     }
 
     @Test func `a disk that turns slow gets one more commit on the loop`() throws {
@@ -87,9 +88,9 @@ import Testing
             WALConfiguration(directory: "").inlineSyncNanoseconds
         try harness.open()
         harness.charge(.write, .microseconds(50))
-        #expect(commitsOnLoop(of: 20) == 19)
+        expectEqual(commitsOnLoop(of: 20), 19)
         harness.charge(.write, .milliseconds(1))
-        #expect(commitsOnLoop(of: 40) == 1)
+        expectEqual(commitsOnLoop(of: 40), 1)
         harness.charge(.write, .microseconds(50))
         #expect(commitsOnLoop(of: 40) >= 30)
     }
@@ -113,8 +114,8 @@ import Testing
             return nil
         }
         harness.machine.settle()
-        #expect(most == ZeroFill.unsyncedBytes)
-        #expect(syncs == 3)
+        expectEqual(most, ZeroFill.unsyncedBytes)
+        expectEqual(syncs, 3)
     }
 
     @Test(arguments: [false, true])
@@ -131,6 +132,6 @@ import Testing
         submit(.entry, bytes: 200 << 10)
         harness.machine.settle()
         let sizes: [Int] = [1 << 20, 2 << 20]
-        #expect(harness.logSizes == sizes)
+        expectEqual(harness.logSizes, sizes)
     }
 }

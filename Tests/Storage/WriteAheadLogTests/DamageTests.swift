@@ -1,7 +1,7 @@
 import Bytes
 import Foundation
 import Platform
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import WriteAheadLog
@@ -112,7 +112,7 @@ import Testing
             Issue.record("\(note): \(error)")
             return .refused
         }
-        #expect(harness.found == expected, note)
+        expectEqual(harness.found, expected, note)
         let kept = Set(expected)
         let missing = image.records.filter { !kept.contains($0) }
         // A tail that is gone altogether can be detected only after a clean shutdown.
@@ -133,11 +133,11 @@ import Testing
         let wasDamaged = !harness.damage.isEmpty
         for _ in 0..<3 { harness.write(2) }
         let all = harness.submitted
-        #expect(harness.acknowledged == all.count, note)
-        if generator.chance(1, in: 2) { #expect(harness.close() == nil) }
+        expectEqual(harness.acknowledged, all.count, note)
+        if generator.chance(1, in: 2) { expectNil(harness.close()) }
         try harness.open()
-        #expect(harness.found == all, note)
-        #expect(wasDamaged == !harness.damage.isEmpty, note)
+        expectEqual(harness.found, all, note)
+        expectEqual(wasDamaged, !harness.damage.isEmpty, note)
         return wasDamaged ? .passed : .plain
     }
 
@@ -164,7 +164,7 @@ import Testing
             }
         }
         let isClean = generator.chance(1, in: 3)
-        if isClean { #expect(harness.close() == nil) }
+        if isClean { expectNil(harness.close()) }
         let oldest = harness.log?.oldestFile ?? 0
         let kept = harness.submitted.filter { (harness.positions[$0]?.file ?? 0) >= oldest }
         return Image(
@@ -239,7 +239,7 @@ import Testing
             #expect(mayRefuse || (image.isClean && touched.contains(true)), note)
             return
         }
-        #expect(Array(image.records.prefix(harness.found.count)) == harness.found, note)
+        expectEqual(Array(image.records.prefix(harness.found.count)), harness.found, note)
         if harness.found.count == image.records.count {
             outcomes.intact += 1
             #expect(!touched.contains(true), note)

@@ -1,5 +1,6 @@
 import Bytes
 import Platform
+import TestSupport
 import Testing
 
 @testable import WriteAheadLog
@@ -46,28 +47,28 @@ import Testing
         let harness = try usedLog()
         let earlier = harness.submitted
         #expect(harness.holders(of: earlier).count > 3)
-        #expect(erase(harness) == .done)
-        #expect(harness.holders(of: earlier) == [])
+        expectEqual(erase(harness), .done)
+        expectEqual(harness.holders(of: earlier), [])
         for _ in 0..<40 { harness.write(1) }
         let later = Array(harness.submitted.dropFirst(earlier.count))
         try harness.open()
-        #expect(harness.found == later)
+        expectEqual(harness.found, later)
     }
 
     @Test func `a log that has one file moves on to a new one`() throws {
         let harness = LogHarness.spacious()
         try harness.open()
         harness.write(20)
-        #expect(erase(harness) == .done)
-        #expect(harness.holders(of: Array(0..<20)) == [])
+        expectEqual(erase(harness), .done)
+        expectEqual(harness.holders(of: Array(0..<20)), [])
     }
 
     @Test func `on a full disk the log keeps the files that it recycles`() throws {
         let harness = try usedLog()
         let earlier = harness.submitted
         harness.files.capacity = harness.files.usedBytes
-        #expect(erase(harness) == .done)
-        #expect(harness.holders(of: earlier) == [])
+        expectEqual(erase(harness), .done)
+        expectEqual(harness.holders(of: earlier), [])
         let file = harness.currentFile
         for _ in 0..<20 { harness.write(1) }
         #expect(harness.acknowledged == harness.submitted.count && harness.currentFile > file)
@@ -78,8 +79,8 @@ import Testing
         let earlier = harness.submitted
         let free = harness.paths.filter { $0.hasSuffix(".free") }
         harness.files.failure = { $0 == .sync && free.contains($1) ? .inputOutput : nil }
-        #expect(erase(harness) == .done)
-        #expect(harness.holders(of: earlier) == [])
+        expectEqual(erase(harness), .done)
+        expectEqual(harness.holders(of: earlier), [])
     }
 
     @Test func `a power cut at any step loses no record, and the next erasure is whole`() throws {
@@ -97,8 +98,8 @@ import Testing
             harness.files.restart(&generator)
             try harness.open()
             #expect(harness.found.contains(last), "step \(step)")
-            #expect(erase(harness) == .done, "step \(step)")
-            #expect(harness.holders(of: earlier) == [], "step \(step)")
+            expectEqual(erase(harness), .done, "step \(step)")
+            expectEqual(harness.holders(of: earlier), [], "step \(step)")
         }
     }
 }

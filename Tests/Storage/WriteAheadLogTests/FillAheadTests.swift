@@ -1,4 +1,5 @@
 import Platform
+import TestSupport
 import Testing
 
 @testable import WriteAheadLog
@@ -29,7 +30,7 @@ import Testing
             #expect(harness.files.syncs <= 4)
             return harness.files.operations
         }
-        #expect(costs[0] == costs[1])
+        expectEqual(costs[0], costs[1])
     }
 
     @Test func `no commit is followed by much more than one piece of them`() throws {
@@ -51,7 +52,7 @@ import Testing
             #expect(harness.sizes(".new").reduce(0, +) <= log.metrics.bytes.current * 6 / 5)
             harness.write()
         }
-        #expect(harness.logSizes == [Int](repeating: 1 << 20, count: 2))
+        expectEqual(harness.logSizes, [Int](repeating: 1 << 20, count: 2))
     }
 
     @Test func `a start removes a file that is half filled, and the log goes on`() throws {
@@ -68,7 +69,7 @@ import Testing
         let harness = try begun()
         harness.files.capacity = harness.files.usedBytes + (1 << 20)
         for _ in 0..<120 { harness.write() }
-        #expect(harness.files.usedBytes == 1 << 20 + 2 * WALBlock.size)
-        #expect(harness.acknowledged == harness.submitted.count)
+        expectEqual(harness.files.usedBytes, 1 << 20 + 2 * WALBlock.size)
+        expectEqual(harness.acknowledged, harness.submitted.count)
     }
 }

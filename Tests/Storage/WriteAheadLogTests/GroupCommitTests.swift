@@ -1,5 +1,6 @@
 import Bytes
 import Platform
+import TestSupport
 import Testing
 
 @testable import WriteAheadLog
@@ -9,9 +10,9 @@ import Testing
         let harness = LogHarness()
         try harness.open()
         for _ in 0..<20 { harness.write(3) }
-        #expect(harness.acknowledged == 60)
+        expectEqual(harness.acknowledged, 60)
         try harness.open()
-        #expect(harness.found == Array(0..<60))
+        expectEqual(harness.found, Array(0..<60))
     }
 
     @Test func `whatever was submitted together shares one fdatasync and one wake of its loop`()
@@ -22,24 +23,24 @@ import Testing
         let syncs = harness.files.syncs
         for _ in 0..<10 { harness.submit(2) }
         harness.machine.settle()
-        #expect(harness.acknowledged == 20)
-        #expect(harness.files.syncs - syncs == 1)
-        #expect(harness.machine.loop.wakes == 1)
-        #expect(log.metrics.fdatasyncs.current == 1)
-        #expect(log.metrics.batches.current == 10)
-        #expect(log.metrics.records.current == 20)
-        #expect(log.metrics.lastGroupRecords.current == 20)
+        expectEqual(harness.acknowledged, 20)
+        expectEqual(harness.files.syncs - syncs, 1)
+        expectEqual(harness.machine.loop.wakes, 1)
+        expectEqual(log.metrics.fdatasyncs.current, 1)
+        expectEqual(log.metrics.batches.current, 10)
+        expectEqual(log.metrics.records.current, 20)
+        expectEqual(log.metrics.lastGroupRecords.current, 20)
     }
 
     @Test func `nothing is acknowledged before the fdatasync has returned`() throws {
         let harness = LogHarness.spacious()
         try harness.open()
         harness.files.failure = { [unowned harness] operation, _ in
-            if operation == .sync { #expect(harness.acknowledged == 0) }
+            if operation == .sync { expectEqual(harness.acknowledged, 0) }
             return nil
         }
         harness.write(4)
-        #expect(harness.acknowledged == 4)
+        expectEqual(harness.acknowledged, 4)
     }
 
     @Test func `a log that is configured not to sync writes all and syncs no batch`() throws {
@@ -48,12 +49,12 @@ import Testing
         let log = try harness.open()
         let syncs = harness.files.syncs
         for _ in 0..<10 { harness.write(2) }
-        #expect(harness.acknowledged == 20)
-        #expect(harness.files.syncs == syncs)
-        #expect(log.metrics.fdatasyncs.current == 0)
-        #expect(log.metrics.batches.current == 10)
+        expectEqual(harness.acknowledged, 20)
+        expectEqual(harness.files.syncs, syncs)
+        expectEqual(log.metrics.fdatasyncs.current, 0)
+        expectEqual(log.metrics.batches.current, 10)
         try harness.open()
-        #expect(harness.found == Array(0..<20))
+        expectEqual(harness.found, Array(0..<20))
     }
 
     @Test func `a batch without records is acknowledged in its turn`() throws {
@@ -63,7 +64,7 @@ import Testing
         harness.submit(0)
         harness.submit(1)
         harness.machine.settle()
-        #expect(harness.acknowledged == 3)
+        expectEqual(harness.acknowledged, 3)
         harness.write(0)
         #expect(harness.failures.isEmpty)
     }
@@ -72,8 +73,8 @@ import Testing
         let harness = LogHarness()
         try harness.open()
         for _ in 0..<50 { harness.write(1) }
-        #expect(harness.machine.clock.now == 0)
-        #expect(harness.acknowledged == 50)
+        expectEqual(harness.machine.clock.now, 0)
+        expectEqual(harness.acknowledged, 50)
     }
 
     /// Producers that wait for each acknowledgement and send again after a random pause.
@@ -144,10 +145,10 @@ import Testing
         harness.write(1)
         harness.write(900)
         harness.write(5)
-        #expect(harness.acknowledged == 1_307)
+        expectEqual(harness.acknowledged, 1_307)
         for number in stride(from: 0, to: 1_307, by: 13) { try harness.checkRead(number) }
         try harness.open()
-        #expect(harness.found == Array(0..<1_307))
+        expectEqual(harness.found, Array(0..<1_307))
     }
 
     @Test func `a batch no file could hold is refused and disturbs nobody`() throws {
@@ -166,9 +167,9 @@ import Testing
             )
             harness.machine.settle()
         }
-        #expect(refused == .tooLarge(bytes: (1 << 30) + 40))
+        expectEqual(refused, .tooLarge(bytes: (1 << 30) + 40))
         harness.write(1)
-        #expect(harness.acknowledged == 1)
+        expectEqual(harness.acknowledged, 1)
     }
 
     @Test func `records are read back alone, in runs and while writing goes on`() throws {
@@ -179,18 +180,18 @@ import Testing
         let positions = (0..<120).compactMap { harness.positions[$0] }
         let reads = harness.files.reads
         let payloads = try log.read(positions)
-        #expect(payloads.map(\.array) == (0..<120).map { TestRecord.record($0).payload.array })
+        expectEqual(payloads.map(\.array), (0..<120).map { TestRecord.record($0).payload.array })
         #expect(harness.files.reads - reads < 20)
         // Without order, too.
         let backwards = try log.read(positions.reversed())
-        #expect(backwards.last?.array == payloads.first?.array)
+        expectEqual(backwards.last?.array, payloads.first?.array)
     }
 
     @Test func `reading bytes that have rotted is an error, never wrong bytes`() throws {
         let harness = LogHarness()
         let log = try harness.open()
         harness.write(10)
-        let position = try #require(harness.positions[4])
+        let position = try unwrap(harness.positions[4])
         let path = "/wal/" + FileName.log(position.file)
         harness.files.change(path) { $0[position.offset + 40] ^= 1 }
         #expect(throws: WALError.self) { try log.read(position) }
@@ -201,12 +202,12 @@ import Testing
         let harness = LogHarness()
         let log = try harness.open()
         harness.submit(3)
-        #expect(harness.close() == nil)
-        #expect(harness.acknowledged == 3)
-        #expect(log.state == .closed)
+        expectNil(harness.close())
+        expectEqual(harness.acknowledged, 3)
+        expectEqual(log.state, .closed)
         harness.write(1)
-        #expect(harness.failures == [.closed])
+        expectEqual(harness.failures, [.closed])
         try harness.open()
-        #expect(harness.found == [0, 1, 2])
+        expectEqual(harness.found, [0, 1, 2])
     }
 }

@@ -1,5 +1,6 @@
 import Glibc
 import Platform
+import TestSupport
 import Testing
 
 @testable import WriteAheadLog
@@ -16,7 +17,7 @@ import Testing
         #expect(sequences.count > 3)
         // Full-size files but the first: none had to grow.
         for path in harness.files.paths.dropFirst() where path.hasSuffix(".wal") {
-            #expect(harness.files.contents(path).count == 32 << 10)
+            expectEqual(harness.files.contents(path).count, 32 << 10)
         }
     }
 
@@ -26,12 +27,12 @@ import Testing
         harness.configuration.totalBytes = 1 << 20
         try harness.open()
         while harness.logSizes.count < 6 { harness.write(1) }
-        #expect(harness.logSizes == [16, 32, 64, 128, 128, 128].map { $0 << 10 })
+        expectEqual(harness.logSizes, [16, 32, 64, 128, 128, 128].map { $0 << 10 })
         // As after a restart: what there is says how much the log takes.
         let next = harness.logSizes.count + 1
         try harness.open()
         while harness.logSizes.count < next { harness.write(1) }
-        #expect(harness.logSizes.last == 128 << 10)
+        expectEqual(harness.logSizes.last, 128 << 10)
     }
 
     @Test func `a recycled file keeps what it has, and a small one is brought to size`() throws {
@@ -40,8 +41,8 @@ import Testing
         harness.configuration.totalBytes = 512 << 10
         let log = try harness.open()
         while harness.logSizes.count < 4 { harness.write(1) }
-        #expect(harness.logSizes == [16, 32, 64, 64].map { $0 << 10 })
-        log.release(before: try #require(harness.positions[harness.acknowledged - 1]).file)
+        expectEqual(harness.logSizes, [16, 32, 64, 64].map { $0 << 10 })
+        log.release(before: try unwrap(harness.positions[harness.acknowledged - 1]).file)
         harness.machine.settle()
         let current = log.inventory.oldestSequence
         while harness.positions[harness.acknowledged - 1]?.file != current + 4 { harness.write(1) }
@@ -49,7 +50,7 @@ import Testing
         #expect(!harness.files.paths.contains { $0.hasSuffix(".free") })
         let all = harness.submitted
         try harness.open()
-        #expect(harness.found == all.suffix(harness.found.count))
+        expectEqual(harness.found, all.suffix(harness.found.count))
     }
 
     @Test func `without a next file the one in use grows`() throws {
@@ -59,14 +60,14 @@ import Testing
             operation == .rename && path.hasSuffix(".new") ? .inputOutput : nil
         }
         for _ in 0..<100 { harness.write(2) }
-        #expect(harness.acknowledged == 200)
-        #expect(harness.paths == ["/wal/" + FileName.log(1)])
+        expectEqual(harness.acknowledged, 200)
+        expectEqual(harness.paths, ["/wal/" + FileName.log(1)])
         harness.files.failure = { _, _ in nil }
         harness.machine.clock.now += .seconds(1)
         for _ in 0..<100 { harness.write(2) }
         #expect(harness.paths.count > 1)
         try harness.open()
-        #expect(harness.found == Array(0..<400))
+        expectEqual(harness.found, Array(0..<400))
     }
 
     @Test func `a file that grew is recycled, at the size of the others`() throws {
@@ -80,16 +81,16 @@ import Testing
         while harness.logSizes[0] <= 64 << 10 { harness.write(1) }
         harness.files.failure = { _, _ in nil }
         harness.machine.clock.now += .seconds(1)
-        let grown = try #require(harness.positions[0]).file
+        let grown = try unwrap(harness.positions[0]).file
         while harness.positions[harness.acknowledged - 1]?.file == grown { harness.write(1) }
         log.release(before: grown + 1)
         harness.machine.settle()
-        #expect(harness.sizes(".free") == [64 << 10])
+        expectEqual(harness.sizes(".free"), [64 << 10])
         while harness.files.paths.contains(where: { $0.hasSuffix(".free") }) { harness.write(1) }
         #expect(harness.logSizes.allSatisfy { $0 <= 64 << 10 })
         let all = harness.submitted
         try harness.open()
-        #expect(harness.found == all.suffix(harness.found.count))
+        expectEqual(harness.found, all.suffix(harness.found.count))
     }
 
     @Test func `what is kept to be recycled leaves space for a file that grew`() throws {
@@ -102,7 +103,7 @@ import Testing
             operation == .rename && path.hasSuffix(".new") ? .inputOutput : nil
         }
         while (harness.logSizes.last ?? 0) < 400 << 10 { harness.write(1) }
-        log.release(before: try #require(harness.positions[harness.acknowledged - 1]).file)
+        log.release(before: try unwrap(harness.positions[harness.acknowledged - 1]).file)
         harness.machine.settle()
         #expect(harness.logSizes.count == 1 && !harness.sizes(".free").isEmpty)
         #expect(harness.files.usedBytes <= harness.configuration.totalBytes)
@@ -112,11 +113,11 @@ import Testing
         let harness = LogHarness()
         let log = try harness.open()
         for _ in 0..<100 { harness.write(2) }
-        let old = try #require(harness.positions[0])
-        let current = try #require(harness.positions[199]).file
+        let old = try unwrap(harness.positions[0])
+        let current = try unwrap(harness.positions[199]).file
         log.release(before: current)
         harness.machine.settle()
-        #expect(log.oldestFile == current)
+        expectEqual(log.oldestFile, current)
         #expect(throws: WALError.released(file: old.file)) { try log.read(old) }
         let free = harness.files.paths.filter { $0.hasSuffix(".free") }
         #expect(!free.isEmpty)
@@ -125,8 +126,8 @@ import Testing
         #expect(harness.files.paths.filter { $0.hasSuffix(".free") }.count < free.count)
         #expect(harness.files.usedBytes <= total + 32 << 10)
         try harness.open()
-        #expect(harness.found.last == 219)
-        #expect(harness.found == Array((harness.found.first ?? 0)..<220))
+        expectEqual(harness.found.last, 219)
+        expectEqual(harness.found, Array((harness.found.first ?? 0)..<220))
         #expect((harness.found.first ?? 0) > 0)
     }
 
@@ -160,13 +161,13 @@ import Testing
         harness.machine.settle()
         fails = false
         for _ in 0..<20 { harness.write(2) }
-        let last = try #require(harness.positions[harness.acknowledged - 1]).file
+        let last = try unwrap(harness.positions[harness.acknowledged - 1]).file
         log.release(before: last)
         harness.machine.settle()
         let live = harness.files.paths.filter { $0.hasSuffix(".wal") }
-        #expect(live.count == 1, "\(live)")
+        expectEqual(live.count, 1, "\(live)")
         try harness.open()
-        #expect(harness.found.last == 79)
+        expectEqual(harness.found.last, 79)
     }
 
     @Test func `the file being written is never released`() throws {
@@ -177,7 +178,7 @@ import Testing
         harness.machine.settle()
         try harness.checkRead(3)
         try harness.open()
-        #expect(harness.found == Array(0..<5))
+        expectEqual(harness.found, Array(0..<5))
     }
 
     @Test func `the owner is asked for space at a third of it, and notified when it is over it`()
@@ -211,7 +212,7 @@ import Testing
         for _ in 0..<200 { harness.write(3) }
         var asks = 0
         while log.pressure >= .walAtLimit {
-            let below = try #require(asked.last)
+            let below = try unwrap(asked.last)
             asked = []
             log.release(before: below)
             harness.machine.settle()
@@ -235,15 +236,15 @@ import Testing
         let acknowledged = harness.acknowledged
         for _ in 0..<10 { harness.submit(1) }
         harness.machine.drain()
-        #expect(harness.acknowledged == acknowledged)
+        expectEqual(harness.acknowledged, acknowledged)
         #expect(harness.failures.isEmpty)
         harness.files.capacity = .max
         harness.machine.settle()
-        #expect(harness.acknowledged == harness.submitted.count)
+        expectEqual(harness.acknowledged, harness.submitted.count)
         #expect(log.pressure < .diskFull)
         let all = harness.submitted
         try harness.open()
-        #expect(harness.found == all)
+        expectEqual(harness.found, all)
     }
 
     @Test func `a log on a full disk is short of space before it is full, and sees when it is not`()
@@ -264,8 +265,8 @@ import Testing
             harness.submit(1)
             harness.machine.drain()
         }
-        #expect(log.pressure == .diskLow)
-        #expect(harness.acknowledged == harness.submitted.count)
+        expectEqual(log.pressure, .diskLow)
+        expectEqual(harness.acknowledged, harness.submitted.count)
         harness.files.capacity = .max
         harness.machine.settle()
         #expect(log.pressure < .diskLow)
@@ -281,10 +282,10 @@ import Testing
             harness.machine.drain()
         }
         let now = harness.machine.clock.now
-        log.release(before: try #require(harness.positions[harness.acknowledged - 1]).file)
+        log.release(before: try unwrap(harness.positions[harness.acknowledged - 1]).file)
         harness.machine.drain()
         #expect(log.pressure < .diskFull)
-        #expect(harness.machine.clock.now == now)
+        expectEqual(harness.machine.clock.now, now)
     }
 
     @Test func `closing on a full disk fails what waits and keeps what was acknowledged`() throws {
@@ -301,7 +302,7 @@ import Testing
         #expect(!harness.failures.isEmpty)
         harness.files.capacity = .max
         try harness.open()
-        #expect(harness.found == acknowledged)
+        expectEqual(harness.found, acknowledged)
     }
 
     @Test(arguments: [FaultyFileSystem.Operation.write, .sync])
@@ -317,15 +318,16 @@ import Testing
         harness.machine.settle()
         harness.files.failure = { _, _ in nil }
         #expect(log.isPoisoned)
-        #expect(harness.acknowledged == 3)
+        expectEqual(harness.acknowledged, 3)
         let operations = harness.files.operations
         let syncs = harness.files.syncs
         harness.write(1)
-        #expect(harness.failures.count == 3)
+        expectEqual(harness.failures.count, 3)
         for case .poisoned(let error) in harness.failures {
-            #expect(error.reason == .inputOutput)
+            expectEqual(error.reason, .inputOutput)
         }
-        #expect(harness.files.operations == operations && harness.files.syncs == syncs)
+        expectEqual(harness.files.operations, operations)
+        expectEqual(harness.files.syncs, syncs)
         #expect(harness.close() != nil)
         // What was durable is there for the next start.
         try harness.open()

@@ -1,4 +1,5 @@
 import Platform
+import TestSupport
 import Testing
 
 @testable import WriteAheadLog
@@ -24,13 +25,13 @@ import Testing
     }
 
     private func last(_ harness: LogHarness) throws -> WALPosition {
-        try #require(harness.positions[harness.acknowledged - 1])
+        try unwrap(harness.positions[harness.acknowledged - 1])
     }
 
     /// Returns the file that the error must name.
     private func inflict(_ loss: Loss, on harness: LogHarness) throws -> String {
         let position = try last(harness)
-        let (oldest, newest) = (file(try #require(harness.log).oldestFile), file(position.file))
+        let (oldest, newest) = (file(try unwrap(harness.log).oldestFile), file(position.file))
         func cut(to size: Int) { harness.files.change(newest) { $0.removeLast($0.count - size) } }
         switch loss {
         case .oldestDeleted:
@@ -55,7 +56,7 @@ import Testing
     func `without peers the log is refused and unchanged`(loss: Loss, isClean: Bool) throws {
         for batches in [1, 40] {
             let harness = try log(batches: batches)
-            if isClean { #expect(harness.close() == nil) }
+            if isClean { expectNil(harness.close()) }
             let path = try inflict(loss, on: harness)
             let before = harness.files.paths.map(harness.files.contents)
             #expect {
@@ -64,7 +65,7 @@ import Testing
                 guard case .damaged(path, _, let remedy) = error as? WALError else { return false }
                 return remedy.contains("chronik-server repair")
             }
-            #expect(harness.files.paths.map(harness.files.contents) == before)
+            expectEqual(harness.files.paths.map(harness.files.contents), before)
         }
     }
 
@@ -76,7 +77,7 @@ import Testing
         for batches in [1, 40] {
             let harness = try log(batches: batches)
             let term = harness.submitted.map { TestRecord.record($0).term }.max() ?? 0
-            if isClean { #expect(harness.close() == nil) }
+            if isClean { expectNil(harness.close()) }
             _ = try inflict(loss, on: harness)
             try harness.files.syncDirectory("/wal")
             harness.survivesDamage = true
@@ -92,10 +93,10 @@ import Testing
             for round in 0..<4 {
                 if round >= 2 { harness.write(2) }
                 let all = harness.submitted
-                if round % 2 == 1 { #expect(harness.close() == nil) }
+                if round % 2 == 1 { expectNil(harness.close()) }
                 try harness.open()
-                #expect(harness.found == all)
-                let reported = try #require(harness.damage.last?.damage, "round \(round)")
+                expectEqual(harness.found, all)
+                let reported = try unwrap(harness.damage.last?.damage, "round \(round)")
                 if loss != .oldestDeleted { #expect(reported.highestTerm >= term) }
             }
             for _ in 0..<20 { harness.write() }
@@ -138,11 +139,11 @@ import Testing
             if change == 0 { try copy.files.remove(prepared) }
             copy.files.change(prepared) { if change == 1 { $0 = [] } else { $0[25] ^= 1 } }
             try copy.open()
-            #expect(copy.found.last == newest)
+            expectEqual(copy.found.last, newest)
             for _ in 0..<20 { copy.write() }
             let all = copy.submitted
             try copy.open()
-            #expect(copy.found == all)
+            expectEqual(copy.found, all)
         }
     }
 
@@ -156,9 +157,10 @@ import Testing
                     if isCut { $0.removeLast($0.count - at) } else { $0[at] ^= 1 }
                 }
                 try copy.open()
-                #expect(copy.found.last == harness.submitted.last)
+                expectEqual(copy.found.last, harness.submitted.last)
                 let bounds = try LogBounds.read(copy.files, "/wal")
-                #expect(bounds.oldest == 3 && bounds.tail?.sequence == newest)
+                expectEqual(bounds.oldest, 3)
+                expectEqual(bounds.tail?.sequence, newest)
             }
         }
     }
@@ -186,6 +188,6 @@ import Testing
             return nil
         }
         for _ in 0..<40 { harness.write() }
-        #expect(syncs == Int(try last(harness).file) - 1)
+        expectEqual(syncs, Int(try last(harness).file) - 1)
     }
 }

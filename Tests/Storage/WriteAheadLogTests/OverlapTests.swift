@@ -1,4 +1,5 @@
 import Platform
+import TestSupport
 import Testing
 
 @testable import WriteAheadLog
@@ -45,12 +46,13 @@ import Testing
         try start(5)
         run(batch: 4)
         run(batch: 3)
-        #expect(harness.acknowledged == 1)
+        expectEqual(harness.acknowledged, 1)
         run(batch: 2)
-        #expect(harness.acknowledged == 4)
+        expectEqual(harness.acknowledged, 4)
         harness.machine.settle()
-        #expect(harness.acknowledged == 6 && harness.log?.metrics.fdatasyncs.current == 5)
-        #expect(harness.log?.metrics.overlappedCommits.current == 2)
+        expectEqual(harness.acknowledged, 6)
+        expectEqual(harness.log?.metrics.fdatasyncs.current, 5)
+        expectEqual(harness.log?.metrics.overlappedCommits.current, 2)
         for number in harness.submitted { try harness.checkRead(number) }
     }
 
@@ -69,7 +71,7 @@ import Testing
         }
         harness.machine.settle()
         let overlaps = isAllowed && latency == 1_000_000
-        #expect(log.metrics.overlappedCommits.current == (overlaps ? 2 : 0))
+        expectEqual(log.metrics.overlappedCommits.current, (overlaps ? 2 : 0))
         #expect(harness.acknowledged == 4 && harness.machine.lanes.isEmpty != overlaps)
     }
 
@@ -85,7 +87,7 @@ import Testing
         let image = harness.files.contents(path)
         var expected = Array(numbers.prefix(1 + (~written).trailingZeroBitCount))
         try harness.open()
-        #expect(harness.found == expected)
+        expectEqual(harness.found, expected)
         let behindEnd = harness.files.contents(path).dropFirst((1 + expected.count) * WALBlock.size)
         #expect(behindEnd.prefix(3 * WALBlock.size).allSatisfy { $0 == 0 })
         for _ in 0..<2 {
@@ -96,7 +98,7 @@ import Testing
             expected.append(harness.submitSmall())
             harness.machine.settle()
             try harness.open()
-            #expect(harness.found == expected)
+            expectEqual(harness.found, expected)
         }
     }
 
@@ -105,8 +107,8 @@ import Testing
         try start(3)
         for batch in UInt64(2)...4 { run(batch: batch, jobs: 1) }
         let found = try WALRecovery.run(harness.files, "/wal", nil) { _, _, _ in }
-        #expect(found?.end?.unconfirmed == 2 * WALBlock.size)
-        #expect(found?.end?.offset == 5 * WALBlock.size)
+        expectEqual(found?.end?.unconfirmed, 2 * WALBlock.size)
+        expectEqual(found?.end?.offset, 5 * WALBlock.size)
     }
 
     /// In the header, and in the record.
@@ -131,7 +133,7 @@ import Testing
         expectRefusal()
         harness.survivesDamage = true
         try harness.open()
-        #expect(harness.damage.map(\.found) == [1])
+        expectEqual(harness.damage.map(\.found), [1])
         #expect(harness.found.count == 4 && !harness.found.contains(numbers[1]))
     }
 
@@ -149,7 +151,8 @@ import Testing
         harness.files.failure = { _, _ in nil }
         let operations = harness.files.operations
         harness.machine.settle()
-        #expect(harness.acknowledged == 1 && harness.failures.count == 4)
+        expectEqual(harness.acknowledged, 1)
+        expectEqual(harness.failures.count, 4)
         #expect(harness.log?.isPoisoned == true && isReported)
         #expect(harness.close() != nil && harness.files.operations == operations)
     }
@@ -161,25 +164,28 @@ import Testing
         harness.files.failure = { _, _ in nil }
         startOne()
         harness.machine.drain()
-        #expect(harness.acknowledged == 1 && harness.log?.state == .full)
+        expectEqual(harness.acknowledged, 1)
+        expectEqual(harness.log?.state, .full)
         harness.machine.settle()
-        #expect(harness.acknowledged == 5 && harness.log?.state == .writing)
+        expectEqual(harness.acknowledged, 5)
+        expectEqual(harness.log?.state, .writing)
         let numbers = harness.submitted
         try harness.open()
-        #expect(harness.found == numbers)
+        expectEqual(harness.found, numbers)
     }
 
     @Test func `closing waits for the commits in flight`() throws {
         let numbers = try start(4)
-        #expect(harness.close() == nil && harness.acknowledged == 5)
+        expectNil(harness.close())
+        expectEqual(harness.acknowledged, 5)
         try harness.open()
-        #expect(harness.found == numbers)
+        expectEqual(harness.found, numbers)
     }
 
     @Test func `starts are spread over the latency`() {
         var policy = OverlapPolicy()
         policy.started(now: 1_000)
-        #expect(policy.delay(latency: 900, now: 1_100) == 200)
+        expectEqual(policy.delay(latency: 900, now: 1_100), 200)
     }
 
     @Test func `overlapping pauses while the disk only queues the commits`() {

@@ -1,6 +1,6 @@
 import Foundation
 import Platform
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import WriteAheadLog
@@ -69,13 +69,13 @@ import Testing
         _ seed: UInt64
     ) throws {
         guard let first = found.first else {
-            #expect(durable == 0, "seed \(seed): all of \(durable) lost")
+            expectEqual(durable, 0, "seed \(seed): all of \(durable) lost")
             return
         }
-        let start = try #require(kept.firstIndex(of: first), "seed \(seed)")
+        let start = try unwrap(kept.firstIndex(of: first), "seed \(seed)")
         #expect(start <= released, "seed \(seed): begins at \(start), released \(released)")
         let expected = [Int](kept[start...].prefix(found.count))
-        #expect(expected == found, "seed \(seed)")
+        expectEqual(expected, found, "seed \(seed)")
         let end: Int = start + found.count
         #expect(end >= durable, "seed \(seed): durable \(durable)")
     }

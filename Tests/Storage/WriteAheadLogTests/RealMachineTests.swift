@@ -2,6 +2,7 @@ import Bytes
 import Foundation
 import Platform
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import WriteAheadLog
@@ -61,7 +62,7 @@ import Testing
             }
             var total = 0
             for await responded in group { total += responded }
-            #expect(total == producers * requests)
+            expectEqual(total, producers * requests)
         }
         try await log.close()
         nonisolated(unsafe) var last = [UInt64](repeating: 0, count: producers)
@@ -70,7 +71,7 @@ import Testing
             #expect(last[producer] == 0 || header.index == last[producer] + 1)
             last[producer] = header.index
         }
-        #expect(last == [UInt64](repeating: UInt64(requests), count: producers))
+        expectEqual(last, [UInt64](repeating: UInt64(requests), count: producers))
         try await again.close()
         workers.0.stop()
         workers.1.stop()

@@ -1,5 +1,6 @@
 import Bytes
 import Platform
+import TestSupport
 import Testing
 
 @testable import WriteAheadLog
@@ -16,7 +17,7 @@ import Testing
     }
 
     private func lastPosition(_ harness: LogHarness) throws -> WALPosition {
-        try #require(harness.positions[harness.acknowledged - 1])
+        try unwrap(harness.positions[harness.acknowledged - 1])
     }
 
     @Test func `an empty directory becomes an empty log`() throws {
@@ -25,7 +26,7 @@ import Testing
         #expect(harness.found.isEmpty)
         try harness.open()
         #expect(harness.found.isEmpty)
-        #expect(harness.paths == [file(1)])
+        expectEqual(harness.paths, [file(1)])
     }
 
     @Test func `a start reads large batches once, and a file that is not begun too`() throws {
@@ -37,18 +38,18 @@ import Testing
         try #require(harness.logSizes == [Int](repeating: 8 << 20, count: 2))
         let (all, before) = (harness.submitted, harness.files.bytesRead)
         try harness.open()
-        #expect(harness.found == all)
+        expectEqual(harness.found, all)
         // The last batch is read again to be made durable, and the header and the end of its file.
         #expect(harness.files.bytesRead - before <= 19 << 20)
     }
 
     @Test func `a small record that is read back does not keep its block in memory`() throws {
         let harness = try someLog()
-        let log = try #require(harness.log)
+        let log = try unwrap(harness.log)
         let small = (0..<120).compactMap { harness.positions[$0] }.filter { $0.length < 1_000 }
         try #require(!small.isEmpty)
         for payload in try log.read(small) {
-            #expect((payload.owner as? InlineBytes)?.header == payload.count)
+            expectEqual((payload.owner as? InlineBytes)?.header, payload.count)
         }
     }
 
@@ -57,18 +58,18 @@ import Testing
         let torn = try lastPosition(harness)
         harness.files.change(file(torn.file)) { $0[torn.offset + 20] ^= 0x40 }
         try harness.open()
-        #expect(harness.found == Array(0..<118))
+        expectEqual(harness.found, Array(0..<118))
         for _ in 0..<20 { harness.write(1) }
         let all = harness.submitted
         try harness.open()
-        #expect(harness.found == all)
+        expectEqual(harness.found, all)
     }
 
     @Test func `damage before a valid batch is refused`() throws {
         let harness = try someLog()
         for number in [0, 16, 60, 116] {
             let copy = LogHarness(harness.files.duplicate())
-            let position = try #require(harness.positions[number])
+            let position = try unwrap(harness.positions[number])
             copy.files.change(file(position.file)) { $0[position.offset + 41] ^= 1 }
             #expect {
                 try copy.open()
@@ -82,14 +83,14 @@ import Testing
             // Nothing was touched.
             copy.files.change(file(position.file)) { $0[position.offset + 41] ^= 1 }
             try copy.open()
-            #expect(copy.found == Array(0..<120))
+            expectEqual(copy.found, Array(0..<120))
         }
     }
 
     @Test func `after a clean shutdown damage to the last batch is refused`() throws {
         let harness = try someLog()
         let last = try lastPosition(harness)
-        #expect(harness.close() == nil)
+        expectNil(harness.close())
         let intact = harness.files.duplicate()
         harness.files.change(file(last.file)) { $0[last.offset + 1] ^= 1 }
         #expect(throws: WALError.self) { try harness.open() }
@@ -97,26 +98,26 @@ import Testing
         #expect(throws: WALError.self) { try harness.open() }
         let again = LogHarness(intact)
         try again.open()
-        #expect(again.found == Array(0..<120))
+        expectEqual(again.found, Array(0..<120))
     }
 
     @Test func `the marker of a clean shutdown is gone before anything is written`() throws {
         let harness = try someLog()
-        #expect(harness.close() == nil)
+        expectNil(harness.close())
         #expect(harness.files.exists("/wal/clean-shutdown"))
         try harness.open()
         #expect(!harness.files.exists("/wal/clean-shutdown"))
         harness.write(3)
         try harness.open()
-        #expect(harness.found == Array(0..<123))
+        expectEqual(harness.found, Array(0..<123))
     }
 
     @Test func `a damaged marker is discarded, and the log is read as after a crash`() throws {
         let harness = try someLog(3)
-        #expect(harness.close() == nil)
+        expectNil(harness.close())
         harness.files.change("/wal/clean-shutdown") { $0[20] ^= 1 }
-        #expect(try harness.open().discardedFiles == ["clean-shutdown"])
-        #expect(harness.found == Array(0..<6))
+        try expectEqual(harness.open().discardedFiles, ["clean-shutdown"])
+        expectEqual(harness.found, Array(0..<6))
     }
 
     @Test func `a missing file in the middle is refused`() throws {
@@ -161,10 +162,10 @@ import Testing
         let end = WALBlock.roundedUp(try lastPosition(harness).end) + BatchHeader.size
         harness.files.change(file(1)) { $0.removeLast($0.count - end) }
         try harness.open()
-        #expect(harness.found == Array(0..<8))
+        expectEqual(harness.found, Array(0..<8))
         for _ in 0..<40 { harness.write(1) }
         try harness.open()
-        #expect(harness.found == Array(0..<48))
+        expectEqual(harness.found, Array(0..<48))
     }
 
     @Test func `leftovers of making and recycling files are cleared away or used`() throws {
@@ -180,7 +181,7 @@ import Testing
         #expect(!harness.files.exists(free))
         let all = harness.submitted
         try harness.open()
-        #expect(harness.found == all)
+        expectEqual(harness.found, all)
     }
 
     @Test func `batches of an earlier use of a file are never taken for its own`() throws {
@@ -194,7 +195,7 @@ import Testing
             try copy.open()
             let found: [Int] = copy.found.suffix(3)
             let submitted: [Int] = harness.submitted.suffix(3)
-            #expect(found == submitted)
+            expectEqual(found, submitted)
         }
     }
 
@@ -204,17 +205,17 @@ import Testing
         harness.write(5)
         harness.write(300)
         // The header survives and the rest does not: the batch is cut, its header stays.
-        let torn = try #require(harness.positions[250])
+        let torn = try unwrap(harness.positions[250])
         harness.files.change(file(torn.file)) { $0[torn.offset + 2] ^= 1 }
         try harness.open()
-        #expect(harness.found == Array(0..<5))
+        expectEqual(harness.found, Array(0..<5))
         harness.files.cutAt = harness.files.operations + 1
         harness.submit(300)
         harness.machine.drain()
         var generator = SeededGenerator(seed: 5)
         harness.files.restart(&generator)
         try harness.open()
-        #expect(harness.found == Array(0..<5))
+        expectEqual(harness.found, Array(0..<5))
     }
 
     @Test func `an owner that cannot take a record ends recovery with its place`() throws {
@@ -240,7 +241,7 @@ import Testing
         var count = 0
         WALRecovery.scan(ByteSlice(bytes)) { header, payload, _ in
             let number = try TestRecord.number(of: header, payload)
-            #expect(number == count)
+            expectEqual(number, count)
             count += 1
         }
         #expect(count > 0)
@@ -286,7 +287,7 @@ import Testing
         harness.files.restart(&generator)
         let (kept, durable) = (harness.submitted, harness.acknowledged)
         try harness.open()
-        #expect(harness.found == Array(kept.prefix(harness.found.count)))
+        expectEqual(harness.found, Array(kept.prefix(harness.found.count)))
         #expect(harness.found.count >= durable)
     }
 }

@@ -1,4 +1,5 @@
 import Platform
+import TestSupport
 import Testing
 
 @testable import WriteAheadLog
@@ -17,9 +18,9 @@ import Testing
         let syncs = harness.files.syncs
         harness.submit(1)
         // Written by whoever submits, or by nobody yet.
-        #expect(harness.files.syncs == syncs + (path == .inline ? 1 : 0))
+        expectEqual(harness.files.syncs, syncs + (path == .inline ? 1 : 0))
         harness.machine.settle()
-        #expect(harness.acknowledged == 3)
+        expectEqual(harness.acknowledged, 3)
         return harness
     }
 
@@ -43,22 +44,24 @@ import Testing
         harness.submit(1)
         harness.submit(2)
         harness.machine.settle()
-        #expect(harness.acknowledged == 3 && harness.failures.count == 2)
-        #expect(harness.log?.isPoisoned == true)
+        expectEqual(harness.acknowledged, 3)
+        expectEqual(harness.failures.count, 2)
+        expectEqual(harness.log?.isPoisoned, true)
         let writes = harness.files.operations
         for _ in 0..<20 { harness.write(1) }
-        #expect(harness.acknowledged == 3 && harness.failures.count == 22)
+        expectEqual(harness.acknowledged, 3)
+        expectEqual(harness.failures.count, 22)
         let arePoisoned = harness.failures.allSatisfy { error in
             if case .poisoned = error { true } else { false }
         }
         #expect(arePoisoned)
         // Nothing is tried again, and nothing vouches for where the log ended.
         #expect(harness.close() != nil)
-        #expect(harness.files.operations == writes)
+        expectEqual(harness.files.operations, writes)
         #expect(!harness.files.exists("/wal/clean-shutdown"))
         // What was acknowledged is there; the next incarnation writes the last batch anew.
         try harness.open()
-        #expect(Array(harness.found.prefix(3)) == [0, 1, 2])
+        expectEqual(Array(harness.found.prefix(3)), [0, 1, 2])
         harness.write(1)
         #expect(harness.failures.isEmpty)
     }
@@ -69,6 +72,7 @@ import Testing
         failOnce(harness, .sync)
         for _ in 0..<50 { harness.submit(3) }
         harness.machine.settle()
-        #expect(harness.acknowledged == 3 && harness.failures.count == 50)
+        expectEqual(harness.acknowledged, 3)
+        expectEqual(harness.failures.count, 50)
     }
 }

@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import WriteAheadLog
@@ -5,7 +6,7 @@ import Testing
 @Suite struct WritePressureTests {
     @Test func `produces are limited no later than any other write to the WAL`() {
         let produces = WritePressure.allCases.map { $0.admission(of: .produce) }
-        #expect(produces == produces.sorted())
+        expectEqual(produces, produces.sorted())
         for level in WritePressure.allCases {
             for kind in [WriteKind.internalRecord, .replication, .metadata] {
                 #expect(level.admission(of: .produce) >= level.admission(of: kind))
@@ -21,8 +22,8 @@ import Testing
             harness.write(3)
             if levels.last != log.pressure { levels.append(log.pressure) }
         }
-        #expect(levels == [.normal, .walNearLimit, .walAtLimit, .walOverLimit])
+        expectEqual(levels, [.normal, .walNearLimit, .walAtLimit, .walOverLimit])
         log.release(before: .max)
-        #expect(log.pressure == .normal)
+        expectEqual(log.pressure, .normal)
     }
 }

@@ -3,6 +3,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 /// Partitions by topic name.
@@ -163,7 +164,7 @@ extension Coordinator {
                 try poll(member, owning: assignment)
             }
         }
-        #expect(try described().groupState == "Stable")
+        try expectEqual(described().groupState, "Stable")
     }
 
     func commitCode(
@@ -196,7 +197,7 @@ extension Coordinator {
     }
 
     func described(_ member: String) throws -> ConsumerGroupDescribeResponse.Member {
-        try #require(try described().members.first { $0.memberId == member })
+        try unwrap(try described().members.first { $0.memberId == member })
     }
 
     func owned(by member: String) throws -> NamedPartitions {

@@ -2,6 +2,7 @@ import Bytes
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 /// What a client says when it joins.
@@ -196,7 +197,7 @@ extension Coordinator {
         var members: [Member] = []
         for (token, newMember) in zip(tokens, newMembers) {
             let response = try joined(token)
-            #expect(response.code == ErrorCode.none)
+            expectEqual(response.code, ErrorCode.none)
             members.append(
                 Member(
                     id: response.memberId,
@@ -222,12 +223,12 @@ extension Coordinator {
             )
         }
         for (token, member) in zip(tokens, members) {
-            #expect(try synced(token).text == "of " + member.id)
+            try expectEqual(synced(token).text, "of " + member.id)
         }
-        #expect(state(group) == "Stable")
+        expectEqual(state(group), "Stable")
     }
 
     private func joinedLeader(_ group: String, _ members: [Member]) throws -> String {
-        try #require(members.first).id
+        try unwrap(members.first).id
     }
 }

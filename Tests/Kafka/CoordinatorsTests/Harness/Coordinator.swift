@@ -4,6 +4,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import ServerDefaults
+import TestSupport
 import Testing
 
 /// A coordinator with its clock, its log and its clients' mailboxes.
@@ -63,7 +64,7 @@ final class Coordinator {
 
     func take(_ effects: GroupEffects) {
         for (token, reply) in effects.replies {
-            #expect(replies[token] == nil, "\(token) got two responses")
+            expectNil(replies[token], "\(token) got two responses")
             replies[token] = reply
             outstanding.remove(token)
         }

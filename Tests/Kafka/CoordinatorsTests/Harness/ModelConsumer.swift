@@ -3,6 +3,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 /// A consumer of group "g" that follows its protocol as the real clients do.
@@ -203,7 +204,7 @@ final class ModelConsumer {
             let subscription: ConsumerProtocolSubscription = try Embedded.decode(member.metadata)
             var current = PartitionSet()
             for entry in subscription.ownedPartitions {
-                let topic = try #require(image.topic(entry.topic)).id
+                let topic = try unwrap(image.topic(entry.topic)).id
                 current[topic] = entry.partitions
                 for index in entry.partitions {
                     owners[topic, default: [:]][index] = member.memberId
@@ -217,7 +218,7 @@ final class ModelConsumer {
             var named = NamedPartitions()
             for (topic, partitions) in target {
                 let free = partitions.filter { owners[topic]?[$0] ?? member == member }
-                if !free.isEmpty { named[try #require(image.topic(topic)).name] = free }
+                if !free.isEmpty { named[try unwrap(image.topic(topic)).name] = free }
             }
             assignments[member] = Embedded.assignment(named)
         }

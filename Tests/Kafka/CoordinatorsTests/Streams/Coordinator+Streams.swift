@@ -2,6 +2,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 typealias StreamsRequest = StreamsGroupHeartbeatRequest
@@ -164,7 +165,7 @@ extension Coordinator {
                 if let tasks = try report(member).tasks { try report(member, tasks) }
             }
         }
-        #expect(try streamsGroup().groupState == "Stable")
+        try expectEqual(streamsGroup().groupState, "Stable")
     }
 
     func streamsGroup() throws -> StreamsGroupDescribeResponse.DescribedGroup {
@@ -172,7 +173,7 @@ extension Coordinator {
     }
 
     func thread(_ member: String) throws -> StreamsGroupDescribeResponse.Member {
-        try #require(try streamsGroup().members.first { $0.memberId == member })
+        try unwrap(try streamsGroup().members.first { $0.memberId == member })
     }
 
     func failOver() {

@@ -1,6 +1,7 @@
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 /// Stream threads with `group.instance.id`; "t" has two partitions.
@@ -30,33 +31,39 @@ import Testing
     ) throws {
         let coordinator = try groupOfTwo(settings: ["max.size": "2"])
         let epoch = try coordinator.streamsGroup().groupEpoch
-        #expect(try coordinator.streams(pause).epoch == -2)
+        try expectEqual(coordinator.streams(pause).epoch, -2)
         if failsOver { coordinator.failOver() }
-        #expect(try coordinator.thread("a").memberEpoch == -2)
+        try expectEqual(coordinator.thread("a").memberEpoch, -2)
         let kept = try coordinator.report("b", NamedTasks(active: ["0_1"]))
-        #expect(kept.code == success && kept.tasks == nil)
+        expectEqual(kept.code, success)
+        expectNil(kept.tasks)
         let joined = try coordinator.streams(successor)
-        #expect(joined.tasks == first && joined.epoch == epoch)
+        expectEqual(joined.tasks, first)
+        expectEqual(joined.epoch, epoch)
         try coordinator.report("a2", first)
         let group = try coordinator.streamsGroup()
-        #expect(group.groupEpoch == epoch && group.groupState == "Stable")
-        #expect(try members(of: coordinator) == ["a2 i", "b -"])
+        expectEqual(group.groupEpoch, epoch)
+        expectEqual(group.groupState, "Stable")
+        try expectEqual(members(of: coordinator), ["a2 i", "b -"])
     }
 
     @Test func `an instance id is refused until its member has left, and then fences it`() throws {
         let coordinator = try groupOfTwo()
         let epoch = try coordinator.thread("a").memberEpoch
-        #expect(try coordinator.streams(successor).code == .unreleasedInstanceId)
-        #expect(try coordinator.streams(.init(joining: "a").instance("i")).tasks == first)
+        try expectEqual(coordinator.streams(successor).code, .unreleasedInstanceId)
+        try expectEqual(coordinator.streams(.init(joining: "a").instance("i")).tasks, first)
         try coordinator.streams(pause)
         let late = StreamsRequest("a", epoch: epoch).instance("i")
-        #expect(try coordinator.streams(late).code == .fencedMemberEpoch)
-        #expect(try coordinator.streams(.init(joining: "b").instance("i")).code == .invalidRequest)
+        try expectEqual(coordinator.streams(late).code, .fencedMemberEpoch)
+        try expectEqual(
+            coordinator.streams(.init(joining: "b").instance("i")).code,
+            .invalidRequest
+        )
         try coordinator.streams(successor)
         for request in [late, pause, StreamsRequest("a", epoch: -1).instance("i")] {
-            #expect(try coordinator.streams(request).code == .fencedInstanceId)
+            try expectEqual(coordinator.streams(request).code, .fencedInstanceId)
         }
-        #expect(try coordinator.streams(late.instance("other")).code == .unknownMemberId)
+        try expectEqual(coordinator.streams(late.instance("other")).code, .unknownMemberId)
     }
 
     @Test func `only the successor commits the instance's offsets`() throws {
@@ -64,19 +71,19 @@ import Testing
         let old = try coordinator.thread("a").memberEpoch
         try coordinator.streams(pause)
         let new = try coordinator.streams(successor).epoch
-        #expect(try coordinator.commitCode([0], member: "a", epoch: old) == .unknownMemberId)
-        #expect(try coordinator.commitCode([0], member: "a2", epoch: new) == success)
-        #expect(try coordinator.commitCode([0], member: "a2", epoch: 0) == success)
-        #expect(try coordinator.commitCode([1], member: "a2", epoch: 0) == .staleMemberEpoch)
+        try expectEqual(coordinator.commitCode([0], member: "a", epoch: old), .unknownMemberId)
+        try expectEqual(coordinator.commitCode([0], member: "a2", epoch: new), success)
+        try expectEqual(coordinator.commitCode([0], member: "a2", epoch: 0), success)
+        try expectEqual(coordinator.commitCode([1], member: "a2", epoch: 0), .staleMemberEpoch)
     }
 
     @Test func `the tasks of an instance that stays away move when its session ends`() throws {
         let coordinator = try groupOfTwo()
         try coordinator.streams(pause)
         coordinator.wait(30_000)
-        #expect(try coordinator.report("b").tasks == nil)
+        try expectNil(coordinator.report("b").tasks)
         coordinator.wait(16_000)
-        #expect(try coordinator.report("b").tasks?.active == ["0_0", "0_1"])
+        try expectEqual(coordinator.report("b").tasks?.active, ["0_0", "0_1"])
     }
 
     @Test(arguments: [false, true])
@@ -85,16 +92,16 @@ import Testing
     ) throws {
         let coordinator = try groupOfTwo()
         let written = coordinator.log.count
-        #expect(coordinator.leave("", instance: "other") == .unknownMemberId)
-        #expect(coordinator.leave("b", instance: "i") == .fencedInstanceId)
-        #expect(coordinator.log.count == written)
+        expectEqual(coordinator.leave("", instance: "other"), .unknownMemberId)
+        expectEqual(coordinator.leave("b", instance: "i"), .fencedInstanceId)
+        expectEqual(coordinator.log.count, written)
         if byAdministrator {
-            #expect(coordinator.leave("", instance: "i") == success)
+            expectEqual(coordinator.leave("", instance: "i"), success)
         } else {
-            #expect(try coordinator.streams(.init("a", epoch: -1).instance("i")).code == success)
+            try expectEqual(coordinator.streams(.init("a", epoch: -1).instance("i")).code, success)
         }
-        #expect(try members(of: coordinator) == ["b -"])
-        #expect(try coordinator.streams(successor).code == success)
+        try expectEqual(members(of: coordinator), ["b -"])
+        try expectEqual(coordinator.streams(successor).code, success)
     }
 
     @Test func `a successor in the process of a standby waits until that is revoked`() throws {
@@ -109,16 +116,19 @@ import Testing
         try #require(try coordinator.thread("b").assignment.named == NamedTasks(standby: ["0_0"]))
         try coordinator.streams(pause)
         let moved = StreamsRequest(joining: "a2", process: "b", topology).instance("i")
-        #expect(try coordinator.streams(moved).tasks == NamedTasks())
+        try expectEqual(coordinator.streams(moved).tasks, NamedTasks())
         try coordinator.settleStreams()
-        #expect(try coordinator.streamsGroup().members.map(\.assignment.named) == [first, .init()])
+        try expectEqual(
+            coordinator.streamsGroup().members.map(\.assignment.named),
+            [first, .init()]
+        )
     }
 
     @Test func `a shutdown ends with the instances that obey it`() throws {
         let coordinator = try groupOfTwo()
         try coordinator.streams(.init("b", epoch: -1).with { $0.shutdownApplication = true })
-        #expect(try coordinator.report("a").statuses == [.shutdownApplication])
+        try expectEqual(coordinator.report("a").statuses, [.shutdownApplication])
         try coordinator.streams(pause)
-        #expect(try coordinator.streams(successor).statuses == [])
+        try expectEqual(coordinator.streams(successor).statuses, [])
     }
 }

@@ -3,7 +3,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import Platform
-import TestSizes
+import TestSupport
 import Testing
 
 /// A stream thread as Java's client behaves: it takes its time over an assignment, and reports its
@@ -129,12 +129,13 @@ private final class ModelThread {
         // Far less than the rebalance timeout: nobody may have to be removed for the group to settle.
         try run(90_000, hasFaults: false)
         let group = try coordinator.streamsGroup()
-        #expect(group.groupState == "Stable" && group.members.count == threads.count)
+        expectEqual(group.groupState, "Stable")
+        expectEqual(group.members.count, threads.count)
         for thread in threads {
-            #expect(try coordinator.thread(thread.id).targetAssignment.named == thread.owned)
+            try expectEqual(coordinator.thread(thread.id).targetAssignment.named, thread.owned)
         }
         let partitions = coordinator.image.topic("t")?.partitions.count ?? 0
-        #expect(threads.flatMap(\.owned.active).count == 2 * partitions)
+        expectEqual(threads.flatMap(\.owned.active).count, 2 * partitions)
     }
 
     private static func requireExclusive(_ owners: [(process: String, tasks: NamedTasks)]) throws {
@@ -153,8 +154,10 @@ private final class ModelThread {
             loaded.replay(record, from: RecordOrigin(offset: 0), isLoading: true)
         }
         let live = coordinator.shard.describeStreamsGroup("g")
-        #expect(snapshot.count == coordinator.shard.recordCount && loaded.unknownRecords == 0)
-        #expect(loaded.records(of: "g") == snapshot && loaded.describeStreamsGroup("g") == live)
+        expectEqual(snapshot.count, coordinator.shard.recordCount)
+        expectEqual(loaded.unknownRecords, 0)
+        expectEqual(loaded.records(of: "g"), snapshot)
+        expectEqual(loaded.describeStreamsGroup("g"), live)
         try requireExclusive((live?.members ?? []).map { ($0.processId, $0.assignment.named) })
     }
 }

@@ -4,6 +4,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import ServerDefaults
+import TestSupport
 import Testing
 
 /// Membership in a streams group; "t" has two partitions.
@@ -15,7 +16,7 @@ import Testing
     /// A stable group in which "a" has both tasks.
     private func groupOfOne(settings: [String: String] = [:]) throws -> Coordinator {
         let coordinator = Coordinator.forStreams(settings: settings)
-        #expect(try coordinator.streams(.init(joining: "a")).tasks == both)
+        try expectEqual(coordinator.streams(.init(joining: "a")).tasks, both)
         try coordinator.report("a", both)
         return coordinator
     }
@@ -24,31 +25,32 @@ import Testing
 
     @Test func `a task moves only after its owner has confirmed the revocation`() throws {
         let coordinator = try groupOfOne()
-        #expect(try coordinator.streams(.init(joining: "b")).tasks == NamedTasks())
-        #expect(try coordinator.report("a").tasks == first)
+        try expectEqual(coordinator.streams(.init(joining: "b")).tasks, NamedTasks())
+        try expectEqual(coordinator.report("a").tasks, first)
         try coordinator.report("a", both)
-        #expect(try coordinator.report("b", NamedTasks()).tasks == nil)
-        #expect(try coordinator.streamsGroup().groupState == "Reconciling")
+        try expectNil(coordinator.report("b", NamedTasks()).tasks)
+        try expectEqual(coordinator.streamsGroup().groupState, "Reconciling")
         try coordinator.report("a", first)
-        #expect(try coordinator.report("b").tasks == NamedTasks(active: ["0_1"]))
-        #expect(try coordinator.streamsGroup().groupState == "Stable")
+        try expectEqual(coordinator.report("b").tasks, NamedTasks(active: ["0_1"]))
+        try expectEqual(coordinator.streamsGroup().groupState, "Stable")
     }
 
     @Test func `a settled member's heartbeat writes nothing and carries no tasks`() throws {
         let coordinator = try groupOfOne()
         let written = coordinator.log.count
         let result = try coordinator.report("a")
-        #expect(result.tasks == nil && result.response.heartbeatIntervalMs == 5_000)
-        #expect(coordinator.log.count == written)
+        expectNil(result.tasks)
+        expectEqual(result.response.heartbeatIntervalMs, 5_000)
+        expectEqual(coordinator.log.count, written)
     }
 
     @Test func `a member takes the tasks it was given before any is revoked`() throws {
         let coordinator = Coordinator.forStreams()
         try coordinator.streams(.init(joining: "a"))
         try coordinator.streams(.init(joining: "b"))
-        #expect(try coordinator.report("a", first).tasks == both)
-        #expect(try coordinator.report("a").tasks == both)
-        #expect(try coordinator.report("a", both).tasks == first)
+        try expectEqual(coordinator.report("a", first).tasks, both)
+        try expectEqual(coordinator.report("a").tasks, both)
+        try expectEqual(coordinator.report("a", both).tasks, first)
     }
 
     @Test func `a new coordinator revokes nothing until the member has reported its tasks`() throws
@@ -57,9 +59,9 @@ import Testing
         try coordinator.streams(.init(joining: "a"))
         try coordinator.streams(.init(joining: "b"))
         coordinator.failOver()
-        #expect(try coordinator.report("a").code == .coordinatorLoadInProgress)
-        #expect(try coordinator.report("a", NamedTasks()).tasks == both)
-        #expect(try coordinator.report("a", both).tasks == first)
+        try expectEqual(coordinator.report("a").code, .coordinatorLoadInProgress)
+        try expectEqual(coordinator.report("a", NamedTasks()).tasks, both)
+        try expectEqual(coordinator.report("a", both).tasks, first)
     }
 
     @Test(arguments: [true, false])
@@ -74,8 +76,8 @@ import Testing
             try coordinator.report("a")
             coordinator.wait(5_000)
         }
-        #expect(try coordinator.streamsGroup().members.map(\.memberId) == ["b"])
-        #expect(try coordinator.report("b").tasks == both)
+        try expectEqual(coordinator.streamsGroup().members.map(\.memberId), ["b"])
+        try expectEqual(coordinator.report("b").tasks, both)
     }
 
     @Test func `a lost response is repeated, and another epoch is fenced`() throws {
@@ -85,8 +87,8 @@ import Testing
         let lost = try coordinator.report("a")
         let again = try coordinator.streams(.init("a", epoch: old, owning: both))
         #expect(lost.epoch > old && again.epoch == lost.epoch && again.tasks == lost.tasks)
-        #expect(try coordinator.streams(.init("a", epoch: old + 9)).code == .fencedMemberEpoch)
-        #expect(try coordinator.streams(.init("x", epoch: old)).code == .unknownMemberId)
+        try expectEqual(coordinator.streams(.init("a", epoch: old + 9)).code, .fencedMemberEpoch)
+        try expectEqual(coordinator.streams(.init("x", epoch: old)).code, .unknownMemberId)
     }
 
     @Test func `an unresponsive member expires, also across a failover`() throws {
@@ -94,9 +96,9 @@ import Testing
         coordinator.wait(40_000)
         coordinator.failOver()
         coordinator.wait(44_000)
-        #expect(try coordinator.streamsGroup().members.count == 1)
+        try expectEqual(coordinator.streamsGroup().members.count, 1)
         coordinator.wait(1_000)
-        #expect(try coordinator.streamsGroup().groupState == "Empty")
+        try expectEqual(coordinator.streamsGroup().groupState, "Empty")
     }
 
     @Test func `the first assignment waits for the initial delay, whenever the group was empty`()
@@ -105,14 +107,16 @@ import Testing
         let coordinator = Coordinator.forStreams(settings: ["initial.rebalance.delay.ms": "3000"])
         for _ in 0..<2 {
             let early = try coordinator.streams(.init(joining: "a"))
-            #expect(early.statuses == [.assignmentDelayed] && early.tasks == NamedTasks())
+            expectEqual(early.statuses, [.assignmentDelayed])
+            expectEqual(early.tasks, NamedTasks())
             coordinator.wait(2_000)
             let late = try coordinator.streams(.init(joining: "b"))
-            #expect(late.response.heartbeatIntervalMs == 1_000)
-            #expect(try coordinator.streamsGroup().groupState == "Assigning")
+            expectEqual(late.response.heartbeatIntervalMs, 1_000)
+            try expectEqual(coordinator.streamsGroup().groupState, "Assigning")
             coordinator.wait(1_000)
             let assigned = try coordinator.report("a")
-            #expect(assigned.statuses == [] && assigned.tasks == first)
+            expectEqual(assigned.statuses, [])
+            expectEqual(assigned.tasks, first)
             for member in ["a", "b"] { try coordinator.streams(.init(member, epoch: -1)) }
         }
     }
@@ -122,14 +126,14 @@ import Testing
         let counting = [StreamsRequest.Subtopology("0", reads: ["t"], changelogs: ["counts"])]
         for member in ["a", "b", "c"] { try coordinator.streams(.init(joining: member, counting)) }
         try coordinator.settleStreams()
-        #expect(try coordinator.thread("a").assignment.named == first)
+        try expectEqual(coordinator.thread("a").assignment.named, first)
         coordinator.image.replay(
             .entityConfig(.group("g"), key: "streams.num.standby.replicas", value: "1")
         )
         try coordinator.settleStreams()
         let members = try coordinator.streamsGroup().members
-        #expect(members.flatMap(\.assignment.named.standby).sorted() == ["0_0", "0_1", "0_2"])
-        let successor = try #require(members.first { $0.assignment.named.standby.contains("0_0") })
+        expectEqual(members.flatMap(\.assignment.named.standby).sorted(), ["0_0", "0_1", "0_2"])
+        let successor = try unwrap(members.first { $0.assignment.named.standby.contains("0_0") })
         try coordinator.streams(.init("a", epoch: -1))
         try coordinator.settleStreams()
         #expect(try coordinator.thread(successor.memberId).assignment.named.active.contains("0_0"))
@@ -142,23 +146,25 @@ import Testing
     {
         let coordinator = Coordinator.forStreams(topics: [:])
         let waiting = try coordinator.streams(.init(joining: "a"))
-        #expect(waiting.statuses == [.missingSourceTopics] && waiting.tasks == NamedTasks())
-        #expect(try coordinator.streamsGroup().groupState == "NotReady")
+        expectEqual(waiting.statuses, [.missingSourceTopics])
+        expectEqual(waiting.tasks, NamedTasks())
+        try expectEqual(coordinator.streamsGroup().groupState, "NotReady")
         coordinator.grow("t", to: 2)
         let ready = try coordinator.report("a")
-        #expect(ready.response.status == [] && ready.tasks == both)
+        expectEqual(ready.response.status, [])
+        expectEqual(ready.tasks, both)
     }
 
     // KAFKA-19661.
     @Test func `scenario 61: a stable group is never described as not ready`() throws {
         let coordinator = try groupOfOne()
         let before = try coordinator.streamsGroup()
-        #expect(before.groupState == "Stable")
+        expectEqual(before.groupState, "Stable")
         coordinator.failOver()
-        #expect(try coordinator.streamsGroup() == before)
-        #expect(coordinator.shard.list().map(\.state) == [.stable])
+        try expectEqual(coordinator.streamsGroup(), before)
+        expectEqual(coordinator.shard.list().map(\.state), [.stable])
         try coordinator.report("a", both)
-        #expect(try coordinator.streamsGroup() == before)
+        try expectEqual(coordinator.streamsGroup(), before)
     }
 
     @Test func `tasks are revoked when a source goes, and follow one that is created again`() throws
@@ -166,11 +172,12 @@ import Testing
         let coordinator = try groupOfOne()
         coordinator.deleteTopic("t")
         let result = try coordinator.report("a")
-        #expect(result.statuses == [.missingSourceTopics] && result.tasks == NamedTasks())
+        expectEqual(result.statuses, [.missingSourceTopics])
+        expectEqual(result.tasks, NamedTasks())
         coordinator.grow("t", to: 1)
-        #expect(try coordinator.report("a", both).code == success)
-        #expect(try coordinator.report("a", NamedTasks()).tasks == first)
-        #expect(try coordinator.report("a", both).code == .invalidRequest)
+        try expectEqual(coordinator.report("a", both).code, success)
+        try expectEqual(coordinator.report("a", NamedTasks()).tasks, first)
+        try expectEqual(coordinator.report("a", both).code, .invalidRequest)
     }
 
     @Test func `a request to shut down survives a failover, and ends with the last member`() throws
@@ -179,25 +186,26 @@ import Testing
         try coordinator.streams(.init(joining: "b"))
         try coordinator.streams(.init("b", epoch: -1).with { $0.shutdownApplication = true })
         coordinator.failOver()
-        #expect(try coordinator.report("a", both).statuses == [.shutdownApplication])
+        try expectEqual(coordinator.report("a", both).statuses, [.shutdownApplication])
         let written = coordinator.log.count
-        #expect(
-            try coordinator.report("a").response.status?[0].statusDetail.contains(" b ") == true
+        try expectEqual(
+            coordinator.report("a").response.status?[0].statusDetail.contains(" b "),
+            true
         )
-        #expect(coordinator.log.count == written)
+        expectEqual(coordinator.log.count, written)
         try coordinator.streams(.init("a", epoch: -1))
-        #expect(try coordinator.streams(.init(joining: "c")).statuses == [])
+        try expectEqual(coordinator.streams(.init(joining: "c")).statuses, [])
     }
 
     @Test func `only an empty group's topology changes, and an older one is stale`() throws {
         let coordinator = try groupOfOne()
         let other = StreamsRequest(joining: "b", StreamsRequest.wordCount)
             .with { $0.topology?.epoch = 1 }
-        #expect(try coordinator.streams(other).code == .invalidRequest)
+        try expectEqual(coordinator.streams(other).code, .invalidRequest)
         try coordinator.streams(.init("a", epoch: -1))
-        #expect(try coordinator.streams(other).statuses == [.missingInternalTopics])
+        try expectEqual(coordinator.streams(other).statuses, [.missingInternalTopics])
         let stale = try coordinator.streams(.init(joining: "a"))
-        #expect(stale.statuses == [.staleTopology, .missingInternalTopics])
+        expectEqual(stale.statuses, [.staleTopology, .missingInternalTopics])
     }
 
     @Test func `endpoints' partitions are sent when they change, once for each process`() throws {
@@ -224,16 +232,17 @@ import Testing
             return (response.endpointInformationEpoch, hosts)
         }
         let known = try ask(knowing: -1)
-        #expect(known.hosts == ["a t[0, 2] u[0]", "b t[1]"])
+        expectEqual(known.hosts, ["a t[0, 2] u[0]", "b t[1]"])
         coordinator.failOver()
         for member in try coordinator.streamsGroup().members {
             try coordinator.report(member.memberId, member.assignment.named)
         }
         let unchanged = try ask(knowing: known.epoch)
-        #expect(unchanged.hosts == nil && unchanged.epoch == known.epoch)
+        expectNil(unchanged.hosts)
+        expectEqual(unchanged.epoch, known.epoch)
         try coordinator.streams(.init("b", epoch: -1))
         try coordinator.settleStreams()
-        #expect(try ask(knowing: known.epoch).hosts == ["a t[0, 1, 2] u[0]"])
+        try expectEqual(ask(knowing: known.epoch).hosts, ["a t[0, 1, 2] u[0]"])
     }
 
     // MARK: Offsets
@@ -244,17 +253,18 @@ import Testing
         let old = try coordinator.thread("a").memberEpoch
         coordinator.grow("t", to: 3)
         let new = try coordinator.report("a").epoch
-        #expect(try coordinator.commitCode([0, 1], member: "a", epoch: old) == success)
-        #expect(try coordinator.commitCode([2], member: "a", epoch: new) == success)
+        try expectEqual(coordinator.commitCode([0, 1], member: "a", epoch: old), success)
+        try expectEqual(coordinator.commitCode([2], member: "a", epoch: new), success)
         for (partition, epoch) in [(2, old), (0, old - 1), (0, new + 1)] as [(Int32, Int32)] {
             let code = try coordinator.commitCode([partition], member: "a", epoch: epoch)
-            #expect(code == .staleMemberEpoch)
+            expectEqual(code, .staleMemberEpoch)
         }
-        #expect(try coordinator.commitCode([0], member: "x", epoch: new) == .unknownMemberId)
-        #expect(try coordinator.commitCode([0], member: "", epoch: -1) == .unknownMemberId)
-        #expect(coordinator.shard.checkFetch(group: "g", member: "a", epoch: new) == nil)
-        #expect(
-            coordinator.shard.checkFetch(group: "g", member: "a", epoch: old) == .staleMemberEpoch
+        try expectEqual(coordinator.commitCode([0], member: "x", epoch: new), .unknownMemberId)
+        try expectEqual(coordinator.commitCode([0], member: "", epoch: -1), .unknownMemberId)
+        expectNil(coordinator.shard.checkFetch(group: "g", member: "a", epoch: new))
+        expectEqual(
+            coordinator.shard.checkFetch(group: "g", member: "a", epoch: old),
+            .staleMemberEpoch
         )
     }
 
@@ -280,7 +290,7 @@ import Testing
             }
             return try coordinator.commitCodes(token)[0]
         }
-        #expect(codes == [success, .illegalGeneration])
+        expectEqual(codes, [success, .illegalGeneration])
     }
 
     // KAFKA-20254.
@@ -290,7 +300,8 @@ import Testing
         let snapshot = coordinator.shard.records(of: "g")
         let other = Coordinator.forStreams()
         other.follow(snapshot.reversed())
-        #expect(other.shard.records(of: "g") == snapshot && other.groupType == .streams)
+        expectEqual(other.shard.records(of: "g"), snapshot)
+        expectEqual(other.groupType, .streams)
         #expect(try other.streamsGroup() == coordinator.streamsGroup() && other.offset("t") == 5)
     }
 
@@ -313,8 +324,8 @@ import Testing
                 }
             )
         }
-        #expect(try restored.streams(.init(joining: "b")).tasks == both)
-        #expect(restored.offset("t", 1) == 5)
+        try expectEqual(restored.streams(.init(joining: "b")).tasks, both)
+        expectEqual(restored.offset("t", 1), 5)
     }
 
     // KAFKA-19372.
@@ -340,7 +351,7 @@ import Testing
         try coordinator.streams(.init("a", epoch: -1))
         #expect(try deleteFirstOffset() == success && coordinator.offset("t") == nil)
         coordinator.take(coordinator.shard.expireOffsets())
-        #expect(coordinator.offset("t", 1) == 5)
+        expectEqual(coordinator.offset("t", 1), 5)
         outliveRetention()
         #expect(coordinator.shard.recordCount == 0 && coordinator.shard.list().isEmpty)
     }
@@ -352,30 +363,30 @@ import Testing
         let coordinator = Coordinator.forStreams()
         let classic = try coordinator.formGroup([JoiningMember()])[0]
         coordinator.askToCommit([("t", 0, 7)], member: classic.id, generation: classic.generation)
-        #expect(try coordinator.streams(.init(joining: "a")).code == .groupIdNotFound)
+        try expectEqual(coordinator.streams(.init(joining: "a")).code, .groupIdNotFound)
         coordinator.leave(classic.id)
-        #expect(try coordinator.streams(.init(joining: "a")).tasks == both)
-        #expect(coordinator.replayed().list().map(\.type) == [.streams])
-        #expect(
-            try coordinator.joined(coordinator.join(JoiningMember())).code
-                == .inconsistentGroupProtocol
+        try expectEqual(coordinator.streams(.init(joining: "a")).tasks, both)
+        expectEqual(coordinator.replayed().list().map(\.type), [.streams])
+        try expectEqual(
+            coordinator.joined(coordinator.join(JoiningMember())).code,
+            .inconsistentGroupProtocol
         )
         try coordinator.streams(.init("a", epoch: -1))
-        #expect(try coordinator.formGroup([JoiningMember()]).count == 1)
-        #expect(coordinator.groupType == .classic && coordinator.offset("t") == 7)
+        try expectEqual(coordinator.formGroup([JoiningMember()]).count, 1)
+        expectEqual(coordinator.groupType, .classic)
+        expectEqual(coordinator.offset("t"), 7)
     }
 
     @Test func `a streams group and a consumer group never share an id`() throws {
         let coordinator = try groupOfOne()
-        #expect(try coordinator.ask(.join("c")).code == .groupIdNotFound)
-        #expect(
-            coordinator.state() == "Dead" && coordinator.shard.describeConsumerGroup("g") == nil
-        )
-        #expect(try coordinator.deleted(coordinator.delete()) == .nonEmptyGroup)
+        try expectEqual(coordinator.ask(.join("c")).code, .groupIdNotFound)
+        expectEqual(coordinator.state(), "Dead")
+        expectNil(coordinator.shard.describeConsumerGroup("g"))
+        try expectEqual(coordinator.deleted(coordinator.delete()), .nonEmptyGroup)
         try coordinator.streams(.init("a", epoch: -1))
-        #expect(try coordinator.deleted(coordinator.delete()) == success)
-        #expect(try coordinator.ask(.join("c")).code == success)
-        #expect(try coordinator.streams(.init(joining: "a")).code == .groupIdNotFound)
+        try expectEqual(coordinator.deleted(coordinator.delete()), success)
+        try expectEqual(coordinator.ask(.join("c")).code, success)
+        try expectEqual(coordinator.streams(.init(joining: "a")).code, .groupIdNotFound)
     }
 
     // MARK: Limits
@@ -397,15 +408,15 @@ import Testing
         let written = coordinator.log.count
         for (number, defect) in defects.enumerated() {
             let result = try coordinator.streams(StreamsRequest(joining: "b").with(defect))
-            #expect(result.code == .invalidRequest, "defect \(number)")
+            expectEqual(result.code, .invalidRequest, "defect \(number)")
         }
-        #expect(coordinator.log.count == written)
+        expectEqual(coordinator.log.count, written)
     }
 
     @Test func `a full group refuses a new member, but not one that joins again`() throws {
         let coordinator = try groupOfOne(settings: ["max.size": "1"])
-        #expect(try coordinator.streams(.init(joining: "b")).code == .groupMaxSizeReached)
-        #expect(try coordinator.streams(.init(joining: "a")).tasks == both)
+        try expectEqual(coordinator.streams(.init(joining: "b")).code, .groupMaxSizeReached)
+        try expectEqual(coordinator.streams(.init(joining: "a")).tasks, both)
     }
 
     @Test func `topologies and tasks are charged to the members' memory, and given back`() throws {
@@ -414,12 +425,13 @@ import Testing
             $0.memberShare = share
         }
         let large = (0..<100).map { StreamsRequest.Subtopology("\($0)", reads: ["t\($0)"]) }
-        #expect(
-            try coordinator.streams(.init(joining: "a", large)).code == .coordinatorNotAvailable
+        try expectEqual(
+            coordinator.streams(.init(joining: "a", large)).code,
+            .coordinatorNotAvailable
         )
         let wide = StreamsRequest(joining: "a", [.init("0", reads: ["wide"])])
-        #expect(try coordinator.streams(wide).code == .coordinatorNotAvailable)
-        #expect(try coordinator.streams(.init(joining: "a")).code == success)
+        try expectEqual(coordinator.streams(wide).code, .coordinatorNotAvailable)
+        try expectEqual(coordinator.streams(.init(joining: "a")).code, success)
         #expect(share.bytes > 50 * 200)
         // A group that runs takes new tasks even beyond the share.
         coordinator.grow("t", to: 100)
@@ -427,6 +439,7 @@ import Testing
         #expect(share.isFull)
         try coordinator.streams(.init("a", epoch: -1))
         coordinator.delete()
-        #expect(share.bytes == 0 && coordinator.shard.recordCount == 0)
+        expectEqual(share.bytes, 0)
+        expectEqual(coordinator.shard.recordCount, 0)
     }
 }

@@ -1,6 +1,7 @@
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 /// From a topology and the topics that exist to tasks and internal topics.
@@ -17,16 +18,17 @@ import Testing
     @Test func `tasks are assigned once the internal topics exist`() throws {
         let coordinator = Coordinator.forStreams()
         let joined = try coordinator.streams(.init(joining: "a", StreamsRequest.wordCount))
-        #expect(joined.statuses == [.missingInternalTopics] && joined.tasks == NamedTasks())
-        #expect(joined.missingTopics == ["words": 2, "counts": 2])
+        expectEqual(joined.statuses, [.missingInternalTopics])
+        expectEqual(joined.tasks, NamedTasks())
+        expectEqual(joined.missingTopics, ["words": 2, "counts": 2])
         coordinator.grow("words", to: 2)
-        #expect(try coordinator.report("a").missingTopics == ["counts": 2])
+        try expectEqual(coordinator.report("a").missingTopics, ["counts": 2])
         coordinator.grow("counts", to: 2)
         let ready = try coordinator.report("a")
         #expect(ready.statuses == [] && ready.missingTopics.isEmpty)
-        #expect(ready.tasks?.active == ["0_0", "0_1", "1_0", "1_1"])
+        expectEqual(ready.tasks?.active, ["0_0", "0_1", "1_0", "1_1"])
         let described = try coordinator.streamsGroup().topology?.subtopologies
-        #expect(described?[1].stateChangelogTopics.map(\.partitions) == [2])
+        expectEqual(described?[1].stateChangelogTopics.map(\.partitions), [2])
     }
 
     @Test func `counts pass along a chain in any order, and a fixed count stays`() throws {
@@ -36,7 +38,7 @@ import Testing
             Subtopology("2", reads: ["t", "u"], writes: ["x"], changelogs: ["c"]),
             Subtopology("3", repartitioned: ["fixed": 7], changelogs: ["d"]),
         ])
-        #expect(result.missingTopics == ["x": 3, "y": 3, "c": 3, "fixed": 7, "d": 7])
+        expectEqual(result.missingTopics, ["x": 3, "y": 3, "c": 3, "fixed": 7, "d": 7])
     }
 
     @Test func `joined repartition topics follow a source, else a fixed count, else the largest`()
@@ -49,18 +51,19 @@ import Testing
         func counts(_ newMember: Subtopology) throws -> [String: Int32] {
             try join(writers + [newMember], topics: ["t": 2, "u": 3, "v": 5]).missingTopics
         }
-        #expect(
-            try counts(.init("2", reads: ["v"], repartitioned: ["x": 0, "y": 0], joins: true))
-                == ["x": 5, "y": 5]
+        try expectEqual(
+            counts(.init("2", reads: ["v"], repartitioned: ["x": 0, "y": 0], joins: true)),
+            ["x": 5, "y": 5]
         )
-        #expect(
-            try counts(.init("2", repartitioned: ["x": 1, "y": 0], joins: true)) == [
+        try expectEqual(
+            counts(.init("2", repartitioned: ["x": 1, "y": 0], joins: true)),
+            [
                 "x": 1, "y": 1,
             ]
         )
-        #expect(
-            try counts(.init("2", repartitioned: ["x": 0, "y": 0], changelogs: ["c"], joins: true))
-                == ["x": 3, "y": 3, "c": 3]
+        try expectEqual(
+            counts(.init("2", repartitioned: ["x": 0, "y": 0], changelogs: ["c"], joins: true)),
+            ["x": 3, "y": 3, "c": 3]
         )
     }
 
@@ -74,13 +77,14 @@ import Testing
         for topology in topologies {
             let result = try join(topology)
             #expect(result.code == ErrorCode.none && result.missingTopics.isEmpty)
-            #expect(result.statuses == [.incorrectlyPartitionedTopics])
+            expectEqual(result.statuses, [.incorrectlyPartitionedTopics])
         }
     }
 
     @Test func `a source topic can be its table's changelog`() throws {
         let result = try join([Subtopology("0", reads: ["t", "u"], changelogs: ["t"])])
-        #expect(result.statuses == [] && result.tasks?.active.count == 3)
+        expectEqual(result.statuses, [])
+        expectEqual(result.tasks?.active.count, 3)
     }
 
     @Test func `a topology from which no tasks follow is refused`() throws {
@@ -105,7 +109,7 @@ import Testing
             [.init("0", reads: (0..<5_000).map { name + "\($0)" })],
         ]
         for (number, topology) in topologies.enumerated() {
-            #expect(try join(topology).code == .streamsInvalidTopology, "topology \(number)")
+            try expectEqual(join(topology).code, .streamsInvalidTopology, "topology \(number)")
         }
     }
 }

@@ -1,5 +1,5 @@
 import Platform
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import Coordinators
@@ -47,14 +47,14 @@ import Testing
             let standbys = random.below(3)
             let targets = assign(subtopologies, to: members, standbys: standbys, after: previous)
             defer { previous = targets }
-            #expect(targets.values.flatMap(active).sorted() == tasks.sorted())
+            expectEqual(targets.values.flatMap(active).sorted(), tasks.sorted())
             let (share, extras) = tasks.count.quotientAndRemainder(dividingBy: members.count)
             #expect(members.allSatisfy { (share...share + 1).contains(active(targets[$0]).count) })
 
             let had = members.map { active(previous[$0]).count }
             let most = had.reduce(0) { $0 + min($1, share) } + min(extras, had.count { $0 > share })
             let kept = members.map { active(previous[$0]).intersection(active(targets[$0])).count }
-            #expect(kept.reduce(0, +) == most)
+            expectEqual(kept.reduce(0, +), most)
 
             let copies = 1 + min(standbys, Set(members.map(Self.process)).count - 1)
             for subtopology in subtopologies {
@@ -62,13 +62,13 @@ import Testing
                     let holders = targets.flatMap { member, target in
                         target.filter { $0.id == task }.map { _ in Self.process(of: member) }
                     }
-                    #expect(holders.count == (subtopology.isStateful ? copies : 1))
-                    #expect(Set(holders).count == holders.count)
+                    expectEqual(holders.count, (subtopology.isStateful ? copies : 1))
+                    expectEqual(Set(holders).count, holders.count)
                 }
             }
-            #expect(
-                assign(subtopologies, to: members.reversed(), standbys: standbys, after: previous)
-                    == targets
+            expectEqual(
+                assign(subtopologies, to: members.reversed(), standbys: standbys, after: previous),
+                targets
             )
         }
     }
@@ -77,7 +77,7 @@ import Testing
         let subtopology = TaskAssignor.Subtopology(id: "0", taskCount: 3, isStateful: false)
         let members = ["a-1", "a-2", "a-3", "b-1", "b-2", "b-3", "c-1"]
         let busy = assign([subtopology], to: members, standbys: 0).filter { !$0.value.isEmpty }
-        #expect(busy.keys.map(Self.process).sorted() == ["a", "b", "c"])
+        expectEqual(busy.keys.map(Self.process).sorted(), ["a", "b", "c"])
     }
 
     @Test func `equal processes share each subtopology and the standbys, which then stay`() {
@@ -87,8 +87,9 @@ import Testing
         let members = ["a-1", "b-1", "c-1"]
         let targets = assign(subtopologies, to: members, standbys: 1)
         for target in targets.values {
-            #expect(target.count == 8 && active(target).count { $0.subtopology == "0" } == 2)
+            expectEqual(target.count, 8)
+            expectEqual(active(target).count { $0.subtopology == "0" }, 2)
         }
-        #expect(assign(subtopologies, to: members, standbys: 1, after: targets) == targets)
+        expectEqual(assign(subtopologies, to: members, standbys: 1, after: targets), targets)
     }
 }

@@ -2,6 +2,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 /// What client tags and reported offsets do to the tasks of a streams group.
@@ -53,26 +54,28 @@ import Testing
         let spread = try settled()
         #expect(isSpread(spread) && spread.map(\.standby.count) == [2, 2, 2, 2])
         configure(coordinator, "rack.aware.assignment.tags", "zone,hall")
-        #expect(try settled() == spread)
+        try expectEqual(settled(), spread)
     }
 
     @Test func `a member that lacks a tag is notified, if it knows the status`() throws {
         let coordinator = Coordinator.forStreams(topics: ["t": 2, "counts": 2])
         configure(coordinator, "rack.aware.assignment.tags", "zone")
-        #expect(try coordinator.streams(join("a", zone: "x")).statuses == [])
-        #expect(try coordinator.streams(join("b", zone: nil)).statuses == [.missingClientTags])
+        try expectEqual(coordinator.streams(join("a", zone: "x")).statuses, [])
+        try expectEqual(coordinator.streams(join("b", zone: nil)).statuses, [.missingClientTags])
         let old = coordinator.send(streams: join("c", zone: nil), version: 0)
-        #expect(try coordinator.streamsResult(old).statuses == [])
+        try expectEqual(coordinator.streamsResult(old).statuses, [])
     }
 
     @Test func `members get the group's offset interval and recovery lag`() throws {
         let coordinator = Coordinator.forStreams()
         let before = try coordinator.streams(.init(joining: "a")).response
-        #expect(before.taskOffsetIntervalMs == 60_000 && before.acceptableRecoveryLag == 10_000)
+        expectEqual(before.taskOffsetIntervalMs, 60_000)
+        expectEqual(before.acceptableRecoveryLag, 10_000)
         configure(coordinator, "task.offset.interval.ms", "20000")
         configure(coordinator, "acceptable.recovery.lag", "7")
         let after = try coordinator.report("a").response
-        #expect(after.taskOffsetIntervalMs == 20_000 && after.acceptableRecoveryLag == 7)
+        expectEqual(after.taskOffsetIntervalMs, 20_000)
+        expectEqual(after.acceptableRecoveryLag, 7)
     }
 
     @Test func `after a restart of all members, tasks return to the disks with their state`() throws
@@ -90,7 +93,7 @@ import Testing
         coordinator.wait(3_000)
         try coordinator.settleStreams()
         let active = try coordinator.streamsGroup().members.map(\.assignment.named.active)
-        #expect(active == [["0_1"], ["0_0"]])
+        expectEqual(active, [["0_1"], ["0_0"]])
     }
 
     @Test func `a description has the last offsets of existing tasks, up to a limit`() throws {
@@ -102,8 +105,8 @@ import Testing
             .init("a", epoch: epoch).with { $0.taskEndOffsets = offsets([0: 9]) }
         )
         let member = try coordinator.thread("a")
-        #expect(member.taskOffsets.map(\.offset) == [5])
-        #expect(member.taskEndOffsets.map(\.offset) == [9])
+        expectEqual(member.taskOffsets.map(\.offset), [5])
+        expectEqual(member.taskEndOffsets.map(\.offset), [9])
         for number in 0..<StreamsLimits.offsetsPerTask {
             let request = join("m\(number)", zone: nil).with { $0.taskOffsets = offsets([0: 1]) }
             try coordinator.streams(request)
@@ -111,6 +114,6 @@ import Testing
         let kept = try coordinator.streamsGroup().members.flatMap {
             $0.taskOffsets + $0.taskEndOffsets
         }
-        #expect(kept.count == StreamsLimits.offsetsPerTask)
+        expectEqual(kept.count, StreamsLimits.offsetsPerTask)
     }
 }

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import Coordinators
@@ -12,21 +13,21 @@ import Testing
     ) throws {
         let producer = try harness.begin(spoken)
         let held = harness.hold(1)
-        #expect(harness.replies[held]?.code == ErrorCode.none)
-        #expect(try harness.call(.end(.commit, producer, spoken)).code == ErrorCode.none)
+        expectEqual(harness.replies[held]?.code, ErrorCode.none)
+        try expectEqual(harness.call(.end(.commit, producer, spoken)).code, ErrorCode.none)
         #expect(harness.markers.isEmpty)
         #expect(!harness.release(2) && harness.actions.isEmpty)
         #expect(harness.release(1))
         harness.settle()
-        #expect(harness.markers == harness.expectedMarkers(.commit, spoken.marking(producer)))
-        #expect(harness.metadata?.state == .completeCommit)
+        expectEqual(harness.markers, harness.expectedMarkers(.commit, spoken.marking(producer)))
+        expectEqual(harness.metadata?.state, .completeCommit)
     }
 
     @Test func `lets aborts pass`() throws {
         let producer = try harness.begin(.original)
         _ = harness.hold(1)
         try harness.call(.end(.abort, producer, .original))
-        #expect(harness.markers == harness.expectedMarkers(.abort, producer))
+        expectEqual(harness.markers, harness.expectedMarkers(.abort, producer))
         #expect(harness.release(1))
     }
 
@@ -37,11 +38,13 @@ import Testing
         let held = harness.hold(1)
         harness.pass(200)
         harness.settle()
-        #expect(harness.replies[held] == nil && harness.markers.count == 1)
+        expectNil(harness.replies[held])
+        expectEqual(harness.markers.count, 1)
         harness.markerErrors = [:]
         harness.pass(200)
         harness.settle()
-        #expect(harness.replies[held]?.code == ErrorCode.none && harness.markers.count == 2)
+        expectEqual(harness.replies[held]?.code, ErrorCode.none)
+        expectEqual(harness.markers.count, 2)
         // The same id's next transaction is held like any other.
         try harness.call(.add([TransactionHarness.a], producer, .original))
         try harness.call(.end(.commit, producer, .original))
@@ -78,10 +81,10 @@ import Testing
             #expect(harness.actions.isEmpty)
             harness.pass(1)
         case .newTerm: harness.failOver(toSameNode: true)
-        case .laterHold: #expect(harness.replies[harness.hold(2)] == nil)
+        case .laterHold: expectNil(harness.replies[harness.hold(2)])
         }
         harness.settle()
         #expect(harness.markers.count == 2 && !harness.release(1))
-        #expect(harness.release(2) == (end == .laterHold))
+        expectEqual(harness.release(2), (end == .laterHold))
     }
 }

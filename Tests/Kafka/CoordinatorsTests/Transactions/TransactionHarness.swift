@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import Coordinators
@@ -61,7 +62,7 @@ final class TransactionHarness {
         actions += effects.actions
         for (token, reply) in effects.replies {
             let earlier = replies.updateValue(reply, forKey: token)
-            #expect(earlier == nil, "one reply per request")
+            expectNil(earlier, "one reply per request")
         }
     }
 
@@ -110,7 +111,7 @@ final class TransactionHarness {
     /// Ends the oldest write; one that is reported as failed may still have been committed.
     func finishWrite(_ code: ErrorCode = .none, commits: Bool? = nil) {
         let write = writes.removeFirst()
-        #expect(write.kind == .sequential)
+        expectEqual(write.kind, .sequential)
         if commits ?? (code == .none) { for record in write.records { append(record) } }
         take(shard.appendFinished(write.id, code, now: now))
     }
@@ -174,7 +175,7 @@ final class TransactionHarness {
     func call(_ request: TransactionRequest, for id: String = "t") throws -> TransactionReply {
         let token = submit(request, for: id)
         settle()
-        return try #require(replies[token])
+        return try unwrap(replies[token])
     }
 
     func initialize(_ id: String = "t", current: ProducerIdentity? = nil) throws -> ProducerIdentity
@@ -183,7 +184,7 @@ final class TransactionHarness {
             timeoutMilliseconds: Self.timeout,
             current: current
         )
-        return try #require(try call(request, for: id).producer)
+        return try unwrap(try call(request, for: id).producer)
     }
 
     /// A producer with an ongoing transaction in `a` and `b`.
@@ -196,7 +197,7 @@ final class TransactionHarness {
     /// A producer whose id has been in use for that many epochs.
     func initialize(at epoch: Int16) throws -> ProducerIdentity {
         _ = try initialize()
-        var aged = try #require(metadata)
+        var aged = try unwrap(metadata)
         aged.producer.epoch = epoch
         append(TransactionRecords.record("t", aged))
         return aged.producer

@@ -1,6 +1,6 @@
 import KafkaProtocol
 import ServerDefaults
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import Coordinators
@@ -18,9 +18,9 @@ import Testing
         _ = try harness.initialize(at: 32_760)
         for _ in 0..<600 { Self.step(harness, &numbers) }
         let live = harness.shard.transactions
-        #expect(harness.replayed(harness.log).transactions == live)
+        expectEqual(harness.replayed(harness.log).transactions, live)
         let snapshot = harness.shard.snapshotKeys.flatMap { harness.shard.records(of: $0) }
-        #expect(harness.replayed(snapshot).transactions == live)
+        expectEqual(harness.replayed(snapshot).transactions, live)
 
         (harness.markerErrors, harness.hasProducerIDs) = ([:], true)
         for _ in 0..<3 {
@@ -28,8 +28,9 @@ import Testing
             harness.pass(10_000)
         }
         #expect(harness.shard.transactions.values.allSatisfy { !$0.state.isOpen })
-        #expect(harness.replies.count == harness.submitted)
-        #expect(harness.observer.openTransactions == 0 && harness.shard.nextDeadline == .max)
+        expectEqual(harness.replies.count, harness.submitted)
+        expectEqual(harness.observer.openTransactions, 0)
+        expectEqual(harness.shard.nextDeadline, .max)
         #expect(harness.replies.values.allSatisfy { $0.producer?.epoch != Int16.max })
         try Self.checkTransitions(harness)
     }
@@ -70,10 +71,10 @@ import Testing
         var states: [String: TransactionMetadata] = [:]
         var completed = 0
         for record in harness.log {
-            let (id, next) = try #require(TransactionRecords.decode(record))
+            let (id, next) = try unwrap(TransactionRecords.decode(record))
             defer { states[id] = next }
             guard let last = states[id] else {
-                #expect(next?.state == .empty)
+                expectEqual(next?.state, .empty)
                 continue
             }
             guard let next else {

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import ServerDefaults
+import TestSupport
 import Testing
 
 @testable import Coordinators
@@ -26,13 +27,16 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
         #expect(harness.replies[token] == nil && harness.actions.isEmpty)
         harness.finishWrite()
         let next = spoken == .original ? nil : producer.bumped
-        #expect(harness.replies[token] == TransactionReply(success, producer: next))
+        expectEqual(harness.replies[token], TransactionReply(success, producer: next))
         #expect(harness.metadata?.state.isPrepared == true && harness.writes.isEmpty)
         harness.settle()
-        #expect(harness.markers == harness.expectedMarkers(outcome, spoken.marking(producer)))
-        #expect(harness.metadata?.state == (outcome == .commit ? .completeCommit : .completeAbort))
-        #expect(harness.observer.events == [.completed(outcome)])
-        #expect(harness.observer.openTransactions == 0)
+        expectEqual(harness.markers, harness.expectedMarkers(outcome, spoken.marking(producer)))
+        expectEqual(
+            harness.metadata?.state,
+            (outcome == .commit ? .completeCommit : .completeAbort)
+        )
+        expectEqual(harness.observer.events, [.completed(outcome)])
+        expectEqual(harness.observer.openTransactions, 0)
     }
 
     @Test(arguments: TransactionProtocol.both)
@@ -44,21 +48,23 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
         harness.failOver()
         let records = harness.log.count
         let retry = try harness.call(.end(.commit, producer, spoken))
-        #expect(retry.code == success && retry.producer == first.producer)
-        #expect(first.unconfirmedEpoch == nil && retry.unconfirmedEpoch == harness.epoch)
-        #expect(try harness.call(.end(.abort, producer, spoken)).code == .invalidTxnState)
-        #expect(harness.log.count == records)
+        expectEqual(retry.code, success)
+        expectEqual(retry.producer, first.producer)
+        expectNil(first.unconfirmedEpoch)
+        expectEqual(retry.unconfirmedEpoch, harness.epoch)
+        try expectEqual(harness.call(.end(.abort, producer, spoken)).code, .invalidTxnState)
+        expectEqual(harness.log.count, records)
     }
 
     @Test func `without a transaction only KIP-890 may abort`() throws {
         let producer = try harness.initialize()
-        #expect(try harness.call(.end(.commit, producer, .original)).code == .invalidTxnState)
-        #expect(try harness.call(.end(.abort, producer, .original)).code == .invalidTxnState)
+        try expectEqual(harness.call(.end(.commit, producer, .original)).code, .invalidTxnState)
+        try expectEqual(harness.call(.end(.abort, producer, .original)).code, .invalidTxnState)
         let commit = try harness.call(.end(.commit, producer, .epochPerTransaction))
-        #expect(commit.code == .invalidTxnState)
+        expectEqual(commit.code, .invalidTxnState)
         let abort = try harness.call(.end(.abort, producer, .epochPerTransaction))
         #expect(abort.producer == producer.bumped && harness.markers.isEmpty)
-        #expect(harness.metadata?.state == .completeAbort)
+        expectEqual(harness.metadata?.state, .completeAbort)
     }
 
     // KAFKA-17754
@@ -70,8 +76,8 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
         try harness.call(.end(.commit, producer, spoken))
         try harness.call(.add([a], spoken.marking(producer), spoken))
         let late = try harness.call(.end(.commit, producer, spoken))
-        #expect(late.code == (spoken == .original ? success : .producerFenced))
-        #expect(harness.metadata?.state == (spoken == .original ? .completeCommit : .ongoing))
+        expectEqual(late.code, (spoken == .original ? success : .producerFenced))
+        expectEqual(harness.metadata?.state, (spoken == .original ? .completeCommit : .ongoing))
     }
 
     @Test func `a duplicate EndTxn is not held behind the next transaction's start`() throws {
@@ -79,10 +85,11 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
         harness.submit(.end(.commit, producer, .original))
         harness.finishWrite()
         harness.submit(.add([a], producer, .original))
-        #expect(
-            try harness.call(.end(.commit, producer, .original)).code == .concurrentTransactions
+        try expectEqual(
+            harness.call(.end(.commit, producer, .original)).code,
+            .concurrentTransactions
         )
-        #expect(harness.metadata?.state == .ongoing)
+        expectEqual(harness.metadata?.state, .ongoing)
     }
 
     // KAFKA-18575, KAFKA-18464
@@ -100,11 +107,14 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
         ]
         harness.pass(harness.settings.options.maxHold)
         #expect(tokens.allSatisfy { harness.replies[$0]?.code == .concurrentTransactions })
-        #expect(harness.shard.verify([a], id: "t", producer: next) == [a: .concurrentTransactions])
-        #expect(harness.shard.describe("t")?.partitions == [b])
+        expectEqual(
+            harness.shard.verify([a], id: "t", producer: next),
+            [a: .concurrentTransactions]
+        )
+        expectEqual(harness.shard.describe("t")?.partitions, [b])
         harness.markerErrors = [:]
         harness.settle()
-        #expect(try harness.call(.add([a], next, spoken)).code == success)
+        try expectEqual(harness.call(.add([a], next, spoken)).code, success)
     }
 
     @Test func `completion and the held additions of the next transaction share one write`() throws
@@ -116,7 +126,7 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
             harness.submit(.add([$0], producer.bumped, .epochPerTransaction))
         }
         harness.performAction()
-        #expect(harness.writes.map(\.records.count) == [2])
+        expectEqual(harness.writes.map(\.records.count), [2])
         #expect(tokens.allSatisfy { harness.replies[$0] == nil })
         harness.finishWrite()
         #expect(tokens.allSatisfy { harness.replies[$0] == TransactionReply(success) })
@@ -131,16 +141,16 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
         try harness.call(.end(.commit, producer, .epochPerTransaction))
         for _ in 0..<100 {
             harness.pass(200)
-            #expect(harness.actions.count == 1)
+            expectEqual(harness.actions.count, 1)
             harness.settle()
         }
-        #expect(harness.metadata?.state == .prepareCommit)
-        #expect(harness.observer.events.last == .markerFailed(a, code, attempts: 101))
+        expectEqual(harness.metadata?.state, .prepareCommit)
+        expectEqual(harness.observer.events.last, .markerFailed(a, code, attempts: 101))
         harness.markerErrors = [:]
         harness.pass(200)
         harness.settle()
-        #expect(harness.markers == harness.expectedMarkers(.commit, producer.bumped, in: [b, a]))
-        #expect(harness.metadata?.state == .completeCommit)
+        expectEqual(harness.markers, harness.expectedMarkers(.commit, producer.bumped, in: [b, a]))
+        expectEqual(harness.metadata?.state, .completeCommit)
     }
 
     // KAFKA-16352
@@ -151,13 +161,12 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
         if steps > 0 { harness.finishWrite() }
         if steps > 1 { harness.performAction() }
         harness.failOver(committing: steps == 0 ? 1 : 0, toSameNode: toSameNode)
-        #expect(harness.replies[token]?.code == (steps == 0 ? .notCoordinator : success))
+        expectEqual(harness.replies[token]?.code, (steps == 0 ? .notCoordinator : success))
         harness.settle()
-        #expect(Array(harness.markers.suffix(2)) == harness.expectedMarkers(.commit, producer))
-        #expect(harness.observer.events == [.resumed, .completed(.commit)])
-        #expect(
-            harness.metadata?.state == .completeCommit && harness.observer.openTransactions == 0
-        )
+        expectEqual(Array(harness.markers.suffix(2)), harness.expectedMarkers(.commit, producer))
+        expectEqual(harness.observer.events, [.resumed, .completed(.commit)])
+        expectEqual(harness.metadata?.state, .completeCommit)
+        expectEqual(harness.observer.openTransactions, 0)
     }
 
     // KAFKA-5202
@@ -167,7 +176,7 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
         let producer = try harness.begin(.original)
         harness.markerErrors[a] = code
         try harness.call(.end(.commit, producer, .original))
-        #expect(harness.metadata?.state == .completeCommit)
+        expectEqual(harness.metadata?.state, .completeCommit)
     }
 
     @Test func `a failed write is retried by the client, or for Complete by the coordinator`()
@@ -176,17 +185,18 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
         let producer = try harness.begin(.original)
         let failed = harness.submit(.end(.commit, producer, .original))
         harness.finishWrite(.notEnoughReplicas)
-        #expect(harness.replies[failed]?.code == .coordinatorNotAvailable)
+        expectEqual(harness.replies[failed]?.code, .coordinatorNotAvailable)
         #expect(harness.metadata?.state == .ongoing && harness.actions.isEmpty)
         let late = harness.submit(.end(.commit, producer, .original))
         harness.finishWrite(.requestTimedOut, commits: true)
-        #expect(harness.replies[late]?.code == success)
+        expectEqual(harness.replies[late]?.code, success)
         harness.performAction()
         harness.finishWrite(.notEnoughReplicas)
         #expect(harness.writes.isEmpty)
         harness.pass(50)
         harness.settle()
-        #expect(harness.metadata?.state == .completeCommit && harness.markers.count == 2)
+        expectEqual(harness.metadata?.state, .completeCommit)
+        expectEqual(harness.markers.count, 2)
     }
 
     @Test func `verification knows only committed partitions of the current epoch`() throws {
@@ -194,16 +204,17 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
         let shard = harness.shard
         try harness.call(.add([a], producer, .original))
         harness.submit(.add([b], producer, .original))
-        #expect(
-            shard.verify([a, b], id: "t", producer: producer) == [
+        expectEqual(
+            shard.verify([a, b], id: "t", producer: producer),
+            [
                 a: success, b: .transactionAbortable,
             ]
         )
-        #expect(shard.verify([a], id: "t", producer: producer.bumped) == [a: .producerFenced])
-        #expect(shard.verify([a], id: "u", producer: producer) == [a: .invalidProducerIdMapping])
+        expectEqual(shard.verify([a], id: "t", producer: producer.bumped), [a: .producerFenced])
+        expectEqual(shard.verify([a], id: "u", producer: producer), [a: .invalidProducerIdMapping])
         harness.settle()
         try harness.call(.end(.abort, producer, .original))
-        #expect(shard.verify([a], id: "t", producer: producer) == [a: .transactionAbortable])
+        expectEqual(shard.verify([a], id: "t", producer: producer), [a: .transactionAbortable])
     }
 }
 
@@ -216,38 +227,40 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
     ) throws {
         let zombie = try harness.begin(spoken)
         let producer = try harness.initialize()
-        #expect(producer == zombie.bumped.bumped)
-        #expect(harness.markers == harness.expectedMarkers(.abort, zombie.bumped))
+        expectEqual(producer, zombie.bumped.bumped)
+        expectEqual(harness.markers, harness.expectedMarkers(.abort, zombie.bumped))
         try harness.call(.add([a], producer, spoken))
         for request in [
             initialize(zombie), .add([a], zombie, spoken), .end(.commit, zombie, spoken),
             .end(.abort, zombie, spoken),
         ] {
-            #expect(try harness.call(request).code == .producerFenced)
+            try expectEqual(harness.call(request).code, .producerFenced)
         }
-        #expect(harness.metadata?.state == .ongoing && harness.metadata?.producer == producer)
+        expectEqual(harness.metadata?.state, .ongoing)
+        expectEqual(harness.metadata?.producer, producer)
     }
 
     @Test func `a zombie cannot take the epoch that fenced it`() throws {
         let zombie = try harness.begin(.epochPerTransaction)
         let token = harness.submit(initialize())
         harness.pass(harness.settings.options.maxHold)
-        #expect(harness.replies[token]?.code == .concurrentTransactions)
+        expectEqual(harness.replies[token]?.code, .concurrentTransactions)
         harness.settle()
-        #expect(try harness.call(initialize(zombie)).code == .producerFenced)
-        #expect(
-            try harness.call(.end(.abort, zombie, .epochPerTransaction)).code == .producerFenced
+        try expectEqual(harness.call(initialize(zombie)).code, .producerFenced)
+        try expectEqual(
+            harness.call(.end(.abort, zombie, .epochPerTransaction)).code,
+            .producerFenced
         )
     }
 
     @Test func `a producer bumps its own epoch once, however often it retries`() throws {
         let producer = try harness.begin(.original)
-        #expect(try harness.initialize(current: producer) == producer.bumped)
+        try expectEqual(harness.initialize(current: producer), producer.bumped)
         harness.failOver()
-        #expect(try harness.initialize(current: producer) == producer.bumped)
+        try expectEqual(harness.initialize(current: producer), producer.bumped)
         let other = ProducerIdentity(id: 7, epoch: producer.epoch + 1)
-        #expect(try harness.call(initialize(other)).code == .producerFenced)
-        #expect(try harness.call(.add([a], other, .original)).code == .invalidProducerIdMapping)
+        try expectEqual(harness.call(initialize(other)).code, .producerFenced)
+        try expectEqual(harness.call(.add([a], other, .original)).code, .invalidProducerIdMapping)
     }
 
     @Test(arguments: TransactionProtocol.both)
@@ -255,16 +268,17 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
         let producer = try harness.begin(spoken)
         harness.pass(9_999)
         try harness.call(.add([TopicPartition(topic: "c", partition: 0)], producer, spoken))
-        #expect(harness.metadata?.state == .ongoing)
+        expectEqual(harness.metadata?.state, .ongoing)
         harness.pass(1)
         harness.settle()
-        #expect(harness.observer.events == [.timedOut, .completed(.abort)])
-        #expect(
-            harness.markers.map(\.marker.producer) == Array(repeating: producer.bumped, count: 3)
+        expectEqual(harness.observer.events, [.timedOut, .completed(.abort)])
+        expectEqual(
+            harness.markers.map(\.marker.producer),
+            Array(repeating: producer.bumped, count: 3)
         )
         let commit = try harness.call(.end(.commit, producer, spoken))
-        #expect(commit.code == .producerFenced)
-        #expect(try harness.initialize(current: producer) == producer.bumped)
+        expectEqual(commit.code, .producerFenced)
+        try expectEqual(harness.initialize(current: producer), producer.bumped)
     }
 
     @Test(arguments: [(Int64(0), Int64(6_000)), (-3_600_000, 10_000), (3_600_000, 0)])
@@ -280,7 +294,7 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
             harness.pass(1)
         }
         harness.settle()
-        #expect(harness.metadata?.state == .completeAbort)
+        expectEqual(harness.metadata?.state, .completeAbort)
     }
 
     // KAFKA-19367
@@ -289,13 +303,13 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
         let token = harness.submit(.end(.commit, producer, .epochPerTransaction))
         harness.performAction()
         harness.finishWrite()
-        let next = try #require(harness.replies[token]?.producer)
+        let next = try unwrap(harness.replies[token]?.producer)
         #expect(next.id != producer.id && next.epoch == 0)
         harness.failOver()
         let retry = try harness.call(.end(.commit, producer, .epochPerTransaction))
-        #expect(retry.producer == next)
-        #expect(harness.markers == harness.expectedMarkers(.commit, producer.bumped))
-        #expect(try harness.call(.add([a], next, .epochPerTransaction)).code == success)
+        expectEqual(retry.producer, next)
+        expectEqual(harness.markers, harness.expectedMarkers(.commit, producer.bumped))
+        try expectEqual(harness.call(.add([a], next, .epochPerTransaction)).code, success)
     }
 
     // KAFKA-20090
@@ -305,14 +319,14 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
         harness.hasProducerIDs = false
         harness.pass(10_000)
         harness.settle()
-        #expect(harness.metadata?.state == .ongoing)
+        expectEqual(harness.metadata?.state, .ongoing)
         harness.hasProducerIDs = true
         harness.pass(50)
         harness.settle()
-        #expect(harness.markers == harness.expectedMarkers(.abort, producer.bumped))
+        expectEqual(harness.markers, harness.expectedMarkers(.abort, producer.bumped))
         let next = try harness.initialize(current: producer)
         #expect(next.id != producer.id && next.epoch == 0)
-        #expect(try harness.initialize(current: producer) == next)
+        try expectEqual(harness.initialize(current: producer), next)
     }
 
     // KAFKA-18660
@@ -323,8 +337,8 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
         let next = try harness.initialize()
         let isRotated = epoch == 32_766 || isOngoing
         #expect(isRotated ? next.id != old.id && next.epoch <= 1 : next == old.bumped)
-        #expect(harness.observer.events.contains(.producerIDRotated) == isRotated)
-        #expect(try harness.call(initialize(old)).code == .producerFenced)
+        expectEqual(harness.observer.events.contains(.producerIDRotated), isRotated)
+        try expectEqual(harness.call(initialize(old)).code, .producerFenced)
     }
 }
 
@@ -333,17 +347,18 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
         let harness = TransactionHarness()
         for timeout: Int32 in [.min, 0, 900_001] {
             let reply = try harness.call(.initialize(timeoutMilliseconds: timeout, current: nil))
-            #expect(reply.code == .invalidTransactionTimeout)
+            expectEqual(reply.code, .invalidTransactionTimeout)
         }
         for id in ["", String(repeating: "é", count: 16_384)] {
-            #expect(try harness.call(initialize(), for: id).code == .invalidRequest)
+            try expectEqual(harness.call(initialize(), for: id).code, .invalidRequest)
         }
         let unknown = ProducerIdentity(id: 1, epoch: 0)
-        #expect(
-            try harness.call(.end(.abort, unknown, .original)).code == .invalidProducerIdMapping
+        try expectEqual(
+            harness.call(.end(.abort, unknown, .original)).code,
+            .invalidProducerIdMapping
         )
         harness.hasProducerIDs = false
-        #expect(try harness.call(initialize()).code == .coordinatorLoadInProgress)
+        try expectEqual(harness.call(initialize()).code, .coordinatorLoadInProgress)
         #expect(harness.log.isEmpty)
     }
 
@@ -357,16 +372,17 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
         let tokens = ["t", "u", "v"].map { harness.submit(initialize(), for: $0) }
         for _ in tokens { harness.performAction() }
         harness.settle()
-        #expect(tokens.map { harness.replies[$0]?.code } == [success, success, .policyViolation])
-        let first = try #require(harness.replies[tokens[0]]?.producer)
-        let second = try #require(harness.replies[tokens[1]]?.producer)
+        expectEqual(tokens.map { harness.replies[$0]?.code }, [success, success, .policyViolation])
+        let first = try unwrap(harness.replies[tokens[0]]?.producer)
+        let second = try unwrap(harness.replies[tokens[1]]?.producer)
         harness.submit(.add([a, a], first, .original))
-        #expect(
-            try harness.call(.add([a], second, .original), for: "u").code == .concurrentTransactions
+        try expectEqual(
+            harness.call(.add([a], second, .original), for: "u").code,
+            .concurrentTransactions
         )
-        #expect(try harness.call(.add([b], first, .original)).code == .policyViolation)
+        try expectEqual(harness.call(.add([b], first, .original)).code, .policyViolation)
         try harness.call(.end(.commit, first, .original))
-        #expect(try harness.call(.add([a], second, .original), for: "u").code == success)
+        try expectEqual(harness.call(.add([a], second, .original), for: "u").code, success)
     }
 
     @Test func `an unused id expires, and one with an open transaction does not`() throws {
@@ -379,8 +395,8 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
         harness.pass(1)
         harness.removeExpired()
         let late = try harness.call(.add([a], idle, .original), for: "idle")
-        #expect(late.code == .invalidProducerIdMapping)
-        #expect(harness.replayed(harness.log).snapshotKeys == ["t"])
+        expectEqual(late.code, .invalidProducerIdMapping)
+        expectEqual(harness.replayed(harness.log).snapshotKeys, ["t"])
         #expect(try harness.initialize("idle", current: idle).id != idle.id)
     }
 
@@ -398,20 +414,21 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
             [2, 2, 0x62, 2, 0, 0, 0, 3, 0], [0, 0, 0, 0, 0, 0, 0, 9], [0, 0, 0, 0, 0, 0, 0, 8],
             [1, 2, 2, 0, 2],
         ]
-        #expect(record.key == ByteSlice([0, 0, 0, 1, 0x74] as [UInt8]))
-        #expect(record.value == ByteSlice(Array(fields.joined())))
+        expectEqual(record.key, ByteSlice([0, 0, 0, 1, 0x74] as [UInt8]))
+        expectEqual(record.value, ByteSlice(Array(fields.joined())))
     }
 
     @Test func `a record that cannot be read is counted and changes nothing`() throws {
         let harness = TransactionHarness()
         _ = try harness.begin(.epochPerTransaction)
         let before = harness.metadata
-        let record = try #require(harness.log.last)
-        let value = try #require(record.value)
+        let record = try unwrap(harness.log.last)
+        let value = try unwrap(record.value)
         for length in 0..<value.count {
             harness.append(CoordinatorRecord(key: record.key, value: value.prefix(length)))
         }
         harness.append(CoordinatorRecord(key: ByteSlice([0, 9] as [UInt8]), value: nil))
-        #expect(harness.shard.unknownRecords == value.count + 1 && harness.metadata == before)
+        expectEqual(harness.shard.unknownRecords, value.count + 1)
+        expectEqual(harness.metadata, before)
     }
 }

@@ -4,6 +4,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import ServerDefaults
+import TestSupport
 import Testing
 
 @Suite struct GroupActTests {
@@ -16,24 +17,25 @@ import Testing
         for offset: Int64 in [50, 90, 0] { log.commit(offset, by: tool) }
         log.failOver(keeping: kept)
         let acts = log.acts
-        #expect(acts.map(\.principal) == ["User:ann", "User:ann", "User:ann"])
+        expectEqual(acts.map(\.principal), ["User:ann", "User:ann", "User:ann"])
         for (act, before) in zip(acts, [10, 50, 90] as [Int64]).reversed() {
-            #expect(log.undo(act) == ErrorCode.none)
-            #expect(log.offsets() == [before, 20])
+            expectEqual(log.undo(act), ErrorCode.none)
+            expectEqual(log.offsets(), [before, 20])
         }
         let offset = log.shard.committedOffset(group: "g", topic: "t", partition: 0)
-        #expect(offset?.metadata == "at 10" && offset?.leaderEpoch == 3)
-        #expect(log.undo(acts[0]) == .resourceNotFound)
+        expectEqual(offset?.metadata, "at 10")
+        expectEqual(offset?.leaderEpoch, 3)
+        expectEqual(log.undo(acts[0]), .resourceNotFound)
     }
 
     @Test func `an undo is an act, and removes an offset that the reset had added`() {
         log.commit(10)
         log.commit(0, 5, by: tool)
         log.undo()
-        #expect(log.offsets() == [10])
+        expectEqual(log.offsets(), [10])
         #expect(log.acts.map(\.kind) == [.undo] && log.acts[0].principal == "User:bob")
         log.undo()
-        #expect(log.offsets() == [0, 5])
+        expectEqual(log.offsets(), [0, 5])
     }
 
     @Test func `an act saves what a commit in flight leaves`() {
@@ -44,7 +46,7 @@ import Testing
         log.flush()
         log.commitsAtOnce = true
         log.undo()
-        #expect(log.offsets() == [20])
+        expectEqual(log.offsets(), [20])
     }
 
     @Test func `a manually assigned consumer costs one act and no further record`() {
@@ -54,13 +56,13 @@ import Testing
         for offset: Int64 in 1...20 { log.commit(offset, by: consumer) }
         let before = log.recordCount
         for offset: Int64 in 21...120 { log.commit(offset, by: consumer) }
-        #expect(log.recordCount == before + 100)
+        expectEqual(log.recordCount, before + 100)
         log.commit(500, by: tool)
-        #expect(log.acts.map(\.kind) == [.reset, .commits, .reset])
+        expectEqual(log.acts.map(\.kind), [.reset, .commits, .reset])
         let acts = log.acts
         for (act, before) in zip(acts, [100, 0, 120] as [Int64]).reversed() {
             log.undo(act)
-            #expect(log.offsets() == [before])
+            expectEqual(log.offsets(), [before])
         }
     }
 
@@ -70,9 +72,9 @@ import Testing
         for offset: Int64 in 1_001...1_100 {
             log.commit(offset, by: Requester(principal: nil, connection: "\(offset)"))
         }
-        #expect(log.acts.count == 32)
+        expectEqual(log.acts.count, 32)
         log.undo(log.acts.first)
-        #expect(log.offsets() == [0])
+        expectEqual(log.offsets(), [0])
     }
 
     @Test func `what destroys nothing is no act`() {
@@ -88,7 +90,7 @@ import Testing
         for log in [old, off] {
             log.commit(10)
             log.commit(0, by: tool)
-            #expect(log.recordCount == 2)
+            expectEqual(log.recordCount, 2)
         }
     }
 
@@ -98,17 +100,17 @@ import Testing
         (request.groupId, request.topics) = ("g", [.init()])
         (request.topics[0].name, request.topics[0].partitions) = ("t", [.init()])
         log.run { $0.deleteOffsets(request, by: tool, token: $1, now: 0) }
-        #expect(log.offsets() == [20])
+        expectEqual(log.offsets(), [20])
         log.undo()
         log.wall += 6 * PositionLog.day + PositionLog.day / 2
         log.deleteGroup()
         log.failOver()
         #expect(log.shard.list().isEmpty)
-        #expect(log.acts.map(\.kind) == [.groupDeletion])
+        expectEqual(log.acts.map(\.kind), [.groupDeletion])
         log.wall += PositionLog.day - 1
         log.undo()
         log.expire()
-        #expect(log.offsets() == [10, 20])
+        expectEqual(log.offsets(), [10, 20])
     }
 
     @Test func `an undo waits for the members to leave`() {
@@ -118,23 +120,24 @@ import Testing
         (join.groupId, join.protocolType, join.protocols) = ("g", "consumer", [.init()])
         (join.sessionTimeoutMs, join.rebalanceTimeoutMs) = (10_000, 10_000)
         log.run { $0.join(join, .init(clientID: "c", host: "/h", version: 3), token: $1, now: 0) }
-        #expect(log.undo() == .nonEmptyGroup)
-        #expect(log.offsets() == [0])
+        expectEqual(log.undo(), .nonEmptyGroup)
+        expectEqual(log.offsets(), [0])
     }
 
     @Test func `positions follow their topic, and never reach another of its name`() throws {
         log.commit(10)
         log.commit(0, by: tool)
-        let (reset, deletion) = (try #require(log.acts.last), log.deleteTopic())
+        let (reset, deletion) = (try unwrap(log.acts.last), log.deleteTopic())
         log.create("t")
         log.commit(3)
         let plan = try log.shard.groupActs.plan(reset.number, of: "g")
         #expect(plan.changes.isEmpty && plan.missing.count == 1)
         log.undo(reset)
-        #expect(log.offsets() == [3])
+        expectEqual(log.offsets(), [3])
         log.bringBack(deletion, as: "u")
         log.undo(reset)
-        #expect(log.offsets() == [3] && log.offsets(in: "u") == [10])
+        expectEqual(log.offsets(), [3])
+        expectEqual(log.offsets(in: "u"), [10])
     }
 
     @Test func `acts expire, and can be purged`() {
@@ -144,10 +147,10 @@ import Testing
         log.commit(5, by: tool)
         log.wall += PositionLog.day - 1
         log.expire()
-        #expect(log.shard.recordCount == 2)
+        expectEqual(log.shard.recordCount, 2)
         log.run { $0.groupActs.purge(log.acts[0].number, of: "g", token: $1) }
         log.failOver(keeping: 100)
-        #expect(log.shard.recordCount == 1)
+        expectEqual(log.shard.recordCount, 1)
     }
 
     @Test func `saved positions yield to the groups' memory, and cause no refusal`() {
@@ -156,12 +159,12 @@ import Testing
             let log = PositionLog { ($0.groupShare, $0.savedShare) = (share, saved) }
             log.commit(100, 100)
             for offset: Int64 in 1...20 { log.commit(100 - offset, by: withActs ? tool : nil) }
-            #expect(log.acts.count == (withActs ? 20 : 0))
+            expectEqual(log.acts.count, (withActs ? 20 : 0))
             let count = (0..<100).count { log.commit(1, group: "\($0)") == ErrorCode.none }
             #expect(share.bytes + saved.bytes <= share.limit)
             return count
         }
-        #expect(admitted(withActs: true) == admitted(withActs: false))
+        expectEqual(admitted(withActs: true), admitted(withActs: false))
     }
 
     @Test func `offsets expire by the cluster's retention, not by this node's`() {
@@ -194,14 +197,15 @@ import Testing
         log.confirmIntents()
         if deletes { log.deleteGroup() } else { resetShares(to: 9) }
         log.failOver()
-        #expect(log.shard.shares.unsavedPartitions(of: "g").count == 1)
-        #expect(log.undo() == .leaderNotAvailable)
+        expectEqual(log.shard.shares.unsavedPartitions(of: "g").count, 1)
+        expectEqual(log.undo(), .leaderNotAvailable)
         log.confirmIntents(reporting: state)
         if deletes { log.deleteGroup() }
-        #expect(log.shard.list().isEmpty == deletes && log.acts.count == 1)
+        expectEqual(log.shard.list().isEmpty, deletes)
+        expectEqual(log.acts.count, 1)
         log.undo()
         log.failOver()
-        #expect(log.intents.map(\.progress) == [state.progress])
+        expectEqual(log.intents.map(\.progress), [state.progress])
     }
 
     @Test func `a delivery state that was too large to save is named as missing`() throws {
@@ -209,7 +213,8 @@ import Testing
         log.confirmIntents()
         resetShares(to: 9)
         log.confirmIntents(reporting: SavedDelivery(start: 4, progress: nil))
-        let plan = try log.shard.groupActs.plan(try #require(log.acts.last).number, of: "g")
-        #expect(plan.changes.map(\.restored) == [4] && plan.missing.count == 1)
+        let plan = try log.shard.groupActs.plan(try unwrap(log.acts.last).number, of: "g")
+        expectEqual(plan.changes.map(\.restored), [4])
+        expectEqual(plan.missing.count, 1)
     }
 }

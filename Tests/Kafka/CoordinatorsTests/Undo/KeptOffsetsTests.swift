@@ -2,6 +2,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @Suite struct KeptOffsetsTests {
@@ -30,14 +31,15 @@ import Testing
             log.expire()
         }
         let visible: [Int64] = interlude == .newTopic ? [1, 2] : []
-        if isResponsive || interlude != .nothing { #expect(log.offsets() == visible) }
-        #expect(log.shard.topicPositions.groups(of: act).groups == ["g"])
+        if isResponsive || interlude != .nothing { expectEqual(log.offsets(), visible) }
+        expectEqual(log.shard.topicPositions.groups(of: act).groups, ["g"])
         log.bringBack(act, as: "u") {
             log.expire()
             log.failOver()
         }
         log.expire()
-        #expect(log.offsets(in: "u") == [10, 20] && log.offsets() == visible)
+        expectEqual(log.offsets(in: "u"), [10, 20])
+        expectEqual(log.offsets(), visible)
     }
 
     @Test(arguments: [TransactionMarker.Outcome.commit, .abort], [true, false])
@@ -52,10 +54,10 @@ import Testing
         log.failOver()
         if endsWhileKept { log.end(1, outcome) }
         log.bringBack(act, as: "t")
-        #expect(log.shard.unstablePartitions(group: "g").isEmpty == endsWhileKept)
+        expectEqual(log.shard.unstablePartitions(group: "g").isEmpty, endsWhileKept)
         log.failOver()
         if !endsWhileKept { log.end(1, outcome) }
-        #expect(log.offsets() == [outcome == .commit ? 15 : 10])
+        expectEqual(log.offsets(), [outcome == .commit ? 15 : 10])
     }
 
     @Test func `a commit in flight at the deletion is kept`() {
@@ -67,7 +69,8 @@ import Testing
         log.flush()
         log.commitsAtOnce = true
         log.bringBack(act, as: "u")
-        #expect(log.offsets() == [1] && log.offsets(in: "u") == [10])
+        expectEqual(log.offsets(), [1])
+        expectEqual(log.offsets(in: "u"), [10])
     }
 
     @Test func `two topics of one name keep their own offsets`() {
@@ -78,7 +81,8 @@ import Testing
         let second = log.deleteTopic(isResponsive: false)
         log.bringBack(first, as: "t")
         log.bringBack(second, as: "u")
-        #expect(log.offsets() == [10] && log.offsets(in: "u") == [1])
+        expectEqual(log.offsets(), [10])
+        expectEqual(log.offsets(in: "u"), [1])
     }
 
     @Test func `a return overwrites no newer offset`() {
@@ -90,7 +94,7 @@ import Testing
         log.commit(11)
         log.image = after
         log.bringBack(act, as: "t")
-        #expect(log.offsets() == [11, 20])
+        expectEqual(log.offsets(), [11, 20])
     }
 
     @Test func `a leader whose metadata lags behind the undo leaves the offsets alone`() {
@@ -102,7 +106,7 @@ import Testing
         log.image = outdated
         log.failOver()
         log.run { shard, _ in shard.topicDeleted("t", id: act.topicID, now: 0) }
-        #expect(log.offsets() == [10])
+        expectEqual(log.offsets(), [10])
         // Once the return is forgotten it takes them, and gives them back when it has caught up.
         log.image = current
         log.wall += 2 * PositionLog.day
@@ -111,18 +115,18 @@ import Testing
         log.failOver()
         log.image = current
         log.expire()
-        #expect(log.offsets() == [10])
+        expectEqual(log.offsets(), [10])
     }
 
     @Test func `the offsets of a final deletion are dropped`() {
         log.commit(10, 20)
         let act = log.deleteTopic()
         log.expire()
-        #expect(log.shard.recordCount == 3)
+        expectEqual(log.shard.recordCount, 3)
         log.finalize(act)
         log.expire()
         log.failOver(keeping: 100)
-        #expect(log.shard.recordCount == 0)
+        expectEqual(log.shard.recordCount, 0)
     }
 
     @Test func `offsets that yielded to memory are named as missing`() {
@@ -144,7 +148,11 @@ import Testing
         let act = log.addAct(.compaction(previous: [], copy: log.create("copy")), on: "t")
         log.bringBack(act, as: "u") { log.failOver() }
         log.expire()
-        #expect(log.offsets() == [10, 20] && log.offsets(in: "u") == [10, 20])
-        #expect(log.shard.committedOffset(group: "g", topic: "u", partition: 0)?.leaderEpoch == -1)
+        expectEqual(log.offsets(), [10, 20])
+        expectEqual(log.offsets(in: "u"), [10, 20])
+        expectEqual(
+            log.shard.committedOffset(group: "g", topic: "u", partition: 0)?.leaderEpoch,
+            -1
+        )
     }
 }

@@ -3,6 +3,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import ServerDefaults
+import TestSupport
 import Testing
 
 @testable import ClusterMetadata
@@ -104,7 +105,7 @@ final class PositionLog {
         start = max(start, stable - kept)
         shard = makeShard()
         for offset in start..<entries.count { replay(at: offset) }
-        #expect(shard.unknownRecords == 0)
+        expectEqual(shard.unknownRecords, 0)
         run { shard, _ in shard.lead(epoch: 2, now: 0) }
     }
 
@@ -158,7 +159,7 @@ final class PositionLog {
                 ? $0.topicPositions.restore(act, as: name, token: $1)
                 : $0.topicPositions.copy(act, as: name, token: $1)
         }
-        #expect(reply == .undo(nil))
+        expectEqual(reply, .undo(nil))
         meanwhile()
         image.replay(.undo(.end(act: act.id, .undone)))
         image.replay(.undo(.rename(topicID: act.keptTopicID ?? .zero, to: name)))

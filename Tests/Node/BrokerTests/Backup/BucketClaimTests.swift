@@ -6,6 +6,7 @@ import LogStorage
 import ObjectStorage
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -15,7 +16,7 @@ import Testing
 /// A cluster knows its own prefix from any other.
 @Suite struct BucketClaimTests {
     private func storeErrors(_ cluster: TieredCluster) throws -> [String] {
-        let admin = try #require(cluster[1].node).admin
+        let admin = try unwrap(cluster[1].node).admin
         return try cluster.nodes.perform { _ in await admin.health() }.issues.compactMap {
             if case .objectStore(_, let text) = $0 { text } else { nil }
         }
@@ -39,7 +40,7 @@ import Testing
         try cluster.waitUploaded()
         let former = cluster.store.objects
         try restart(cluster) { cluster.store.objects = [:] }
-        let line = "\(try #require(cluster[1].image.bucketClaim).token)"
+        let line = "\(try unwrap(cluster[1].image.bucketClaim).token)"
         try cluster.wait("health names the remedy before anything is to be uploaded") {
             try storeErrors(cluster).contains { $0.contains("owners/1") && $0.hasSuffix(line) }
         }
@@ -52,7 +53,7 @@ import Testing
         cluster.store.objects = findsFormerPrefix ? former : ["owners/1": ByteSlice(line + "\n")]
         try cluster.waitUploaded()
         guard findsFormerPrefix else { return }
-        #expect(try cluster.served(by: cluster.leader()) == cluster.produced())
+        try expectEqual(cluster.served(by: cluster.leader()), cluster.produced())
         try cluster.wait("health is good again") { try storeErrors(cluster).isEmpty }
     }
 
@@ -66,8 +67,8 @@ import Testing
         // The first generation follows the claim at once.
         // Checked after every event: the first recovery point comes right behind it.
         _ = cluster.nodes.simulation.run(for: .seconds(60)) { cluster.store.objects.count >= 2 }
-        #expect(cluster.store.objects.count == 2, "\(cluster.store.objects.keys)")
-        #expect(cluster.store.requests.puts == 2, "\(cluster.store.objects.keys)")
+        expectEqual(cluster.store.objects.count, 2, "\(cluster.store.objects.keys)")
+        expectEqual(cluster.store.requests.puts, 2, "\(cluster.store.objects.keys)")
         try restart(cluster) { cluster.store.condition = .refusingCredentials }
         try cluster.wait("health reports it", seconds: 5) { try !storeErrors(cluster).isEmpty }
         cluster.store.condition = .healthy

@@ -8,6 +8,7 @@ import ObjectStorage
 import Platform
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Backup
@@ -38,7 +39,7 @@ import Testing
         _ cluster: TieredCluster,
         through node: Int32 = 1
     ) throws -> RecoveryPointOutcome {
-        let admin = try #require(cluster[node].node).admin
+        let admin = try unwrap(cluster[node].node).admin
         return try cluster.nodes.perform(seconds: 90) { _ in await admin.takeRecoveryPoint() }
     }
 
@@ -50,7 +51,7 @@ import Testing
     private func read(_ outcome: RecoveryPointOutcome, in cluster: TieredCluster) throws -> Saved {
         var id: RecoveryPointID?
         if case .written(let summary) = outcome { id = RecoveryPointID(summary.id) }
-        let (known, store) = (try #require(id, "\(outcome)"), cluster.store)
+        let (known, store) = (try unwrap(id, "\(outcome)"), cluster.store)
         return try cluster.nodes.perform { _ in
             let root = try await RecoveryPoint.read(known, from: store)
             var parts: [RecoveryPart] = []
@@ -64,15 +65,15 @@ import Testing
     }
 
     private func storeIssues(_ cluster: TieredCluster, on node: Int32 = 1) throws -> [String] {
-        let admin = try #require(cluster[node].node).admin
+        let admin = try unwrap(cluster[node].node).admin
         return try cluster.nodes.perform { _ in await admin.health() }.issues.compactMap {
             if case .objectStore(_, let text) = $0 { text } else { nil }
         }
     }
 
     private func metadataLeader(_ cluster: TieredCluster) throws -> Int32 {
-        let admin = try #require(cluster.nodes.up.first?.node).admin
-        return try #require(try cluster.nodes.perform { _ in await admin.metadataLeader() })
+        let admin = try unwrap(cluster.nodes.up.first?.node).admin
+        return try unwrap(try cluster.nodes.perform { _ in await admin.metadataLeader() })
     }
 
     private func roots(_ cluster: TieredCluster) -> [RecoveryPointID] {
@@ -83,11 +84,11 @@ import Testing
         let line = admin.metrics.prometheusText().split(separator: "\n").first {
             $0.hasPrefix(name + " ")
         }
-        return try #require(line.flatMap { Int($0.dropFirst(name.count + 1)) })
+        return try unwrap(line.flatMap { Int($0.dropFirst(name.count + 1)) })
     }
 
     private func age(on machine: Machine, in cluster: TieredCluster) throws -> Int {
-        let admin = try #require(machine.node).admin
+        let admin = try unwrap(machine.node).admin
         try cluster.nodes.perform { _ in await admin.sampleMetrics() }
         return try metric("chronik_recovery_point_age_seconds", of: admin)
     }
@@ -126,16 +127,17 @@ import Testing
             #expect(manifest.extents.allSatisfy { $0.content != nil })
             #expect(saved.objects.allSatisfy { cluster.store.objects[$0.key] != nil })
             #expect(try saved.manifest("orders", 1).offsets.isEmpty)
-            #expect(try saved.manifest("local").offsets == Offset(4)..<Offset(4))
-            #expect(
-                saved.root.topics.map { "\($0.name) \($0.isTiered)" } == [
+            try expectEqual(saved.manifest("local").offsets, Offset(4)..<Offset(4))
+            expectEqual(
+                saved.root.topics.map { "\($0.name) \($0.isTiered)" },
+                [
                     "local false", "orders true",
                 ]
             )
             #expect(saved.root.nodeCount == nodes && saved.root.highestEpoch > 0)
-            #expect(saved.image.topic("orders")?.configs["retention.ms"] == "86400001")
+            expectEqual(saved.image.topic("orders")?.configs["retention.ms"], "86400001")
             let offsets = saved.parts.flatMap(\.groups).flatMap(\.offsets)
-            #expect(offsets.map { "\($0.offset) \($0.metadata)" } == ["\(node) note"])
+            expectEqual(offsets.map { "\($0.offset) \($0.metadata)" }, ["\(node) note"])
         }
     }
 
@@ -152,12 +154,12 @@ import Testing
         let producers = try (0..<6).map {
             try TransactionalProducer(cluster.nodes, id: "app \($0)", bumpsEpoch: bumpsEpoch)
         }
-        let producer = try #require(try producers.first { try $0.coordinator().id != leader })
+        let producer = try unwrap(try producers.first { try $0.coordinator().id != leader })
         // One node takes each step 40 ms after the others, and gets markers without that delay.
         let slow = 6 - leader - (try producer.coordinator().id)
         let simulation = cluster.nodes.simulation
         simulation.network.clog(from: "node\(leader)", to: "node\(slow)", by: .milliseconds(40))
-        let admin = try #require(cluster[leader].node).admin
+        let admin = try unwrap(cluster[leader].node).admin
         var outcomes: Set<Int64> = []
         for round in 0..<14 as Range<Int64> {
             for topic in topics { try producer.send("value", to: topic) }
@@ -170,11 +172,11 @@ import Testing
             let saved = try read(cluster.nodes.perform { _ in await point.value }, in: cluster)
             // A transaction is a record and a marker.
             let commits = try topics.map { try saved.manifest($0).offsets.upperBound.rawValue / 2 }
-            #expect(Set(commits).count == 1, "round \(round): \(commits)")
+            expectEqual(Set(commits).count, 1, "round \(round): \(commits)")
             outcomes.insert(commits[0] - round)
             cluster.run(seconds: 1)
         }
-        #expect(outcomes == [0, 1], "points from before and after the commit")
+        expectEqual(outcomes, [0, 1], "points from before and after the commit")
     }
 
     @Test func `a restart keeps the age of the newest point, and takes none early`() throws {
@@ -201,7 +203,7 @@ import Testing
         }
         cluster.run(seconds: 3)
         for name in ["orders", "gone"] { try cluster.produce(3, to: name) }
-        let admin = try #require(cluster[1].node).admin
+        let admin = try unwrap(cluster[1].node).admin
         let failures = try metric("chronik_recovery_point_failures_total", of: admin)
         cluster.store.condition = .slow(.seconds(1))
         let puts = cluster.store.requests.puts
@@ -211,16 +213,16 @@ import Testing
         try cluster.nodes.eventually("the upload begins") { cluster.store.requests.puts > puts }
         try cluster.nodes.deleteTopic("gone")
         let saved = try read(cluster.nodes.perform { _ in await point.value }, in: cluster)
-        #expect(saved.root.topics.map(\.name) == ["orders"])
-        #expect(try saved.manifest("orders").offsets.upperBound == Offset(6))
-        #expect(try metric("chronik_recovery_point_failures_total", of: admin) == failures)
+        expectEqual(saved.root.topics.map(\.name), ["orders"])
+        try expectEqual(saved.manifest("orders").offsets.upperBound, Offset(6))
+        try expectEqual(metric("chronik_recovery_point_failures_total", of: admin), failures)
     }
 
     @Test func `a commit that lacks a marker prevents the point until it has it`() throws {
         let cluster = try TieredCluster { $0.broker.options.transactionPartitions = 1 }
         let producer = try TransactionalProducer(cluster.nodes, bumpsEpoch: false)
         let coordinator = try producer.coordinator().id
-        let absent = try #require(
+        let absent = try unwrap(
             [1, 2, 3].first { try $0 != coordinator && $0 != metadataLeader(cluster) }
         )
         for (node, name) in [(coordinator, "a"), (absent, "b")] {
@@ -231,11 +233,12 @@ import Testing
         cluster[absent].kill()
         try producer.end(commits: true)
         let outcome = try request(cluster, through: coordinator)
-        #expect(outcome == .failed(reason: "no recovery point was written: b-0 has no leader"))
+        expectEqual(outcome, .failed(reason: "no recovery point was written: b-0 has no leader"))
         try cluster.start([cluster[absent]])
         let saved = try take(cluster)
-        #expect(
-            try ["a", "b"].map { try saved.manifest($0).offsets.upperBound.rawValue } == [2, 2]
+        try expectEqual(
+            ["a", "b"].map { try saved.manifest($0).offsets.upperBound.rawValue },
+            [2, 2]
         )
     }
 
@@ -247,7 +250,7 @@ import Testing
         let count = roots(cluster).count
         try cluster.wait("three more points") { roots(cluster).count >= count + 3 }
         for machine in cluster.nodes.up {
-            let admin = try #require(machine.node).admin
+            let admin = try unwrap(machine.node).admin
             #expect(try age(on: machine, in: cluster) <= 3)
             let listing = try cluster.nodes.perform { _ in await admin.recoveryPoints() }
             guard case .listed(let points, []) = listing else { throw CutError("\(listing)") }
@@ -268,7 +271,7 @@ import Testing
         try take(cluster)
         cluster.run(seconds: 2)
         // The owner, two generations, and a root and its metadata per point.
-        #expect(cluster.store.objects.count == 7, "\(cluster.store.objects.keys.sorted())")
+        expectEqual(cluster.store.objects.count, 7, "\(cluster.store.objects.keys.sorted())")
     }
 
     @Test func `collection amid uploads to a slow store deletes nothing that is named later`()
@@ -285,7 +288,7 @@ import Testing
             try cluster.produce(2)
             _ = cluster.nodes.simulation.run(for: .milliseconds(60))
             let named = try cluster.remote().extents.compactMap { $0.content?.object.key }
-            #expect(named.filter { cluster.store.objects[$0] == nil } == [])
+            expectEqual(named.filter { cluster.store.objects[$0] == nil }, [])
         }
         #expect(roots(cluster).last?.number ?? 0 >= 4)
     }
@@ -294,7 +297,7 @@ import Testing
         let cluster = try TieredCluster { $0.objectStorage?.recoveryIntervalMilliseconds = 1_000 }
         try cluster.createTopic()
         try take(cluster)
-        #expect(try storeIssues(cluster) == [])
+        try expectEqual(storeIssues(cluster), [])
         cluster.store.condition = .refusingCredentials
         try cluster.produce(3)
         #expect("\(try request(cluster, through: 2))".contains("the credentials are refused"))
@@ -308,8 +311,8 @@ import Testing
                 },
                 "\(issues)"
             )
-            let admin = try #require(cluster[node].node).admin
-            #expect(try cluster.nodes.perform { _ in await admin.readiness() } == .ready)
+            let admin = try unwrap(cluster[node].node).admin
+            try expectEqual(cluster.nodes.perform { _ in await admin.readiness() }, .ready)
         }
         cluster.store.condition = .healthy
         try cluster.wait("health returns") { try storeIssues(cluster).isEmpty }
@@ -319,7 +322,7 @@ import Testing
         let cluster = try TieredCluster()
         try cluster.createTopic()
         try cluster.produce(3)
-        let lost = try #require(try take(cluster).objects.first).key
+        let lost = try unwrap(try take(cluster).objects.first).key
         cluster.store.objects[lost] = nil
         try take(cluster)
         try cluster.wait("the loss is reported") {
@@ -333,7 +336,7 @@ import Testing
         try cluster.produce(100)
         try cluster.nodes.createTopic("far", on: [[3]])
         try #require(try cluster.alter("far", ["remote.storage.enable": "true"]) == nil)
-        #expect(try request(cluster, through: 3) == .noStore)
+        try expectEqual(request(cluster, through: 3), .noStore)
         #expect(
             "\(try request(cluster))".contains(
                 "node 3: it is starting or stopping, or has no object.store.url"
@@ -360,8 +363,9 @@ import Testing
         // Beside the GET of the claim that follows each PUT.
         #expect(cluster.store.requests.count - cluster.store.requests.puts < 40)
         #expect(cluster.store.requests.puts < 10)
-        #expect(
-            try take(cluster).parts.flatMap(\.partitions).count { $0.manifest.byteCount > 0 } == 200
+        try expectEqual(
+            take(cluster).parts.flatMap(\.partitions).count { $0.manifest.byteCount > 0 },
+            200
         )
     }
 }

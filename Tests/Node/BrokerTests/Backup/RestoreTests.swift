@@ -7,7 +7,7 @@ import LogStorage
 import ObjectStorage
 import Platform
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import Backup
@@ -51,9 +51,10 @@ import Testing
         }
 
         func check(_ new: TieredCluster) throws {
-            #expect(try new.served() == orders)
-            #expect(
-                try new.served("payments") == [
+            try expectEqual(new.served(), orders)
+            try expectEqual(
+                new.served("payments"),
+                [
                     "kept", "commit", "dropped", "abort", "open", "abort",
                 ]
             )
@@ -63,10 +64,10 @@ import Testing
                     Int64($0.log.producers.transactions.aborted.count),
                 ]
             }
-            #expect(transactions == [6, 2])
-            #expect(
-                try new.committedOffsets()
-                    == ["local-0 7 at 2", "orders-0 41 at 41", "orders-1 3 at 99"]
+            expectEqual(transactions, [6, 2])
+            try expectEqual(
+                new.committedOffsets(),
+                ["local-0 7 at 2", "orders-0 41 at 41", "orders-1 3 at 99"]
             )
         }
     }
@@ -97,24 +98,24 @@ import Testing
         try new.restore()
         try saved.check(new)
         let image = new[1].image
-        #expect(image.sortedTopics.map(\.id) == saved.image.sortedTopics.map(\.id))
-        #expect(image.sortedTopics.map(\.configs) == saved.image.sortedTopics.map(\.configs))
+        expectEqual(image.sortedTopics.map(\.id), saved.image.sortedTopics.map(\.id))
+        expectEqual(image.sortedTopics.map(\.configs), saved.image.sortedTopics.map(\.configs))
         #expect(
             image.sortedTopics.allSatisfy { $0.partitions.allSatisfy { $0.replicas.count == to } }
         )
-        #expect(image.bucketClaim?.incarnation == 2)
+        expectEqual(image.bucketClaim?.incarnation, 2)
         let epoch = try new.on(new.leader()) { $0.leaderEpoch ?? -1 }
         #expect(epoch > saved.point.highestEpoch + 100_000)
 
         // Offsets are never given twice, not even where the records are gone.
         try new.produce(1, bytes: 0, to: "local")
-        #expect(try new.served("local", from: 7) == ["record 0 "])
+        try expectEqual(new.served("local", from: 7), ["record 0 "])
         let producer = try TransactionalProducer(new.nodes, bumpsEpoch: true)
         #expect(producer.identity.id > saved.image.nextProducerID + 1_000_000)
         try producer.send("new", to: "payments")
         try producer.end(commits: true)
         try producer.wait(for: "CompleteCommit")
-        #expect(try new.served("payments", from: 6) == ["new", "commit"])
+        try expectEqual(new.served("payments", from: 6), ["new", "commit"])
     }
 
     @Test func `topic defaults of the old nodes are restored unless the new ones set them`() throws
@@ -131,8 +132,8 @@ import Testing
         new.store.objects = old.store.objects
         try new.restore()
         let configuration = try new.on(1) { $0.configuration }
-        #expect(configuration.retentionMilliseconds == -1)
-        #expect(configuration.segmentMilliseconds == 7_000)
+        expectEqual(configuration.retentionMilliseconds, -1)
+        expectEqual(configuration.segmentMilliseconds, 7_000)
     }
 
     @Test func `nothing depends on the point once the restore is done`() throws {
@@ -147,16 +148,16 @@ import Testing
             for machine in new.nodes.machines { machine.kill() }
             try new.start(new.nodes.machines)
             #expect(try new.committedOffsets().contains("orders-0 50 at 50"))
-            #expect(try new.served() == saved.orders)
+            try expectEqual(new.served(), saved.orders)
         }
 
         // A new replica gets all from its leader.
         for replicas: [Int32] in [[1, 2], [1, 2, 3]] {
-            #expect(try new.nodes.reassign("orders", to: replicas) == ErrorCode.none)
+            try expectEqual(new.nodes.reassign("orders", to: replicas), ErrorCode.none)
             try new.nodes.waitPlaced("orders", on: replicas)
         }
-        #expect(try new.on(3) { $0.log.remote.extents } == new.remote().extents)
-        #expect(try new.on(3) { $0.log.logEndOffset } == Offset(60))
+        try expectEqual(new.on(3) { $0.log.remote.extents }, new.remote().extents)
+        try expectEqual(new.on(3) { $0.log.logEndOffset }, Offset(60))
 
         // The second restore finds the first one's mark in every manifest.
         try new.commit(offset: 41, in: "orders")
@@ -164,7 +165,7 @@ import Testing
         try new.destroy()
         try new.restore()
         try saved.check(new)
-        #expect(new.claim?.incarnation == 3)
+        expectEqual(new.claim?.incarnation, 3)
     }
 
     // AutoMQ #3198: a 503 during recovery ended it.
@@ -206,7 +207,7 @@ import Testing
         old.store.requests = .init()
         try old.restore()
         #expect(old.store.requests.bytesRead < 40_000)
-        #expect(try old.on(1) { $0.log.logEndOffset } == Offset(100))
+        try expectEqual(old.on(1) { $0.log.logEndOffset }, Offset(100))
     }
 
     @Test func `an older point can be chosen, and the command writes nothing to the store`() throws
@@ -220,9 +221,9 @@ import Testing
         try cluster.destroy()
         cluster.store.requests = .init()
         #expect(try cluster.prepare(cluster[1]).point.id >= newest.id)
-        #expect(cluster.store.requests.puts + cluster.store.requests.deletes == 0)
+        expectEqual(cluster.store.requests.puts + cluster.store.requests.deletes, 0)
         try cluster.restore(point: chosen.id)
-        #expect(try cluster.served() == ["record 0 ", "record 1 "])
+        try expectEqual(cluster.served(), ["record 0 ", "record 1 "])
     }
 
     @Test(arguments: [false, true])
@@ -245,7 +246,7 @@ import Testing
             #expect(!cluster[1].disk.exists("/data/restore"))
         }
         for id in [original, later] {
-            #expect(try cluster.prepare(cluster[1], point: id).point.id == id)
+            try expectEqual(cluster.prepare(cluster[1], point: id).point.id, id)
         }
     }
 
@@ -268,7 +269,7 @@ import Testing
         old.run(seconds: 5)
         #expect(Set(written()).isSubset(of: before))
         let bucket = old[1].node?.partitions.maintenance[0].objectStorage?.bucket
-        #expect(bucket?.failure?.reason == .notOwner)
+        expectEqual(bucket?.failure?.reason, .notOwner)
 
         // Both were prepared when the old cluster was the last owner.
         late.start()
@@ -277,7 +278,7 @@ import Testing
     }
 
     private func takeOver(on machine: Machine, in cluster: TieredCluster) throws {
-        let admin = try #require(machine.node).admin
+        let admin = try unwrap(machine.node).admin
         let outcome = try cluster.nodes.perform { _ in await admin.takeOverBucket() }
         try #require(outcome == .done(url: cluster.store.url))
     }
@@ -325,10 +326,10 @@ import Testing
         #expect(!machine.disk.exists("/data/restore"))
 
         cluster.store.objects = objects
-        let part = try RecoveryPart(decoding: #require(objects[point.parts[0].name.key]))
-        let records = try #require(part.usage.named.keys.min()).key
+        let part = try RecoveryPart(decoding: unwrap(objects[point.parts[0].name.key]))
+        let records = try unwrap(part.usage.named.keys.min()).key
         cluster.store.objects[records] = nil
-        #expect(try cluster.prepare(machine, point: point.id).missingObjects == [records])
+        try expectEqual(cluster.prepare(machine, point: point.id).missingObjects, [records])
 
         let bare = standalone(3, beside: cluster, hasStore: false)
         try cluster.prepare(bare)
@@ -339,7 +340,7 @@ import Testing
         cluster.store.objects[point.id.key] = nil
         machine.start()
         #expect(failure(of: machine).contains("run `chronik-server restore` again"))
-        #expect(cluster.store.objects[OwnerListing.provisionalKey(2)] == nil)
+        expectNil(cluster.store.objects[OwnerListing.provisionalKey(2)])
     }
 
     @Test func `a node of another point is refused, and one that was not prepared follows`() throws
@@ -367,7 +368,7 @@ import Testing
         try disk.createDirectory("/data")
         let file = RestoreFile(url: "s3://other/prefix", point: "1-2", highestOwner: 3)
         try file.write(in: "/data", disk)
-        #expect(try RestoreFile.read(in: "/data", disk) == file)
+        try expectEqual(RestoreFile.read(in: "/data", disk), file)
         let bytes = disk.contents("/data/restore")
         for place in bytes.indices {
             var flipped = bytes

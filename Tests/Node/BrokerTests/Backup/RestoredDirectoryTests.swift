@@ -3,6 +3,7 @@ import Inspection
 import LogStorage
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 /// The files of a restored node that has not flushed yet: only its WAL has the point's manifests.
@@ -20,7 +21,7 @@ import Testing
         try #require(!machine.disk.exists(directory + "/checkpoint"))
         try new.withDisk(of: machine) {
             let findings = try DirectoryInspection("/data", files: machine.disk).findings
-            #expect(findings.filter { $0.severity == .damage }.map(\.message) == [])
+            expectEqual(findings.filter { $0.severity == .damage }.map(\.message), [])
             try machine.disk.createDirectory(directory)
             try machine.disk.replaceAtomically(
                 directory + "/partition.metadata",
@@ -32,6 +33,6 @@ import Testing
         }
         #expect(machine.disk.exists(directory + "/checkpoint"))
         try new.start([machine])
-        #expect(try new.served() == (old.produced() + new.produced()).map(TieredCluster.text))
+        try expectEqual(new.served(), (old.produced() + new.produced()).map(TieredCluster.text))
     }
 }

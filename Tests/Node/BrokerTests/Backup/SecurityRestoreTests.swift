@@ -8,6 +8,7 @@ import Platform
 import Security
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Backup
@@ -97,11 +98,12 @@ import Testing
         let (objects, image) = try saved(key: wasEncrypted ? Self.key : nil)
         let new = try empty(1, key: nil, objects: objects)
         let plan = try new.prepare(new[1])
-        #expect(plan.users == (wasEncrypted ? .needsKey : .notSaved) && plan.userCount == 2)
+        expectEqual(plan.users, (wasEncrypted ? .needsKey : .notSaved))
+        expectEqual(plan.userCount, 2)
         try new.start(new.nodes.machines)
         let restored = new[1].image
-        #expect(restored.withoutUsers.securityRecords == image.withoutUsers.securityRecords)
-        #expect(restored.users.names == ["first-admin"])
+        expectEqual(restored.withoutUsers.securityRecords, image.withoutUsers.securityRecords)
+        expectEqual(restored.users.names, ["first-admin"])
         #expect(restored.users.isBootstrapUser("first-admin"))
         #expect(
             restored.users.credentials(of: "first-admin")
@@ -115,8 +117,8 @@ import Testing
         new[1].changeBroker { $0.authorization = AuthorizationOptions() }
         try new.prepare(new[1])
         try new.start(new.nodes.machines)
-        #expect(new[1].image.policies.cluster == image.policies.cluster)
-        #expect(new[1].node?.admin.metadata.authorizer.enforcesAcls == true)
+        expectEqual(new[1].image.policies.cluster, image.policies.cluster)
+        expectEqual(new[1].node?.admin.metadata.authorizer.enforcesAcls, true)
     }
 
     @Test func `a wrong or forgotten key is an error before the prefix is taken`() throws {
@@ -126,11 +128,11 @@ import Testing
             let error = #expect(throws: RestoreError.self) {
                 try new.prepare(new[1], key: Self.otherKey)
             }
-            #expect(error?.description.contains("another key") == true)
+            expectEqual(error?.description.contains("another key"), true)
             try new.prepare(new[1], key: Self.key)
             let failure = #expect(throws: RestoreError.self) { try new.start(new.nodes.machines) }
-            #expect(failure?.description.contains(reason) == true)
-            #expect(new.store.objects.keys.sorted() == objects.keys.sorted())
+            expectEqual(failure?.description.contains(reason), true)
+            expectEqual(new.store.objects.keys.sorted(), objects.keys.sorted())
         }
     }
 }

@@ -8,7 +8,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -57,20 +57,20 @@ import Testing
             let took = try machine.stop()
             #expect(took < .seconds(5))
             // Others lead as soon as it is gone.
-            let survivor = try #require(cluster.up.first)
+            let survivor = try unwrap(cluster.up.first)
             let leaders = survivor.topic("orders")?.partitions.map(\.leadership.leader) ?? []
             #expect(!leaders.contains(machine.id), "\(leaders)")
-            #expect(survivor.image.broker(machine.id)?.isStopping == true)
+            expectEqual(survivor.image.broker(machine.id)?.isStopping, true)
             for load in loads { try load.waitAcknowledged(5) }
             machine.start()
             try machine.waitReady()
             try Self.waitEven(cluster, "orders")
-            #expect(survivor.image.broker(machine.id)?.isUsable == true)
+            expectEqual(survivor.image.broker(machine.id)?.isUsable, true)
         }
         for load in loads { try load.finish() }
         for (index, load) in loads.enumerated() {
             #expect(Set(load.errors.keys).isSubset(of: [.notLeaderOrFollower]), "\(load.errors)")
-            let leader = try #require(cluster.machine(1).partition("orders", Int32(index)))
+            let leader = try unwrap(cluster.machine(1).partition("orders", Int32(index)))
                 .leadership.leader
             Self.check(
                 load,
@@ -87,7 +87,7 @@ import Testing
         cluster.simulation.network.latency = .milliseconds(70)
         try cluster.machine(id).stop()
         for survivor in cluster.up {
-            let leaders = try #require(survivor.topic("orders")).partitions.map(\.leadership.leader)
+            let leaders = try unwrap(survivor.topic("orders")).partitions.map(\.leadership.leader)
             #expect(!leaders.contains(id))
         }
     }
@@ -104,11 +104,12 @@ import Testing
         try Self.waitEven(cluster, "orders")
         for machine in cluster.machines {
             let reported = try cluster.metadata(of: ["orders"], by: machine)
-            #expect(
-                reported.brokers.map(\.nodeId).sorted() == [1, 2, 3],
+            expectEqual(
+                reported.brokers.map(\.nodeId).sorted(),
+                [1, 2, 3],
                 "as node \(machine.id) says"
             )
-            #expect(reported.topics.first?.partitions.allSatisfy { $0.leaderId > 0 } == true)
+            expectEqual(reported.topics.first?.partitions.allSatisfy { $0.leaderId > 0 }, true)
         }
     }
 
@@ -120,7 +121,7 @@ import Testing
             try cluster.createTopic(topic, on: [[1, 2, 3]])
             let known = { witness.partition(topic)?.leadership }
             try cluster.eventually("it is led", seconds: 5) { (known()?.leader ?? -1) > 0 }
-            #expect(known()?.inSync.sorted() == [1, 2, 3])
+            expectEqual(known()?.inSync.sorted(), [1, 2, 3])
         }
     }
 
@@ -148,7 +149,7 @@ import Testing
         let end = { try cluster.metadataLog(on: cluster.machine(1)).end }
         let before = try end()
         _ = cluster.simulation.run(for: .seconds(60))
-        #expect(try end() == before)
+        try expectEqual(end(), before)
     }
 
     @Test(arguments: sized([6], full: [6, 7, 8, 9]) as [UInt64])
@@ -159,7 +160,7 @@ import Testing
         try load.waitAcknowledged(30)
         // The leader leaves; all but one leave; both are others; those that left come back.
         for target: [Int32] in [[2, 3], [3], [1, 2], [3, 2, 1]] {
-            #expect(try cluster.reassign("orders", to: target) == ErrorCode.none)
+            try expectEqual(cluster.reassign("orders", to: target), ErrorCode.none)
             try cluster.waitPlaced("orders", on: target)
             try load.waitAcknowledged(10)
         }
@@ -176,7 +177,7 @@ import Testing
         let witness = cluster.machine(3)
         let leader = { witness.partition("orders")?.leadership.leader ?? -1 }
         try cluster.eventually("it is led", seconds: 5) { leader() == 1 }
-        #expect(try cluster.reassign("orders", to: [1]) == ErrorCode.none)
+        try expectEqual(cluster.reassign("orders", to: [1]), ErrorCode.none)
         try cluster.waitPlaced("orders", on: [1])
         cluster.machine(1).kill()
         cluster.machine(1).start()
@@ -194,7 +195,7 @@ import Testing
         let load = NodeLoad(cluster, "orders")
         try load.waitAcknowledged(10)
         for target: [Int32] in [[1], [3]] {
-            #expect(try cluster.reassign("orders", to: target) == ErrorCode.none)
+            try expectEqual(cluster.reassign("orders", to: target), ErrorCode.none)
             try cluster.waitPlaced("orders", on: target)
             try load.waitAcknowledged(10)
         }
@@ -213,8 +214,8 @@ import Testing
         try cluster.createTopic("orders", on: [[1, 2, 3]])
         try cluster.waitPlaced("orders", on: [1, 2, 3])
         let leader = cluster.machine(1)
-        #expect(leader.partition("orders")?.leadership.leader == 1)
-        let shards = try #require(leader.node).admin.shards
+        expectEqual(leader.partition("orders")?.leadership.leader, 1)
+        let shards = try unwrap(leader.node).admin.shards
         try cluster.perform { _ in
             for shard in shards {
                 _ = await shard.readEach { partition in
@@ -242,7 +243,7 @@ import Testing
         try cluster.createTopic("orders", on: [[1, 2]])
         let load = NodeLoad(cluster, "orders")
         try load.waitAcknowledged(20)
-        #expect(try cluster.reassign("orders", to: [3, 2]) == ErrorCode.none)
+        try expectEqual(cluster.reassign("orders", to: [3, 2]), ErrorCode.none)
         _ = cluster.simulation.run(for: .milliseconds(Int64(seed - 9) * 60))
         cluster.machine(1).kill()
         _ = cluster.simulation.run(for: .milliseconds(100))
@@ -263,16 +264,17 @@ import Testing
     @Test func `a move is taken back, and nonsense is refused`() throws {
         let cluster = try NodeCluster(seed: 14)
         try cluster.createTopic("orders", on: [[1, 2]])
-        #expect(try cluster.reassign("orders", to: nil) == .noReassignmentInProgress)
-        #expect(try cluster.reassign("orders", to: [1, 1]) == .invalidReplicaAssignment)
-        #expect(try cluster.reassign("orders", to: [1, 9]) == .invalidReplicaAssignment)
-        #expect(try cluster.reassign("nothing", to: [1]) == .unknownTopicOrPartition)
+        try expectEqual(cluster.reassign("orders", to: nil), .noReassignmentInProgress)
+        try expectEqual(cluster.reassign("orders", to: [1, 1]), .invalidReplicaAssignment)
+        try expectEqual(cluster.reassign("orders", to: [1, 9]), .invalidReplicaAssignment)
+        try expectEqual(cluster.reassign("nothing", to: [1]), .unknownTopicOrPartition)
         cluster.machine(3).kill()
-        #expect(try cluster.reassign("orders", to: [3, 2]) == ErrorCode.none)
+        try expectEqual(cluster.reassign("orders", to: [3, 2]), ErrorCode.none)
         let list = ListPartitionReassignmentsRequest()
         let moving = try cluster.ask(list, version: 0).topics.first?.partitions.first
-        #expect(moving?.addingReplicas == [3] && moving?.removingReplicas == [1])
-        #expect(try cluster.reassign("orders", to: nil) == ErrorCode.none)
+        expectEqual(moving?.addingReplicas, [3])
+        expectEqual(moving?.removingReplicas, [1])
+        try expectEqual(cluster.reassign("orders", to: nil), ErrorCode.none)
         cluster.machine(3).start()
         try cluster.machine(3).waitReady()
         try cluster.waitPlaced("orders", on: [1, 2])
@@ -284,7 +286,7 @@ import Testing
         try cluster.createTopic("orders", on: [[1, 2, 3]])
         try cluster.createTopic("left", on: [[1, 2]])
         let third = cluster.machine(3)
-        let id = try #require(third.topic("left")).id
+        let id = try unwrap(third.topic("left")).id
         // What it has goes into files when it stops.
         try cluster.machine(1).stop()
         cluster.machine(1).start()
@@ -404,7 +406,7 @@ import Testing
                 (try? produce(value, to: "orders")) == 0
             }
             // More than the log may have; the damage is gone with its file then.
-            for _ in 0..<100 { #expect(try produce(value, to: "orders") == 0) }
+            for _ in 0..<100 { try expectEqual(produce(value, to: "orders"), 0) }
             #expect(try produce(ByteSlice("new"), to: "alone") != 0)
             third.kill()
         }
@@ -496,10 +498,10 @@ import Testing
         third.damage = { Self.damage($0, to: end) }
         third.start()
         let failure = #expect(throws: NodeError.self) { try third.waitReady() }
-        #expect(failure?.description.hasSuffix("`chronik cluster replace 3`") == true)
+        expectEqual(failure?.description.hasSuffix("`chronik cluster replace 3`"), true)
         third.kill()
         third.disk.replace()
-        let admin = try #require(cluster.machine(1).node).admin
+        let admin = try unwrap(cluster.machine(1).node).admin
         try cluster.eventually("its disk is given up") {
             (try? cluster.perform { _ in await admin.replaceNode(3) }) == .done
         }
@@ -532,9 +534,9 @@ import Testing
             var fetch = FetchRequest()
             fetch.topics = [entry]
             let response = try cluster.ask(fetch, version: 11, of: machine)
-            #expect(
-                response.responses.first?.partitions.first?.errorCode
-                    == ErrorCode.unknownTopicOrPartition.rawValue
+            expectEqual(
+                response.responses.first?.partitions.first?.errorCode,
+                ErrorCode.unknownTopicOrPartition.rawValue
             )
         }
     }

@@ -5,6 +5,7 @@ import KafkaProtocol
 import Platform
 import Security
 import ServerDefaults
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -32,7 +33,7 @@ import Testing
     }
 
     private func severities(of machine: Machine) throws -> [NodeCondition.Severity] {
-        try #require(machine.node).admin.shards[0].environment.conditions.all
+        try unwrap(machine.node).admin.shards[0].environment.conditions.all
             .filter { $0.kind == "unequal_settings" }.map(\.severity)
     }
 
@@ -46,18 +47,19 @@ import Testing
         let secured = try AuthorizedCluster(3, seed: 1) { $0.broker.metadataSnapshotRecords = 5 }
         for machine in secured.cluster.machines {
             try restart(machine) { $0.authorization = AuthorizationOptions() }
-            #expect(try errors(at: machine.id, of: secured) == [.clusterAuthorizationFailed])
-            #expect(try severities(of: machine) == [.error])
+            try expectEqual(errors(at: machine.id, of: secured), [.clusterAuthorizationFailed])
+            try expectEqual(severities(of: machine), [.error])
         }
         for machine in secured.cluster.machines {
             try restart(machine) { $0.waivedProtections = [.acls] }
             let isLast = machine.id == 3
-            #expect(
-                try errors(at: machine.id, of: secured) == [
+            try expectEqual(
+                errors(at: machine.id, of: secured),
+                [
                     isLast ? .securityDisabled : .clusterAuthorizationFailed
                 ]
             )
-            #expect(try severities(of: machine) == (isLast ? [] : [.warning]))
+            try expectEqual(severities(of: machine), (isLast ? [] : [.warning]))
         }
     }
 
@@ -69,11 +71,11 @@ import Testing
             if !isForEveryone { settings.authorization.superUsers.append(AuthorizedCluster.alice) }
         }
         try restart(secured.cluster.machine(1), exempt)
-        #expect(try errors(at: 1, of: secured) == [.clusterAuthorizationFailed])
-        #expect(try severities(of: secured.cluster.machine(1)) == [.warning])
+        try expectEqual(errors(at: 1, of: secured), [.clusterAuthorizationFailed])
+        try expectEqual(severities(of: secured.cluster.machine(1)), [.warning])
         try restart(secured.cluster.machine(2), exempt)
-        #expect(try errors(at: 2, of: secured) == [])
-        #expect(try errors(at: 3, of: secured) == [.clusterAuthorizationFailed])
+        try expectEqual(errors(at: 2, of: secured), [])
+        try expectEqual(errors(at: 3, of: secured), [.clusterAuthorizationFailed])
     }
 
     @Test func `a running node without security settings follows the majority`() throws {
@@ -81,22 +83,23 @@ import Testing
         let open = cluster.machine(3)
         try restart(cluster.machine(1)) { $0.authorization.isEnabled = true }
         try cluster.eventually("a warning") { (try? severities(of: open)) == [.warning] }
-        #expect(try cluster.ask(Self.grant, version: 3, of: open).errors == [.securityDisabled])
+        try expectEqual(cluster.ask(Self.grant, version: 3, of: open).errors, [.securityDisabled])
         try restart(cluster.machine(2)) { $0.authorization.isEnabled = true }
         try cluster.eventually("ACLs are on") { open.image.policies.cluster.has(.acls) }
-        #expect(
-            try cluster.ask(Self.grant, version: 3, of: open).errors == [
+        try expectEqual(
+            cluster.ask(Self.grant, version: 3, of: open).errors,
+            [
                 .clusterAuthorizationFailed
             ]
         )
-        #expect(try severities(of: open) == [.warning])
+        try expectEqual(severities(of: open), [.warning])
     }
 
     @Test func `an upgraded cluster gets its policy with the feature level`() throws {
         let cluster = try AuthorizedCluster(3, seed: 4) { $0.broker.maxFeatureLevel = .level2 }
             .cluster
         for machine in cluster.machines {
-            #expect(machine.image.policies == MetadataImage().policies)
+            expectEqual(machine.image.policies, MetadataImage().policies)
             try restart(machine) { $0.maxFeatureLevel = .newest }
         }
         try cluster.eventually("the policy") {
@@ -114,7 +117,7 @@ import Testing
         let services = cluster.up.compactMap { $0.node?.admin.metadata }
         func delete(_ name: String) throws {
             let command = MetadataCommand(
-                .deleteTopics([try #require(cluster.up[0].topic(name)).id])
+                .deleteTopics([try unwrap(cluster.up[0].topic(name)).id])
             )
             try cluster.perform { _ in
                 let follower = await services[0].isLeading ? services[1] : services[0]
@@ -122,7 +125,7 @@ import Testing
             }
         }
         let refusal = #expect(throws: MetadataError.self) { try delete("other") }
-        #expect(refusal?.code == .topicAuthorizationFailed)
+        expectEqual(refusal?.code, .topicAuthorizationFailed)
         try delete("hers")
     }
 
@@ -143,10 +146,10 @@ import Testing
             (topic.name, topic.partitionData) = (name, [partition])
             return topic
         }
-        let first = try #require(cluster.machine(1).node).admin.cluster
+        let first = try unwrap(cluster.machine(1).node).admin.cluster
         let proxy = ProduceProxy(
             loop: first.loop,
-            calls: try #require(first.network),
+            calls: try unwrap(first.network),
             metrics: ProxyMetrics(in: MetricsRegistry()),
             isLive: { first.isLive($0) }
         )
@@ -158,12 +161,13 @@ import Testing
             return
         }
         let denied = ErrorCode.topicAuthorizationFailed.rawValue
-        #expect(response.responses.map(\.name) == names)
-        #expect(
-            response.responses.map { $0.partitionResponses[0].errorCode } == [denied, 0, denied]
+        expectEqual(response.responses.map(\.name), names)
+        expectEqual(
+            response.responses.map { $0.partitionResponses[0].errorCode },
+            [denied, 0, denied]
         )
         let counts = try names.map { try cluster.content(of: $0, on: cluster.machine(2)).count }
-        #expect(counts == [0, 1, 0])
+        expectEqual(counts, [0, 1, 0])
     }
 
     @Test func `a node that would delete topics cannot in a cluster that does not`() throws {
@@ -174,10 +178,11 @@ import Testing
         var request = DeleteTopicsRequest()
         request.topicNames = ["t"]
         for machine in cluster.machines {
-            #expect(
-                try cluster.ask(request, version: 3, of: machine).errors == [.topicDeletionDisabled]
+            try expectEqual(
+                cluster.ask(request, version: 3, of: machine).errors,
+                [.topicDeletionDisabled]
             )
-            #expect(try cluster.ask(request, version: 2, of: machine).errors == [.invalidRequest])
+            try expectEqual(cluster.ask(request, version: 2, of: machine).errors, [.invalidRequest])
         }
     }
 
@@ -194,11 +199,11 @@ import Testing
             _ = try cluster.ask(find, version: 1)
             var request = DeleteTopicsRequest()
             request.topicNames = [name]
-            #expect(try cluster.ask(request, version: 3).errors == [.policyViolation])
-            #expect(cluster.machine(1).partition(name)?.replicas.count == replicas)
+            try expectEqual(cluster.ask(request, version: 3).errors, [.policyViolation])
+            expectEqual(cluster.machine(1).partition(name)?.replicas.count, replicas)
         }
         try restart(cluster.machine(1)) { $0.protection.offsetsReplicas = 4 }
-        let conditions = try #require(cluster.machine(1).node).admin.shards[0].environment
+        let conditions = try unwrap(cluster.machine(1).node).admin.shards[0].environment
             .conditions
         #expect(
             conditions.all.contains {
@@ -223,8 +228,8 @@ import Testing
         var find = FindCoordinatorRequest()
         find.key = "key"
         _ = try cluster.ask(find, version: 1)
-        #expect(first.partition("__consumer_offsets")?.replicas.count == 1)
-        let conditions = try #require(first.node).admin.shards[0].environment.conditions
+        expectEqual(first.partition("__consumer_offsets")?.replicas.count, 1)
+        let conditions = try unwrap(first.node).admin.shards[0].environment.conditions
         #expect(conditions.all.isEmpty)
         late.start()
         try cluster.eventually("health warns") {

@@ -4,6 +4,7 @@ import Platform
 import Security
 import Simulator
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -30,21 +31,21 @@ import Testing
         }
         try cluster.createTopic("t", on: [[1, 2, 3]])
         try cluster.alterSecurity([.quota(QuotaEntity(user: .default), .producerByteRate, 1e6)])
-        #expect(protected == [])
+        expectEqual(protected, [])
 
-        let metadata = try #require(cluster.machine(1).node).admin.metadata
-        let leader = try #require(cluster.perform { _ in await metadata.leader })
+        let metadata = try unwrap(cluster.machine(1).node).admin.metadata
+        let leader = try unwrap(cluster.perform { _ in await metadata.leader })
         let others = cluster.machines.filter { $0.id != leader }.map { "node\($0.id)" }
         for other in others { cluster.simulation.network.partition("node\(leader)", other) }
         let request = AlterUserScramCredentialsRequest(setting: ["alice"])
         #expect(try cluster.ask(request, version: 0, of: cluster.machine(leader)).errors != [])
-        #expect(protected == [leader])
+        expectEqual(protected, [leader])
 
         for other in others { cluster.simulation.network.heal("node\(leader)", other) }
-        #expect(try cluster.ask(request, version: 0).errors == [])
+        try expectEqual(cluster.ask(request, version: 0).errors, [])
         try cluster.eventually("all know alice") {
             cluster.up.allSatisfy { !$0.image.users.isEmpty }
         }
-        #expect(protected == [1, 2, 3])
+        expectEqual(protected, [1, 2, 3])
     }
 }

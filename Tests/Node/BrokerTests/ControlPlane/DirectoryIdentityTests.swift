@@ -4,6 +4,7 @@ import KafkaMessages
 import Platform
 import Raft
 import Simulator
+import TestSupport
 import Testing
 
 @testable import ControlPlane
@@ -72,18 +73,21 @@ import Testing
 
     @Test func `a peer needs the cluster's id, its registered directory, or an empty one`() {
         let own = stamp(cluster: 100, directory: 1, knows: 2)
-        #expect(own.objection(to: stamp(cluster: 100, directory: 9)) == nil)
-        #expect(own.objection(to: stamp(cluster: 101, directory: 2)) == .otherCluster)
-        #expect(own.objection(to: stamp(cluster: nil, directory: 2)) == nil)
-        #expect(own.objection(to: stamp(cluster: nil, directory: 9, .empty)) == nil)
-        #expect(own.objection(to: stamp(cluster: nil, directory: 9)) == .otherCluster)
+        expectNil(own.objection(to: stamp(cluster: 100, directory: 9)))
+        expectEqual(own.objection(to: stamp(cluster: 101, directory: 2)), .otherCluster)
+        expectNil(own.objection(to: stamp(cluster: nil, directory: 2)))
+        expectNil(own.objection(to: stamp(cluster: nil, directory: 9, .empty)))
+        expectEqual(own.objection(to: stamp(cluster: nil, directory: 9)), .otherCluster)
         #expect(own.objection(to: stamp(cluster: nil, directory: 9, .unregistered)) != nil)
     }
 
     @Test func `without ids two nodes are strangers unless one knows the other`() {
         let own = stamp(cluster: nil, directory: 1, knows: 2)
-        #expect(own.objection(to: stamp(cluster: nil, directory: 9, knows: 1)) == nil)
-        #expect(own.objection(to: stamp(cluster: nil, directory: 9, knows: 8)) == .unknownDirectory)
+        expectNil(own.objection(to: stamp(cluster: nil, directory: 9, knows: 1)))
+        expectEqual(
+            own.objection(to: stamp(cluster: nil, directory: 9, knows: 8)),
+            .unknownDirectory
+        )
     }
 
     @Test func `a replaced directory is refused, but not on a stranger's word`() {
@@ -91,11 +95,12 @@ import Testing
         own.witness = Witness(directory: Self.id(3), epoch: 7, position: lineage([1]).current)
         var peer = stamp(cluster: 100, directory: 2, knows: 8)
         peer.epoch = 8
-        #expect(own.objection(to: peer) == nil)
+        expectNil(own.objection(to: peer))
         peer.epoch = 6
-        #expect(own.objection(to: peer) == .replaced(by: Self.id(3)))
+        expectEqual(own.objection(to: peer), .replaced(by: Self.id(3)))
         own.cluster = nil
-        #expect(own.objection(to: peer) == nil && peer.objection(to: own) == .otherCluster)
+        expectNil(own.objection(to: peer))
+        expectEqual(peer.objection(to: own), .otherCluster)
     }
 
     @Test func `only a stamp of the witnessed branch may have been overtaken`() {
@@ -104,10 +109,10 @@ import Testing
         let seen = lineage([1], each: 5).current
         own.witness = Witness(directory: Self.id(2), epoch: 7, position: seen)
         peer.lineage = lineage([1])
-        #expect(own.objection(to: peer, after: before) == nil)
-        #expect(own.objection(to: peer, after: own) == .rolledBack(seen: seen))
+        expectNil(own.objection(to: peer, after: before))
+        expectEqual(own.objection(to: peer, after: own), .rolledBack(seen: seen))
         peer.lineage = lineage([2], from: peer.lineage)
-        #expect(own.objection(to: peer, after: before) == .rolledBack(seen: seen))
+        expectEqual(own.objection(to: peer, after: before), .rolledBack(seen: seen))
     }
 
     @Test func `the largest stamp fits a handshake`() throws {
@@ -115,7 +120,7 @@ import Testing
         own.lineage = lineage(Array(1...100))
         own.witness = Witness(directory: Self.id(2), epoch: 7, position: own.lineage.current)
         #expect(own.encoded().count <= 1_024)
-        #expect(try DirectoryStamp(decoding: own.encoded()) == own)
+        try expectEqual(DirectoryStamp(decoding: own.encoded()), own)
     }
 
     @Test(arguments: 1...40 as ClosedRange<UInt64>)
@@ -141,7 +146,7 @@ import Testing
         let isWritten = (try? file.write(new)) != nil
         disk.powerOn()
         let found = try file.read()
-        #expect(isWritten == (seed % 5 == 4))
+        expectEqual(isWritten, (seed % 5 == 4))
         #expect(found == new || (found == old && !isWritten))
     }
 
@@ -151,6 +156,6 @@ import Testing
         var new = old
         new.replay(.removeTopic(id: Self.id(1)))
         old.replay(.topic(id: Self.id(2), name: "forked"))
-        #expect(MetadataDelta(from: old, toSnapshot: new).vanishedTopics == [Self.id(2)])
+        expectEqual(MetadataDelta(from: old, toSnapshot: new).vanishedTopics, [Self.id(2)])
     }
 }

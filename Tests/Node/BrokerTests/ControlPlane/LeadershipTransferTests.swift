@@ -7,7 +7,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import ControlPlane
@@ -52,11 +52,11 @@ import Testing
         let leader = try cluster.leader()
         try leader.produce(.of("first"))
         try cluster.settle()
-        let successor = try #require(cluster.followers(of: leader).first)
+        let successor = try unwrap(cluster.followers(of: leader).first)
         let lost = Self.loseRequests(cluster, 3)
         let (outcome, milliseconds) = try Self.transfer(cluster, from: leader, to: successor)
-        #expect(outcome == .transferred)
-        #expect(lost.value == 3)
+        expectEqual(outcome, .transferred)
+        expectEqual(lost.value, 3)
         // Within the time Raft gives to one attempt.
         #expect(milliseconds < 400)
     }
@@ -68,12 +68,12 @@ import Testing
         let cluster = try PartitionCluster(seed: seed)
         let leader = try cluster.leader()
         try cluster.settle()
-        let successor = try #require(cluster.followers(of: leader).first)
+        let successor = try unwrap(cluster.followers(of: leader).first)
         // All that one attempt makes, and more.
         let lost = Self.loseRequests(cluster, 12)
         let (id, to) = (cluster.partition, successor.id)
         let box = Box<LeadershipTransfer>()
-        let shard = try #require(leader.shard)
+        let shard = try unwrap(leader.shard)
         Task(executorPreference: shard.loop) {
             box.value = await LeadershipMoves.handOver(id, to: to, on: shard)
         }
@@ -84,42 +84,42 @@ import Testing
             cluster.run(5)
         }
         cluster.run(5_000) { box.value != nil }
-        #expect(box.value == .transferred)
-        #expect(lost.value == 12)
+        expectEqual(box.value, .transferred)
+        expectEqual(lost.value, 12)
         #expect(taken > 0)
         #expect(try cluster.leader() === successor)
-        #expect(successor.logEnd == Int64(taken))
+        expectEqual(successor.logEnd, Int64(taken))
     }
 
     @Test func `a target that never takes over is given up`() throws {
         let cluster = try PartitionCluster()
         let leader = try cluster.leader()
         try cluster.settle()
-        let successor = try #require(cluster.followers(of: leader).first)
+        let successor = try unwrap(cluster.followers(of: leader).first)
         _ = Self.loseRequests(cluster, .max)
         let (outcome, milliseconds) = try Self.transfer(cluster, from: leader, to: successor)
         #expect(Self.isRefusal(outcome, with: "does not take over"), "\(outcome)")
         #expect(milliseconds < 4_000)
-        #expect(try leader.produce(.of("it goes on")).error == .none)
+        try expectEqual(leader.produce(.of("it goes on")).error, .none)
     }
 
     @Test func `an unresponsive target is refused after one attempt`() throws {
         let cluster = try PartitionCluster()
         let leader = try cluster.leader()
         try cluster.settle()
-        let successor = try #require(cluster.followers(of: leader).first)
+        let successor = try unwrap(cluster.followers(of: leader).first)
         cluster.wire.isolate(successor.replicaID, from: cluster.ids)
         let (outcome, milliseconds) = try Self.transfer(cluster, from: leader, to: successor)
         #expect(Self.isRefusal(outcome, with: "is unreachable"), "\(outcome)")
         #expect(milliseconds < 1_000)
-        #expect(try leader.produce(.of("it goes on")).error == .none)
+        try expectEqual(leader.produce(.of("it goes on")).error, .none)
     }
 
     @Test func `a target that takes heartbeats but no entries is refused as behind`() throws {
         let cluster = try PartitionCluster()
         let leader = try cluster.leader()
         try cluster.settle()
-        let successor = try #require(cluster.followers(of: leader).first)
+        let successor = try unwrap(cluster.followers(of: leader).first)
         cluster.wire.passes = { [to = successor.replicaID] message in
             guard case .append = message.message.body else { return true }
             return message.message.to != to
@@ -128,17 +128,17 @@ import Testing
         let (outcome, milliseconds) = try Self.transfer(cluster, from: leader, to: successor)
         #expect(Self.isRefusal(outcome, with: "it lacks"), "\(outcome)")
         #expect(milliseconds < 2_500)
-        #expect(try leader.produce(.of("it goes on")).error == .none)
+        try expectEqual(leader.produce(.of("it goes on")).error, .none)
     }
 
     @Test func `a target that waits for a snapshot is refused at once`() throws {
         let cluster = try PartitionCluster(snapshotBytesPerSecond: 20_000)
         let leader = try cluster.leader()
-        let late = try #require(cluster.followers(of: leader).first)
+        let late = try unwrap(cluster.followers(of: leader).first)
         late.cutPower()
         for number in 0..<60 {
             let text = "record \(number) " + String(repeating: "x", count: 1_000)
-            #expect(try leader.produce(.of(text)).error == .none)
+            try expectEqual(leader.produce(.of(text)).error, .none)
         }
         try leader.flush()
         try late.start()
@@ -156,7 +156,7 @@ import Testing
         let (outcome, milliseconds) = try Self.transfer(cluster, from: leader, to: late)
         #expect(Self.isRefusal(outcome, with: "snapshot"), "\(outcome)")
         #expect(milliseconds < 50)
-        #expect(try leader.produce(.of("nobody noticed")).error == .none)
+        try expectEqual(leader.produce(.of("nobody noticed")).error, .none)
     }
 
     @Test func `a leader that cannot read its segments hands over to one that can`() throws {
@@ -176,9 +176,9 @@ import Testing
             operation == .read && path.hasPrefix("/data/topics/t-0/") ? .inputOutput : nil
         }
         let response = try cluster.ask(FetchRequest("t", 0, from: 0), version: 11, of: first)
-        #expect(
-            response.responses.first?.partitions.first?.errorCode
-                == ErrorCode.kafkaStorageError.rawValue
+        expectEqual(
+            response.responses.first?.partitions.first?.errorCode,
+            ErrorCode.kafkaStorageError.rawValue
         )
         try cluster.eventually("another leads", seconds: 5) { leader() != 1 }
     }

@@ -3,6 +3,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -22,7 +23,7 @@ import Testing
             }
             _ = cluster.simulation.run(for: .milliseconds(100))
         }
-        return try #require(nil, "the metadata has no leader")
+        return try unwrap(nil, "the metadata has no leader")
     }
 
     private static func cut(_ cluster: NodeCluster, _ machine: Machine, heal: Bool = false) {
@@ -67,7 +68,7 @@ import Testing
     }
 
     private static func metric(_ name: String, of machine: Machine) throws -> String? {
-        let text = try #require(machine.node).metrics.prometheusText()
+        let text = try unwrap(machine.node).metrics.prometheusText()
         return text.split(separator: "\n").first { $0.hasPrefix(name + " ") }.map(String.init)
     }
 
@@ -78,7 +79,7 @@ import Testing
         let cluster = try NodeCluster(seed: 21)
         let leader = try Self.leader(of: cluster)
         Self.cut(cluster, leader)
-        #expect(try Self.create("never", cluster, leader, milliseconds: 200) == nil)
+        try expectNil(Self.create("never", cluster, leader, milliseconds: 200))
     }
 
     @Test func `a producer that gets no id for want of a majority gets a retriable error`() throws {
@@ -89,43 +90,43 @@ import Testing
         request.transactionalId = nil
         let response = try cluster.ask(request, version: 4, of: leader)
         // A client that gets COORDINATOR_NOT_AVAILABLE looks for a transaction coordinator.
-        #expect(response.errorCode == ErrorCode.coordinatorLoadInProgress.rawValue)
+        expectEqual(response.errorCode, ErrorCode.coordinatorLoadInProgress.rawValue)
     }
 
     @Test func `a leader's own word is enough, and what it loses is counted`() throws {
         let cluster = try NodeCluster(seed: 22, metadataAcknowledgement: .leader)
         let leader = try Self.leader(of: cluster)
-        #expect(try Self.create("kept", cluster, leader, milliseconds: 1_000) == 0)
+        try expectEqual(Self.create("kept", cluster, leader, milliseconds: 1_000), 0)
         try cluster.eventually("all nodes know the topic") {
             cluster.up.allSatisfy { $0.topic("kept") != nil }
         }
-        #expect(try Self.metric(Self.early, of: leader) == "\(Self.early) 0")
+        try expectEqual(Self.metric(Self.early, of: leader), "\(Self.early) 0")
         Self.cut(cluster, leader)
-        #expect(try Self.create("lost", cluster, leader, milliseconds: 100) == 0)
-        #expect(leader.topic("lost") == nil)
-        #expect(try Self.metric(Self.early, of: leader) == "\(Self.early) 1")
+        try expectEqual(Self.create("lost", cluster, leader, milliseconds: 100), 0)
+        expectNil(leader.topic("lost"))
+        try expectEqual(Self.metric(Self.early, of: leader), "\(Self.early) 1")
         // The others go on without it.
         let others = cluster.up.filter { $0.id != leader.id }
-        #expect(try Self.create("other", cluster, others[0], milliseconds: 20_000) == 0)
+        try expectEqual(Self.create("other", cluster, others[0], milliseconds: 20_000), 0)
         Self.cut(cluster, leader, heal: true)
         try cluster.eventually("all nodes know the topic") {
             cluster.up.allSatisfy { $0.topic("other") != nil }
         }
         #expect(cluster.up.allSatisfy { $0.topic("lost") == nil && $0.topic("kept") != nil })
-        #expect(try Self.metric(Self.lost, of: leader) == "\(Self.lost) 1")
-        #expect(try Self.metric(Self.early, of: leader) == "\(Self.early) 0")
+        try expectEqual(Self.metric(Self.lost, of: leader), "\(Self.lost) 1")
+        try expectEqual(Self.metric(Self.early, of: leader), "\(Self.early) 0")
     }
 
     @Test func `what the leader acknowledged and the others get is kept`() throws {
         let cluster = try NodeCluster(seed: 23, metadataAcknowledgement: .leader)
         let leader = try Self.leader(of: cluster)
         Self.cut(cluster, leader)
-        #expect(try Self.create("late", cluster, leader, milliseconds: 50) == 0)
+        try expectEqual(Self.create("late", cluster, leader, milliseconds: 50), 0)
         // Before anybody misses it.
         Self.cut(cluster, leader, heal: true)
         try cluster.eventually("all nodes know the topic") {
             cluster.up.allSatisfy { $0.topic("late") != nil }
         }
-        #expect(try Self.metric(Self.lost, of: leader) == "\(Self.lost) 0")
+        try expectEqual(Self.metric(Self.lost, of: leader), "\(Self.lost) 0")
     }
 }

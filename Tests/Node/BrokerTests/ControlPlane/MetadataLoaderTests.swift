@@ -3,6 +3,7 @@ import ClusterMetadata
 import KafkaProtocol
 import LogStorage
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -57,12 +58,12 @@ import Testing
     ) throws {
         let cluster = try NodeCluster(1, seed: 1) { $0.cluster = nil }
         let machine = cluster.machine(1)
-        let metadata = try #require(machine.node).admin.metadata
+        let metadata = try unwrap(machine.node).admin.metadata
         try cluster.perform { _ in await Self.commit(record.0, in: metadata) }
         if isFlushed { try machine.stop() } else { machine.kill() }
         machine.start()
         try cluster.eventually("the start fails") { machine.failure != nil }
-        let failure = try #require(machine.failure)
+        let failure = try unwrap(machine.failure)
         #expect("\(failure)".contains(record.1))
     }
 
@@ -70,7 +71,7 @@ import Testing
         let supervisor = Supervisor()
         let cluster = try NodeCluster(seed: 2) { $0.cluster?.observer = supervisor }
         for machine in cluster.machines {
-            let metadata = try #require(machine.node).admin.metadata
+            let metadata = try unwrap(machine.node).admin.metadata
             try cluster.perform { _ in await Self.commit([250, 0], in: metadata) }
         }
         try cluster.eventually("both followers end") {

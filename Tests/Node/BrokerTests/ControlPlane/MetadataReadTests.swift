@@ -4,6 +4,7 @@ import KafkaMessages
 import Platform
 import RaftRuntime
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -29,8 +30,8 @@ import Testing
     @Test func `a node that lags serves nothing stale, and each request waits for itself`() throws {
         let cluster = try NodeCluster(seed: 47)
         let controller = try cluster.metadata(of: [], by: cluster.machine(1)).controllerId
-        let lagging = try #require(cluster.machines.first { $0.id != controller })
-        let metadata = try #require(lagging.node).admin.metadata
+        let lagging = try unwrap(cluster.machines.first { $0.id != controller })
+        let metadata = try unwrap(lagging.node).admin.metadata
         let waits = try cluster.perform(seconds: 90) { loop in
             await metadata.connect(LeaderAhead(), others: [], owner: nil)
             let reads = [0, 20].map { delay in
@@ -38,7 +39,7 @@ import Testing
                     await loop.sleep(nanoseconds: .seconds(Int64(delay)))
                     let began = loop.clock.monotonicNanoseconds
                     let image = try? await metadata.linearizableImage()
-                    #expect(image == nil)
+                    expectNil(image)
                     return (loop.clock.monotonicNanoseconds - began) / .seconds(1)
                 }
             }
@@ -46,6 +47,6 @@ import Testing
             for read in reads { waits.append(await read.value) }
             return waits
         }
-        #expect(waits == [30, 30])
+        expectEqual(waits, [30, 30])
     }
 }

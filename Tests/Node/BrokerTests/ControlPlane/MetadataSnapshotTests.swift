@@ -1,7 +1,7 @@
 import ClusterMetadata
 import Platform
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 /// The log of the metadata is cut, and what it said is not lost.
@@ -42,7 +42,7 @@ import Testing
         for machine in cluster.machines { try machine.waitReady() }
         try Self.agree(cluster)
         let known = cluster.machine(3).image.sortedTopics.map(\.name)
-        #expect(known.filter { !$0.hasPrefix("__") } == ["kept", "later"])
+        expectEqual(known.filter { !$0.hasPrefix("__") }, ["kept", "later"])
         #expect(try cluster.metadataLog(on: cluster.machine(3)).start > 0)
         try cluster.createTopic("last", on: [[3, 2, 1]])
     }

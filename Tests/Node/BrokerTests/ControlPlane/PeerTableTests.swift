@@ -2,6 +2,7 @@ import ClusterMetadata
 import KafkaMessages
 import Platform
 import RaftRuntime
+import TestSupport
 import Testing
 
 @testable import ControlPlane
@@ -85,16 +86,16 @@ import Testing
         let (own, foreign) = (list(5, [1, 2, 3, 4]), list(9, [1, 2, 3], cluster: 2))
         var table = table(own)
         table.merge(foreign)
-        #expect(table.list == own)
+        expectEqual(table.list, own)
         #expect(isRefusal(call(&table, as: node(2, cluster: 2), with: foreign)))
-        #expect(table.list == own)
+        expectEqual(table.list, own)
     }
 
     @Test func `a node of another cluster of the same name gets no notice of removal`() {
         var table = table(list(9, [1, 2, 3]))
         let foreign = list(5, [1, 2, 3, 4], cluster: 2)
         #expect(isRefusal(call(&table, as: node(4, cluster: 2), with: foreign)))
-        #expect(call(&table, as: node(4), with: list(5, [1, 2, 3, 4])) == .removed)
+        expectEqual(call(&table, as: node(4), with: list(5, [1, 2, 3, 4])), .removed)
     }
 
     @Test func `a registered node without a list takes only one that names it`() {
@@ -102,9 +103,10 @@ import Testing
         var (registered, new) = (table(MemberList()), table(MemberList(), isRegistered: false))
         registered.merge(foreign)
         new.merge(foreign)
-        #expect(registered.list == MemberList() && new.list == foreign)
+        expectEqual(registered.list, MemberList())
+        expectEqual(new.list, foreign)
         registered.merge(own)
-        #expect(registered.list == own)
+        expectEqual(registered.list, own)
     }
 
     @Test func `in a known cluster only an initial voter that comes late begins as one`() {
@@ -119,17 +121,17 @@ import Testing
         var table = table(list(5, [2, 3]), isRegistered: false, seeds: [node(2).raft])
         #expect(table.replicaAddresses.isEmpty)
         table.markAsked(node(3).raft)
-        #expect(Array(table.replicaAddresses.values) == [node(3).raft])
+        expectEqual(Array(table.replicaAddresses.values), [node(3).raft])
     }
 
     @Test func `a member that is up keeps its address`() {
         var table = table(list(5, [1, 2, 3, 4]))
         table.refresh(linked: [4], now: 0)
         #expect(call(&table, as: node(4, at: "copy")) != .cluster(table.description))
-        #expect(table.addresses[4] == node(4).raft)
+        expectEqual(table.addresses[4], node(4).raft)
         table.refresh(linked: [], now: 0)
-        #expect(call(&table, as: node(4, at: "moved")) == .cluster(table.description))
-        #expect(table.addresses[4] == Self.address("moved"))
+        expectEqual(call(&table, as: node(4, at: "moved")), .cluster(table.description))
+        expectEqual(table.addresses[4], Self.address("moved"))
     }
 
     @Test func `a later list is merged though the node's disk was given up in it`() {
@@ -137,7 +139,7 @@ import Testing
         var later = list(9, [1, 4], removed: [2, 3])
         later.members[0] = .init(id: 1, raft: node(1).raft, directoryID: .zero)
         table.merge(later)
-        #expect(table.list == later)
+        expectEqual(table.list, later)
     }
 
     @Test func `a removed id is added again by configuration, without a secret`() {
@@ -145,8 +147,8 @@ import Testing
         let again = node(3, disk: 1)
         #expect(isRefusal(call(&table, as: again, isJoining: false, certificate: "client")))
         #expect(isRefusal(call(&table, as: node(4), certificate: "node4")))
-        #expect(call(&table, as: node(3), isJoining: false, certificate: "node3") == .removed)
-        #expect(table.addresses[3] == nil)
+        expectEqual(call(&table, as: node(3), isJoining: false, certificate: "node3"), .removed)
+        expectNil(table.addresses[3])
         let response = call(&table, as: again, isJoining: false, certificate: "node3")
         #expect(response == .cluster(table.description) && table.addresses[3] == again.raft)
     }
@@ -154,8 +156,8 @@ import Testing
     @Test func `a member at its registered address takes it back from a copy`() {
         var table = table(list(5, [1, 2, 3, 4]))
         _ = call(&table, as: node(4, at: "copy"))
-        #expect(table.addresses[4] == Self.address("copy"))
+        expectEqual(table.addresses[4], Self.address("copy"))
         _ = call(&table, as: node(4))
-        #expect(table.addresses[4] == node(4).raft)
+        expectEqual(table.addresses[4], node(4).raft)
     }
 }

@@ -6,7 +6,7 @@ import KafkaProtocol
 import Platform
 import RaftRuntime
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -30,7 +30,8 @@ import Testing
         }
         joining.start()
         _ = cluster.simulation.run(for: .seconds(10))
-        #expect(joining.node == nil && joining.failure == nil)
+        expectNil(joining.node)
+        expectNil(joining.failure)
         for machine in cluster.up { machine.disk.failure = nil }
         try joining.waitReady()
     }
@@ -41,7 +42,8 @@ import Testing
         let alone = cluster.machine(1)
         alone.start()
         _ = cluster.simulation.run(for: .seconds(10))
-        #expect(alone.node == nil && alone.failure == nil)
+        expectNil(alone.node)
+        expectNil(alone.failure)
         let address = alone.address
         #expect(throws: NetworkError.self) {
             try cluster.perform { loop in try await loop.connect(address).close() }
@@ -74,9 +76,9 @@ import Testing
         try cluster.eventually("one serves") { !cluster.up.isEmpty }
         let first = cluster.up[0]
         try #require(first.image.brokers.count < 3)
-        let topic = try #require(try cluster.metadata(of: ["t"], by: first).topics.first)
-        #expect(topic.errorCode == ErrorCode.none.rawValue)
-        #expect(topic.partitions.first?.replicaNodes.sorted() == [1, 2, 3])
+        let topic = try unwrap(try cluster.metadata(of: ["t"], by: first).topics.first)
+        expectEqual(topic.errorCode, ErrorCode.none.rawValue)
+        expectEqual(topic.partitions.first?.replicaNodes.sorted(), [1, 2, 3])
     }
 
     /// Five nodes, of which the last two have just been started with empty disks.
@@ -87,7 +89,7 @@ import Testing
             machine.kill()
             machine.damage = { try $0.removeTree("/data") }
         }
-        let admin = try #require(cluster.machine(1).node).admin
+        let admin = try unwrap(cluster.machine(1).node).admin
         try cluster.eventually("their disks are given up") {
             [4, 5].allSatisfy { id in
                 (try? cluster.perform { _ in await admin.replaceNode(id) }) == .done
@@ -102,7 +104,7 @@ import Testing
     func `once five are configured to vote, two of the first three may go`(seed: UInt64) throws {
         let cluster = try Self.growing(seed: seed)
         let third = cluster.machine(3)
-        let admin = try #require(third.node).admin
+        let admin = try unwrap(third.node).admin
         try cluster.eventually("all five vote") {
             let reported = try? cluster.perform { _ in await admin.members() }
             return reported?.members.allSatisfy(\.isVoter) == true
@@ -128,7 +130,7 @@ import Testing
         let third = cluster.machine(3)
         try cluster.createTopic("t", on: [[1, 2, 3]])
         third.kill()
-        let admin = try #require(cluster.machine(1).node).admin
+        let admin = try unwrap(cluster.machine(1).node).admin
         try cluster.eventually("its disk is given up") {
             (try? cluster.perform { _ in await admin.replaceNode(3) }) == .done
         }
@@ -142,9 +144,9 @@ import Testing
 
     @Test func `late heartbeats of a process that is gone do not undo its replacement`() throws {
         let cluster = try NodeCluster(seed: 10)
-        let admin = try #require(cluster.machine(1).node).admin
-        let leader = try #require(try cluster.perform { _ in await admin.metadataLeader() })
-        let leading = try #require(cluster.machine(leader).node).admin
+        let admin = try unwrap(cluster.machine(1).node).admin
+        let leader = try unwrap(try cluster.perform { _ in await admin.metadataLeader() })
+        let leading = try unwrap(cluster.machine(leader).node).admin
         let lost = cluster.machine(leader == 3 ? 2 : 3)
         let id = lost.id
         cluster.simulation.network.partition("node\(id)", "node\(leader)")
@@ -156,7 +158,7 @@ import Testing
         }
         cluster.simulation.network.heal("node\(id)", "node\(leader)")
         _ = cluster.simulation.run(for: .seconds(3))
-        #expect(leading.image.broker(id)?.mayBeReplaced == true)
+        expectEqual(leading.image.broker(id)?.mayBeReplaced, true)
         lost.start()
         try lost.waitReady()
     }
@@ -166,7 +168,7 @@ import Testing
         let third = cluster.machine(3)
         third.kill()
         third.disk.replace()
-        let admin = try #require(cluster.machine(1).node).admin
+        let admin = try unwrap(cluster.machine(1).node).admin
         try cluster.eventually("its disk is given up") {
             (try? cluster.perform { _ in await admin.replaceNode(3) }) == .done
         }
@@ -190,8 +192,8 @@ import Testing
     @Test func `who is cut off from the metadata's leader alone leads nothing clients need`() throws
     {
         let cluster = try NodeCluster(seed: 11)
-        let admin = try #require(cluster.machine(1).node).admin
-        let leader = try #require(try cluster.perform { _ in await admin.metadataLeader() })
+        let admin = try unwrap(cluster.machine(1).node).admin
+        let leader = try unwrap(try cluster.perform { _ in await admin.metadataLeader() })
         let others = [1, 2, 3].filter { $0 != leader }
         let (lost, successor) = (others[0], others[1])
         try cluster.createTopic("t", on: [[lost, successor, leader]])
@@ -208,14 +210,14 @@ import Testing
         isDamaged: Bool
     ) throws {
         let cluster = try NodeCluster(seed: 11)
-        let admin = try #require(cluster.machine(1).node).admin
-        let leader = try #require(try cluster.perform { _ in await admin.metadataLeader() })
+        let admin = try unwrap(cluster.machine(1).node).admin
+        let leader = try unwrap(try cluster.perform { _ in await admin.metadataLeader() })
         let others = cluster.machines.filter { $0.id != leader }
         let (waiting, leading) = (others[0], others[1])
         try cluster.createTopic("t", on: [[leading.id, waiting.id, leader]])
         try cluster.waitPlaced("t", on: [leading.id, waiting.id, leader])
         try waiting.stop()
-        let oldest = try #require(try waiting.endsOfLog().keys.min())
+        let oldest = try unwrap(try waiting.endsOfLog().keys.min())
         if isDamaged { waiting.disk.damage(oldest) { $0[8_192] ^= 0x5A } }
         cluster.simulation.network.partition("node\(waiting.id)", "node\(leader)")
         waiting.start()
@@ -226,12 +228,12 @@ import Testing
             _ = try cluster.ask(ProduceRequest(value, to: "t", 0), version: 9, of: leading)
             _ = cluster.simulation.run(for: .milliseconds(20))
         }
-        #expect(waiting.node == nil)
-        #expect(waiting.disk.exists(oldest) == isDamaged)
+        expectNil(waiting.node)
+        expectEqual(waiting.disk.exists(oldest), isDamaged)
         cluster.simulation.network.heal("node\(waiting.id)", "node\(leader)")
         try waiting.waitReady()
         try cluster.eventually("the file is given back") { !waiting.disk.exists(oldest) }
-        #expect(try cluster.content(of: "t", on: waiting).count == 64)
+        try expectEqual(cluster.content(of: "t", on: waiting).count, 64)
     }
 
     /// As after a mistake in a configuration, which an operator corrects.
@@ -254,18 +256,18 @@ import Testing
     @Test func `a late message of an earlier incarnation does not keep a node out`() throws {
         let cluster = try NodeCluster(seed: 14)
         let second = cluster.machine(2)
-        let old = try #require(second.image.broker(2)).registration
+        let old = try unwrap(second.image.broker(2)).registration
         second.kill()
         second.start()
         try second.waitReady()
-        let metadata = try #require(cluster.machine(1).node).admin.metadata
+        let metadata = try unwrap(cluster.machine(1).node).admin.metadata
         // A registration that the old incarnation sent, and that was delayed for long.
         let late = MetadataCommand(.registerBroker(old, clusterID: "simulated-cluster-0001"))
         let response = try cluster.perform { _ in try await metadata.write(late) }
         guard case .brokerEpoch = response else { throw response.failure }
         _ = cluster.simulation.run(for: .seconds(20))
         for machine in cluster.up {
-            let known = try #require(machine.image.broker(2))
+            let known = try unwrap(machine.image.broker(2))
             #expect(!known.isFenced && known.registration.incarnation != old.incarnation)
         }
     }
@@ -274,9 +276,9 @@ import Testing
         let cluster = try NodeCluster(4, seed: 13)
         let leaving = cluster.machine(4)
         try cluster.createTopic("t", on: [[1, 2, 4]])
-        let admin = try #require(cluster.machine(1).node).admin
+        let admin = try unwrap(cluster.machine(1).node).admin
         let remove = { try cluster.perform { _ in await admin.removeNode(4) } }
-        #expect(try cluster.reassign("t", to: [1, 2, 3]) == ErrorCode.none)
+        try expectEqual(cluster.reassign("t", to: [1, 2, 3]), ErrorCode.none)
         try cluster.waitPlaced("t", on: [1, 2, 3])
         guard case .refused(let alive) = try remove() else {
             Issue.record("a node that is alive is removed")
@@ -284,24 +286,24 @@ import Testing
         }
         #expect(alive.contains("alive"))
         leaving.kill()
-        #expect(try cluster.reassign("t", to: [1, 2, 4]) == ErrorCode.none)
+        try expectEqual(cluster.reassign("t", to: [1, 2, 4]), ErrorCode.none)
         guard case .refused(let needed) = try remove() else {
             Issue.record("a node with replicas is removed")
             return
         }
         #expect(needed.contains("1 partitions"))
-        #expect(try cluster.reassign("t", to: nil) == ErrorCode.none)
+        try expectEqual(cluster.reassign("t", to: nil), ErrorCode.none)
         try cluster.eventually("it is removed") { (try? remove()) == .done }
-        #expect(try Self.voters(cluster) == [1, 2, 3])
+        try expectEqual(Self.voters(cluster), [1, 2, 3])
         try cluster.eventually("all know") { cluster.up.allSatisfy { $0.image.broker(4) == nil } }
-        #expect(try remove() == .unknownNode)
+        try expectEqual(remove(), .unknownNode)
         // Two of three are a majority again.
         cluster.machine(3).kill()
         try cluster.createTopic("u", on: [[1, 2]])
     }
 
     private static func voters(_ cluster: NodeCluster) throws -> [Int32] {
-        let shard = try #require(cluster.machine(1).node).admin.shards[0]
+        let shard = try unwrap(cluster.machine(1).node).admin.shards[0]
         return try cluster.perform { _ in
             let found: [TopicPartition: [Int32]] = await shard.readEach {
                 GroupMembers($0.replica.info.membership).voters

@@ -4,6 +4,7 @@ import KafkaProtocol
 import Platform
 import Security
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -20,7 +21,7 @@ import Testing
         let controller = try cluster.metadata(of: [], by: cluster.machine(1)).controllerId
         self.cluster = cluster
         leader = cluster.machine(controller)
-        follower = try #require(cluster.machines.first { $0.id != controller })
+        follower = try unwrap(cluster.machines.first { $0.id != controller })
     }
 
     private func grant(_ topic: String) throws -> Set<ErrorCode> {
@@ -32,10 +33,10 @@ import Testing
         follower.disk.failure = { operation, path in
             operation == .sync && path.hasPrefix("/data/wal/") ? .inputOutput : nil
         }
-        #expect(try grant("first") == [.requestTimedOut])
+        try expectEqual(grant("first"), [.requestTimedOut])
         #expect(leader.image.acls.all.count == 1 && follower.image.acls.isEmpty)
 
-        #expect(try grant("second") == [.kafkaStorageError])
-        #expect(leader.image.acls.all.count == 1)
+        try expectEqual(grant("second"), [.kafkaStorageError])
+        expectEqual(leader.image.acls.all.count, 1)
     }
 }

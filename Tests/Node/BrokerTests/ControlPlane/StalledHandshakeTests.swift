@@ -3,6 +3,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -20,7 +21,7 @@ import Testing
     init() throws {
         let cluster = try NodeCluster(seed: 1)
         let admissions = try cluster.machines.map {
-            try #require($0.node?.admin.cluster.network).admission
+            try unwrap($0.node?.admin.cluster.network).admission
         }
         (self.cluster, reader) = (cluster, admissions[0])
         ownBefore = admissions[0].stamp(for: ReplicaID(2))
@@ -43,17 +44,17 @@ import Testing
     }
 
     @Test func `a stamp that was overtaken during its handshake is admitted`() {
-        #expect(refusal(after: ownBefore) == nil)
+        expectNil(refusal(after: ownBefore))
     }
 
     @Test func `the same stamp in a later handshake is an old copy`() throws {
-        let found = try #require(refusal(after: reader.stamp(for: peer)))
+        let found = try unwrap(refusal(after: reader.stamp(for: peer)))
         #expect(found.description.hasSuffix("as an old copy would"))
     }
 
     @Test func `without an order it is refused, and retriable only at first`() {
-        #expect(refusal(after: nil)?.isRetriable == true)
+        expectEqual(refusal(after: nil)?.isRetriable, true)
         _ = cluster.simulation.run(for: .seconds(2))
-        #expect(refusal(after: nil)?.isRetriable == false)
+        expectEqual(refusal(after: nil)?.isRetriable, false)
     }
 }

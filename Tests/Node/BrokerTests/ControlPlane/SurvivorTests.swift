@@ -7,7 +7,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -32,7 +32,7 @@ import Testing
     }
 
     private func produce(_ value: UInt8, _ cluster: NodeCluster) throws {
-        let group = try #require(cluster.up[0].partition("t")).groupID
+        let group = try unwrap(cluster.up[0].partition("t")).groupID
         var leader: Machine? {
             cluster.up.first {
                 $0.node?.admin.shards[0].environment.leaders.epoch(of: group) != nil
@@ -46,17 +46,17 @@ import Testing
 
     private func expect(_ values: [UInt8], on replicas: [Int32], _ cluster: NodeCluster) throws {
         try cluster.waitPlaced("t", on: replicas)
-        #expect(cluster.up[0].partition("t")?.assignment.election == nil)
+        expectNil(cluster.up[0].partition("t")?.assignment.election)
         for id in replicas {
-            #expect(
-                try cluster.content(of: "t", on: cluster.machine(id))
-                    == values.map { ByteSlice([$0]) }
+            try expectEqual(
+                cluster.content(of: "t", on: cluster.machine(id)),
+                values.map { ByteSlice([$0]) }
             )
         }
     }
 
     private func replace(_ id: Int32, _ cluster: NodeCluster) throws {
-        let admin = try #require(cluster.machine(2).node).admin
+        let admin = try unwrap(cluster.machine(2).node).admin
         try cluster.eventually("the disk is given up") {
             (try? cluster.perform { _ in await admin.replaceNode(id) }) == .done
         }
@@ -69,12 +69,12 @@ import Testing
 
     private func verdicts(_ cluster: NodeCluster) throws -> [SurvivorPlan.Verdict] {
         _ = cluster.simulation.run(for: .seconds(6))
-        let admin = try #require(cluster.up[0].node).admin
+        let admin = try unwrap(cluster.up[0].node).admin
         return try cluster.perform { _ in await admin.survivorPlans() }.map(\.verdict)
     }
 
     private func elect(_ cluster: NodeCluster, isUnclean: Bool) throws -> Bool {
-        let admin = try #require(cluster.up[0].node).admin
+        let admin = try unwrap(cluster.up[0].node).admin
         let outcome = try cluster.perform { _ in
             await admin.electSurvivor(topic: "t", partition: 0, node: nil, isUnclean: isUnclean)
         }
@@ -89,7 +89,7 @@ import Testing
         let cluster = try make(seed: 1, on: replicas)
         cluster.machine(3).kill()
         if isDiskLost { cluster.machine(3).disk.replace() }
-        #expect(try verdicts(cluster) == [.complete])
+        try expectEqual(verdicts(cluster), [.complete])
         try replace(3, cluster)
         try produce(2, cluster)
         try start(3, in: cluster)
@@ -131,7 +131,7 @@ import Testing
         }
         try start(1, in: cluster)
         try replace(3, cluster)
-        #expect(try verdicts(cluster) == [.mayLoseRecords])
+        try expectEqual(verdicts(cluster), [.mayLoseRecords])
         #expect(try !elect(cluster, isUnclean: false))
         #expect(try elect(cluster, isUnclean: true))
         try produce(2, cluster)
@@ -155,7 +155,7 @@ import Testing
         first.disk.damage(holders[0]) { $0.replace(value, with: value.map { ~$0 }) }
         try start(1, in: cluster)
         try replace(3, cluster)
-        #expect(try verdicts(cluster) == [.mayLoseRecords])
+        try expectEqual(verdicts(cluster), [.mayLoseRecords])
         #expect(try !elect(cluster, isUnclean: false))
         #expect(try elect(cluster, isUnclean: true))
         try produce(3, cluster)
@@ -173,7 +173,7 @@ import Testing
         for value in 20..<30 as Range<UInt8> { try produce(value, cluster) }
         for id in [1, 2] as [Int32] { try cluster.machine(id).stop() }
         try start(3, in: cluster)
-        #expect(try verdicts(cluster) == [.mayLoseRecords])
+        try expectEqual(verdicts(cluster), [.mayLoseRecords])
         #expect(try !elect(cluster, isUnclean: false))
         #expect(try elect(cluster, isUnclean: true))
         try produce(3, cluster)
@@ -181,7 +181,7 @@ import Testing
         let copy = try MetadataImage(
             log: MetadataRecord.snapshot(of: image, at: .init(index: 1, term: 1))
         )
-        #expect(copy.topic("t")?.partitions[0].assignment.election?.stale == [1, 2])
+        expectEqual(copy.topic("t")?.partitions[0].assignment.election?.stale, [1, 2])
         try start(1, 2, in: cluster)
         try expect([1, 3], on: [1, 2, 3], cluster)
         #expect(
@@ -201,7 +201,7 @@ import Testing
         for value in 20..<30 as Range<UInt8> { try produce(value, cluster) }
         for id in [1, 2] as [Int32] { cluster.machine(id).kill() }
         try start(3, in: cluster)
-        #expect(try verdicts(cluster) == [.mayLoseRecords])
+        try expectEqual(verdicts(cluster), [.mayLoseRecords])
         #expect(try elect(cluster, isUnclean: true))
         try produce(3, cluster)
         try start(1, 2, in: cluster)
@@ -219,18 +219,18 @@ import Testing
                 rest = rest.dropFirst(12 + length)
             }
         }
-        #expect(offsets == Set(0...10))
+        expectEqual(offsets, Set(0...10))
     }
 
     @Test func `no term of a stale replica deposes the survivor`() throws {
         let cluster = try make(5, seed: 8, on: [1, 2, 3])
         try expect([1], on: [1, 2, 3], cluster)
         for id in [1, 2] as [Int32] { cluster.machine(id).kill() }
-        #expect(try verdicts(cluster) == [.mayLoseRecords])
+        try expectEqual(verdicts(cluster), [.mayLoseRecords])
         #expect(try elect(cluster, isUnclean: true))
         try produce(2, cluster)
-        let group = try #require(cluster.machine(3).partition("t")).groupID
-        let shards = try #require(cluster.machine(3).node).admin.shards
+        let group = try unwrap(cluster.machine(3).partition("t")).groupID
+        let shards = try unwrap(cluster.machine(3).node).admin.shards
         let shard = shards[Placement.loop(of: group, of: shards.count)]
         let leads = try cluster.perform { _ in
             await shard.readEach { partition -> Bool in
@@ -247,7 +247,7 @@ import Testing
                 return partition.replica.info.isLeader
             }
         }
-        #expect(leads[TopicPartition(topic: "t", partition: 0)] == true)
+        expectEqual(leads[TopicPartition(topic: "t", partition: 0)], true)
         try start(1, 2, in: cluster)
         try expect([1, 2], on: [1, 2, 3], cluster)
     }
@@ -255,20 +255,20 @@ import Testing
     @Test func `a move off a dead node completes after the election`() throws {
         let cluster = try make(seed: 4, on: [3, 1])
         cluster.machine(3).kill()
-        #expect(try cluster.reassign("t", to: [2, 1]) == ErrorCode.none)
-        #expect(try verdicts(cluster) == [.complete])
+        try expectEqual(cluster.reassign("t", to: [2, 1]), ErrorCode.none)
+        try expectEqual(verdicts(cluster), [.complete])
         #expect(try elect(cluster, isUnclean: false))
         try cluster.waitPlaced("t", on: [2, 1])
-        #expect(try cluster.content(of: "t", on: cluster.machine(2)) == [ByteSlice([1])])
+        try expectEqual(cluster.content(of: "t", on: cluster.machine(2)), [ByteSlice([1])])
     }
 
     @Test func `no survivor is elected below feature level 3`() throws {
         let cluster = try make(seed: 5, on: [1, 3]) { $0.broker.maxFeatureLevel = .level2 }
         cluster.machine(3).kill()
         try replace(3, cluster)
-        #expect(try verdicts(cluster) == [.impossible])
+        try expectEqual(verdicts(cluster), [.impossible])
         #expect(try !elect(cluster, isUnclean: true))
-        #expect(cluster.machine(1).partition("t")?.assignment.election == nil)
+        expectNil(cluster.machine(1).partition("t")?.assignment.election)
     }
 
     @Test func `an empty disk replaces the old one once that has nothing of its own`() throws {
@@ -279,11 +279,13 @@ import Testing
         third.disk.replace()
         third.start()
         _ = cluster.simulation.run(for: .seconds(10))
-        #expect(third.node == nil && third.failure == nil)
-        #expect(cluster.machine(1).image.broker(3)?.mayBeReplaced == false)
+        expectNil(third.node)
+        expectNil(third.failure)
+        expectEqual(cluster.machine(1).image.broker(3)?.mayBeReplaced, false)
         let act = try cluster.deleteAndKeep("only")
         _ = cluster.simulation.run(for: .seconds(5))
-        #expect(third.node == nil && third.failure == nil)
+        expectNil(third.node)
+        expectNil(third.failure)
         try cluster.write(undo: .purge(act: act))
         try third.waitReady()
         try expect([1], on: [3, 1], cluster)

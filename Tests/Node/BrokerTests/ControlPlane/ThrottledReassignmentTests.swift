@@ -6,6 +6,7 @@ import LogStorage
 import Platform
 import RaftRuntime
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -31,7 +32,7 @@ import Testing
         try cluster.createTopic(Self.topic, on: [[1, 2]])
         for _ in 0..<20 {
             let value = ByteSlice(String(repeating: ".", count: Self.bytes / 20))
-            let leader = try #require(cluster.machine(1).partition(Self.topic)).leadership.leader
+            let leader = try unwrap(cluster.machine(1).partition(Self.topic)).leadership.leader
             let request = ProduceRequest(value, to: Self.topic, 0)
             let response = try cluster.ask(request, version: 9, of: cluster.machine(leader))
             try #require(response.responses.first?.partitionResponses.first?.errorCode == 0)
@@ -75,11 +76,11 @@ import Testing
         try prepare(transfer)
         try throttle(side, rate: Self.bytes / 5)
         let began = now
-        #expect(try cluster.reassign(Self.topic, to: [1, 2, 3]) == ErrorCode.none)
+        try expectEqual(cluster.reassign(Self.topic, to: [1, 2, 3]), ErrorCode.none)
         try cluster.waitPlaced(Self.topic, on: [1, 2, 3])
         #expect((Int64.seconds(4)...Int64.seconds(8)).contains(now - began))
         #expect(total(\.throttledBytes) >= Self.bytes * 9 / 10)
-        #expect(try cluster.content(of: Self.topic, on: cluster.machine(3)).count == 20)
+        try expectEqual(cluster.content(of: Self.topic, on: cluster.machine(3)).count, 20)
     }
 
     /// The wait is longer than the timeouts of both ends of a snapshot.
@@ -87,17 +88,17 @@ import Testing
     func `a rate of 0 holds a move but no produce, until it is deleted`(transfer: Transfer) throws {
         try prepare(transfer)
         for side in Side.allCases { try throttle(side, rate: 0) }
-        #expect(try cluster.reassign(Self.topic, to: [1, 2, 3]) == ErrorCode.none)
+        try expectEqual(cluster.reassign(Self.topic, to: [1, 2, 3]), ErrorCode.none)
         let load = NodeLoad(cluster, Self.topic, pause: .milliseconds(500))
         _ = cluster.simulation.run(for: .seconds(17))
         #expect(load.acknowledged.count >= 30 && load.errors.isEmpty)
-        #expect(cluster.machine(1).partition(Self.topic)?.assignment.adding == [3])
+        expectEqual(cluster.machine(1).partition(Self.topic)?.assignment.adding, [3])
         #expect(total(\.throttledBytes) == 0 && total(\.snapshotsSent) <= 1)
         for side in Side.allCases { try throttle(side, rate: nil) }
         try cluster.waitPlaced(Self.topic, on: [1, 2, 3], seconds: 3)
         try load.finish()
         let content = try cluster.content(of: Self.topic, on: cluster.machine(3))
-        #expect(Array(content.dropFirst(20)) == load.acknowledged)
+        expectEqual(Array(content.dropFirst(20)), load.acknowledged)
     }
 
     @Test func `a throttled snapshot keeps no other from its slot`() throws {
@@ -107,25 +108,25 @@ import Testing
         try load.finish()
         try prepare(.snapshot)
         try throttle(.follower, rate: 0)
-        #expect(try cluster.reassign(Self.topic, to: [1, 2, 3]) == ErrorCode.none)
+        try expectEqual(cluster.reassign(Self.topic, to: [1, 2, 3]), ErrorCode.none)
         _ = cluster.simulation.run(for: .seconds(1))
-        #expect(try cluster.reassign("other", to: [1, 2, 3]) == ErrorCode.none)
+        try expectEqual(cluster.reassign("other", to: [1, 2, 3]), ErrorCode.none)
         try cluster.waitPlaced("other", on: [1, 2, 3], seconds: 5)
-        #expect(total(\.snapshotsSent) == 1)
+        expectEqual(total(\.snapshotsSent), 1)
         try throttle(.follower, rate: nil)
         try cluster.waitPlaced(Self.topic, on: [1, 2, 3], seconds: 5)
-        #expect(total(\.snapshotsSent) == 2)
+        expectEqual(total(\.snapshotsSent), 2)
     }
 
     @Test func `the next leader keeps the throttle`() throws {
         try throttle(.follower, rate: 0)
-        #expect(try cluster.reassign(Self.topic, to: [1, 2, 3]) == ErrorCode.none)
+        try expectEqual(cluster.reassign(Self.topic, to: [1, 2, 3]), ErrorCode.none)
         _ = cluster.simulation.run(for: .seconds(1))
         for id: Int32 in [1, 2] { cluster.machine(id).kill() }
         for id: Int32 in [1, 2] { cluster.machine(id).start() }
         for id: Int32 in [1, 2] { try cluster.machine(id).waitReady() }
         _ = cluster.simulation.run(for: .seconds(5))
-        #expect(cluster.machine(1).partition(Self.topic)?.assignment.adding == [3])
+        expectEqual(cluster.machine(1).partition(Self.topic)?.assignment.adding, [3])
         try throttle(.follower, rate: 100 * Self.bytes)
         try cluster.waitPlaced(Self.topic, on: [1, 2, 3], seconds: 5)
     }

@@ -4,6 +4,7 @@ import KafkaProtocol
 import Platform
 import Raft
 import RaftRuntime
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -74,15 +75,15 @@ import WriteAheadLog
     @Test func `a partition that nothing is remembered of starts once the metadata is as of now`()
         throws
     {
-        #expect(try Self.runs(mayBeOld: true, isThere: true) == [false, true])
+        try expectEqual(Self.runs(mayBeOld: true, isThere: true), [false, true])
     }
 
     @Test func `a partition that was deleted and forgotten is not started by old metadata`() throws
     {
-        #expect(try Self.runs(mayBeOld: true, isThere: false) == [false, false])
+        try expectEqual(Self.runs(mayBeOld: true, isThere: false), [false, false])
     }
 
     @Test func `a node that never knew of the metadata waits for nothing`() throws {
-        #expect(try Self.runs(mayBeOld: false, isThere: true) == [true, true])
+        try expectEqual(Self.runs(mayBeOld: false, isThere: true), [true, true])
     }
 }

@@ -3,7 +3,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -63,15 +63,18 @@ import Testing
             $0.broker.maxFeatureLevel = .initial
         }
         let machine = cluster.machine(1)
-        #expect(machine.image.featureLevel == .initial)
+        expectEqual(machine.image.featureLevel, .initial)
         #expect(Self.properties(of: machine).contains("version=1"))
         try Self.restart(machine, with: .newest)
-        #expect(machine.image.featureLevel == .newest)
+        expectEqual(machine.image.featureLevel, .newest)
         #expect(Self.properties(of: machine).contains("version=2"))
         let refusal = #expect(throws: NodeError.self) {
             try Self.restart(machine, with: .initial)
         }
-        #expect(refusal?.description.hasPrefix("feature level 5 is finalized, but node 1") == true)
+        expectEqual(
+            refusal?.description.hasPrefix("feature level 5 is finalized, but node 1"),
+            true
+        )
     }
 
     @Test(arguments: sized([1], full: [1, 2, 3]) as [UInt64])
@@ -101,7 +104,7 @@ import Testing
         try Self.restart(cluster.machine(5), with: .newest)
         _ = cluster.simulation.run(for: .seconds(5))
         #expect(cluster.up.allSatisfy { $0.image.featureLevel == .initial })
-        #expect(try Self.update(cluster, to: 2).errorMessage?.contains("node 4 is down") == true)
+        try expectEqual(Self.update(cluster, to: 2).errorMessage?.contains("node 4 is down"), true)
         cluster.machine(4).start()
         try cluster.eventually("it is finalized") { cluster.up[0].image.featureLevel == .newest }
     }
@@ -114,8 +117,8 @@ import Testing
         late.support(.initial)
         late.start()
         let refusal = #expect(throws: NodeError.self) { try late.waitReady() }
-        #expect(refusal?.description.contains("node 5 supports only 1") == true)
-        #expect(cluster.machine(1).image.broker(5) == nil)
+        expectEqual(refusal?.description.contains("node 5 supports only 1"), true)
+        expectNil(cluster.machine(1).image.broker(5))
     }
 
     @Test func `a node that is added below the finalized level is refused at once`() throws {
@@ -133,7 +136,7 @@ import Testing
         added.support(.initial)
         added.start()
         try cluster.eventually("it is refused", seconds: 10) { added.failure != nil }
-        #expect(added.failure.map { "\($0)" }?.contains("node 4 supports only 1") == true)
+        expectEqual(added.failure.map { "\($0)" }?.contains("node 4 supports only 1"), true)
     }
 
     @Test func `the level survives a log that begins with a snapshot`() throws {
@@ -147,7 +150,7 @@ import Testing
         // With node 3 down the level could not be finalized a second time.
         for id: Int32 in 1...2 { cluster.machine(id).start() }
         for id: Int32 in 1...2 { try cluster.machine(id).waitReady() }
-        #expect(cluster.up.map(\.image.featureLevel) == [.newest, .newest])
+        expectEqual(cluster.up.map(\.image.featureLevel), [.newest, .newest])
     }
 
     @Test func `ApiVersions and UpdateFeatures show the level before and after`() throws {
@@ -156,26 +159,28 @@ import Testing
             var request = ApiVersionsRequest()
             (request.clientSoftwareName, request.clientSoftwareVersion) = ("test", "1")
             let response = try cluster.ask(request, version: 3, of: cluster.machine(id))
-            let supported = try #require(response.supportedFeatures.first)
-            let finalized = try #require(response.finalizedFeatures.first)
-            #expect([supported.name, finalized.name] == ["chronik.version", "chronik.version"])
+            let supported = try unwrap(response.supportedFeatures.first)
+            let finalized = try unwrap(response.finalizedFeatures.first)
+            expectEqual([supported.name, finalized.name], ["chronik.version", "chronik.version"])
             let levels = [supported.minVersion, supported.maxVersion, finalized.maxVersionLevel]
             return levels.map { Int64($0) } + [response.finalizedFeaturesEpoch]
         }
         for id: Int32 in 1...2 { try Self.restart(cluster.machine(id), with: .newest) }
-        #expect(try shown(by: 1) == [1, 5, 1, 0])
-        #expect(try shown(by: 3) == [1, 1, 1, 0])
-        #expect(try Self.update(cluster, to: 1).errorCode == 0)
+        try expectEqual(shown(by: 1), [1, 5, 1, 0])
+        try expectEqual(shown(by: 3), [1, 1, 1, 0])
+        try expectEqual(Self.update(cluster, to: 1).errorCode, 0)
         let early = try Self.update(cluster, to: 2)
-        #expect(early.errorCode == ErrorCode.invalidUpdateVersion.rawValue && early.results == [])
-        #expect(early.errorMessage?.contains("node 3 supports only level 1") == true)
+        expectEqual(early.errorCode, ErrorCode.invalidUpdateVersion.rawValue)
+        expectEqual(early.results, [])
+        expectEqual(early.errorMessage?.contains("node 3 supports only level 1"), true)
         try Self.restart(cluster.machine(3), with: .newest)
         for version: Int16 in 0...2 {
             let done = try Self.update(cluster, to: 5, version: version)
-            #expect(done.errorCode == 0 && done.errorMessage == nil)
-            #expect(done.results.map(\.feature) == (version < 2 ? ["chronik.version"] : []))
+            expectEqual(done.errorCode, 0)
+            expectNil(done.errorMessage)
+            expectEqual(done.results.map(\.feature), (version < 2 ? ["chronik.version"] : []))
         }
-        #expect(try shown(by: 1) == [1, 5, 5, 4])
+        try expectEqual(shown(by: 1), [1, 5, 5, 4])
     }
 
     @Test func `UpdateFeatures refuses downgrades and what it does not know`() throws {
@@ -188,6 +193,6 @@ import Testing
             try Self.update(cluster, to: 2, of: String(repeating: "n", count: 32_767)),
         ]
         #expect(refused.allSatisfy { $0.errorCode == ErrorCode.invalidUpdateVersion.rawValue })
-        #expect(cluster.machine(1).image.featureLevel == .newest)
+        expectEqual(cluster.machine(1).image.featureLevel, .newest)
     }
 }

@@ -3,6 +3,7 @@ import KafkaProtocol
 import LogStorage
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -41,14 +42,14 @@ import Testing
         cluster.run(seconds: 3)
         for node in all { try cluster.restart(node, clockError: 3 * Self.year) }
         cluster.run(seconds: 65)
-        #expect(try cluster.starts() == all.map { _ in 0 })
-        #expect(cluster.nodesWithClockWarning == all)
+        try expectEqual(cluster.starts(), all.map { _ in 0 })
+        expectEqual(cluster.nodesWithClockWarning, all)
         setClocks(of: cluster, to: 0)
         try cluster.wait("retention resumes", seconds: 5) {
             try cluster.starts() == all.map { _ in 5 }
         }
         cluster.run(seconds: 2)
-        #expect(cluster.nodesWithClockWarning == [])
+        expectEqual(cluster.nodesWithClockWarning, [])
     }
 
     @Test(arguments: [false, true], ["false", "true"])
@@ -73,7 +74,7 @@ import Testing
         cluster.run(seconds: 5)
         setClocks(of: cluster, to: 0)
         cluster.run(seconds: 5)
-        #expect(try cluster.starts() == [5, 5, 5])
+        try expectEqual(cluster.starts(), [5, 5, 5])
     }
 
     @Test func `after an accepted jump, records and acts last their whole time`() throws {
@@ -89,7 +90,7 @@ import Testing
         try cluster.restart(1, clockError: Self.year)
         cluster.run(seconds: 45)
         #expect(try cluster.starts() == [0] && cluster[1].image.undo.count == 1)
-        #expect(cluster.nodesWithClockWarning == [])
+        expectEqual(cluster.nodesWithClockWarning, [])
         try cluster.wait("both expire", seconds: 20) {
             try cluster.starts() == [5] && cluster[1].image.undo.count == 0
         }
@@ -121,6 +122,6 @@ import Testing
         )
         try cluster.produce(5)
         try cluster.wait("all expire") { try cluster.starts() == [5, 5, 5] }
-        #expect(cluster.nodesWithClockWarning == [])
+        expectEqual(cluster.nodesWithClockWarning, [])
     }
 }

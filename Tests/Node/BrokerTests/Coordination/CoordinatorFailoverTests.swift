@@ -6,7 +6,7 @@ import KafkaProtocol
 import Platform
 import RaftRuntime
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -20,7 +20,7 @@ import Testing
         _ node: PartitionNode,
         _ body: @escaping @Sendable (GroupCoordinatorShard, ReplyToken, Int64) -> GroupEffects
     ) throws -> GroupReply? {
-        let coordinators = try #require(node.coordinators)
+        let coordinators = try unwrap(node.coordinators)
         return try node.on { _ in await coordinators.request(partition: 0, body) }
     }
 
@@ -95,7 +95,7 @@ import Testing
     }
 
     private static func committed(_ node: PartitionNode) throws -> Int64? {
-        let coordinators = try #require(node.coordinators)
+        let coordinators = try unwrap(node.coordinators)
         return try node.on { _ in
             await coordinators.read(partition: 0) { coordinator in
                 coordinator.committedOffset(group: "g", topic: "orders", partition: 0)?.offset
@@ -107,9 +107,9 @@ import Testing
     private static func form(on leader: PartitionNode) throws -> (member: String, generation: Int32)
     {
         let refused = try join(leader, member: "")
-        #expect(refused.errorCode == ErrorCode.memberIdRequired.rawValue)
+        expectEqual(refused.errorCode, ErrorCode.memberIdRequired.rawValue)
         let joined = try join(leader, member: refused.memberId)
-        #expect(joined.errorCode == 0)
+        expectEqual(joined.errorCode, 0)
         var asked = SyncGroupRequest()
         asked.groupId = "g"
         asked.memberId = joined.memberId
@@ -125,7 +125,7 @@ import Testing
         guard case .sync(let response) = reply else {
             throw PartitionClusterError.unreadable(.none, 0)
         }
-        #expect(response.errorCode == 0)
+        expectEqual(response.errorCode, 0)
         return (joined.memberId, joined.generationId)
     }
 
@@ -134,21 +134,24 @@ import Testing
         let cluster = try PartitionCluster(seed: seed, partition: Self.offsets)
         let leader = try cluster.leader()
         let (member, generation) = try Self.form(on: leader)
-        #expect(try Self.commit(leader, member, generation, offset: 41) == 0)
-        let follower = try #require(cluster.followers(of: leader).first)
-        #expect(try Self.heartbeat(follower, member, generation) == nil)
-        let coordinators = try #require(follower.coordinators)
+        try expectEqual(Self.commit(leader, member, generation, offset: 41), 0)
+        let follower = try unwrap(cluster.followers(of: leader).first)
+        try expectNil(Self.heartbeat(follower, member, generation))
+        let coordinators = try unwrap(follower.coordinators)
         let refusal = try follower.on { _ in await coordinators.refusal(partition: 0) }
-        #expect(refusal == .notCoordinator)
+        expectEqual(refusal, .notCoordinator)
         leader.cutPower()
         let next = try cluster.leader()
-        #expect(try Self.heartbeat(next, member, generation) == 0)
-        #expect(try Self.committed(next) == 41)
-        #expect(try Self.commit(next, member, generation, offset: 42) == 0)
+        try expectEqual(Self.heartbeat(next, member, generation), 0)
+        try expectEqual(Self.committed(next), 41)
+        try expectEqual(Self.commit(next, member, generation, offset: 42), 0)
         // Its session began anew, and ends.
         cluster.run(15_000)
-        #expect(try Self.heartbeat(next, member, generation) == ErrorCode.unknownMemberId.rawValue)
-        #expect(try Self.committed(next) == 42)
+        try expectEqual(
+            Self.heartbeat(next, member, generation),
+            ErrorCode.unknownMemberId.rawValue
+        )
+        try expectEqual(Self.committed(next), 42)
     }
 
     @Test(arguments: 1...sized(3, full: 8) as ClosedRange<UInt64>)
@@ -159,19 +162,19 @@ import Testing
         let leader = try cluster.leader()
         let (member, generation) = try Self.form(on: leader)
         for offset in 0..<20 as Range<Int64> {
-            #expect(try Self.commit(leader, member, generation, offset: offset) == 0)
+            try expectEqual(Self.commit(leader, member, generation, offset: offset), 0)
         }
         try cluster.settle()
-        let follower = try #require(cluster.followers(of: leader).first)
+        let follower = try unwrap(cluster.followers(of: leader).first)
         try follower.flush()
         follower.cutPower()
-        #expect(try Self.commit(leader, member, generation, offset: 41) == 0)
+        try expectEqual(Self.commit(leader, member, generation, offset: 41), 0)
         try follower.start()
         try cluster.settle()
         let (id, successor) = (cluster.partition, follower.replicaID)
         try leader.on { try await $0.partition(id)?.replica.transferLeadership(to: successor) }
         cluster.run(10_000) { follower.epoch != nil }
-        #expect(try Self.committed(follower) == 41)
+        try expectEqual(Self.committed(follower), 41)
     }
 
     @Test func `a member that waits for a rebalance learns that the coordinator has moved`() throws
@@ -179,8 +182,8 @@ import Testing
         let cluster = try PartitionCluster(partition: Self.offsets)
         let leader = try cluster.leader()
         let (member, generation) = try Self.form(on: leader)
-        let coordinators = try #require(leader.coordinators)
-        let loop = try #require(leader.shard?.loop)
+        let coordinators = try unwrap(leader.coordinators)
+        let loop = try unwrap(leader.shard?.loop)
         let second = try Self.joinID(leader)
         let reply = Box<GroupReply?>()
         Task(executorPreference: loop) {
@@ -191,16 +194,16 @@ import Testing
             }
         }
         cluster.run(100)
-        #expect(reply.value == nil)
+        expectNil(reply.value)
         cluster.wire.isolate(leader.replicaID, from: cluster.ids)
         cluster.run(10_000) { reply.value != nil }
         guard case .join(let response)? = reply.value ?? nil else {
             Issue.record("no response")
             return
         }
-        #expect(response.errorCode == ErrorCode.notCoordinator.rawValue)
+        expectEqual(response.errorCode, ErrorCode.notCoordinator.rawValue)
         let next = try cluster.leader(besides: leader)
-        #expect(try Self.heartbeat(next, member, generation) == 0)
+        try expectEqual(Self.heartbeat(next, member, generation), 0)
     }
 
     private static func joinID(_ node: PartitionNode) throws -> String {
@@ -216,18 +219,18 @@ import Testing
             (try? cluster.ask(asked, version: 2).errorCode) == 0
         }
         let index = OffsetsPartitioner.partition(of: "g", count: 2)
-        let place = try #require(cluster.machine(1).partition(Self.offsets.topic, index))
+        let place = try unwrap(cluster.machine(1).partition(Self.offsets.topic, index))
         let leads = { (machine: Machine) in
             let managers = machine.node?.admin.shards.map(\.manager) ?? []
             return managers.contains { $0.replica(place.groupID)?.info.isLeader == true }
         }
         try cluster.eventually("it leads") { cluster.up.contains(where: leads) }
-        try #require(cluster.up.first(where: leads)).kill()
+        try unwrap(cluster.up.first(where: leads)).kill()
         let left = cluster.up
         _ = cluster.simulation.run(for: .seconds(20)) { left.contains(where: leads) }
         // Elected this very moment; nobody acknowledges its first entry.
         cluster.simulation.network.partition("node\(left[0].id)", "node\(left[1].id)")
-        let next = try #require(left.first(where: leads))
+        let next = try unwrap(left.first(where: leads))
 
         var describe = DescribeGroupsRequest()
         describe.groups = ["g"]
@@ -237,23 +240,23 @@ import Testing
         sync.groupId = "g"
         let loading = ErrorCode.coordinatorLoadInProgress.rawValue
         let list = try cluster.ask(ListGroupsRequest(), version: 2, of: next)
-        #expect(list.errorCode == loading)
-        #expect(try cluster.ask(heartbeat, version: 3, of: next).errorCode == 0)
+        expectEqual(list.errorCode, loading)
+        try expectEqual(cluster.ask(heartbeat, version: 3, of: next).errorCode, 0)
         let synced = try cluster.ask(sync, version: 3, of: next)
-        #expect(synced.errorCode == ErrorCode.rebalanceInProgress.rawValue)
+        expectEqual(synced.errorCode, ErrorCode.rebalanceInProgress.rawValue)
         // It was loading all the time.
         let described = try cluster.ask(describe, version: 2, of: next)
-        #expect(described.groups.map(\.errorCode) == [loading])
+        expectEqual(described.groups.map(\.errorCode), [loading])
     }
 
     @Test(arguments: [false, true])
     func `a coordinator brought by a snapshot knows the groups`(isReadTwice: Bool) throws {
         let cluster = try PartitionCluster(partition: Self.offsets)
         let leader = try cluster.leader()
-        let late = try #require(cluster.followers(of: leader).last)
+        let late = try unwrap(cluster.followers(of: leader).last)
         late.cutPower()
         let (member, generation) = try Self.form(on: leader)
-        #expect(try Self.commit(leader, member, generation, offset: 7) == 0)
+        try expectEqual(Self.commit(leader, member, generation, offset: 7), 0)
         try leader.flush()
         // What has arrived is read back, which may fail.
         var mustFail = isReadTwice
@@ -266,15 +269,15 @@ import Testing
         try cluster.settle()
         #expect(cluster.wire.snapshotBytes > 0 && !mustFail)
         // The other follower goes, so that nobody else can take over.
-        let other = try #require(cluster.followers(of: leader).first { $0 !== late })
+        let other = try unwrap(cluster.followers(of: leader).first { $0 !== late })
         let id = Self.offsets
         let successor = late.replicaID
         try leader.on { shard in
             try await shard.partition(id)?.replica.transferLeadership(to: successor)
         }
         cluster.run(10_000) { late.epoch != nil }
-        #expect(other.epoch == nil)
-        #expect(try Self.heartbeat(late, member, generation) == 0)
-        #expect(try Self.committed(late) == 7)
+        expectNil(other.epoch)
+        try expectEqual(Self.heartbeat(late, member, generation), 0)
+        try expectEqual(Self.committed(late), 7)
     }
 }

@@ -4,6 +4,7 @@ import Platform
 import Raft
 import RaftRuntime
 import ServerDefaults
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -25,17 +26,17 @@ import Testing
         // The transfer lasts until Raft gives it up, since its target is down.
         let target = coordinator.id % 3 + 1
         cluster.machine(target).kill()
-        let shards = try #require(coordinator.node).admin.shards
+        let shards = try unwrap(coordinator.node).admin.shards
         try cluster.perform { _ in
             for shard in shards { try await shard.transferTransactionState(to: target) }
         }
         var request = InitProducerIdRequest()
         (request.transactionalId, request.transactionTimeoutMs) = (zombie.id, 1_000)
         let response = try cluster.ask(request, version: 5, of: coordinator)
-        #expect(response.errorCode == ErrorCode.concurrentTransactions.rawValue)
+        expectEqual(response.errorCode, ErrorCode.concurrentTransactions.rawValue)
 
         let successor = try TransactionalProducer(cluster, bumpsEpoch: bumpsEpoch)
-        #expect(try successor.stableLog(of: "a") == ["1", "abort"])
+        try expectEqual(successor.stableLog(of: "a"), ["1", "abort"])
     }
 }
 

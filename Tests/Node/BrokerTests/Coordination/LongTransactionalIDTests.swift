@@ -2,6 +2,7 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import ServerDefaults
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -21,7 +22,7 @@ import Testing
         try coordinator.waitReady()
         try producer.end(commits: true)
         try producer.wait(for: "CompleteCommit")
-        #expect(try producer.stableLog(of: "b").first == "v")
+        try expectEqual(producer.stableLog(of: "b").first, "v")
     }
 
     @Test func `it is refused while a coordinator may be of an older release`() throws {
@@ -29,6 +30,9 @@ import Testing
         var request = InitProducerIdRequest()
         request.transactionalId = String(repeating: "x", count: 1_025)
         request.transactionTimeoutMs = 1_000
-        #expect(try cluster.ask(request, version: 4).errorCode == ErrorCode.invalidRequest.rawValue)
+        try expectEqual(
+            cluster.ask(request, version: 4).errorCode,
+            ErrorCode.invalidRequest.rawValue
+        )
     }
 }

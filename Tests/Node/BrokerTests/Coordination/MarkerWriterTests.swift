@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -24,11 +25,11 @@ import WriteAheadLog
         let leaders: [Int32] = [1, 2, 3, 2]
         for (index, node) in leaders.enumerated() {
             let request = World.request(partitions: [Int32(index)])
-            #expect(try world.produce(request, node: node) == [.appended(0)])
+            try expectEqual(world.produce(request, node: node), [.appended(0)])
         }
         #expect(try world.write(to: [0, 1, 2, 3, 3]).allSatisfy { $0 == Self.written })
         for (index, node) in leaders.enumerated() {
-            #expect(try world.offsets(of: Int32(index), node: node) == [2, 2])
+            try expectEqual(world.offsets(of: Int32(index), node: node), [2, 2])
         }
     }
 
@@ -36,41 +37,42 @@ import WriteAheadLog
     @Test(arguments: [false, true])
     func `a marker sent again succeeds, also after a failover`(bumpsEpoch: Bool) throws {
         let world = try World()
-        #expect(try world.produce(World.request()) == [.appended(0)])
+        try expectEqual(world.produce(World.request()), [.appended(0)])
         let epoch: Int16 = bumpsEpoch ? 1 : 0
         for _ in 0..<2 {
-            #expect(
-                try world.write(World.marker(epoch: epoch), bumpsEpoch: bumpsEpoch) == [
+            try expectEqual(
+                world.write(World.marker(epoch: epoch), bumpsEpoch: bumpsEpoch),
+                [
                     Self.written
                 ]
             )
         }
         world.cluster.machine(2).kill()
         let resumed = World.marker(epoch: epoch, coordinatorEpoch: 2)
-        #expect(try world.write(resumed, bumpsEpoch: bumpsEpoch) == [.requestTimedOut])
+        try expectEqual(world.write(resumed, bumpsEpoch: bumpsEpoch), [.requestTimedOut])
         try world.cluster.eventually("another node leads") {
             [1, 3].contains(world.cluster.machine(1).partition("t")?.leadership.leader ?? -1)
         }
-        #expect(try world.write(resumed, bumpsEpoch: bumpsEpoch) == [Self.written])
-        #expect(try world.write(World.marker(epoch: epoch)) == [.transactionCoordinatorFenced])
+        try expectEqual(world.write(resumed, bumpsEpoch: bumpsEpoch), [Self.written])
+        try expectEqual(world.write(World.marker(epoch: epoch)), [.transactionCoordinatorFenced])
     }
 
     // KAFKA-5202
     @Test func `a partition counts as deleted only when the current metadata says so`() throws {
         let world = try World()
-        #expect(try world.produce(World.request()) == [.appended(0)])
+        try expectEqual(world.produce(World.request()), [.appended(0)])
         try world.cluster.deleteTopic("t")
-        #expect(try world.write() == [.unknownTopicOrPartition])
+        try expectEqual(world.write(), [.unknownTopicOrPartition])
         for other in ["node2", "node3"] {
             world.cluster.simulation.network.partition("node1", other)
         }
-        #expect(try world.write() == [.notLeaderOrFollower])
+        try expectEqual(world.write(), [.notLeaderOrFollower])
     }
 
     @Test func `a marker that was delayed into another leader epoch is refused`() throws {
         let world = try World()
-        #expect(try world.produce(World.request()) == [.appended(0)])
-        let partition = try #require(world.cluster.machine(2).partition("t"))
+        try expectEqual(world.produce(World.request()), [.appended(0)])
+        let partition = try unwrap(world.cluster.machine(2).partition("t"))
         let reference = PartitionReference(
             TopicPartition(topic: "t", partition: 0),
             groupID: partition.groupID
@@ -81,11 +83,11 @@ import WriteAheadLog
             partitions: [.init(partition: reference, leaderEpoch: partition.leadership.epoch - 1)]
         )
         let appender = MarkerAppender(
-            shards: try #require(world.cluster.machine(2).node).admin.shards
+            shards: try unwrap(world.cluster.machine(2).node).admin.shards
         )
         let errors = try world.cluster.perform { _ in await appender.append([request]) }
-        #expect(errors == [.notLeaderOrFollower])
-        #expect(try world.offsets() == [0, 1])
+        expectEqual(errors, [.notLeaderOrFollower])
+        try expectEqual(world.offsets(), [0, 1])
     }
 
     @Test func `more markers at once than a node serves calls are all written`() throws {
@@ -105,8 +107,8 @@ import WriteAheadLog
                 return count
             }
         }
-        #expect(written == 400)
-        #expect(try world.offsets() == [400, 400])
+        expectEqual(written, 400)
+        try expectEqual(world.offsets(), [400, 400])
     }
 
     @Test func `a marker is written while produces wait at the WAL's limit`() throws {
@@ -114,20 +116,20 @@ import WriteAheadLog
             $0.cluster = nil
             $0.broker.directWrites = .never
         }
-        #expect(try world.produce(World.request(), node: 1) == [.appended(0)])
+        try expectEqual(world.produce(World.request(), node: 1), [.appended(0)])
         let machine = world.cluster.machine(1)
-        let wal = try #require(machine.node).admin.shards[0].environment.wal
-        try #require(machine.platform).holdUp(workers: "segments", for: .seconds(60))
+        let wal = try unwrap(machine.node).admin.shards[0].environment.wal
+        try unwrap(machine.platform).holdUp(workers: "segments", for: .seconds(60))
         let filler = ProduceRequest(ByteSlice([UInt8](repeating: 7, count: 32 << 10)), to: "t", 0)
         // One at a time: a burst that passes the gate within one sync takes the WAL over its limit.
         for _ in 0..<100 { _ = world.start([filler], version: 9, node: 1) }
         try world.cluster.eventually("the WAL is at its limit", seconds: 40) {
             wal.pressure == .walAtLimit
         }
-        #expect(try world.write() == [Self.written])
-        #expect(wal.pressure == .walAtLimit)
+        try expectEqual(world.write(), [Self.written])
+        expectEqual(wal.pressure, .walAtLimit)
         let offsets = try world.offsets(node: 1)
-        #expect(offsets[0] == offsets[1])
+        expectEqual(offsets[0], offsets[1])
     }
 
     private static func abort(
@@ -156,20 +158,20 @@ import WriteAheadLog
     @Test func `an operator aborts a hanging transaction at the partition's leader`() throws {
         let world = try World()
         try world.cluster.createTopic("__transaction_state", on: [[2]])
-        #expect(try world.produce(World.request(epoch: 1)) == [.appended(0)])
-        #expect(try Self.abort(in: world, node: 3) == .notLeaderOrFollower)
-        #expect(try Self.abort(in: world, topic: "other") == .unknownTopicOrPartition)
-        #expect(try Self.abort(in: world, topic: "__transaction_state") == .invalidTopicException)
-        #expect(try Self.abort(in: world, producer: -1) == .invalidRequest)
-        #expect(try Self.abort(in: world, epoch: 0) == .invalidProducerEpoch)
-        #expect(try Self.abort(in: world, transactionVersion: 2) == .invalidProducerEpoch)
-        #expect(try world.offsets() == [0, 1])
-        #expect(try Self.abort(in: world) == Self.written)
-        #expect(try world.offsets() == [2, 2])
+        try expectEqual(world.produce(World.request(epoch: 1)), [.appended(0)])
+        try expectEqual(Self.abort(in: world, node: 3), .notLeaderOrFollower)
+        try expectEqual(Self.abort(in: world, topic: "other"), .unknownTopicOrPartition)
+        try expectEqual(Self.abort(in: world, topic: "__transaction_state"), .invalidTopicException)
+        try expectEqual(Self.abort(in: world, producer: -1), .invalidRequest)
+        try expectEqual(Self.abort(in: world, epoch: 0), .invalidProducerEpoch)
+        try expectEqual(Self.abort(in: world, transactionVersion: 2), .invalidProducerEpoch)
+        try expectEqual(world.offsets(), [0, 1])
+        try expectEqual(Self.abort(in: world), Self.written)
+        try expectEqual(world.offsets(), [2, 2])
 
         let held = try World { $0.broker.maxFeatureLevel = .initial }
-        #expect(try Self.abort(in: held) == .unsupportedForMessageFormat)
-        #expect(try held.offsets() == [0, 0])
+        try expectEqual(Self.abort(in: held), .unsupportedForMessageFormat)
+        try expectEqual(held.offsets(), [0, 0])
     }
 
     @Test func `a node call that is cut short or changed is refused or read as sent`() throws {
@@ -195,14 +197,14 @@ import WriteAheadLog
     ) throws {
         let bytes = Request.call.request.encode([request])
         let two = Request.call.request.encode([request, request])
-        #expect(try Request.call.request.decode(two) == [request, request])
+        try expectEqual(Request.call.request.decode(two), [request, request])
         for index in 1..<bytes.count {
-            #expect((try? Request.call.request.decode(bytes.prefix(index))) == nil)
+            expectNil((try? Request.call.request.decode(bytes.prefix(index))))
             var changed = bytes.array
             changed[index] ^= 0xFF
             guard let read = try? Request.call.request.decode(ByteSlice(changed))
             else { continue }
-            #expect(Request.call.request.encode(read).array == changed)
+            expectEqual(Request.call.request.encode(read).array, changed)
         }
     }
 }

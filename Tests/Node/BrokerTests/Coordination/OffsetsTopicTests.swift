@@ -5,7 +5,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -70,7 +70,7 @@ import Testing
             // One that is written once, and after it a hundred of another.
             let request = Self.request(number == 0 ? 0 : 1, Int64(7 + number))
             let response = try cluster.ask(request, version: 6)
-            #expect(response.topics.flatMap(\.partitions).map(\.errorCode) == [0])
+            expectEqual(response.topics.flatMap(\.partitions).map(\.errorCode), [0])
         }
         let machine = cluster.machine(1)
         // A stop writes the segments, retention comes by afterwards.
@@ -83,12 +83,10 @@ import Testing
         try cluster.eventually("offsets are read again") {
             (try? Self.committed(1, in: cluster)) == 107
         }
-        #expect(try Self.committed(0, in: cluster) == 7)
-        let configs = try #require(machine.topic("__consumer_offsets")).configs
+        try expectEqual(Self.committed(0, in: cluster), 7)
+        let configs = try unwrap(machine.topic("__consumer_offsets")).configs
         let shown = configs.filter { $0.key.hasPrefix("retention.") }
-        #expect(
-            shown == (madeByClient ? [:] : ["retention.bytes": "-1", "retention.ms": "-1"])
-        )
+        expectEqual(shown, (madeByClient ? [:] : ["retention.bytes": "-1", "retention.ms": "-1"]))
     }
 
     private static func findCoordinator(
@@ -117,7 +115,7 @@ import Testing
         var request = ListOffsetsRequest()
         request.topics = [topic]
         let response = try cluster.ask(request, version: 5).topics.first?.partitions.first
-        return try #require(response).offset
+        return try unwrap(response).offset
     }
 
     @Test func `offsets of a topic that was made again outlive the files of the first`() throws {
@@ -129,20 +127,20 @@ import Testing
         try Self.findCoordinator(cluster)
         func commit(_ offset: Int64) throws {
             let response = try cluster.ask(Self.request(0, offset), version: 6)
-            #expect(response.topics.flatMap(\.partitions).map(\.errorCode) == [0])
+            expectEqual(response.topics.flatMap(\.partitions).map(\.errorCode), [0])
         }
         try commit(7)
-        #expect(try Self.committed(0, in: cluster) == 7)
+        try expectEqual(Self.committed(0, in: cluster), 7)
         try cluster.flush(machine)
         #expect(machine.hasFiles(of: "t"))
         machine.delayRemoval(of: "t", by: .seconds(10))
         try cluster.deleteTopic("t")
         try cluster.createTopic("t", on: [[2]])
-        #expect(try Self.committed(0, in: cluster) == -1)
+        try expectEqual(Self.committed(0, in: cluster), -1)
         try commit(3)
         _ = cluster.simulation.run(for: .seconds(90))
         #expect(!machine.hasFiles(of: "t"))
-        #expect(try Self.committed(0, in: cluster) == 3)
+        try expectEqual(Self.committed(0, in: cluster), 3)
     }
 
     /// Commits rising offsets, one after the other; the last that was acknowledged.
@@ -190,7 +188,7 @@ import Testing
                 return try await tasks.reduce(into: [Int64]()) { $0.append($1) }
             }
         }
-        #expect(last.sorted() == places.map { Int64($0) })
+        expectEqual(last.sorted(), places.map { Int64($0) })
         // Of 820 records.
         #expect(try Self.logStart(in: cluster) > 400)
         machine.kill()
@@ -200,7 +198,7 @@ import Testing
             (try? Self.committed(0, in: cluster)) == 0
         }
         for partition in places {
-            #expect(try Self.committed(partition, in: cluster) == Int64(partition))
+            try expectEqual(Self.committed(partition, in: cluster), Int64(partition))
         }
     }
 
@@ -219,7 +217,7 @@ import Testing
         let before = try cluster.perform { loop in
             try await Self.commit(0, times: 199, at: address, on: loop)
         }
-        #expect(before == 198)
+        expectEqual(before, 198)
         let home = OffsetsPartitioner.partition(of: "g", count: 2)
         let groups = (0..<80).map { "g\($0)" }.filter {
             OffsetsPartitioner.partition(of: $0, count: 2) == home
@@ -234,7 +232,7 @@ import Testing
                 return try await tasks.reduce(into: [Int64]()) { $0.append($1) }
             }
         }
-        #expect(first == groups.map { _ in 0 })
+        expectEqual(first, groups.map { _ in 0 })
         try cluster.eventually("the log is cut") {
             ((try? Self.logStart(in: cluster)) ?? 0) > 0
         }
@@ -245,7 +243,7 @@ import Testing
             (try? Self.committed(0, in: cluster)) == 198
         }
         let lost = try groups.filter { try Self.committed(0, of: $0, in: cluster) != 0 }
-        #expect(lost == [])
+        expectEqual(lost, [])
     }
 
     @Test func `who follows the log of groups may be a little behind when it is cut`() throws {
@@ -294,14 +292,14 @@ import Testing
             }
             return codes
         }
-        #expect(codes == [0])
+        expectEqual(codes, [0])
         // With 40 offsets and as many saved ones, it was worth it after 320 of some 400 records.
         #expect(try Self.logStart(of: group, in: cluster) > 0)
-        #expect(try Self.committed(0, of: group, in: cluster) == 8)
+        try expectEqual(Self.committed(0, of: group, in: cluster), 8)
         var request = DeleteGroupsRequest()
         request.groupsNames = [group]
-        #expect(try cluster.ask(request, version: 1).results.map(\.errorCode) == [0])
-        #expect(try Self.committed(0, of: group, in: cluster) == -1)
+        try expectEqual(cluster.ask(request, version: 1).results.map(\.errorCode), [0])
+        try expectEqual(Self.committed(0, of: group, in: cluster), -1)
     }
 
     @Test(arguments: 1...sized(1, full: 3) as ClosedRange<UInt64>)
@@ -323,7 +321,7 @@ import Testing
                     TestClient.frame(Self.question(0), version: 5, correlationID: 2)
                 )
                 _ = try await client.receive()
-                var reader = ByteReader(try #require(try await client.receive()))
+                var reader = ByteReader(try unwrap(try await client.receive()))
                 let header = OffsetFetchRequest.apiKey.responseHeaderVersion(for: 5)
                 _ = try ResponseHeader(from: &reader, version: header)
                 let response = try OffsetFetchResponse(from: &reader, version: 5)
@@ -331,6 +329,6 @@ import Testing
             }
             return found
         }
-        #expect(found == Array(0..<10))
+        expectEqual(found, Array(0..<10))
     }
 }

@@ -5,6 +5,7 @@ import KafkaProtocol
 import Platform
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -50,8 +51,8 @@ import Testing
             expected += ["\(number)", number % 3 > 0 ? "commit" : "abort"]
         }
         try producer.wait(for: "CompleteCommit")
-        #expect(try producer.stableLog(of: "a") == expected)
-        #expect(producer.identity.epoch == (bumpsEpoch ? 12 : 0))
+        try expectEqual(producer.stableLog(of: "a"), expected)
+        expectEqual(producer.identity.epoch, (bumpsEpoch ? 12 : 0))
         let node = cluster.machine(1)
         node.kill()
         node.start()
@@ -59,7 +60,7 @@ import Testing
         #expect(try open.stableLog(of: "b").isEmpty)
         try open.end(commits: true)
         try open.wait(for: "CompleteCommit")
-        #expect(try open.stableLog(of: "b") == ["early", "commit"])
+        try expectEqual(open.stableLog(of: "b"), ["early", "commit"])
     }
 
     // KAFKA-16352, KAFKA-19999
@@ -74,13 +75,13 @@ import Testing
         for _ in 0..<200 where try producer.describe().topics.count > 1 {
             _ = cluster.simulation.run(for: .milliseconds(50))
         }
-        #expect(try producer.describe().topics.map(\.topic) == ["single"])
+        try expectEqual(producer.describe().topics.map(\.topic), ["single"])
         coordinator.kill()
         host.start()
         try host.waitReady()
         try producer.wait(for: "CompleteCommit")
-        #expect(try producer.stableLog(of: "a") == ["1", "commit", "commit"])
-        #expect(try producer.stableLog(of: "single") == ["2", "commit"])
+        try expectEqual(producer.stableLog(of: "a"), ["1", "commit", "commit"])
+        try expectEqual(producer.stableLog(of: "single"), ["2", "commit"])
     }
 
     // KAFKA-18575, KAFKA-18464, KAFKA-5202
@@ -95,15 +96,15 @@ import Testing
         try producer.end(commits: true)
         let coordinator = try producer.coordinator()
         let added = try cluster.ask(producer.addRequest(["a"]), version: 3, of: coordinator)
-        #expect(added.codes == [.concurrentTransactions])
+        expectEqual(added.codes, [.concurrentTransactions])
         let abort = producer.endRequest(commits: false)
         let aborted = try cluster.ask(abort, version: producer.endVersion, of: coordinator)
-        #expect(aborted.errorCode == ErrorCode.concurrentTransactions.rawValue)
+        expectEqual(aborted.errorCode, ErrorCode.concurrentTransactions.rawValue)
         try cluster.deleteTopic("single")
         try producer.send("3", to: "a")
         try producer.end(commits: false)
         try producer.wait(for: "CompleteAbort")
-        #expect(try producer.stableLog(of: "a") == ["1", "commit", "3", "abort"])
+        try expectEqual(producer.stableLog(of: "a"), ["1", "commit", "3", "abort"])
     }
 
     @Test func `a deposed coordinator does not acknowledge a commit from its old state`() throws {
@@ -121,7 +122,7 @@ import Testing
             version: 3,
             of: coordinator
         )
-        #expect(response.errorCode == ErrorCode.notCoordinator.rawValue)
+        expectEqual(response.errorCode, ErrorCode.notCoordinator.rawValue)
     }
 
     @Test func `a timeout aborts, and each version has its code for the fenced producer`() throws {
@@ -129,7 +130,7 @@ import Testing
         let zombie = try TransactionalProducer(cluster, bumpsEpoch: false, timeout: 1_000)
         try zombie.send("1", to: "a")
         try zombie.wait(for: "CompleteAbort")
-        #expect(try zombie.stableLog(of: "a") == ["1", "abort"])
+        try expectEqual(zombie.stableLog(of: "a"), ["1", "abort"])
         _ = try TransactionalProducer(cluster, bumpsEpoch: false)
         var offsets = AddOffsetsToTxnRequest()
         (offsets.transactionalId, offsets.groupId) = (zombie.id, "group")
@@ -140,13 +141,13 @@ import Testing
             offsets.producerId, offsets.producerEpoch
         )
         for (version, code) in [(Int16(1), ErrorCode.invalidProducerEpoch), (2, .producerFenced)] {
-            #expect(try cluster.ask(zombie.addRequest(["a"]), version: version).codes == [code])
+            try expectEqual(cluster.ask(zombie.addRequest(["a"]), version: version).codes, [code])
             let codes = try [
                 cluster.ask(offsets, version: version).errorCode,
                 cluster.ask(zombie.endRequest(commits: true), version: version).errorCode,
                 cluster.ask(initialize, version: version + 2).errorCode,
             ]
-            #expect(codes == Array(repeating: code.rawValue, count: 3))
+            expectEqual(codes, Array(repeating: code.rawValue, count: 3))
         }
     }
 
@@ -154,9 +155,9 @@ import Testing
         let cluster = try Self.cluster(1, seed: 6)
         let producer = try TransactionalProducer(cluster, bumpsEpoch: false)
         let request = producer.addRequest(["a", "missing", "a", "__transaction_state"])
-        #expect(
-            try cluster.ask(request, version: 3).codes
-                == [.operationNotAttempted, .unknownTopicOrPartition, .topicAuthorizationFailed]
+        try expectEqual(
+            cluster.ask(request, version: 3).codes,
+            [.operationNotAttempted, .unknownTopicOrPartition, .topicAuthorizationFailed]
         )
         var transaction = AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction()
         (transaction.transactionalId, transaction.producerId) = (producer.id, producer.identity.id)
@@ -167,7 +168,7 @@ import Testing
             transaction.verifyOnly = verifyOnly
             var batched = AddPartitionsToTxnRequest()
             batched.transactions = [transaction]
-            #expect(try cluster.ask(batched, version: 5).codes == [code])
+            try expectEqual(cluster.ask(batched, version: 5).codes, [code])
         }
     }
 
@@ -189,16 +190,16 @@ import Testing
         func ids(_ change: (inout ListTransactionsRequest) -> Void) throws -> [String] {
             try list(change).transactionStates.map(\.transactionalId)
         }
-        #expect(try ids { _ in } == [busy.id, idle.id])
-        #expect(try ids { $0.stateFilters = ["Ongoing", "Dead"] } == [busy.id])
-        #expect(try list { $0.stateFilters = ["Dead", "open"] }.unknownStateFilters == ["open"])
-        #expect(try ids { $0.producerIdFilters = [idle.identity.id] } == [idle.id])
-        #expect(try ids { $0.transactionalIdPattern = "app-i.*|busy" } == [idle.id])
+        try expectEqual(ids { _ in }, [busy.id, idle.id])
+        try expectEqual(ids { $0.stateFilters = ["Ongoing", "Dead"] }, [busy.id])
+        try expectEqual(list { $0.stateFilters = ["Dead", "open"] }.unknownStateFilters, ["open"])
+        try expectEqual(ids { $0.producerIdFilters = [idle.identity.id] }, [idle.id])
+        try expectEqual(ids { $0.transactionalIdPattern = "app-i.*|busy" }, [idle.id])
         let invalid = try list { $0.transactionalIdPattern = "(" }
-        #expect(invalid.errorCode == ErrorCode.invalidRegularExpression.rawValue)
+        expectEqual(invalid.errorCode, ErrorCode.invalidRegularExpression.rawValue)
         #expect(try ids { ($0.stateFilters, $0.durationFilter) = (["Ongoing"], 5_000) }.isEmpty)
         _ = cluster.simulation.run(for: .seconds(22))
-        #expect(try ids { $0.durationFilter = 5_000 } == [busy.id])
-        #expect(try idle.describe().errorCode == ErrorCode.transactionalIdNotFound.rawValue)
+        try expectEqual(ids { $0.durationFilter = 5_000 }, [busy.id])
+        try expectEqual(idle.describe().errorCode, ErrorCode.transactionalIdNotFound.rawValue)
     }
 }

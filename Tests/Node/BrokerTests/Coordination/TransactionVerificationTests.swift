@@ -5,6 +5,7 @@ import KafkaProtocol
 import Platform
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -19,14 +20,14 @@ import Testing
     @Test(arguments: [3, 11, 12] as [Int16])
     func `only the first append of each transaction is verified`(version: Int16) throws {
         let world = try World()
-        #expect(try world.produce(World.request(), version: version) == [.appended(0)])
-        #expect(try world.produce(World.request(sequence: 1), version: version) == [.appended(1)])
-        #expect(world.calls == [.init(partitions: [0], adds: version >= 12)])
-        #expect(try world.offsets() == [0, 2])
-        #expect(try world.write() == [ErrorCode.none])
-        #expect(try world.produce(World.request(sequence: 2), version: version) == [.appended(3)])
-        #expect(world.calls.count == 2)
-        #expect(try world.offsets() == [3, 4])
+        try expectEqual(world.produce(World.request(), version: version), [.appended(0)])
+        try expectEqual(world.produce(World.request(sequence: 1), version: version), [.appended(1)])
+        expectEqual(world.calls, [.init(partitions: [0], adds: version >= 12)])
+        try expectEqual(world.offsets(), [0, 2])
+        try expectEqual(world.write(), [ErrorCode.none])
+        try expectEqual(world.produce(World.request(sequence: 2), version: version), [.appended(3)])
+        expectEqual(world.calls.count, 2)
+        try expectEqual(world.offsets(), [3, 4])
     }
 
     @Test(arguments: [2, 3] as [Int32])
@@ -40,8 +41,8 @@ import Testing
             version: 12,
             node: node
         )
-        #expect(outcomes == Array(repeating: .appended(0), count: 4))
-        #expect(world.calls == [.init(partitions: [0, 1, 2, 3], adds: true)])
+        expectEqual(outcomes, Array(repeating: .appended(0), count: 4))
+        expectEqual(world.calls, [.init(partitions: [0, 1, 2, 3], adds: true)])
     }
 
     @Test(arguments: ["producer", "gzip"])
@@ -49,13 +50,16 @@ import Testing
         let world = try World { $0.broker.brokerConfigs = ["compression.type": compression] }
         world.isHolding = true
         let produces = world.start((0..<5).map { World.request(sequence: $0) }, version: 11)
-        #expect(try world.offsets() == [0, 0])
+        try expectEqual(world.offsets(), [0, 0])
         // Other producers do not wait.
-        #expect(try world.produce(ProduceRequest(ByteSlice("plain"), to: "t", 0)) == [.appended(0)])
+        try expectEqual(
+            world.produce(ProduceRequest(ByteSlice("plain"), to: "t", 0)),
+            [.appended(0)]
+        )
         world.release()
-        #expect(try world.outcomes(of: produces) == (1...5).map { .appended($0) })
-        #expect(world.calls.count == 1)
-        #expect(try world.offsets() == [1, 6])
+        try expectEqual(world.outcomes(of: produces), (1...5).map { .appended($0) })
+        expectEqual(world.calls.count, 1)
+        try expectEqual(world.offsets(), [1, 6])
     }
 
     // Failed produces return offset -1, never 0 (Bufstream).
@@ -77,10 +81,10 @@ import Testing
         for (coordinator, version, client) in cases {
             world.script = [coordinator]
             let outcomes = try world.produce(World.request(), version: version, node: node)
-            #expect(outcomes == [.failed(client)], "\(coordinator) in version \(version)")
+            expectEqual(outcomes, [.failed(client)], "\(coordinator) in version \(version)")
         }
-        #expect(world.calls.count == cases.count)
-        #expect(try world.offsets() == [0, 0])
+        expectEqual(world.calls.count, cases.count)
+        try expectEqual(world.offsets(), [0, 0])
     }
 
     @Test func `queued batches fail with the first, and all may be sent again`() throws {
@@ -89,30 +93,31 @@ import Testing
         let requests = (0..<3).map { World.request(sequence: $0) }
         let refused = world.start(requests, version: 11)
         world.release()
-        #expect(
-            try world.outcomes(of: refused) == requests.map { _ in .failed(.notEnoughReplicas) }
+        try expectEqual(
+            world.outcomes(of: refused),
+            requests.map { _ in .failed(.notEnoughReplicas) }
         )
         let again = world.start(requests, version: 11)
-        #expect(try world.outcomes(of: again) == (0..<3).map { .appended($0) })
+        try expectEqual(world.outcomes(of: again), (0..<3).map { .appended($0) })
     }
 
     // KAFKA-18575, KAFKA-18464
     @Test func `a produce waits for the previous transaction, and is not fenced`() throws {
         let world = try World()
-        #expect(try world.produce(World.request(), version: 12) == [.appended(0)])
+        try expectEqual(world.produce(World.request(), version: 12), [.appended(0)])
         world.script = Array(repeating: .concurrentTransactions, count: 1_000)
         let next = World.request(epoch: 1)
-        #expect(try world.produce(next, version: 12) == [.failed(.concurrentTransactions)])
+        try expectEqual(world.produce(next, version: 12), [.failed(.concurrentTransactions)])
         #expect((3...13).contains(world.calls.count))
         (world.script, world.isHolding) = ([.concurrentTransactions], true)
         let produces = world.start([next], version: 12)
-        #expect(try world.write(World.marker(epoch: 1), bumpsEpoch: true) == [ErrorCode.none])
+        try expectEqual(world.write(World.marker(epoch: 1), bumpsEpoch: true), [ErrorCode.none])
         world.release()
         // Its time for retries has passed while the coordinator was held.
-        #expect(try world.outcomes(of: produces) == [.failed(.concurrentTransactions)])
+        try expectEqual(world.outcomes(of: produces), [.failed(.concurrentTransactions)])
         world.script = [.concurrentTransactions, .concurrentTransactions]
-        #expect(try world.produce(next, version: 12) == [.appended(2)])
-        #expect(try world.offsets() == [2, 3])
+        try expectEqual(world.produce(next, version: 12), [.appended(2)])
+        try expectEqual(world.offsets(), [2, 3])
     }
 
     @Test(arguments: [11, 12] as [Int16])
@@ -120,11 +125,11 @@ import Testing
         let world = try World()
         (world.script, world.isHolding) = ([.none, .producerFenced], true)
         let produces = world.start([World.request()], version: version)
-        #expect(try world.write() == [ErrorCode.none])
+        try expectEqual(world.write(), [ErrorCode.none])
         world.release()
         let error: ErrorCode = version < 12 ? .notEnoughReplicas : .invalidProducerEpoch
-        #expect(try world.outcomes(of: produces) == [.failed(error)])
-        #expect(try world.offsets() == [1, 1])
+        try expectEqual(world.outcomes(of: produces), [.failed(error)])
+        try expectEqual(world.offsets(), [1, 1])
     }
 
     @Test func `an implicit add is verified again after the previous transaction's marker`() throws
@@ -132,28 +137,28 @@ import Testing
         let world = try World()
         world.isHolding = true
         let produces = world.start([World.request(epoch: 1)], version: 12)
-        #expect(try world.write(World.marker(epoch: 1), bumpsEpoch: true) == [ErrorCode.none])
+        try expectEqual(world.write(World.marker(epoch: 1), bumpsEpoch: true), [ErrorCode.none])
         world.release()
-        #expect(try world.outcomes(of: produces) == [.appended(1)])
-        #expect(world.calls.count == 2)
+        try expectEqual(world.outcomes(of: produces), [.appended(1)])
+        expectEqual(world.calls.count, 2)
     }
 
     @Test(arguments: [0, 1] as [Int32])
     func `a marker that overtakes a batch at the codec worker refuses it`(sequence: Int32) throws {
         let world = try World { $0.broker.brokerConfigs = ["compression.type": "gzip"] }
-        if sequence == 1 { #expect(try world.produce(World.request()) == [.appended(0)]) }
-        try #require(world.cluster.machine(2).platform).holdUp(workers: "codecs", for: .seconds(2))
+        if sequence == 1 { try expectEqual(world.produce(World.request()), [.appended(0)]) }
+        try unwrap(world.cluster.machine(2).platform).holdUp(workers: "codecs", for: .seconds(2))
         let produces = world.start([World.request(sequence: sequence)], version: 11)
-        #expect(try world.write() == [ErrorCode.none])
-        #expect(try world.outcomes(of: produces) == [.failed(.notEnoughReplicas)])
-        #expect(try world.offsets() == [Int64(sequence) + 1, Int64(sequence) + 1])
+        try expectEqual(world.write(), [ErrorCode.none])
+        try expectEqual(world.outcomes(of: produces), [.failed(.notEnoughReplicas)])
+        try expectEqual(world.offsets(), [Int64(sequence) + 1, Int64(sequence) + 1])
     }
 
     @Test func `a verification from before a change of leader opens nothing`() throws {
         let world = try World()
         world.isHolding = true
         let produces = world.start([World.request()], version: 11)
-        let shards = try #require(world.cluster.machine(2).node).admin.shards
+        let shards = try unwrap(world.cluster.machine(2).node).admin.shards
         try world.cluster.perform { _ in
             for shard in shards { await shard.handOverAll(of: "t") }
         }
@@ -161,8 +166,8 @@ import Testing
             world.cluster.machine(2).partition("t")?.leadership.leader != 2
         }
         world.release()
-        #expect(try world.outcomes(of: produces) == [.failed(.notLeaderOrFollower)])
-        #expect(try world.offsets() == [0, 0])
+        try expectEqual(world.outcomes(of: produces), [.failed(.notLeaderOrFollower)])
+        try expectEqual(world.offsets(), [0, 0])
     }
 
     @Test func `a batch of a newer epoch in the queue gets its own verification`() throws {
@@ -170,13 +175,16 @@ import Testing
         (world.script, world.isHolding) = ([.producerFenced], true)
         let produces = world.start([World.request(), World.request(epoch: 1)], version: 11)
         world.release()
-        #expect(try world.outcomes(of: produces) == [.failed(.invalidProducerEpoch), .appended(0)])
-        #expect(world.calls.count == 2)
+        try expectEqual(
+            world.outcomes(of: produces),
+            [.failed(.invalidProducerEpoch), .appended(0)]
+        )
+        expectEqual(world.calls.count, 2)
     }
 
     @Test func `held batches count against the memory budget until their response`() throws {
         let world = try World()
-        let budget = try #require(world.cluster.machine(2).node).admin.shards[0].environment.budget
+        let budget = try unwrap(world.cluster.machine(2).node).admin.shards[0].environment.budget
         let before = budget.heldBytes
         (world.script, world.isHolding) = ([.transactionAbortable], true)
         let requests = (0..<5).map { World.request(sequence: $0) }
@@ -186,50 +194,53 @@ import Testing
         let produces = world.start(requests, version: 11)
         #expect(budget.heldBytes >= before + bytes)
         world.release()
-        #expect(try world.outcomes(of: produces).count == 5)
+        try expectEqual(world.outcomes(of: produces).count, 5)
         #expect(budget.heldBytes < before + bytes)
     }
 
     @Test func `a coordinator that is down or unresponsive makes the client retry`() throws {
         let world = try World()
         world.isHolding = true
-        #expect(try world.produce(World.request()) == [.failed(.notEnoughReplicas)])
+        try expectEqual(world.produce(World.request()), [.failed(.notEnoughReplicas)])
         world.release()
         world.cluster.machine(1).kill()
-        #expect(try world.produce(World.request()) == [.failed(.notEnoughReplicas)])
-        #expect(try world.offsets() == [0, 0])
+        try expectEqual(world.produce(World.request()), [.failed(.notEnoughReplicas)])
+        try expectEqual(world.offsets(), [0, 0])
     }
 
     @Test func `a transactional batch needs an id, one producer and feature level 2`() throws {
         let world = try World(on: [[2], [2]])
         var request = World.request()
         request.transactionalId = nil
-        #expect(try world.produce(request) == [.failed(.transactionalIdAuthorizationFailed)])
-        #expect(try world.produce(World.request(producer: -1)) == [.failed(.invalidRecord)])
+        try expectEqual(world.produce(request), [.failed(.transactionalIdAuthorizationFailed)])
+        try expectEqual(world.produce(World.request(producer: -1)), [.failed(.invalidRecord)])
         request = World.request()
         request.topicData[0].partitionData +=
             World.request(producer: 8, partitions: [1]).topicData[0].partitionData
-        #expect(try world.produce(request) == [.appended(0), .failed(.invalidProducerIdMapping)])
+        try expectEqual(world.produce(request), [.appended(0), .failed(.invalidProducerIdMapping)])
 
         let held = try World { $0.broker.maxFeatureLevel = .initial }
-        #expect(try held.produce(World.request()) == [.failed(.transactionalIdAuthorizationFailed)])
+        try expectEqual(
+            held.produce(World.request()),
+            [.failed(.transactionalIdAuthorizationFailed)]
+        )
         #expect(held.calls.isEmpty)
     }
 
     @Test func `a node that may lag behind level 2 makes no client give up`() throws {
         let world = try World { if $0.broker.nodeID == 3 { $0.broker.maxFeatureLevel = .initial } }
-        #expect(try world.produce(World.request()) == [.failed(.notEnoughReplicas)])
+        try expectEqual(world.produce(World.request()), [.failed(.notEnoughReplicas)])
         var find = FindCoordinatorRequest()
         (find.key, find.keyType) = ("id", 1)
         func found() throws -> ErrorCode? {
             let response = try world.cluster.ask(find, version: 3, of: world.cluster.machine(2))
             return ErrorCode(rawValue: response.errorCode)
         }
-        #expect(try found() == .clusterAuthorizationFailed)
+        try expectEqual(found(), .clusterAuthorizationFailed)
         for other in ["node1", "node3"] {
             world.cluster.simulation.network.partition("node2", other)
         }
-        #expect(try found() == .coordinatorNotAvailable)
+        try expectEqual(found(), .coordinatorNotAvailable)
     }
 
     @Test(arguments: [FeatureLevel.initial, .level2])
@@ -249,10 +260,10 @@ import Testing
                 "\($0.name) \($0.maxVersionLevel)"
             }
             let all = ["group.version 1", "metadata.version 25", "transaction.version 2"]
-            #expect(finalized == (isOn ? all : ["metadata.version 21"]))
-            #expect(
-                response.supportedFeatures.map(\.minVersion)
-                    == (isOn && version == 4 ? [1, 0, 21, 0] : [1, 21])
+            expectEqual(finalized, (isOn ? all : ["metadata.version 21"]))
+            expectEqual(
+                response.supportedFeatures.map(\.minVersion),
+                (isOn && version == 4 ? [1, 0, 21, 0] : [1, 21])
             )
         }
         for version: Int16 in 0...3 {
@@ -261,16 +272,17 @@ import Testing
             var request = UpdateFeaturesRequest()
             request.featureUpdates = [update]
             let expected: ErrorCode = version == (isOn ? 2 : 0) ? .none : .invalidUpdateVersion
-            #expect(try cluster.ask(request, version: 1).errorCode == expected.rawValue)
+            try expectEqual(cluster.ask(request, version: 1).errorCode, expected.rawValue)
         }
         var find = FindCoordinatorRequest()
         (find.key, find.keyType) = ("id", 1)
         let refused =
             try cluster.ask(find, version: 3).errorCode
             == ErrorCode.clusterAuthorizationFailed.rawValue
-        #expect(refused == !isOn)
-        #expect(
-            cluster.machine(1).topic("__transaction_state")?.partitions.count == (isOn ? 3 : nil)
+        expectEqual(refused, !isOn)
+        expectEqual(
+            cluster.machine(1).topic("__transaction_state")?.partitions.count,
+            (isOn ? 3 : nil)
         )
     }
 }

@@ -8,6 +8,7 @@ import Platform
 import Security
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -84,7 +85,7 @@ final class AuthorizedCluster {
         over client: TestClient? = nil
     ) throws -> R.Response {
         if client == nil && session == nil { session = try connect() }
-        let client = try #require(client ?? session)
+        let client = try unwrap(client ?? session)
         return try cluster.perform { _ in try await client.call(request, version: version) }
     }
 
@@ -102,7 +103,7 @@ final class AuthorizedCluster {
     /// Where every log of node 1 begins and ends, the metadata's and the coordinators' included.
     func logRanges() throws -> [TopicPartition: Range<Int64>] {
         _ = cluster.simulation.run(for: .milliseconds(20))
-        let shards = try #require(cluster.machine(1).node).admin.shards
+        let shards = try unwrap(cluster.machine(1).node).admin.shards
         return try cluster.perform { _ in
             var ranges: [TopicPartition: Range<Int64>] = [:]
             for shard in shards {

@@ -5,6 +5,7 @@ import KafkaProtocol
 import LogStorage
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -71,7 +72,7 @@ struct Changelog {
             found = try cluster.up.first { try inspect($0) { $0.leaderEpoch != nil } == true }
             return found != nil
         }
-        return try #require(found)
+        return try unwrap(found)
     }
 
     /// Runs until a condition that may send requests holds.
@@ -122,7 +123,7 @@ struct Changelog {
         var request = ProduceRequest(ByteSlice(), to: Self.topic, 0)
         request.topicData[0].partitionData[0].records = ByteRope(builder.finish().bytes)
         let response = try cluster.ask(request, version: 9, of: leader())
-        return try #require(response.responses.first?.partitionResponses.first)
+        return try unwrap(response.responses.first?.partitionResponses.first)
     }
 
     func put(_ key: String, _ value: String?) throws {
@@ -137,10 +138,10 @@ struct Changelog {
         while true {
             let request = FetchRequest(Self.topic, 0, from: next)
             let response = try cluster.ask(request, version: 11, of: machine)
-            let partition = try #require(response.responses.first?.partitions.first)
+            let partition = try unwrap(response.responses.first?.partitions.first)
             guard partition.errorCode == 0 else { return nil }
             if next >= partition.highWatermark { return found }
-            var rest = try #require(partition.records?.joined())
+            var rest = try unwrap(partition.records?.joined())
             try #require(!rest.isEmpty, "a consumer is stuck at offset \(next)")
             while !rest.isEmpty {
                 let batch = try RecordBatch.framed(rest)

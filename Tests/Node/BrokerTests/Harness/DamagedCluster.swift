@@ -7,6 +7,7 @@ import Platform
 import RaftRuntime
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -91,7 +92,7 @@ final class DamagedCluster {
         _ id: TopicPartition = DamagedCluster.id,
         _ body: @escaping @Sendable (Partition) -> Value
     ) throws -> Value {
-        let shards = try #require(self[node].node).admin.shards
+        let shards = try unwrap(self[node].node).admin.shards
         let found: Value? = try nodes.perform { _ in
             for shard in shards {
                 let values = await shard.readEach { $0.id == id ? body($0) : nil }
@@ -99,7 +100,7 @@ final class DamagedCluster {
             }
             return nil
         }
-        return try #require(found)
+        return try unwrap(found)
     }
 
     func segments(_ node: Int32, of id: TopicPartition = DamagedCluster.id) throws -> [Segment] {
@@ -127,7 +128,7 @@ final class DamagedCluster {
     func fetch(_ offset: Int64, from node: Int32) throws -> (error: ErrorCode?, first: ByteSlice?) {
         let request = FetchRequest(Self.topic, 0, from: offset)
         let response = try nodes.ask(request, version: 11, of: self[node])
-        let reply = try #require(response.responses.first?.partitions.first)
+        let reply = try unwrap(response.responses.first?.partitions.first)
         let batch = reply.records?.joined().flatMap { try? RecordBatch.framed($0) }
         return (ErrorCode(rawValue: reply.errorCode), try batch?.records().first?.value)
     }
@@ -157,7 +158,7 @@ final class DamagedCluster {
 
     /// The file and the bytes of the batch with an offset, where all batches are equally long.
     func place(of offset: Int64, on node: Int32) throws -> (path: String, bytes: Range<Int>) {
-        let segment = try #require(segments(node).first { $0.offsets.contains(Offset(offset)) })
+        let segment = try unwrap(segments(node).first { $0.offsets.contains(Offset(offset)) })
         let length = segment.size / Int(segment.nextOffset.rawValue - segment.baseOffset.rawValue)
         let start = Int(offset - segment.baseOffset.rawValue) * length
         return (segment.files.logPath, start..<start + length)

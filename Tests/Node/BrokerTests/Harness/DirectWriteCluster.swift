@@ -6,6 +6,7 @@ import LogStorage
 import Platform
 import RaftRuntime
 import Simulator
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -91,7 +92,7 @@ final class DirectWriteCluster {
     func attempt(bytes: Int = DirectWriteCluster.large) throws -> ErrorCode? {
         let value = makeValue(bytes: bytes)
         let request = ProduceRequest(value, to: Self.topic, 0)
-        let machine = try #require(leader())
+        let machine = try unwrap(leader())
         let response = try nodes.ask(request, version: 9, of: machine)
         let code = ErrorCode(rawValue: response.responses[0].partitionResponses[0].errorCode)
         if code == ErrorCode.none { acknowledged[0].append(value) }
@@ -112,7 +113,7 @@ final class DirectWriteCluster {
     /// One producer per partition, all at once, each with one batch in flight.
     func produceToAll(batches: Int, bytes: Int) throws {
         let values = acknowledged.map { _ in (0..<batches).map { _ in makeValue(bytes: bytes) } }
-        let addresses = try acknowledged.indices.map { try #require(leader(of: Int32($0))).address }
+        let addresses = try acknowledged.indices.map { try unwrap(leader(of: Int32($0))).address }
         let topic = Self.topic
         let codes: [Int16] = try nodes.perform { loop in
             let producers = addresses.indices.map { partition in
@@ -143,7 +144,7 @@ final class DirectWriteCluster {
         _ partition: Int32 = 0,
         _ body: @escaping @Sendable (Partition) -> Value
     ) throws -> Value? {
-        let shards = try #require(machine.node).admin.shards
+        let shards = try unwrap(machine.node).admin.shards
         let id = TopicPartition(topic: Self.topic, partition: partition)
         return try nodes.perform { _ in
             for shard in shards {
@@ -172,13 +173,13 @@ final class DirectWriteCluster {
     /// Flushes a replica once it has caught up, and returns the values in its segment files.
     func stored(on machine: Machine, _ partition: Int32 = 0) throws -> [ByteSlice] {
         try waitForLeaders()
-        let leading = try #require(leader(of: partition))
-        let end = try #require(try read(on: leading, partition) { $0.log.logEndOffset })
+        let leading = try unwrap(leader(of: partition))
+        let end = try unwrap(try read(on: leading, partition) { $0.log.logEndOffset })
         try nodes.eventually("node \(machine.id) catches up") {
             (try? read(on: machine, partition) { $0.log.logEndOffset >= end }) == true
         }
         try nodes.flush(machine)
-        let (segments, epochs) = try #require(
+        let (segments, epochs) = try unwrap(
             try read(on: machine, partition) { ($0.log.segments, $0.log.epochs) }
         )
         var values: [ByteSlice] = []

@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -28,7 +29,7 @@ extension NodeCluster {
 
     /// The acts that have moved a log's start, oldest first.
     func hidingActs() throws -> [Int64] {
-        let metadata = try #require(up.first?.node).admin.metadata
+        let metadata = try unwrap(up.first?.node).admin.metadata
         return try perform { _ in
             try await metadata.linearizableImage().undo.all.filter(\.movesStart).map(\.id)
         }
@@ -46,7 +47,7 @@ extension NodeCluster {
     }
 
     private func decide(_ command: UndoCommand) throws {
-        let metadata = try #require(up.first?.node).admin.metadata
+        let metadata = try unwrap(up.first?.node).admin.metadata
         try perform { _ in try await metadata.write(MetadataCommand(.undo(command))).requireDone() }
     }
 }

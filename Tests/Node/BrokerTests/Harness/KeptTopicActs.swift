@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaMessages
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -29,16 +30,16 @@ extension NodeCluster {
     @discardableResult
     func deleteAndKeep(_ name: String) throws -> Int64 {
         try waitForUndoLevel()
-        let id = try #require(up[0].topic(name)).id
+        let id = try unwrap(up[0].topic(name)).id
         try deleteTopic(name)
         try eventually("\(name) is kept") {
             up.allSatisfy { $0.image.storedTopic(id)?.isKept == true }
         }
-        return try #require(up[0].image.undo.acts(of: id).last).id
+        return try unwrap(up[0].image.undo.acts(of: id).last).id
     }
 
     func write(undo command: UndoCommand) throws {
-        let metadata = try #require(up[0].node).admin.metadata
+        let metadata = try unwrap(up[0].node).admin.metadata
         try perform { _ in try await metadata.write(MetadataCommand(.undo(command))).requireDone() }
     }
 

@@ -10,6 +10,7 @@ import RaftRuntime
 import Security
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -132,7 +133,7 @@ final class NodeCluster: @unchecked Sendable {
             do { keep.take(.success(try await body(loop))) } catch { keep.take(.failure(error)) }
         }
         _ = simulation.run(for: .seconds(seconds)) { result != nil }
-        return try #require(result, "a request has no response").get()
+        return try unwrap(result, "a request has no response").get()
     }
 
     private final class Keep<T>: @unchecked Sendable {
@@ -148,7 +149,7 @@ final class NodeCluster: @unchecked Sendable {
     ) throws
         -> R.Response
     {
-        let address = try #require(machine ?? up.first).address
+        let address = try unwrap(machine ?? up.first).address
         return try perform { loop in
             let client = try await TestClient.open(address, on: loop)
             defer { client.socket.close() }
@@ -158,7 +159,7 @@ final class NodeCluster: @unchecked Sendable {
 
     /// Writes all that a node has to its segments.
     func flush(_ machine: Machine, within nanoseconds: Int64 = .max) throws {
-        let shards = try #require(machine.node).admin.shards
+        let shards = try unwrap(machine.node).admin.shards
         try perform { _ in for shard in shards { await shard.flushAll(within: nanoseconds) } }
     }
 
@@ -219,7 +220,7 @@ final class NodeCluster: @unchecked Sendable {
 
     /// Where the log of the metadata begins and ends on a node.
     func metadataLog(on machine: Machine) throws -> (start: Int64, end: Int64) {
-        let shard = try #require(machine.node).admin.shards[0]
+        let shard = try unwrap(machine.node).admin.shards[0]
         return try perform { _ in
             let ends: [TopicPartition: (start: Int64, end: Int64)] = await shard.readEach {
                 ($0.log.logStartOffset.rawValue, $0.log.logEndOffset.rawValue)
@@ -266,7 +267,7 @@ final class NodeCluster: @unchecked Sendable {
         _ partition: Int32 = 0,
         on machine: Machine
     ) throws -> [ByteSlice] {
-        let leader = try #require(machine.partition(topic, partition)).leadership.leader
+        let leader = try unwrap(machine.partition(topic, partition)).leadership.leader
         // A leader that has just started returns an error, which does not mean an empty partition.
         var end: Int64 = -1
         for _ in 0..<100 {
@@ -292,10 +293,10 @@ final class NodeCluster: @unchecked Sendable {
         repeat {
             let request = FetchRequest(topic, partition, from: Int64(values.count))
             let response = try ask(request, version: 11, of: machine)
-            let reply = try #require(response.responses.first?.partitions.first)
+            let reply = try unwrap(response.responses.first?.partitions.first)
             guard reply.errorCode == 0 else { return (values, -1) }
             high = reply.highWatermark
-            var rest = try #require(reply.records?.joined())
+            var rest = try unwrap(reply.records?.joined())
             let before = values.count
             while !rest.isEmpty {
                 let length = Int(rest.loadBigEndian(at: 8) as Int32) + 12
@@ -437,8 +438,8 @@ final class Machine: @unchecked Sendable {
     /// As an operator would; returns the nanoseconds it took.
     @discardableResult
     func stop() throws -> Int64 {
-        let node = try #require(node)
-        let loop = try #require(platform).loops[0]
+        let node = try unwrap(node)
+        let loop = try unwrap(platform).loops[0]
         let began = simulation.clock.monotonicNanoseconds
         var isOver = false
         let over = Over { isOver = true }

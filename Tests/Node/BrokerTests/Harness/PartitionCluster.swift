@@ -8,6 +8,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -91,7 +92,7 @@ final class PartitionCluster: @unchecked Sendable {
                 .max { ($0.epoch ?? 0) < ($1.epoch ?? 0) }
             return found != nil
         }
-        return try #require(found, "nobody leads")
+        return try unwrap(found, "nobody leads")
     }
 
     func followers(of leader: PartitionNode) -> [PartitionNode] {
@@ -207,7 +208,7 @@ final class PartitionNode: @unchecked Sendable {
         }
         self.shard = nil
         cluster.run(1_000) { self.shard != nil }
-        let shard = try #require(shard)
+        let shard = try unwrap(shard)
         let dispatcher = RaftDispatcher(
             managers: [shard.manager],
             transport: transport,
@@ -230,7 +231,7 @@ final class PartitionNode: @unchecked Sendable {
             beginning: beginning,
             recovered: try takeRecovered()
         )
-        let shard = try #require(shard)
+        let shard = try unwrap(shard)
         Task(executorPreference: shard.loop) { [self] in
             var started = start
             started.state = await coordinators?.makeState(partition: start.id.partition)
@@ -355,13 +356,13 @@ final class PartitionNode: @unchecked Sendable {
         within milliseconds: Int64 = 60_000,
         _ body: @escaping @Sendable (PartitionShard) async throws -> T
     ) throws -> T {
-        let shard = try #require(shard)
+        let shard = try unwrap(shard)
         let box = Box<Result<T, any Error>>()
         Task(executorPreference: shard.loop) {
             do { box.value = .success(try await body(shard)) } catch { box.value = .failure(error) }
         }
         cluster.run(milliseconds) { box.value != nil || platform?.isOn != true }
-        return try #require(box.value, "no result").get()
+        return try unwrap(box.value, "no result").get()
     }
 
     /// Submits a batch and returns a box that will hold the result.
@@ -394,7 +395,7 @@ final class PartitionNode: @unchecked Sendable {
     ) throws -> AppendResult {
         let box = beginProduce(batch, until: point)
         cluster.run(60_000) { box.value != nil || !isOn }
-        return try #require(box.value, "no result")
+        return try unwrap(box.value, "no result")
     }
 
     /// The result of a consumer's fetch from the node's replica.
@@ -432,7 +433,7 @@ final class PartitionNode: @unchecked Sendable {
                 throw PartitionClusterError.unreadable(outcome.error, offset)
             }
             let joined = outcome.records.joined()
-            var rest = try #require(joined)
+            var rest = try unwrap(joined)
             bytes += rest.array
             while !rest.isEmpty {
                 let length = Int(rest.loadBigEndian(at: 8) as Int32) + 12

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 extension TestClient {
@@ -12,7 +13,7 @@ extension TestClient {
     /// The next response, to a request that was posted.
     func response<R: KafkaRequest>(to _: R.Type, version: Int16) async throws -> R.Response {
         let frame = try await receive()
-        var reader = ByteReader(try #require(frame))
+        var reader = ByteReader(try unwrap(frame))
         _ = try ResponseHeader(from: &reader, version: R.apiKey.responseHeaderVersion(for: version))
         return try R.Response(from: &reader, version: version)
     }

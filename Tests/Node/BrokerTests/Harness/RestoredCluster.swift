@@ -7,6 +7,7 @@ import ObjectStorage
 import Platform
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Backup
@@ -48,7 +49,7 @@ extension TieredCluster {
             found = try newest.flatMap { store.objects[$0.key] }.map(RecoveryPoint.init(decoding:))
             return found?.id.incarnation == incarnation && found?.time ?? .min > now
         }
-        return try #require(found)
+        return try unwrap(found)
     }
 
     var claim: BucketClaim? { nodes.up.first?.image.bucketClaim }
@@ -159,7 +160,7 @@ extension TieredCluster {
                 .first { $0.errorCode == 0 }
             return found != nil
         }
-        return try #require(found).topics.flatMap { topic in
+        return try unwrap(found).topics.flatMap { topic in
             topic.partitions.map {
                 "\(topic.name)-\($0.partitionIndex) \($0.committedOffset) \($0.metadata ?? "")"
             }

@@ -5,6 +5,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Security
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -94,7 +95,7 @@ extension NodeCluster {
         try eventually("the feature level allows security") {
             up.allSatisfy { $0.image.featureLevel >= .level2 }
         }
-        let metadata = try #require(up.first?.node).admin.metadata
+        let metadata = try unwrap(up.first?.node).admin.metadata
         let command = MetadataCommand(.security(.alter(changes: [records], validateOnly: false)))
         try perform { _ in _ = try await metadata.write(command) }
     }

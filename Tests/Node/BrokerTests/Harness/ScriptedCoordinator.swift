@@ -4,6 +4,7 @@ import KafkaProtocol
 import LogStorage
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -37,7 +38,7 @@ final class ScriptedCoordinator: LocalTransactionCoordinator, @unchecked Sendabl
         try cluster.makeTopics(["t"], on: assignments)
         _ = cluster.simulation.run(for: .seconds(1))
         for machine in cluster.machines {
-            try #require(machine.node?.partitions.verifier).connect(self)
+            try unwrap(machine.node?.partitions.verifier).connect(self)
         }
     }
 
@@ -127,7 +128,7 @@ final class ScriptedCoordinator: LocalTransactionCoordinator, @unchecked Sendabl
 
     func outcomes(of produces: Produces) throws -> [Outcome] {
         _ = cluster.simulation.run(for: .seconds(60)) { produces.outcomes != nil }
-        return try #require(produces.outcomes)
+        return try unwrap(produces.outcomes)
     }
 
     func produce(
@@ -141,7 +142,7 @@ final class ScriptedCoordinator: LocalTransactionCoordinator, @unchecked Sendabl
     // MARK: Markers
 
     func writer(on node: Int32) throws -> MarkerWriter {
-        let admin = try #require(cluster.machine(node).node).admin
+        let admin = try unwrap(cluster.machine(node).node).admin
         return MarkerWriter(admin.cluster)
     }
 
@@ -173,7 +174,7 @@ final class ScriptedCoordinator: LocalTransactionCoordinator, @unchecked Sendabl
 
     /// The last stable offset and the high watermark.
     func offsets(of partition: Int32 = 0, node: Int32 = 2) throws -> [Int64] {
-        let shards = try #require(cluster.machine(node).node).admin.shards
+        let shards = try unwrap(cluster.machine(node).node).admin.shards
         let id = TopicPartition(topic: "t", partition: partition)
         return try cluster.perform { _ in
             var found: [Int64] = []

@@ -7,6 +7,7 @@ import Platform
 import RaftRuntime
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -89,13 +90,13 @@ final class StoredCluster {
     // MARK: What is served
 
     func isHealthy(_ machine: Machine) throws -> Bool {
-        let admin = try #require(machine.node).admin
+        let admin = try unwrap(machine.node).admin
         return try cluster.perform { _ in await admin.health().isHealthy }
     }
 
     /// Runs until every node is healthy, and every replica of the victim votes.
     func waitHealthy() throws {
-        let shards = try #require(victim.node).admin.shards
+        let shards = try unwrap(victim.node).admin.shards
         try poll("the cluster is healthy") {
             let abstains = try cluster.perform { _ in
                 var abstains = false
@@ -139,7 +140,7 @@ final class StoredCluster {
         return try cluster.up.contains { machine in
             let response = try cluster.ask(request, version: 5, of: machine)
             guard response.errorCode == 0 else { return false }
-            #expect(response.topics.first?.partitions.first?.committedOffset == Int64(rounds))
+            expectEqual(response.topics.first?.partitions.first?.committedOffset, Int64(rounds))
             return true
         }
     }

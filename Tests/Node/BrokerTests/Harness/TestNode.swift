@@ -6,6 +6,7 @@ import KafkaProtocol
 import Platform
 import ServerDefaults
 import Synchronization
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -164,9 +165,9 @@ final class TestClient: @unchecked Sendable {
             from: &reader,
             version: R.apiKey.responseHeaderVersion(for: version)
         )
-        #expect(header.correlationId == id)
+        expectEqual(header.correlationId, id)
         let response = try R.Response(from: &reader, version: version)
-        #expect(reader.remaining == 0)
+        expectEqual(reader.remaining, 0)
         return response
     }
 }
@@ -182,7 +183,7 @@ extension TestClient {
         var request = CreateTopicsRequest()
         request.topics = [topic]
         let response = try await call(request, version: 5)
-        #expect(response.topics.map(\.errorCode) == [0])
+        expectEqual(response.topics.map(\.errorCode), [0])
     }
 
     /// One batch of one record; returns its offset once it is committed.
@@ -190,8 +191,8 @@ extension TestClient {
     {
         let request = ProduceRequest(value, to: topic, partition)
         let response = try await call(request, version: 9)
-        let reply = try #require(response.responses.first?.partitionResponses.first)
-        #expect(reply.errorCode == 0)
+        let reply = try unwrap(response.responses.first?.partitionResponses.first)
+        expectEqual(reply.errorCode, 0)
         return reply.baseOffset
     }
 
@@ -206,7 +207,7 @@ extension TestClient {
         while true {
             let request = FetchRequest(topic, partition, from: Int64(values.count))
             let response = try await call(request, version: 11)
-            let reply = try #require(response.responses.first?.partitions.first)
+            let reply = try unwrap(response.responses.first?.partitions.first)
             // A partition that has just been started takes a moment to lead, as clients know.
             if reply.errorCode == ErrorCode.notLeaderOrFollower.rawValue, timeout > 0 {
                 timeout -= 1
@@ -214,7 +215,7 @@ extension TestClient {
                 continue
             }
             guard reply.errorCode == 0 else { return nil }
-            var rest = try #require(reply.records?.joined())
+            var rest = try unwrap(reply.records?.joined())
             while !rest.isEmpty {
                 let length = Int(rest.loadBigEndian(at: 8) as Int32) + 12
                 guard length <= rest.count else { break }

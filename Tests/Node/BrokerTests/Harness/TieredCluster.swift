@@ -8,6 +8,7 @@ import Platform
 import RaftRuntime
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -125,7 +126,7 @@ final class TieredCluster {
         }
         var request = CreateTopicsRequest()
         request.topics = [topic]
-        let result = try #require(nodes.ask(request, version: 5).topics.first)
+        let result = try unwrap(nodes.ask(request, version: 5).topics.first)
         try #require(result.errorCode == 0, "\(result.errorMessage ?? "")")
         for index in 0..<partitions { _ = try leader(name, index) }
     }
@@ -142,7 +143,7 @@ final class TieredCluster {
         }
         var request = IncrementalAlterConfigsRequest()
         request.resources = [resource]
-        let result = try #require(nodes.ask(request, version: 1).responses.first)
+        let result = try unwrap(nodes.ask(request, version: 1).responses.first)
         return result.errorCode == 0 ? nil : result.errorMessage ?? "error \(result.errorCode)"
     }
 
@@ -157,7 +158,7 @@ final class TieredCluster {
                 }?.id
             return found != nil
         }
-        return try #require(found)
+        return try unwrap(found)
     }
 
     /// Records of `bytes` each, which name their offset; their timestamp is the simulation's time.
@@ -206,7 +207,7 @@ final class TieredCluster {
         _ body: @escaping @Sendable (Partition) -> Value
     ) throws -> Value {
         let id = TopicPartition(topic: topic, partition: index)
-        let shards = try #require(self[node].node).admin.shards
+        let shards = try unwrap(self[node].node).admin.shards
         let found: [Value] = try nodes.perform { _ in
             for shard in shards {
                 let values = await shard.readEach { $0.id == id ? [body($0)] : [] }
@@ -268,8 +269,8 @@ final class TieredCluster {
         var found: [ByteSlice] = []
         for extent in remote.extents {
             guard let content = extent.content else { continue }
-            let object = try #require(store.objects[content.object.key])
-            let blocks = try #require(ExtentIndex(object[content.indexRange], of: content)).blocks
+            let object = try unwrap(store.objects[content.object.key])
+            let blocks = try unwrap(ExtentIndex(object[content.indexRange], of: content)).blocks
             for block in blocks {
                 var rest = object[block.range]
                 try #require(block.isIntact(rest))

@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 /// A transactional producer of a simulated cluster, which retries as clients do.
@@ -51,7 +52,7 @@ final class TransactionalProducer {
             }
             _ = cluster.simulation.run(for: .milliseconds(50))
         }
-        return try #require(last)
+        return try unwrap(last)
     }
 
     /// The coordinator, as `machine` or any node that is up knows it.
@@ -158,7 +159,7 @@ final class TransactionalProducer {
         }) {
             try leader(of: topic).map { try cluster.ask(request, version: 11, of: $0) }
         }
-        var rest = try #require(response.responses[0].partitions[0].records?.joined())
+        var rest = try unwrap(response.responses[0].partitions[0].records?.joined())
         var log: [String] = []
         while !rest.isEmpty {
             let length = Int(rest.loadBigEndian(at: 8) as Int32) + 12

@@ -3,6 +3,7 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -35,10 +36,10 @@ import Testing
         }
         // Correlation id, UNSUPPORTED_VERSION, one API: 18, versions 0 to 5.
         let expected = ByteSlice([0, 0, 0, 7, 0, 35, 0, 0, 0, 1, 0, 18, 0, 0, 0, 5] as [UInt8])
-        #expect(frame == expected)
-        #expect(again.errorCode == 0)
+        expectEqual(frame, expected)
+        expectEqual(again.errorCode, 0)
         let offered = SupportedAPIs.versionsWithoutTelemetry.map(\.0.rawValue)
-        #expect(again.apiKeys.map(\.apiKey) == offered.sorted())
+        expectEqual(again.apiKeys.map(\.apiKey), offered.sorted())
     }
 
     @Test(arguments: [false, true])
@@ -57,8 +58,8 @@ import Testing
             (request.clientSoftwareName, request.clientSoftwareVersion) = ("test", "1")
             (request.clusterId, request.nodeId) = (clusterID, node)
             let response = try cluster.ask(request, version: 5, of: cluster.machine(1))
-            #expect(response.errorCode == expected.rawValue, "\(clusterID ?? "none") \(node)")
-            #expect(response.apiKeys.isEmpty == (expected != .none))
+            expectEqual(response.errorCode, expected.rawValue, "\(clusterID ?? "none") \(node)")
+            expectEqual(response.apiKeys.isEmpty, (expected != .none))
         }
     }
 
@@ -85,8 +86,8 @@ import Testing
         #expect(finalized.contains("share.version \(level == .level4 ? 2 : 1)"))
         #expect(finalized.contains("metadata.version 29"))
         #expect(try updates("share.version", to: 1) && updates("metadata.version", to: 29))
-        #expect(try updates("share.version", to: 2) == (level == .level4))
-        #expect(try updates("share.version", to: 1, type: 2) == (level == .level3))
+        try expectEqual(updates("share.version", to: 2), (level == .level4))
+        try expectEqual(updates("share.version", to: 1, type: 2), (level == .level3))
         #expect(try !updates("share.version", to: 3) && !updates("metadata.version", to: 30))
     }
 
@@ -100,8 +101,8 @@ import Testing
                 (request.clientSoftwareName, request.clientSoftwareVersion) = (name, version)
                 let response = try cluster.ask(request, version: 3)
                 let expected: ErrorCode = valid.contains(label) ? .none : .invalidRequest
-                #expect(response.errorCode == expected.rawValue, "'\(label)'")
-                #expect(response.apiKeys.isEmpty == (expected != .none))
+                expectEqual(response.errorCode, expected.rawValue, "'\(label)'")
+                expectEqual(response.apiKeys.isEmpty, (expected != .none))
             }
         }
     }

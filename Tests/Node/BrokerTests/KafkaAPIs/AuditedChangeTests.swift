@@ -5,6 +5,7 @@ import KafkaProtocol
 import Platform
 import Security
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -45,14 +46,15 @@ import Testing
             (key.name, key.configOperation, key.value) = (name, operation.rawValue, value)
             return key
         }
-        #expect(try secured.ask(configs, version: 1).errors == [])
+        try expectEqual(secured.ask(configs, version: 1).errors, [])
         var quotas = AlterClientQuotasRequest()
         quotas.entries = [
             .init(of: [("user", "bob")], setting: [(Self.padding, nil), ("producer_byte_rate", 1)])
         ]
-        #expect(try secured.ask(quotas, version: 1).errors == [])
-        #expect(
-            details(secured) == [
+        try expectEqual(secured.ask(quotas, version: 1).errors, [])
+        expectEqual(
+            details(secured),
+            [
                 "delete segment.ms", "set retention.bytes=5", "set retention.ms=1",
                 "set producer_byte_rate=1.0",
             ]
@@ -72,24 +74,25 @@ import Testing
             partition.offset = offset
             return partition
         }
-        #expect(try secured.ask(request, version: 2).errors == [])
-        #expect(details(secured) == ["delete the records of partition 0 before 2"])
+        try expectEqual(secured.ask(request, version: 2).errors, [])
+        expectEqual(details(secured), ["delete the records of partition 0 before 2"])
     }
 
     @Test func `a change that a leader proposed before it lost its majority is audited`() throws {
         let secured = try AuthorizedCluster(3, seed: 59)
         try secured.setAcls([.alice(may: .alter, .cluster, ResourceType.clusterName)])
         let cluster = secured.cluster
-        let metadata = try #require(cluster.machine(1).node).admin.metadata
-        let leader = try #require(cluster.perform { _ in await metadata.leader })
+        let metadata = try unwrap(cluster.machine(1).node).admin.metadata
+        let leader = try unwrap(cluster.perform { _ in await metadata.leader })
         let client = try secured.connect(to: leader)
         for other in cluster.machines where other.id != leader {
             cluster.simulation.network.partition("node\(leader)", "node\(other.id)")
         }
         let request = AlterUserScramCredentialsRequest(setting: ["bob"])
-        #expect(try secured.ask(request, version: 0, over: client).errors == [.requestTimedOut])
-        #expect(
-            details(secured) == ["timed out, and may have taken effect: set the sha256 credential"]
+        try expectEqual(secured.ask(request, version: 0, over: client).errors, [.requestTimedOut])
+        expectEqual(
+            details(secured),
+            ["timed out, and may have taken effect: set the sha256 credential"]
         )
     }
 }

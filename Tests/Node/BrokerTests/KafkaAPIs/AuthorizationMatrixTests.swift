@@ -4,6 +4,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import Security
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -16,7 +17,7 @@ import Testing
     @Test func `the matrix has every version of every API`() {
         for (api, versions) in SupportedAPIs.versions {
             let covered = MatrixRow.all.filter { $0.api == api }.flatMap(\.versions)
-            #expect(Set(covered) == Set(versions), "\(api) needs a row in MatrixRow.all")
+            expectEqual(Set(covered), Set(versions), "\(api) needs a row in MatrixRow.all")
         }
     }
 
@@ -48,7 +49,7 @@ struct MatrixScene {
         suffix = "-\(number)-real"
         let (cluster, topic) = (secured.cluster, "topic" + suffix)
         try cluster.createTopic(topic, on: [[1]])
-        topicID = try #require(cluster.machine(1).topic(topic)).id
+        topicID = try unwrap(cluster.machine(1).topic(topic)).id
         try #require(
             cluster.ask(ProduceRequest(ByteSlice([1]), to: topic, 0), version: 9).errors == []
         )
@@ -181,11 +182,11 @@ private struct MatrixRun {
         try withoutEffect(acls) { version in
             let label: Comment = "\(row.api) v\(version), \(acls)"
             let reply = try row.ask(scene, version)
-            #expect(reply.errors == Set([need.error].compactMap(\.self)), label)
+            expectEqual(reply.errors, Set([need.error].compactMap(\.self)), label)
             if need.error == nil { #expect(!reply.text.contains("-real"), label) }
             guard acls == "no ACL" else { return }
             let absent = try row.ask(scene.absent, version)
-            #expect(absent.text.replacing("-gone", with: "-real") == reply.text, label)
+            expectEqual(absent.text.replacing("-gone", with: "-real"), reply.text, label)
         }
     }
 
@@ -198,7 +199,7 @@ private struct MatrixRun {
             changed.isEmpty && after.count == before.count,
             "\(row.api) had an effect with \(acls): \(changed.keys)"
         )
-        #expect(auditedChanges == audited, "\(row.api) was audited as a change with \(acls)")
+        expectEqual(auditedChanges, audited, "\(row.api) was audited as a change with \(acls)")
     }
 
     /// The newest version goes first and has the effect; the others may find it done.
@@ -206,16 +207,18 @@ private struct MatrixRun {
         let (before, audited) = (try secured.logRanges(), auditedChanges)
         let reply = try row.ask(scene, row.versions.upperBound)
         let label: Comment = "\(row.api), the right ACLs: \(reply.text)"
-        #expect(reply.errors == row.expected, label)
+        expectEqual(reply.errors, row.expected, label)
         if row.needs.contains(where: { $0.error == nil }) {
             #expect(reply.text.contains("-real"), label)
         }
-        #expect(
-            (try secured.logRanges() != before) == [.write, .change].contains(row.effect),
+        expectEqual(
+            (try secured.logRanges() != before),
+            [.write, .change].contains(row.effect),
             label
         )
-        #expect(
-            auditedChanges - audited == ([.change, .audit].contains(row.effect) ? 1 : 0),
+        expectEqual(
+            auditedChanges - audited,
+            ([.change, .audit].contains(row.effect) ? 1 : 0),
             label
         )
         for version in row.versions.dropLast() {

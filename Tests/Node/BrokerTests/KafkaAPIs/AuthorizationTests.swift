@@ -9,6 +9,7 @@ import Security
 import ServerDefaults
 import Simulator
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -47,8 +48,11 @@ import Testing
     @Test func `a produce appends to the allowed topics, and its refusal is audited`() throws {
         let secured = try start([.alice(may: .write, .topic, "open")])
         let response = try secured.ask(produce(to: ["secret", "open"]), version: 9)
-        #expect(response.responses.map(\.name) == ["open", "secret"])
-        #expect(response.responses.map { $0.partitionResponses[0].errorCode } == [0, Self.refused])
+        expectEqual(response.responses.map(\.name), ["open", "secret"])
+        expectEqual(
+            response.responses.map { $0.partitionResponses[0].errorCode },
+            [0, Self.refused]
+        )
         #expect(
             secured.events.contains(.refused(request: "produce", .write, .topic, name: "secret"))
         )
@@ -57,7 +61,7 @@ import Testing
                 try secured.closes(secured.connect(), on: produce(to: topics, acks: 0), version: 9)
             )
         }
-        #expect(try ends(secured) == [2, 0])
+        try expectEqual(ends(secured), [2, 0])
     }
 
     // CVE-2018-17196.
@@ -77,10 +81,11 @@ import Testing
         #expect(try !secured.ask(request, version: 9).errors.isEmpty)
         request.transactionalId = nil
         request.topicData[0].partitionData[0].records = ByteRope(batch)
-        #expect(
-            try secured.ask(request, version: 9).errors == [.transactionalIdAuthorizationFailed]
+        try expectEqual(
+            secured.ask(request, version: 9).errors,
+            [.transactionalIdAuthorizationFailed]
         )
-        #expect(try ends(secured) == [1, 0])
+        try expectEqual(ends(secured), [1, 0])
     }
 
     @Test func `each fetch of a session is authorized, and no other connection can use it`() throws
@@ -96,7 +101,8 @@ import Testing
             response.responses.filter { $0.partitions.contains { $0.records?.isEmpty == false } }
                 .map(\.topic)
         }
-        #expect(served(first) == ["open"] && first.errors == [.topicAuthorizationFailed])
+        expectEqual(served(first), ["open"])
+        expectEqual(first.errors, [.topicAuthorizationFailed])
 
         var next = FetchRequest()
         (next.sessionId, next.sessionEpoch) = (first.sessionId, 1)
@@ -104,13 +110,14 @@ import Testing
         closing.sessionEpoch = -1
         // Connections alternate between the loops, and each loop has its own sessions.
         for other in [try secured.connect(), try secured.connect()] {
-            #expect(
-                try secured.ask(next, version: 12, over: other).errors == [.fetchSessionIdNotFound]
+            try expectEqual(
+                secured.ask(next, version: 12, over: other).errors,
+                [.fetchSessionIdNotFound]
             )
             _ = try secured.ask(closing, version: 12, over: other)
         }
         try secured.setAcls([.alice(may: .read, .topic, "secret")])
-        #expect(try served(secured.ask(next, version: 12)) == ["secret"])
+        try expectEqual(served(secured.ask(next, version: 12)), ["secret"])
     }
 
     @Test func `a wildcard does not open the log that holds the credentials`() throws {
@@ -119,25 +126,27 @@ import Testing
             FetchRequest(MetadataPartition.id.topic, 0, from: 0),
             version: 12
         )
-        #expect(response.errors == [.unknownTopicOrPartition])
+        expectEqual(response.errors, [.unknownTopicOrPartition])
     }
 
     // Scenario 49: KAFKA-19234.
     @Test func `the id of a forbidden topic does not reveal its name`() throws {
         let secured = try start([])
-        let id = try #require(secured.cluster.machine(1).topic("secret")).id
+        let id = try unwrap(secured.cluster.machine(1).topic("secret")).id
         var describe = MetadataRequest()
         describe.topics = [.init()]
         describe.topics?[0].topicId = id
         let described = try secured.ask(describe, version: 12).topics
-        #expect(described.map(\.name) == [nil] && described.map(\.errorCode) == [Self.refused])
+        expectEqual(described.map(\.name), [nil])
+        expectEqual(described.map(\.errorCode), [Self.refused])
         var delete = DeleteTopicsRequest()
         delete.topics = [.init()]
         (delete.topics[0].name, delete.topics[0].topicId) = (nil, id)
-        #expect(try secured.ask(delete, version: 6).responses.map(\.name) == [nil])
+        try expectEqual(secured.ask(delete, version: 6).responses.map(\.name), [nil])
         try secured.setAcls([.alice(may: .describe, .topic, "secret")])
         let deleted = try secured.ask(delete, version: 6).responses
-        #expect(deleted.map(\.name) == ["secret"] && deleted.map(\.errorCode) == [Self.refused])
+        expectEqual(deleted.map(\.name), ["secret"])
+        expectEqual(deleted.map(\.errorCode), [Self.refused])
     }
 
     // Scenario 49: KAFKA-19234.
@@ -145,8 +154,8 @@ import Testing
         let secured = try AuthorizedCluster(3, seed: 49)
         let cluster = secured.cluster
         try cluster.createTopic("secret", on: [[1]])
-        let metadata = try #require(cluster.machine(1).node).admin.metadata
-        let leader = try #require(cluster.perform { _ in await metadata.leader })
+        let metadata = try unwrap(cluster.machine(1).node).admin.metadata
+        let leader = try unwrap(cluster.perform { _ in await metadata.leader })
         let follower = leader % 3 + 1
         let client = try secured.connect(to: follower)
         cluster.simulation.network.partition("node\(follower)", "node\(leader)")
@@ -155,7 +164,7 @@ import Testing
             request.topicNames = [name]
             let start = cluster.simulation.clock.monotonicNanoseconds
             let response = try secured.ask(request, version: 5, over: client)
-            #expect(response.errors == [.topicAuthorizationFailed])
+            expectEqual(response.errors, [.topicAuthorizationFailed])
             let taken = cluster.simulation.clock.monotonicNanoseconds - start
             #expect(taken < .milliseconds(500), "\(name)")
         }
@@ -172,14 +181,17 @@ import Testing
         (create.topics[0].name, create.topics[0].numPartitions) = ("new", 1)
         create.topics[0].replicationFactor = 1
         let created = try secured.ask(create, version: 7).topics[0]
-        #expect(created.errorCode == 0 && created.topicConfigErrorCode == Self.refused)
-        #expect(created.configs == [] && created.numPartitions == -1)
+        expectEqual(created.errorCode, 0)
+        expectEqual(created.topicConfigErrorCode, Self.refused)
+        expectEqual(created.configs, [])
+        expectEqual(created.numPartitions, -1)
         var delete = DeleteTopicsRequest()
         delete.topicNames = ["secret"]
-        #expect(try secured.ask(delete, version: 5).errors == [])
-        #expect(try secured.ask(ListGroupsRequest(), version: 5).groups.map(\.groupId) == ["g"])
-        #expect(
-            secured.events.suffix(2) == [
+        try expectEqual(secured.ask(delete, version: 5).errors, [])
+        try expectEqual(secured.ask(ListGroupsRequest(), version: 5).groups.map(\.groupId), ["g"])
+        expectEqual(
+            secured.events.suffix(2),
+            [
                 .changed(request: "createTopics", resource: "topic:new", detail: "create"),
                 .changed(request: "deleteTopics", resource: "topic:secret", detail: "delete"),
             ]
@@ -200,15 +212,15 @@ import Testing
         metadata.includeClusterAuthorizedOperations = true
         let response = try secured.ask(metadata, version: 10)
         let onTopic: Int32 = 3_576 - 16
-        #expect(response.topics.map(\.topicAuthorizedOperations) == [onTopic])
-        #expect(response.clusterAuthorizedOperations == 0)
+        expectEqual(response.topics.map(\.topicAuthorizedOperations), [onTopic])
+        expectEqual(response.clusterAuthorizedOperations, 0)
         let paged = try secured.ask(DescribeTopicPartitionsRequest(), version: 0)
-        #expect(paged.topics.map(\.topicAuthorizedOperations) == [onTopic])
+        expectEqual(paged.topics.map(\.topicAuthorizedOperations), [onTopic])
         var groups = DescribeGroupsRequest()
         (groups.groups, groups.includeAuthorizedOperations) = (["other", "g", "other"], true)
         let described = try secured.ask(groups, version: 5).groups
         let onGroups: [Int32] = [8 + 256, .min]
-        #expect(described.map(\.authorizedOperations) == onGroups)
+        expectEqual(described.map(\.authorizedOperations), onGroups)
     }
 
     @Test func `offsets and transactions leave out forbidden topics`() throws {
@@ -218,25 +230,25 @@ import Testing
         ])
         try secured.commit(["open", "secret"], in: "g")
         let commit = OffsetCommitRequest(offset: 7, of: ["secret", "open"], in: "g")
-        #expect(try secured.ask(commit, version: 8).errors == [.topicAuthorizationFailed])
+        try expectEqual(secured.ask(commit, version: 8).errors, [.topicAuthorizationFailed])
         var fetch = OffsetFetchRequest()
         (fetch.groupId, fetch.topics) = ("g", nil)
         func offsets(_ response: OffsetFetchResponse) -> [Int64] {
             response.topics.map { $0.partitions[0].committedOffset }
         }
-        #expect(try offsets(secured.cluster.ask(fetch, version: 7)) == [7, 1])
-        #expect(try offsets(secured.ask(fetch, version: 7)) == [7])
+        try expectEqual(offsets(secured.cluster.ask(fetch, version: 7)), [7, 1])
+        try expectEqual(offsets(secured.ask(fetch, version: 7)), [7])
         fetch.topics = [.init()]
         fetch.topics?[0].name = "secret"
         fetch.topics?[0].partitionIndexes = [0]
-        #expect(try offsets(secured.ask(fetch, version: 7)) == [-1])
+        try expectEqual(offsets(secured.ask(fetch, version: 7)), [-1])
 
         let producer = try TransactionalProducer(secured.cluster, bumpsEpoch: false)
         for topic in ["open", "secret"] { try producer.send("value", to: topic) }
         var describe = DescribeTransactionsRequest()
         describe.transactionalIds = ["app"]
         let state = try secured.ask(describe, version: 0).transactionStates[0]
-        #expect(state.topics.map(\.topic) == ["open"])
+        expectEqual(state.topics.map(\.topic), ["open"])
     }
 
     @Test func `a client without ACLs cannot have the coordinators' topic created`() throws {
@@ -244,9 +256,9 @@ import Testing
         var request = FindCoordinatorRequest()
         for keys in [[], ["g"]] {
             request.coordinatorKeys = keys
-            #expect(try secured.ask(request, version: 4).coordinators.count == keys.count)
+            try expectEqual(secured.ask(request, version: 4).coordinators.count, keys.count)
         }
-        #expect(secured.cluster.machine(1).topic("__consumer_offsets") == nil)
+        expectNil(secured.cluster.machine(1).topic("__consumer_offsets"))
     }
 
     // KIP-848.
@@ -267,7 +279,7 @@ import Testing
                 #expect(target?.contains("__consumer_offsets") != true)
                 _ = secured.cluster.simulation.run(for: .milliseconds(200))
             }
-            #expect(target == topics)
+            expectEqual(target, topics)
         }
         try awaitTarget(["open"])
         try secured.setAcls([member, .alice(may: .describe, .topic, "secret")])
@@ -292,10 +304,10 @@ import Testing
             var describe = ConsumerGroupDescribeRequest()
             describe.groupIds = ["g"]
             let group = try secured.cluster.ask(describe, version: 1).groups[0]
-            #expect(group.members.count == 2)
+            expectEqual(group.members.count, 2)
             epochs.append(group.groupEpoch)
         }
-        #expect(Set(epochs.suffix(3)).count == 1, "\(epochs)")
+        expectEqual(Set(epochs.suffix(3)).count, 1, "\(epochs)")
     }
 
     @Test func `without any ACL a resource is open only if the setting says so`() throws {
@@ -309,7 +321,7 @@ import Testing
         )
         let secured = try start([bobs]) { $0.broker.authorization.allowsEveryoneWithoutAcls = true }
         _ = try secured.ask(produce(to: ["open", "secret"]), version: 9)
-        #expect(try ends(secured) == [1, 0])
+        try expectEqual(ends(secured), [1, 0])
     }
 
     @Test func `a deny does not bind a super user, whatever script its name has`() {
@@ -352,7 +364,7 @@ import Testing
         try secured.setAcls([.alice(may: .write, .topic, "open")])
         if isReplaced {
             late.disk.replace()
-            let admin = try #require(cluster.machine(1).node).admin
+            let admin = try unwrap(cluster.machine(1).node).admin
             try cluster.eventually("its disk is given up") {
                 (try? cluster.perform { _ in await admin.replaceNode(3) }) == .done
             }
@@ -367,10 +379,10 @@ import Testing
         let client = try secured.connect(to: 3)
         var all = MetadataRequest()
         all.topics = nil
-        #expect(try secured.ask(all, version: 12, over: client).topics.map(\.name) == ["open"])
+        try expectEqual(secured.ask(all, version: 12, over: client).topics.map(\.name), ["open"])
         // Node 1 leads both, so the produce is authorized on node 3 and passed on.
         let response = try secured.ask(produce(to: ["open", "secret"]), version: 9, over: client)
-        #expect(response.errors == [.topicAuthorizationFailed])
-        #expect(try ends(secured) == [1, 0])
+        expectEqual(response.errors, [.topicAuthorizationFailed])
+        try expectEqual(ends(secured), [1, 0])
     }
 }

@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import TestSupport
 import Testing
 
 /// AlterReplicaLogDirs and UnregisterBroker.
@@ -21,7 +22,7 @@ import Testing
         let expected: [ErrorCode] = [
             .none, .replicaNotAvailable, .logDirNotFound, .unknownTopicOrPartition,
         ]
-        #expect(results.map(\.errorCode) == expected.map(\.rawValue))
+        expectEqual(results.map(\.errorCode), expected.map(\.rawValue))
     }
 
     @Test func `only a node that is down and has no replica is unregistered`() throws {
@@ -33,15 +34,15 @@ import Testing
             return ErrorCode(rawValue: try cluster.ask(request, version: 0, of: node).errorCode)
         }
         try cluster.createTopic("t", on: [[1, 2, 4]])
-        #expect(try unregister(3) == .invalidRequest)
+        try expectEqual(unregister(3), .invalidRequest)
         cluster.machine(4).kill()
         try cluster.eventually("it is fenced") { node.image.broker(4)?.isFenced == true }
-        #expect(try unregister(4) == .invalidRequest)
-        #expect(node.image.brokers.map(\.mayBeReplaced) == [false, false, false, false])
-        #expect(try cluster.reassign("t", to: [1, 2, 3]) == ErrorCode.none)
+        try expectEqual(unregister(4), .invalidRequest)
+        expectEqual(node.image.brokers.map(\.mayBeReplaced), [false, false, false, false])
+        try expectEqual(cluster.reassign("t", to: [1, 2, 3]), ErrorCode.none)
         try cluster.waitPlaced("t", on: [1, 2, 3])
-        #expect(try unregister(4) == ErrorCode.none)
-        #expect(node.image.brokers.map(\.id) == [1, 2, 3])
-        #expect(try unregister(4) == .brokerIdNotRegistered)
+        try expectEqual(unregister(4), ErrorCode.none)
+        expectEqual(node.image.brokers.map(\.id), [1, 2, 3])
+        try expectEqual(unregister(4), .brokerIdNotRegistered)
     }
 }

@@ -2,6 +2,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -23,7 +24,9 @@ import Testing
                 clientEpoch: -1
             )
         }
-        #expect(end.error == .none && end.epoch == 0 && end.endOffset == 3)
+        expectEqual(end.error, .none)
+        expectEqual(end.epoch, 0)
+        expectEqual(end.endOffset, 3)
     }
 
     @Test func `a promotion ends leader epoch 0 only if the source may still have been in it`() {
@@ -33,20 +36,20 @@ import Testing
             mirror.sourceEpoch = last
             return mirror.end(ofSourceEpoch: 0)
         }
-        #expect(ends == [7, 7, nil])
-        #expect(mirror.end(ofSourceEpoch: 1) == 7)
+        expectEqual(ends, [7, 7, nil])
+        expectEqual(mirror.end(ofSourceEpoch: 1), 7)
     }
 
     @Test func `a listed broker is the controller while the metadata elects its leader`() throws {
         let cluster = try NodeCluster(seed: 1)
         let old = try cluster.metadata(of: [], by: cluster.machine(1)).controllerId
-        let asked = try #require(cluster.machines.first { $0.id != old })
-        let metadata = try #require(asked.node).admin.metadata
+        let asked = try unwrap(cluster.machines.first { $0.id != old })
+        let metadata = try unwrap(asked.node).admin.metadata
         // The node loses the leader, but still reaches a majority.
         cluster.simulation.network.partition("node\(old)", "node\(asked.id)")
         _ = cluster.simulation.run(for: .seconds(10))
         try #require(try cluster.perform { _ in await metadata.leader } == nil)
-        #expect(try cluster.metadata(of: [], by: asked).controllerId == asked.id)
+        try expectEqual(cluster.metadata(of: [], by: asked).controllerId, asked.id)
 
         for other in cluster.machines where other.id != asked.id { other.kill() }
         _ = cluster.simulation.run(for: .seconds(10))

@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -36,7 +37,7 @@ import Testing
         }
         var request = IncrementalAlterConfigsRequest()
         request.resources = [resource]
-        return try #require(cluster.ask(request, version: 1).responses.first)
+        return try unwrap(cluster.ask(request, version: 1).responses.first)
     }
 
     private static func replace(
@@ -58,7 +59,7 @@ import Testing
         var request = AlterConfigsRequest()
         request.resources = [resource]
         request.validateOnly = validateOnly
-        let response = try #require(cluster.ask(request, version: 2).responses.first)
+        let response = try unwrap(cluster.ask(request, version: 2).responses.first)
         return ErrorCode(rawValue: response.errorCode)
     }
 
@@ -75,7 +76,7 @@ import Testing
         var request = DescribeConfigsRequest()
         request.resources = [resource]
         request.includeSynonyms = true
-        return try #require(cluster.ask(request, version: 4).results.first).configs
+        return try unwrap(cluster.ask(request, version: 4).results.first).configs
     }
 
     // MARK: Brokers
@@ -84,19 +85,20 @@ import Testing
         let cluster = try NodeCluster(seed: 45) { $0.broker.maxFeatureLevel = .initial }
         let key = "log.retention.ms"
         let refused = try Self.change([key: "5"], of: Self.broker, "2", in: cluster)
-        #expect(refused.errorCode == ErrorCode.invalidRequest.rawValue)
+        expectEqual(refused.errorCode, ErrorCode.invalidRequest.rawValue)
         let remedy = "--entity-type brokers --entity-default"
-        #expect(refused.errorMessage?.contains(remedy) == true)
+        expectEqual(refused.errorMessage?.contains(remedy), true)
         #expect(cluster.machines.allSatisfy { $0.image.brokerConfigs.isEmpty })
 
-        #expect(try Self.change([key: "5"], of: Self.broker, "", in: cluster).errorCode == 0)
+        try expectEqual(Self.change([key: "5"], of: Self.broker, "", in: cluster).errorCode, 0)
         // It has none of its own that could be deleted.
-        #expect(try Self.change([key: nil], of: Self.broker, "2", in: cluster).errorCode == 0)
+        try expectEqual(Self.change([key: nil], of: Self.broker, "2", in: cluster).errorCode, 0)
         for name in ["", "2"] {
             let found = try Self.described(Self.broker, name, keys: [key], in: cluster)
-            #expect(found.map(\.value) == ["5"])
-            #expect(
-                found.map(\.configSource) == [ConfigurationSource.dynamicDefaultBroker.rawValue]
+            expectEqual(found.map(\.value), ["5"])
+            expectEqual(
+                found.map(\.configSource),
+                [ConfigurationSource.dynamicDefaultBroker.rawValue]
             )
         }
     }
@@ -105,13 +107,14 @@ import Testing
         let key = "message.max.bytes"
         let cluster = try NodeCluster(seed: 54, brokerConfigs: [key: "3000"])
         try cluster.createTopic("t", on: [[1], [2]])
-        #expect(try Self.change([key: "2000"], of: Self.broker, "", in: cluster).errorCode == 0)
-        #expect(try Self.change([key: "100"], of: Self.broker, "1", in: cluster).errorCode == 0)
+        try expectEqual(Self.change([key: "2000"], of: Self.broker, "", in: cluster).errorCode, 0)
+        try expectEqual(Self.change([key: "100"], of: Self.broker, "1", in: cluster).errorCode, 0)
         for (type, name, key) in [(Self.broker, "1", key), (Self.topic, "t", "max.message.bytes")] {
-            let found = try #require(Self.described(type, name, keys: [key], in: cluster).first)
-            #expect(found.value == "100" && found.configSource == 2)
-            #expect(found.synonyms.map(\.value) == ["100", "2000", "3000", "1048588"])
-            #expect(found.synonyms.map(\.source) == [2, 3, 4, 5])
+            let found = try unwrap(Self.described(type, name, keys: [key], in: cluster).first)
+            expectEqual(found.value, "100")
+            expectEqual(found.configSource, 2)
+            expectEqual(found.synonyms.map(\.value), ["100", "2000", "3000", "1048588"])
+            expectEqual(found.synonyms.map(\.source), [2, 3, 4, 5])
         }
         func produce(to node: Int32) throws -> ErrorCode? {
             _ = cluster.simulation.run(for: .seconds(1))
@@ -121,21 +124,21 @@ import Testing
             let code = response.responses.first?.partitionResponses.first?.errorCode
             return code.flatMap { ErrorCode(rawValue: $0) }
         }
-        #expect(try produce(to: 1) == .messageTooLarge)
-        #expect(try produce(to: 2) == ErrorCode.none)
-        #expect(try Self.replace(with: [:], of: Self.broker, "1", in: cluster) == ErrorCode.none)
-        #expect(try produce(to: 1) == ErrorCode.none)
+        try expectEqual(produce(to: 1), .messageTooLarge)
+        try expectEqual(produce(to: 2), ErrorCode.none)
+        try expectEqual(Self.replace(with: [:], of: Self.broker, "1", in: cluster), ErrorCode.none)
+        try expectEqual(produce(to: 1), ErrorCode.none)
     }
 
     @Test(arguments: [FeatureLevel.initial, .level2])
     func `the configuration of the only broker is its own`(level: FeatureLevel) throws {
         let cluster = try NodeCluster(1, seed: 46) { $0.broker.maxFeatureLevel = level }
         let key = "log.retention.ms"
-        #expect(try Self.change([key: "5"], of: Self.broker, "1", in: cluster).errorCode == 0)
+        try expectEqual(Self.change([key: "5"], of: Self.broker, "1", in: cluster).errorCode, 0)
         let found = try Self.described(Self.broker, "1", keys: [key], in: cluster)
-        #expect(found.map(\.value) == ["5"])
-        #expect(found.map(\.configSource) == [ConfigurationSource.dynamicBroker.rawValue])
-        #expect(try Self.change([key: nil], of: Self.broker, "1", in: cluster).errorCode == 0)
+        expectEqual(found.map(\.value), ["5"])
+        expectEqual(found.map(\.configSource), [ConfigurationSource.dynamicBroker.rawValue])
+        try expectEqual(Self.change([key: nil], of: Self.broker, "1", in: cluster).errorCode, 0)
         #expect(cluster.machine(1).image.brokerConfigs.isEmpty)
     }
 
@@ -153,7 +156,7 @@ import Testing
                 "\(broker)",
                 in: cluster
             )
-            #expect(response.errorCode == 0)
+            expectEqual(response.errorCode, 0)
         }
     }
 
@@ -171,32 +174,33 @@ import Testing
             let response = try Self.change(values, of: Self.logger, node, in: cluster)
             return ErrorCode(rawValue: response.errorCode)
         }
-        #expect(try change(["tls": "FATAL"]) == ErrorCode.none)
-        #expect(try change(["tls": "DEBUG", "kafka.server": "INFO"]) == .invalidConfig)
-        #expect(try change(["tls": "debug"]) == .invalidConfig)
-        #expect(try change(["root": nil]) == .invalidRequest)
-        #expect(try change(["tls": "WARN"], on: "2") == .invalidRequest)
+        try expectEqual(change(["tls": "FATAL"]), ErrorCode.none)
+        try expectEqual(change(["tls": "DEBUG", "kafka.server": "INFO"]), .invalidConfig)
+        try expectEqual(change(["tls": "debug"]), .invalidConfig)
+        try expectEqual(change(["root": nil]), .invalidRequest)
+        try expectEqual(change(["tls": "WARN"], on: "2"), .invalidRequest)
         let legacy = try Self.replace(with: ["tls": "WARN"], of: Self.logger, "1", in: cluster)
-        #expect(legacy == .invalidRequest)
+        expectEqual(legacy, .invalidRequest)
         let found = try Self.described(Self.logger, "1", keys: ["tls"], in: cluster)
-        #expect(found.map(\.value) == ["FATAL"] && found.map(\.configSource) == [6])
-        #expect(try change(["tls": nil]) == ErrorCode.none)
+        expectEqual(found.map(\.value), ["FATAL"])
+        expectEqual(found.map(\.configSource), [6])
+        try expectEqual(change(["tls": nil]), ErrorCode.none)
         #expect(LogLevels.threshold(of: "tls") != .fatal)
     }
 
     @Test func `a group's configuration is described and replaced`() throws {
         let cluster = try NodeCluster(seed: 56)
         let key = "consumer.session.timeout.ms"
-        #expect(try Self.change([key: "50000"], of: Self.group, "g", in: cluster).errorCode == 0)
+        try expectEqual(Self.change([key: "50000"], of: Self.group, "g", in: cluster).errorCode, 0)
         let unnamed = try Self.change([key: "50000"], of: Self.group, "", in: cluster)
-        #expect(unnamed.errorCode == ErrorCode.invalidRequest.rawValue)
+        expectEqual(unnamed.errorCode, ErrorCode.invalidRequest.rawValue)
         let found = try Self.described(Self.group, "g", in: cluster).filter {
             $0.name.hasPrefix("consumer.")
         }
-        #expect(found.map(\.value) == ["1000", "5000", "50000"])
-        #expect(found.map(\.configSource) == [5, 5, 8])
-        #expect(found.last?.synonyms.map(\.name) == [key, "group." + key])
-        #expect(try Self.replace(with: [:], of: Self.group, "g", in: cluster) == ErrorCode.none)
+        expectEqual(found.map(\.value), ["1000", "5000", "50000"])
+        expectEqual(found.map(\.configSource), [5, 5, 8])
+        expectEqual(found.last?.synonyms.map(\.name), [key, "group." + key])
+        try expectEqual(Self.replace(with: [:], of: Self.group, "g", in: cluster), ErrorCode.none)
         #expect(cluster.machine(1).image.configuredGroups.isEmpty)
     }
 
@@ -208,7 +212,7 @@ import Testing
         for (type, name) in [(Self.topic, "t"), (Self.broker, "1")] {
             let all = try Self.described(type, name, in: cluster).map(\.name)
             #expect(all.count > 10)
-            #expect(try Self.described(type, name, keys: [], in: cluster).map(\.name) == all)
+            try expectEqual(Self.described(type, name, keys: [], in: cluster).map(\.name), all)
         }
     }
 
@@ -217,9 +221,10 @@ import Testing
         try cluster.createTopic("t", on: [[1]])
         let key = "min.cleanable.dirty.ratio"
         let set = try Self.change([key: " 0.250"], of: Self.topic, "t", in: cluster)
-        #expect(set.errorCode == 0 && set.errorMessage == nil)
+        expectEqual(set.errorCode, 0)
+        expectNil(set.errorMessage)
         let all = try Self.described(Self.topic, "t", in: cluster)
-        #expect(all.filter { $0.configSource != 5 }.map(\.value) == ["0.25"])
+        expectEqual(all.filter { $0.configSource != 5 }.map(\.value), ["0.25"])
         #expect(all.allSatisfy { !$0.readOnly && $0.documentation == nil })
         #expect(try Self.described(Self.broker, "", in: cluster).isEmpty)
     }
@@ -242,16 +247,16 @@ import Testing
             .invalidRequest, .none, .invalidRequest, .invalidRequest, .invalidTopicException,
         ]
         let responses = try cluster.ask(request, version: 2).responses
-        #expect(responses.map(\.errorCode) == expected.map(\.rawValue))
-        #expect(cluster.machine(1).image.sortedTopics.map(\.configs.count) == [0, 1])
+        expectEqual(responses.map(\.errorCode), expected.map(\.rawValue))
+        expectEqual(cluster.machine(1).image.sortedTopics.map(\.configs.count), [0, 1])
 
         request.resources = Array(
             repeating: request.resources[0],
             count: MetadataChanges.maxItems + 1
         )
         let refused = try cluster.ask(request, version: 2).responses
-        #expect(Set(refused.map(\.errorCode)) == [ErrorCode.policyViolation.rawValue])
-        #expect(refused.compactMap(\.errorMessage).count == 1)
+        expectEqual(Set(refused.map(\.errorCode)), [ErrorCode.policyViolation.rawValue])
+        expectEqual(refused.compactMap(\.errorMessage).count, 1)
     }
 
     @Test func `a resource is looked up a limited number of times per request`() throws {
@@ -264,8 +269,8 @@ import Testing
             return resource
         }
         let codes = try cluster.ask(request, version: 4).results.map(\.errorCode)
-        #expect(codes.prefix { $0 == 0 }.count == 1_001)
-        #expect(codes.count { $0 == ErrorCode.policyViolation.rawValue } == 499)
+        expectEqual(codes.prefix { $0 == 0 }.count, 1_001)
+        expectEqual(codes.count { $0 == ErrorCode.policyViolation.rawValue }, 499)
     }
 
     @Test func `descriptions stop at the response's limit, and the rest is refused`() throws {
@@ -273,7 +278,7 @@ import Testing
         try cluster.createTopic("t", on: [[1]])
         let key = "leader.replication.throttled.replicas"
         let long = (0..<4_000).map { "\($0):1" }.joined(separator: ",")
-        #expect(try Self.change([key: long], of: Self.topic, "t", in: cluster).errorCode == 0)
+        try expectEqual(Self.change([key: long], of: Self.topic, "t", in: cluster).errorCode, 0)
         var request = DescribeConfigsRequest()
         request.includeSynonyms = true
         // A key list of its own keeps each resource from being a repetition: 1 GB in all.
@@ -286,9 +291,9 @@ import Testing
         }
         let results = try cluster.ask(request, version: 4).results
         let described = results.prefix { $0.errorCode == 0 }.count
-        #expect(results.count == 20_000)
+        expectEqual(results.count, 20_000)
         #expect((7 << 20...8 << 20).contains(described * 2 * long.utf8.count))
-        #expect(results[described].errorMessage?.contains("another request") == true)
+        expectEqual(results[described].errorMessage?.contains("another request"), true)
         let excessive = ErrorCode.policyViolation.rawValue
         #expect(
             results[described...].allSatisfy { $0.errorCode == excessive && $0.configs.isEmpty }
@@ -305,9 +310,9 @@ import Testing
             "t",
             in: cluster
         )
-        #expect(set.errorCode == 0)
+        expectEqual(set.errorCode, 0)
         let before = configs
-        #expect(before == ["retention.ms": "5", "segment.bytes": "22"])
+        expectEqual(before, ["retention.ms": "5", "segment.bytes": "22"])
 
         func replace(
             _ values: KeyValuePairs<String, String?>,
@@ -323,14 +328,14 @@ import Testing
                 in: cluster
             )
         }
-        #expect(try replace(["no.such.key": "1"]) == .invalidConfig)
-        #expect(try replace(["retention.ms": nil]) == .invalidRequest)
-        #expect(try replace(["retention.ms": "6"], validateOnly: true) == ErrorCode.none)
-        #expect(configs == before)
-        #expect(try replace(["retention.ms": "6", "retention.bytes": "7"]) == ErrorCode.none)
-        #expect(configs == ["retention.ms": "6", "retention.bytes": "7"])
-        #expect(try replace([:]) == ErrorCode.none)
-        #expect(configs == [:])
+        try expectEqual(replace(["no.such.key": "1"]), .invalidConfig)
+        try expectEqual(replace(["retention.ms": nil]), .invalidRequest)
+        try expectEqual(replace(["retention.ms": "6"], validateOnly: true), ErrorCode.none)
+        expectEqual(configs, before)
+        try expectEqual(replace(["retention.ms": "6", "retention.bytes": "7"]), ErrorCode.none)
+        expectEqual(configs, ["retention.ms": "6", "retention.bytes": "7"])
+        try expectEqual(replace([:]), ErrorCode.none)
+        expectEqual(configs, [:])
     }
 
     @Test func `AlterConfigs replaces what was set for all brokers`() throws {
@@ -338,12 +343,12 @@ import Testing
         let values: KeyValuePairs<String, String?> = [
             "log.retention.ms": "5", "log.segment.bytes": "22",
         ]
-        #expect(try Self.change(values, of: Self.broker, "", in: cluster).errorCode == 0)
+        try expectEqual(Self.change(values, of: Self.broker, "", in: cluster).errorCode, 0)
         let next: KeyValuePairs<String, String?> = ["log.retention.ms": "6"]
-        #expect(try Self.replace(with: [:], of: Self.broker, "1", in: cluster) == ErrorCode.none)
-        #expect(cluster.machine(1).image.brokerConfigs.count == 2)
-        #expect(try Self.replace(with: next, of: Self.broker, "", in: cluster) == ErrorCode.none)
-        let image = try #require(cluster.up.first).image
-        #expect(image.brokerConfigs == ["log.retention.ms": "6"])
+        try expectEqual(Self.replace(with: [:], of: Self.broker, "1", in: cluster), ErrorCode.none)
+        expectEqual(cluster.machine(1).image.brokerConfigs.count, 2)
+        try expectEqual(Self.replace(with: next, of: Self.broker, "", in: cluster), ErrorCode.none)
+        let image = try unwrap(cluster.up.first).image
+        expectEqual(image.brokerConfigs, ["log.retention.ms": "6"])
     }
 }

@@ -5,6 +5,7 @@ import KafkaProtocol
 import Platform
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -27,21 +28,21 @@ import Testing
     @Test func `the consumer protocol is refused below feature level 2`() throws {
         let cluster = try start(level: .initial)
         let refused = try cluster.ask(ConsumerGroupHeartbeatRequest(joining: "a"), version: 1)
-        #expect(refused.errorCode == ErrorCode.unsupportedVersion.rawValue)
-        #expect(refused.errorMessage?.contains("group.protocol=classic") == true)
-        #expect(try cluster.describeGroup().errorCode == ErrorCode.groupIdNotFound.rawValue)
+        expectEqual(refused.errorCode, ErrorCode.unsupportedVersion.rawValue)
+        expectEqual(refused.errorMessage?.contains("group.protocol=classic"), true)
+        try expectEqual(cluster.describeGroup().errorCode, ErrorCode.groupIdNotFound.rawValue)
     }
 
     @Test func `a group is described and listed by its type`() throws {
         let cluster = try start()
         let joined = try cluster.ask(ConsumerGroupHeartbeatRequest(joining: "a"), version: 0)
-        #expect(joined.assignment?.topicPartitions.map(\.partitions) == [[0, 1]])
-        #expect(try cluster.describeGroup(version: 0).members.map(\.memberId) == ["a"])
-        #expect(try cluster.describeGroup().members.map(\.memberType) == [1])
-        #expect(try cluster.describeGroup("").errorCode == ErrorCode.invalidGroupId.rawValue)
+        expectEqual(joined.assignment?.topicPartitions.map(\.partitions), [[0, 1]])
+        try expectEqual(cluster.describeGroup(version: 0).members.map(\.memberId), ["a"])
+        try expectEqual(cluster.describeGroup().members.map(\.memberType), [1])
+        try expectEqual(cluster.describeGroup("").errorCode, ErrorCode.invalidGroupId.rawValue)
         var list = ListGroupsRequest()
         (list.typesFilter, list.statesFilter) = (["Consumer"], ["stable"])
-        #expect(try cluster.ask(list, version: 5).groups.map(\.groupType) == ["consumer"])
+        try expectEqual(cluster.ask(list, version: 5).groups.map(\.groupType), ["consumer"])
         list.typesFilter = ["classic"]
         #expect(try cluster.ask(list, version: 5).groups.isEmpty)
     }
@@ -68,9 +69,9 @@ import Testing
         _ = try cluster.ask(ConsumerGroupHeartbeatRequest(joining: "a"), version: 1)
         for number in 0..<20 {
             var request = ConsumerGroupHeartbeatRequest(joining: "m\(number)")
-            #expect(try cluster.ask(request, version: 1).errorCode == 0)
+            try expectEqual(cluster.ask(request, version: 1).errorCode, 0)
             request.memberEpoch = -1
-            #expect(try cluster.ask(request, version: 1).errorCode == 0)
+            try expectEqual(cluster.ask(request, version: 1).errorCode, 0)
         }
         var partition = ListOffsetsRequest.ListOffsetsPartition()
         partition.timestamp = -2
@@ -82,12 +83,12 @@ import Testing
             (try? cluster.ask(earliest, version: 7).topics.first?.partitions.first?.offset) ?? 0 > 5
         }
         let before = try cluster.describeGroup()
-        #expect(before.members.map(\.memberId) == ["a"])
+        expectEqual(before.members.map(\.memberId), ["a"])
         try cluster.machine(1).stop()
         cluster.machine(1).start()
         try cluster.machine(1).waitReady()
         try cluster.awaitGroupCoordinator()
-        #expect(try cluster.describeGroup() == before)
+        try expectEqual(cluster.describeGroup(), before)
     }
 }
 
@@ -104,7 +105,7 @@ extension NodeCluster {
     ) throws -> ConsumerGroupDescribeResponse.DescribedGroup {
         var request = ConsumerGroupDescribeRequest()
         request.groupIds = [id]
-        return try #require(try ask(request, version: version).groups.first)
+        return try unwrap(try ask(request, version: version).groups.first)
     }
 }
 

@@ -2,6 +2,7 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import Security
+import TestSupport
 import Testing
 
 @Suite struct DeadLetterAccessTests {
@@ -24,7 +25,7 @@ import Testing
             request.resources[0].configs[0].name = "errors.deadletterqueue.topic.name"
             request.resources[0].configs[0].value = "dlq.g"
             let client = try secured.connect(to: node)
-            #expect(try secured.ask(request, version: 1, over: client).errors == [])
+            try expectEqual(secured.ask(request, version: 1, over: client).errors, [])
             try secured.cluster.eventually("the author") {
                 secured.cluster.up.allSatisfy {
                     $0.image.deadLetterAuthors(of: "g\(node)")?.map(\.principal)

@@ -6,6 +6,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -32,24 +33,26 @@ extension DescribeQuorumRequest {
     func `every node describes the group as its leader has it`(version: Int16) throws {
         let cluster = try NodeCluster(seed: 1)
         _ = cluster.simulation.run(for: .seconds(5))
-        let metadata = try #require(cluster.machine(1).node).admin.metadata
-        let group = try #require(try cluster.perform { _ in await metadata.view().group })
+        let metadata = try unwrap(cluster.machine(1).node).admin.metadata
+        let group = try unwrap(try cluster.perform { _ in await metadata.view().group })
         let end = Int64(group.lastIndex.rawValue)
         for machine in cluster.machines {
             let response = try cluster.ask(Self.request, version: version, of: machine)
             let quorum = response.topics[0].partitions[0]
-            #expect(quorum.errorCode == 0 && quorum.leaderId == group.leader?.node)
-            #expect(UInt64(quorum.leaderEpoch) == group.term.rawValue)
-            #expect(quorum.highWatermark == end && quorum.observers == [])
-            #expect(quorum.currentVoters.map(\.replicaId) == [1, 2, 3])
-            #expect(quorum.currentVoters.map(\.logEndOffset) == [end, end, end])
+            expectEqual(quorum.errorCode, 0)
+            expectEqual(quorum.leaderId, group.leader?.node)
+            expectEqual(UInt64(quorum.leaderEpoch), group.term.rawValue)
+            expectEqual(quorum.highWatermark, end)
+            expectEqual(quorum.observers, [])
+            expectEqual(quorum.currentVoters.map(\.replicaId), [1, 2, 3])
+            expectEqual(quorum.currentVoters.map(\.logEndOffset), [end, end, end])
             let haveTimes = quorum.currentVoters.map { $0.lastCaughtUpTimestamp > 0 }
-            #expect(haveTimes == Array(repeating: version >= 1, count: 3))
+            expectEqual(haveTimes, Array(repeating: version >= 1, count: 3))
             guard version == 2 else { continue }
             let directories = machine.image.brokers.map(\.registration.directoryID)
-            #expect(quorum.currentVoters.map(\.replicaDirectoryId) == directories)
+            expectEqual(quorum.currentVoters.map(\.replicaDirectoryId), directories)
             let listeners = response.nodes.flatMap(\.listeners).map { "\($0.host):\($0.port)" }
-            #expect(listeners == ["node1:5001", "node2:5001", "node3:5001"])
+            expectEqual(listeners, ["node1:5001", "node2:5001", "node3:5001"])
         }
     }
 
@@ -65,12 +68,12 @@ extension DescribeQuorumRequest {
         let quorum = response.topics[0].partitions[0]
         for voter in quorum.currentVoters {
             let isDead = voter.replicaId == followers[0].id
-            #expect((voter.logEndOffset < quorum.highWatermark) == isDead)
-            #expect((voter.lastFetchTimestamp == -1) == isDead)
+            expectEqual((voter.logEndOffset < quorum.highWatermark), isDead)
+            expectEqual((voter.lastFetchTimestamp == -1), isDead)
         }
         followers[1].kill()
         let alone = try cluster.ask(Self.request, version: 2).topics[0].partitions[0]
-        #expect(alone.errorCode == ErrorCode.notLeaderOrFollower.rawValue)
+        expectEqual(alone.errorCode, ErrorCode.notLeaderOrFollower.rawValue)
     }
 
     @Test func `a standalone node is its only voter, and knows no other partition`() throws {
@@ -78,15 +81,15 @@ extension DescribeQuorumRequest {
         let response = try cluster.ask(Self.request, version: 2)
         let quorum = response.topics[0].partitions[0]
         #expect(quorum.leaderId == 1 && quorum.highWatermark > 0)
-        #expect(quorum.currentVoters.map(\.logEndOffset) == [quorum.highWatermark])
-        #expect(response.nodes.map(\.listeners) == [[]])
+        expectEqual(quorum.currentVoters.map(\.logEndOffset), [quorum.highWatermark])
+        expectEqual(response.nodes.map(\.listeners), [[]])
         let others = [
             DescribeQuorumRequest(topic: "t"),
             DescribeQuorumRequest(topic: "__cluster_metadata", partition: 1),
         ]
         for other in others {
             let refused = try cluster.ask(other, version: 0).topics[0].partitions[0]
-            #expect(refused.errorCode == ErrorCode.unknownTopicOrPartition.rawValue)
+            expectEqual(refused.errorCode, ErrorCode.unknownTopicOrPartition.rawValue)
         }
     }
 }

@@ -3,6 +3,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -43,14 +44,14 @@ import Testing
             open += clients
             return clients.count
         }
-        #expect(try served(from: 1, of: 2) == 2)
+        try expectEqual(served(from: 1, of: 2), 2)
         #expect(try alter(["max.connections.per.ip": "3"], in: cluster))
-        #expect(try served(from: 1) == 1)
+        try expectEqual(served(from: 1), 1)
         #expect(try alter(["max.connections.per.ip.overrides": "10.0.0.2:5"], of: "2", in: cluster))
-        #expect(try served(from: 2) == 5)
+        try expectEqual(served(from: 2), 5)
         #expect(try alter(["max.connections.per.ip": nil, "max.connections": "9"], in: cluster))
         #expect(try alter(["max.connections": "10", "num.io.threads": "9"], of: "2", in: cluster))
-        #expect(try served(from: 1) == 2)
+        try expectEqual(served(from: 1), 2)
     }
 
     @Test func `what would not protect, or would lock everybody out, is refused`() throws {
@@ -73,10 +74,10 @@ import Testing
         let log = try Changelog(seed: 8, isStandalone: true) {
             $0.broker.cleaner.backoffMilliseconds = 3_600_000
         }
-        let metrics = CleanerMetrics(in: try #require(log.cluster.machine(1).node).metrics)
+        let metrics = CleanerMetrics(in: try unwrap(log.cluster.machine(1).node).metrics)
         for value in 0..<30 { try log.produce([("key", "\(value)")]) }
         _ = log.cluster.simulation.run(for: .seconds(10))
-        #expect(metrics.passes.current == 0)
+        expectEqual(metrics.passes.current, 0)
         #expect(try alter(["log.cleaner.backoff.ms": "0"], in: log.cluster))
         try log.cluster.eventually("a pass", seconds: 10) { metrics.passes.current > 0 }
     }

@@ -5,6 +5,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -36,7 +37,7 @@ import Testing
     private static func displaced(_ count: Int32, seed: UInt64) throws -> NodeCluster {
         let cluster = try NodeCluster(seed: seed)
         try cluster.createTopic("t", on: Array(repeating: [1, 2, 3], count: Int(count) + 1))
-        let admin = try #require(cluster.machine(1).node).admin
+        let admin = try unwrap(cluster.machine(1).node).admin
         try cluster.perform { _ in
             for index in 0..<count {
                 _ = await admin.transferLeadership(topic: "t", partition: index, to: 2)
@@ -60,30 +61,31 @@ import Testing
         let request = Self.request([("t", [0, 1, 2, -1, 0]), ("none", [0])])
         let response = try cluster.ask(request, version: Int16(id - 1), of: asked)
         let unknown = ErrorCode.unknownTopicOrPartition
-        #expect(
-            Self.codes(response) == [ErrorCode.none, .electionNotNeeded, unknown, unknown, unknown]
+        expectEqual(
+            Self.codes(response),
+            [ErrorCode.none, .electionNotNeeded, unknown, unknown, unknown]
         )
-        #expect(try cluster.metadata(of: ["t"], by: asked).topics[0].partitions[0].leaderId == 1)
+        try expectEqual(cluster.metadata(of: ["t"], by: asked).topics[0].partitions[0].leaderId, 1)
         let produce = ProduceRequest(ByteSlice("x"), to: "t", 0)
         let produced = try cluster.ask(produce, version: 9, of: cluster.machine(1))
-        #expect(produced.responses[0].partitionResponses[0].errorCode == 0)
+        expectEqual(produced.responses[0].partitionResponses[0].errorCode, 0)
     }
 
     @Test func `a request for all partitions names only those that needed an election`() throws {
         let cluster = try Self.displaced(40, seed: 2)
         let response = try cluster.ask(Self.request(nil), version: 2)
-        #expect(Self.codes(response) == Array(repeating: ErrorCode.none, count: 40))
-        #expect(cluster.shares(of: "t") == [1: 41])
-        #expect(Self.codes(try cluster.ask(Self.request(nil), version: 2)) == [])
-        #expect(try cluster.ask(Self.request([]), version: 2).replicaElectionResults == [])
+        expectEqual(Self.codes(response), Array(repeating: ErrorCode.none, count: 40))
+        expectEqual(cluster.shares(of: "t"), [1: 41])
+        expectEqual(Self.codes(try cluster.ask(Self.request(nil), version: 2)), [])
+        try expectEqual(cluster.ask(Self.request([]), version: 2).replicaElectionResults, [])
     }
 
     @Test func `no transfer starts after the timeout`() throws {
         let cluster = try Self.displaced(1, seed: 3)
         var request = Self.request([("t", [0])])
         request.timeoutMs = 0
-        #expect(Self.codes(try cluster.ask(request, version: 2)) == [.requestTimedOut])
-        #expect(cluster.machine(1).partition("t")?.leadership.leader == 2)
+        expectEqual(Self.codes(try cluster.ask(request, version: 2)), [.requestTimedOut])
+        expectEqual(cluster.machine(1).partition("t")?.leadership.leader, 2)
     }
 
     @Test func `a replica that is down is not elected, and an unclean election takes a survivor`()
@@ -100,27 +102,29 @@ import Testing
             }
         }
         let preferred = try cluster.ask(Self.request([("t", [0]), ("pair", [0])]), version: 2)
-        #expect(
-            Self.codes(preferred) == [.preferredLeaderNotAvailable, .preferredLeaderNotAvailable]
+        expectEqual(
+            Self.codes(preferred),
+            [.preferredLeaderNotAvailable, .preferredLeaderNotAvailable]
         )
         let unclean = try cluster.ask(
             Self.request([("t", [0]), ("pair", [0]), ("one", [0])], type: 1),
             version: 2
         )
-        #expect(
-            Self.codes(unclean) == [
+        expectEqual(
+            Self.codes(unclean),
+            [
                 .electionNotNeeded, ErrorCode.none, .eligibleLeadersNotAvailable,
             ]
         )
         _ = cluster.simulation.run(for: .seconds(5))
         let pair = try cluster.metadata(of: ["pair"], by: cluster.up[0]).topics[0]
-        #expect(pair.partitions[0].leaderId == 2)
+        expectEqual(pair.partitions[0].leaderId, 2)
     }
 
     @Test func `an unknown election type is an invalid request`() throws {
         let cluster = try NodeCluster(1, seed: 5) { $0.cluster = nil }
         let response = try cluster.ask(Self.request([("t", [0])], type: 2), version: 1)
-        #expect(response.errorCode == ErrorCode.invalidRequest.rawValue)
-        #expect(Self.codes(response) == [.invalidRequest])
+        expectEqual(response.errorCode, ErrorCode.invalidRequest.rawValue)
+        expectEqual(Self.codes(response), [.invalidRequest])
     }
 }

@@ -3,6 +3,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -35,7 +36,7 @@ import Testing
         // The wait ends four steps after the fetch has begun.
         (request.minBytes, request.maxWaitMs) = (1, 600)
         let address = machine.address
-        let delayed = try #require(machine.platform).loops.compactMap { $0 as? SimulatedEventLoop }
+        let delayed = try unwrap(machine.platform).loops.compactMap { $0 as? SimulatedEventLoop }
         return try cluster.perform { [request] loop in
             let client = try await TestClient.open(address, on: loop)
             defer { client.socket.close() }
@@ -43,7 +44,7 @@ import Testing
             for one in delayed { one.handOverNanoseconds = step }
             let began = loop.clock.monotonicNanoseconds
             let response = try await client.call(request, version: 11)
-            #expect(response.partitions.map(\.errorCode) == all.map { _ in 0 })
+            expectEqual(response.partitions.map(\.errorCode), all.map { _ in 0 })
             #expect(response.sizes.allSatisfy { ($0 == 0) == (records == .absent) })
             return (loop.clock.monotonicNanoseconds - began + step / 2) / step
         }
@@ -61,6 +62,6 @@ import Testing
 
     @Test func `the cold reads of one loop overlap`() throws {
         let one = try Self.steps(loops: 1, partitions: 1, .inSegments)
-        #expect(try Self.steps(loops: 1, partitions: 16, .inSegments) == one)
+        try expectEqual(Self.steps(loops: 1, partitions: 16, .inSegments), one)
     }
 }

@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -28,7 +29,7 @@ import Testing
 
     /// Over both partitions.
     private func counts() throws -> Counts {
-        let shards = try #require(cluster.machine(1).node).admin.shards
+        let shards = try unwrap(cluster.machine(1).node).admin.shards
         return try cluster.perform { _ in
             var counts = Counts()
             for shard in shards {
@@ -62,7 +63,7 @@ import Testing
     private static func produce(to partition: Int32, by client: TestClient) async throws {
         let request = ProduceRequest(ByteSlice("value"), to: topic, partition)
         let response = try await client.call(request, version: 9)
-        #expect(response.responses.first?.partitionResponses.first?.errorCode == 0)
+        expectEqual(response.responses.first?.partitionResponses.first?.errorCode, 0)
     }
 
     private func withClients(
@@ -83,9 +84,9 @@ import Testing
         try withClients { consumer, producer, _ in
             try await Self.produce(to: 0, by: producer)
             let response = try await consumer.call(Self.request([0], waitMs: 500), version: 11)
-            #expect(response.sizes.map { $0 > 0 } == [true])
+            expectEqual(response.sizes.map { $0 > 0 }, [true])
         }
-        #expect(try counts() == Counts(reads: 1))
+        try expectEqual(counts(), Counts(reads: 1))
     }
 
     @Test(arguments: [[0], [1], [0, 1]] as [[Int32]], [false, true])
@@ -104,15 +105,15 @@ import Testing
                 }
                 let response = try await consumer.call(request, version: 11)
                 try await producing.value
-                #expect(response.sizes.count { $0 > 0 } == 1)
+                expectEqual(response.sizes.count { $0 > 0 }, 1)
                 session = response.sessionId
-                #expect((session != 0) == inSession)
+                expectEqual((session != 0), inSession)
             }
         }
         // The third wait outlasts the timer of the first, which must not wake it.
         // Only the partition that has changed is read again, and a session remembers the end.
         let first = partitions.count * (inSession ? 1 : rounds)
-        #expect(try counts().reads == first + rounds)
+        try expectEqual(counts().reads, first + rounds)
         try cluster.eventually("no watch is left") { (try? counts().waiting) == 0 }
     }
 
@@ -128,11 +129,11 @@ import Testing
             try await producing.value
             let began = loop.clock.monotonicNanoseconds
             let request = Self.request([0], from: 1, waitMs: waitMs)
-            #expect(try await consumer.call(request, version: 11).sizes == [0])
+            try await expectEqual(consumer.call(request, version: 11).sizes, [0])
             let late = loop.clock.monotonicNanoseconds - began - .milliseconds(Int64(waitMs))
             #expect(late >= 0 && late < .milliseconds(50))
         }
-        #expect(try counts() == Counts(reads: 3))
+        try expectEqual(counts(), Counts(reads: 3))
     }
 
     @Test func `a client that hangs up leaves no waiter behind`() throws {
@@ -148,12 +149,12 @@ import Testing
             await loop.sleep(nanoseconds: .milliseconds(100))
             return client
         }
-        #expect(try counts() == Counts(reads: 2, waiting: 2))
+        try expectEqual(counts(), Counts(reads: 2, waiting: 2))
         try cluster.perform { loop in
             client.socket.close()
             await loop.sleep(nanoseconds: .milliseconds(100))
         }
-        #expect(try counts().waiting == 0)
+        try expectEqual(counts().waiting, 0)
     }
 
     @Test func `a commit between a read and its watch ends the wait at once`() {
@@ -166,8 +167,8 @@ import Testing
     }
 
     @Test func `a commit or a removal between a read and the wait ends the wait at once`() throws {
-        let group = try #require(cluster.machine(1).partition(Self.topic)).groupID
-        let shards = try #require(cluster.machine(1).node).admin.shards
+        let group = try unwrap(cluster.machine(1).partition(Self.topic)).groupID
+        let shards = try unwrap(cluster.machine(1).node).admin.shards
         let shard = shards[Placement.loop(of: group, of: shards.count)]
         func register() throws -> Signal {
             try cluster.perform { _ in

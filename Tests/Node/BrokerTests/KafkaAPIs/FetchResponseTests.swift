@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 /// What a fetch returns, beside Kafka's behaviour.
@@ -80,8 +81,8 @@ import Testing
                         maxBytes: maxBytes,
                         perPartition: perPartition
                     )
-                    #expect(response.partitions.map { Int($0.partitionIndex) } == Array(order))
-                    #expect(response.sizes == sizes, "\(order), \(maxBytes), \(perPartition)")
+                    expectEqual(response.partitions.map { Int($0.partitionIndex) }, Array(order))
+                    expectEqual(response.sizes, sizes, "\(order), \(maxBytes), \(perPartition)")
                 }
             }
         }
@@ -91,7 +92,7 @@ import Testing
         let (cluster, batches) = try Self.filled()
         let many = [Int32](repeating: 2, count: 1_000)
         let request = FetchRequest("t", partitions: many, maxBytes: .max, perPartition: .max)
-        #expect(try cluster.ask(request, version: 11).sizes == [batches[2].reduce(0, +)])
+        try expectEqual(cluster.ask(request, version: 11).sizes, [batches[2].reduce(0, +)])
     }
 
     @Test func `an offset is out of range also where the response is full`() throws {
@@ -99,7 +100,7 @@ import Testing
         var request = FetchRequest("t", partitions: [2, 4, 5], maxBytes: 1, perPartition: 1_000)
         request.topics[0].partitions[1].fetchOffset = 3
         request.topics[0].partitions[2].fetchOffset = -1
-        #expect(try cluster.ask(request, version: 11).partitions.map(\.errorCode) == [0, 1, 1])
+        try expectEqual(cluster.ask(request, version: 11).partitions.map(\.errorCode), [0, 1, 1])
     }
 
     @Test func `a last fetched epoch that the leader does not know is out of range`() throws {
@@ -107,7 +108,8 @@ import Testing
         var request = FetchRequest("t", 4, from: 1)
         request.topics[0].partitions[0].lastFetchedEpoch = 1_000
         let found = try cluster.ask(request, version: 12).partitions[0]
-        #expect(found.errorCode == ErrorCode.offsetOutOfRange.rawValue && found.records?.count == 0)
+        expectEqual(found.errorCode, ErrorCode.offsetOutOfRange.rawValue)
+        expectEqual(found.records?.count, 0)
     }
 
     @Test func `unknown partitions come last and do not end the wait for the others`() throws {
@@ -131,13 +133,15 @@ import Testing
     @Test func `aborted transactions are listed for read_committed only`() throws {
         let (cluster, _) = try Self.filled()
         var request = FetchRequest("t", 4, from: 0)
-        #expect(try cluster.ask(request, version: 4).partitions[0].abortedTransactions == nil)
+        try expectNil(cluster.ask(request, version: 4).partitions[0].abortedTransactions)
         request.isolationLevel = 1
         let committed = try cluster.ask(request, version: 4).partitions[0]
-        #expect(committed.abortedTransactions == [] && committed.lastStableOffset == 2)
+        expectEqual(committed.abortedTransactions, [])
+        expectEqual(committed.lastStableOffset, 2)
         request.isolationLevel = 2
         let refused = try cluster.ask(request, version: 11)
-        #expect(refused.errorCode == -1 && refused.partitions.map(\.errorCode) == [-1])
+        expectEqual(refused.errorCode, -1)
+        expectEqual(refused.partitions.map(\.errorCode), [-1])
     }
 
     @Test(arguments: 13...18 as ClosedRange<Int16>)
@@ -145,23 +149,23 @@ import Testing
         let (cluster, batches) = try Self.filled()
         var request = FetchRequest("t", 4, from: 0)
         let unknown = try cluster.ask(request, version: version)
-        #expect(unknown.partitions.map(\.errorCode) == [ErrorCode.unknownTopicId.rawValue])
-        request.topics[0].topicId = try #require(cluster.machine(1).topic("t")).id
+        expectEqual(unknown.partitions.map(\.errorCode), [ErrorCode.unknownTopicId.rawValue])
+        request.topics[0].topicId = try unwrap(cluster.machine(1).topic("t")).id
         request.topics[0].partitions[0].highWatermark = 1
-        #expect(try cluster.ask(request, version: version).sizes == [batches[4].reduce(0, +)])
+        try expectEqual(cluster.ask(request, version: version).sizes, [batches[4].reduce(0, +)])
     }
 
     @Test func `a node without a replica names the leader, from version 16`() throws {
         let cluster = try NodeCluster(3, seed: 8)
         try cluster.createTopic("t", on: [[2]])
         var request = FetchRequest("t", 0, from: 0)
-        request.topics[0].topicId = try #require(cluster.machine(1).topic("t")).id
+        request.topics[0].topicId = try unwrap(cluster.machine(1).topic("t")).id
         let new = try cluster.ask(request, version: 16, of: cluster.machine(1))
-        #expect(new.partitions.map(\.errorCode) == [ErrorCode.notLeaderOrFollower.rawValue])
-        #expect(new.partitions[0].currentLeader.leaderId == 2)
-        #expect(new.nodeEndpoints.map(\.nodeId) == [2])
+        expectEqual(new.partitions.map(\.errorCode), [ErrorCode.notLeaderOrFollower.rawValue])
+        expectEqual(new.partitions[0].currentLeader.leaderId, 2)
+        expectEqual(new.nodeEndpoints.map(\.nodeId), [2])
         let old = try cluster.ask(request, version: 15, of: cluster.machine(1))
-        #expect(old.partitions[0].currentLeader.leaderId == -1)
+        expectEqual(old.partitions[0].currentLeader.leaderId, -1)
     }
 
     @Test func `a session serves the connection that opened it and no other`() throws {
@@ -183,6 +187,6 @@ import Testing
             return codes
         }
         let notFound = ErrorCode.fetchSessionIdNotFound.rawValue
-        #expect(codes == [notFound, notFound, 0])
+        expectEqual(codes, [notFound, notFound, 0])
     }
 }

@@ -6,6 +6,7 @@ import Platform
 import Security
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -94,7 +95,7 @@ import Testing
         in cluster: NodeCluster,
         _ count: @escaping @Sendable (PartitionFetches) -> Int
     ) throws -> Int {
-        let shards = try #require(cluster.machine(1).node).admin.shards
+        let shards = try unwrap(cluster.machine(1).node).admin.shards
         return try cluster.perform { _ in
             var sum = 0
             for shard in shards {
@@ -108,18 +109,18 @@ import Testing
     /// The steps for single partitions, on the connection's loop and on the shards, of ten fetches
     /// that each wait for one record.
     private func work(in cluster: NodeCluster, partitions: Int32, inSession: Bool) throws -> Int {
-        let metrics = try #require(cluster.machine(1).node).metrics
+        let metrics = try unwrap(cluster.machine(1).node).metrics
         let steps = metrics.counter("chronik_fetch_partition_steps_total", "")
         func total() throws -> Int { try sum(in: cluster) { $0.readCount } + Int(steps.current) }
         let consumer = try Consumer(cluster, partitions: partitions)
         if !inSession { consumer.next.sessionEpoch = -1 }
-        #expect(try consumer.fetch().count == Int(partitions))
+        try expectEqual(consumer.fetch().count, Int(partitions))
         var least = Int.max
         // A fetch that follows new metadata checks its partitions against it.
         for _ in 0..<2 {
             let before = try total()
             for _ in 0..<5 {
-                #expect(try consumer.fetch(meanwhile: 7).count { $0.hasRecords } == 1)
+                try expectEqual(consumer.fetch(meanwhile: 7).count { $0.hasRecords }, 1)
             }
             least = min(least, try total() - before)
         }
@@ -144,7 +145,7 @@ import Testing
         let served = try (0..<6).map { _ in
             try consumer.fetch().filter(\.hasRecords).map(\.partitionIndex)
         }
-        #expect(served == [[0], [1], [3], [0], [3], []])
+        expectEqual(served, [[0], [1], [3], [0], [3], []])
     }
 
     @Test func `records come again until the consumer moves past them`() throws {
@@ -152,14 +153,14 @@ import Testing
         let consumer = try Consumer(cluster, partitions: 2)
         try consumer.fetch()
         try produce(to: 1, in: cluster)
-        #expect(try consumer.fetch().map(\.hasRecords) == [true])
+        try expectEqual(consumer.fetch().map(\.hasRecords), [true])
         consumer.next.topics = []
-        #expect(try consumer.fetch().map(\.hasRecords) == [true])
+        try expectEqual(consumer.fetch().map(\.hasRecords), [true])
         #expect(try consumer.fetch().isEmpty)
         consumer.next.topics = FetchRequest(Self.topic, 1, from: 0).topics
-        #expect(try consumer.fetch().map(\.hasRecords) == [true])
+        try expectEqual(consumer.fetch().map(\.hasRecords), [true])
         consumer.next.topics = FetchRequest(Self.topic, 1, from: 2).topics
-        #expect(try consumer.fetch().map(\.errorCode) == [ErrorCode.offsetOutOfRange.rawValue])
+        try expectEqual(consumer.fetch().map(\.errorCode), [ErrorCode.offsetOutOfRange.rawValue])
     }
 
     @Test(arguments: [false, true])
@@ -171,7 +172,7 @@ import Testing
         try consumer.fetch()
         #expect(try consumer.fetch().isEmpty)
         try #require(cluster.truncate(Self.topic, before: 1).map(\.errorCode) == [0])
-        #expect(try consumer.fetch().map(\.logStartOffset) == [1])
+        try expectEqual(consumer.fetch().map(\.logStartOffset), [1])
     }
 
     @Test func `a deleted topic is reported, and its successor is read`() throws {
@@ -180,10 +181,10 @@ import Testing
         try consumer.fetch()
         try cluster.deleteTopic(Self.topic)
         let unknown = ErrorCode.unknownTopicOrPartition.rawValue
-        for _ in 0..<2 { #expect(try consumer.fetch().map(\.errorCode) == [unknown, unknown]) }
+        for _ in 0..<2 { try expectEqual(consumer.fetch().map(\.errorCode), [unknown, unknown]) }
         try cluster.createTopic(Self.topic, on: [[1], [1]])
-        #expect(try consumer.fetch().map(\.errorCode) == [0, 0])
-        #expect(try consumer.fetch(meanwhile: 1).map(\.hasRecords) == [true])
+        try expectEqual(consumer.fetch().map(\.errorCode), [0, 0])
+        try expectEqual(consumer.fetch(meanwhile: 1).map(\.hasRecords), [true])
     }
 
     @Test func `a revoked permission ends the reading of idle partitions`() throws {
@@ -191,7 +192,7 @@ import Testing
         try secured.cluster.createTopic(Self.topic, on: [[1], [1]])
         try secured.setAcls([.alice(may: .read, .topic, Self.topic)])
         let consumer = try Consumer(secured.cluster, partitions: 2, over: secured.connect())
-        #expect(try consumer.fetch().map(\.errorCode) == [0, 0])
+        try expectEqual(consumer.fetch().map(\.errorCode), [0, 0])
         #expect(try consumer.fetch().isEmpty)
         try secured.setAcls([])
         try produce(to: 0, in: secured.cluster)
@@ -204,14 +205,14 @@ import Testing
         let cluster = try NodeCluster(3, seed: 58)
         try cluster.createTopic(Self.topic, on: [[1, 2, 3]])
         let consumer = try Consumer(cluster, partitions: 1)
-        #expect(try consumer.fetch().map(\.errorCode) == [0])
+        try expectEqual(consumer.fetch().map(\.errorCode), [0])
         cluster.machine(2).kill()
         cluster.machine(3).kill()
         // A write that cannot be committed wakes the group.
         var request = ProduceRequest(ByteSlice("value"), to: Self.topic, 0)
         request.timeoutMs = 100
         _ = try? cluster.ask(request, version: 9)
-        #expect(try consumer.news().map(\.errorCode) == [ErrorCode.notLeaderOrFollower.rawValue])
+        try expectEqual(consumer.news().map(\.errorCode), [ErrorCode.notLeaderOrFollower.rawValue])
     }
 
     @Test func `a consumer is sent to the replica in its rack`() throws {
@@ -225,8 +226,8 @@ import Testing
             let consumer = try Consumer(cluster, partitions: 1)
             consumer.next.rackId = "rack\(rack)"
             let found = try consumer.fetch()
-            #expect(found.map(\.preferredReadReplica) == [near])
-            #expect(found.map(\.hasRecords) == [near == -1])
+            expectEqual(found.map(\.preferredReadReplica), [near])
+            expectEqual(found.map(\.hasRecords), [near == -1])
         }
     }
 
@@ -238,10 +239,10 @@ import Testing
         try produce(to: 0, in: cluster)
         let consumer = try Consumer(cluster, partitions: 1)
         consumer.next.rackId = "rack2"
-        #expect(try consumer.fetch().map(\.preferredReadReplica) == [-1])
+        try expectEqual(consumer.fetch().map(\.preferredReadReplica), [-1])
         #expect(try consumer.fetch().isEmpty)
         cluster.machine(2).start()
-        #expect(try consumer.news().map(\.preferredReadReplica) == [2])
+        try expectEqual(consumer.news().map(\.preferredReadReplica), [2])
     }
 
     enum Ending: CaseIterable { case forgotten, closed, replaced, evicted, disconnected }
@@ -251,7 +252,7 @@ import Testing
         let cluster = try start(partitions: 4) { $0.broker.options.fetchSessionSlots = 1 }
         let consumer = try Consumer(cluster, partitions: 4)
         try consumer.fetch()
-        #expect(try sum(in: cluster) { $0.watchCount } == 4)
+        try expectEqual(sum(in: cluster) { $0.watchCount }, 4)
         var others: [Consumer] = []
         switch ending {
         case .forgotten:
@@ -271,7 +272,7 @@ import Testing
             try cluster.perform { [client = consumer.client] _ in client.socket.close() }
         }
         _ = cluster.simulation.run(for: .milliseconds(100))
-        #expect(try sum(in: cluster) { $0.watchCount } == (ending == .forgotten ? 1 : 0))
+        try expectEqual(sum(in: cluster) { $0.watchCount }, (ending == .forgotten ? 1 : 0))
     }
 }
 

@@ -4,6 +4,7 @@ import KafkaProtocol
 import NodeCore
 import Platform
 import Security
+import TestSupport
 import Testing
 
 @testable import KafkaAPIs
@@ -73,10 +74,10 @@ import Testing
 
     @Test func `who reads very many partitions names them each time`() async throws {
         let many = (0...500_000).map { ("t", Int32($0), Int64(0)) }
-        #expect(try await open(request(epoch: 0, many)).sessionID == 0)
+        try await expectEqual(open(request(epoch: 0, many)).sessionID, 0)
         let session = try await open(request(epoch: 0, many.dropLast())).sessionID
         #expect(session != 0)
-        #expect(try await open(request(epoch: 0, [("u", 0, 0)])).sessionID == 0)
+        try await expectEqual(open(request(epoch: 0, [("u", 0, 0)])).sessionID, 0)
         await #expect(throws: Rejected.self) {
             _ = try await open(request(session: session, epoch: 1, [("t", 500_000, 0)]))
         }
@@ -172,23 +173,24 @@ import Testing
         _ = try await open(request(session: plan.sessionID, epoch: 1))
         client.end()
         let code = await rejection(request(session: plan.sessionID, epoch: 2))
-        #expect(code == .fetchSessionIdNotFound)
+        expectEqual(code, .fetchSessionIdNotFound)
     }
 
     @Test func `a fetch without a session leaves none behind`() async throws {
         let plan = try await open(request(epoch: -1, [("t", 0, 5)]))
         #expect(plan.sessionID == 0 && !plan.isIncremental && names(plan) == ["t-0@5"])
         let response = close(plan, [result(9)])
-        #expect(response.sessionId == 0 && included(response) == ["t-0"])
+        expectEqual(response.sessionId, 0)
+        expectEqual(included(response), ["t-0"])
     }
 
     @Test func `an incremental fetch names what changed and returns what changed`() async throws {
         let full = try await open(request(epoch: 0, [("t", 0, 0), ("t", 1, 0), ("u", 0, 0)]))
         #expect(full.sessionID != 0 && !full.isIncremental)
         let first = close(full, [result(5), result(5), result(5)])
-        #expect(included(first) == ["t-0", "t-1", "u-0"])
+        expectEqual(included(first), ["t-0", "t-1", "u-0"])
         // Partitions of a topic that follow one another share its entry.
-        #expect(first.responses.map(\.topic) == ["t", "u"])
+        expectEqual(first.responses.map(\.topic), ["t", "u"])
 
         let id = full.sessionID
         let second = try await open(request(session: id, epoch: 1, [("t", 1, 3)]))
@@ -197,10 +199,11 @@ import Testing
             second,
             [result(5), result(5, records: "x"), result(6)]
         )
-        #expect(response.sessionId == id && included(response) == ["t-1", "u-0"])
+        expectEqual(response.sessionId, id)
+        expectEqual(included(response), ["t-1", "u-0"])
 
         let third = try await open(request(session: id, epoch: 2))
-        #expect(names(third) == ["t-0@0", "u-0@0", "t-1@3"], "who had its turn comes last")
+        expectEqual(names(third), ["t-0@0", "u-0@0", "t-1@3"], "who had its turn comes last")
         let quiet = close(third, [result(5), result(6), result(5)])
         #expect(quiet.responses.isEmpty)
     }
@@ -214,14 +217,12 @@ import Testing
         let second = try await open(
             request(session: id, epoch: 2, [("t", 2, 7)], forgetting: [("t", 0), ("t", 3)])
         )
-        #expect(names(second) == ["t-1@0", "t-2@7", "t-4@0"])
-        #expect(
-            included(close(second, [result(1), result(2), result(9)])) == ["t-4"]
-        )
+        expectEqual(names(second), ["t-1@0", "t-2@7", "t-4@0"])
+        expectEqual(included(close(second, [result(1), result(2), result(9)])), ["t-4"])
         let third = try await open(request(session: id, epoch: 3, [("t", 0, 1), ("t", 4, 8)]))
-        #expect(names(third) == ["t-1@0", "t-2@7", "t-4@8", "t-0@1"])
+        expectEqual(names(third), ["t-1@0", "t-2@7", "t-4@8", "t-0@1"])
         let response = close(third, [result(1), result(2), result(9), result(0)])
-        #expect(included(response) == ["t-0"])
+        expectEqual(included(response), ["t-0"])
     }
 
     @Test func `an error is reported again and again, and its end is reported`() async throws {
@@ -230,10 +231,10 @@ import Testing
         for epoch: Int32 in 1...2 {
             let plan = try await open(request(session: full.sessionID, epoch: epoch))
             let response = close(plan, [result(-1, error: .notLeaderOrFollower)])
-            #expect(included(response) == ["t-0"])
+            expectEqual(included(response), ["t-0"])
         }
         let plan = try await open(request(session: full.sessionID, epoch: 3))
-        #expect(included(close(plan, [result(5)])) == ["t-0"])
+        expectEqual(included(close(plan, [result(5)])), ["t-0"])
     }
 
     @Test func `partitions are added and forgotten`() async throws {
@@ -242,9 +243,9 @@ import Testing
         let plan = try await open(
             request(session: id, epoch: 1, [("u", 7, 2)], forgetting: [("t", 0), ("x", 9)])
         )
-        #expect(names(plan) == ["t-1@0", "u-7@2"])
+        expectEqual(names(plan), ["t-1@0", "u-7@2"])
         let again = try await open(request(session: id, epoch: 2, [("t", 0, 4)]))
-        #expect(names(again) == ["t-1@0", "u-7@2", "t-0@4"])
+        expectEqual(names(again), ["t-1@0", "u-7@2", "t-0@4"])
     }
 
     @Test func `a session that keeps exchanging its partitions does not grow`() async throws {
@@ -258,7 +259,8 @@ import Testing
                     forgetting: [("t", epoch - 1)]
                 )
             )
-            #expect(names(plan) == ["t-\(epoch)@0"] && plan.session.size == 2)
+            expectEqual(names(plan), ["t-\(epoch)@0"])
+            expectEqual(plan.session.size, 2)
         }
     }
 
@@ -269,7 +271,7 @@ import Testing
             let plan = try await open(
                 request(epoch: epoch, [("t", 0, 1), ("u", 0, 2), ("t", 0, 3)])
             )
-            #expect(names(plan) == ["t-0@3", "u-0@2"])
+            expectEqual(names(plan), ["t-0@3", "u-0@2"])
         }
     }
 
@@ -278,14 +280,14 @@ import Testing
         let plan = try await open(
             request(session: id, epoch: 1, [("t", 0, 5)], forgetting: [("t", 0)])
         )
-        #expect(names(plan) == ["t-1@0"])
+        expectEqual(names(plan), ["t-1@0"])
     }
 
     @Test func `a session ends with its last partition`() async throws {
         let id = try await open(request(epoch: 0, [("t", 0, 0)])).sessionID
         let plan = try await open(request(session: id, epoch: 1, forgetting: [("t", 0)]))
-        #expect(close(plan, []).sessionId == 0)
-        #expect(await rejection(request(session: id, epoch: 2)) == .fetchSessionIdNotFound)
+        expectEqual(close(plan, []).sessionId, 0)
+        await expectEqual(rejection(request(session: id, epoch: 2)), .fetchSessionIdNotFound)
     }
 
     @Test func `a session by names cannot go on by topic ids`() async throws {
@@ -293,41 +295,42 @@ import Testing
         let opening = await opening(request(session: id, epoch: 1), usesTopicIDs: true)
         var code = ErrorCode.none
         if case .rejected(let found) = opening { code = found }
-        #expect(code == .fetchSessionTopicIdError)
-        #expect(await rejection(request(session: id, epoch: 1)) == nil)
+        expectEqual(code, .fetchSessionTopicIdError)
+        await expectNil(rejection(request(session: id, epoch: 1)))
     }
 
     @Test func `a session keeps no name that a topic cannot have`() async throws {
         let long = String(repeating: "n", count: 250)
-        #expect(try await open(request(epoch: 0, [(long, 0, 0)])).sessionID == 0)
+        try await expectEqual(open(request(epoch: 0, [(long, 0, 0)])).sessionID, 0)
         let id = try await open(request(epoch: 0, [(String(long.dropLast()), 0, 0)])).sessionID
         #expect(id != 0)
         let code = await rejection(request(session: id, epoch: 1, [(long, 0, 0)]))
-        #expect(code == .fetchSessionIdNotFound)
+        expectEqual(code, .fetchSessionIdNotFound)
     }
 
     @Test func `epochs count up by one`() async throws {
         let id = try await open(request(epoch: 0, [("t", 0, 0)])).sessionID
         for wrong: Int32 in [2, 3, .max, -2] {
-            #expect(
-                await rejection(request(session: id, epoch: wrong)) == .invalidFetchSessionEpoch
+            await expectEqual(
+                rejection(request(session: id, epoch: wrong)),
+                .invalidFetchSessionEpoch
             )
         }
         _ = try await open(request(session: id, epoch: 1))
-        #expect(await rejection(request(session: id, epoch: 1)) == .invalidFetchSessionEpoch)
+        await expectEqual(rejection(request(session: id, epoch: 1)), .invalidFetchSessionEpoch)
         _ = try await open(request(session: id, epoch: 2))
-        #expect(await rejection(request(session: id &+ 1, epoch: 3)) == .fetchSessionIdNotFound)
+        await expectEqual(rejection(request(session: id &+ 1, epoch: 3)), .fetchSessionIdNotFound)
     }
 
     @Test func `a session ends when its client says so, or begins anew`() async throws {
         let id = try await open(request(epoch: 0, [("t", 0, 0)])).sessionID
         let last = try await open(request(session: id, epoch: -1, [("t", 0, 0)]))
-        #expect(last.sessionID == 0)
-        #expect(await rejection(request(session: id, epoch: 1)) == .fetchSessionIdNotFound)
+        expectEqual(last.sessionID, 0)
+        await expectEqual(rejection(request(session: id, epoch: 1)), .fetchSessionIdNotFound)
         let first = try await open(request(epoch: 0)).sessionID
         let second = try await open(request(session: first, epoch: 0)).sessionID
         #expect(second != 0 && second != first)
-        #expect(await rejection(request(session: first, epoch: 1)) == .fetchSessionIdNotFound)
+        await expectEqual(rejection(request(session: first, epoch: 1)), .fetchSessionIdNotFound)
     }
 
     @Test func `with a full cache a client goes on without a session, until one is old`()
@@ -337,11 +340,11 @@ import Testing
         clock.now = .seconds(60)
         let second = try await open(request(epoch: 0)).sessionID
         #expect(first != 0 && second != 0)
-        #expect(try await open(request(epoch: 0, [("t", 0, 0)])).sessionID == 0)
+        try await expectEqual(open(request(epoch: 0, [("t", 0, 0)])).sessionID, 0)
         clock.now = .seconds(121)
         let third = try await open(request(epoch: 0)).sessionID
         #expect(third != 0)
-        #expect(await rejection(request(session: first, epoch: 1)) == .fetchSessionIdNotFound)
-        #expect(await rejection(request(session: second, epoch: 1)) == nil)
+        await expectEqual(rejection(request(session: first, epoch: 1)), .fetchSessionIdNotFound)
+        await expectNil(rejection(request(session: second, epoch: 1)))
     }
 }

@@ -4,6 +4,7 @@ import KafkaProtocol
 import Platform
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -18,7 +19,7 @@ import Testing
         from cluster: NodeCluster
     ) throws -> FetchResponse.PartitionData {
         let response = try cluster.ask(request, version: 11)
-        return try #require(response.responses.first?.partitions.first)
+        return try unwrap(response.responses.first?.partitions.first)
     }
 
     @Test(arguments: [false, true])
@@ -29,7 +30,7 @@ import Testing
         let value = ByteSlice([UInt8](repeating: 1, count: 102_300))
         for _ in 0..<12 {
             let response = try cluster.ask(ProduceRequest(value, to: Self.topic, 0), version: 9)
-            #expect(response.responses.first?.partitionResponses.first?.errorCode == 0)
+            expectEqual(response.responses.first?.partitionResponses.first?.errorCode, 0)
         }
         if isInSegments {
             let machine = cluster.machine(1)
@@ -84,7 +85,7 @@ import Testing
         }
         _ = try Self.fill(cluster, requests: 1, hangsUp: true)
         _ = cluster.simulation.run(for: .seconds(1))
-        #expect(try cluster.ask(ApiVersionsRequest(), version: 2).errorCode == 0)
+        try expectEqual(cluster.ask(ApiVersionsRequest(), version: 2).errorCode, 0)
     }
 
     @Test func `an idle client whose fetches wait gives up its slot to another`() throws {
@@ -95,7 +96,7 @@ import Testing
         }
         let clients = try Self.fill(cluster, requests: 2, hangsUp: false)
         _ = cluster.simulation.run(for: .seconds(30))
-        #expect(try cluster.ask(ApiVersionsRequest(), version: 2).errorCode == 0)
+        try expectEqual(cluster.ask(ApiVersionsRequest(), version: 2).errorCode, 0)
         withExtendedLifetime(clients) {}
     }
 }

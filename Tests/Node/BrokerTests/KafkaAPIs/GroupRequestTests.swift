@@ -6,6 +6,7 @@ import KafkaProtocol
 import Platform
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -33,48 +34,48 @@ import Testing
         let ids = [Array("\u{e9}".utf8), Array("e\u{301}".utf8), [0xe9], [0xea], []]
         let groups = ids.map { String(wireBytes: $0) }
         for (place, group) in groups.enumerated() {
-            #expect(try cluster.commit(group, Int64(place), metadata: Self.binary) == [0])
+            try expectEqual(cluster.commit(group, Int64(place), metadata: Self.binary), [0])
         }
         try cluster.restart()
         for (place, group) in groups.enumerated() {
             let found = try cluster.fetch(group).topics.first?.partitions.first
-            #expect(found?.committedOffset == Int64(place))
-            #expect(found?.metadata?.wireBytes == [0x6d, 0xfc, 0xff])
+            expectEqual(found?.committedOffset, Int64(place))
+            expectEqual(found?.metadata?.wireBytes, [0x6d, 0xfc, 0xff])
         }
         let listed = try cluster.ask(ListGroupsRequest(), version: 5).groups
-        #expect(Set(listed.map(\.groupId.wireBytes)) == Set(ids))
+        expectEqual(Set(listed.map(\.groupId.wireBytes)), Set(ids))
     }
 
     @Test func `a group id is hashed as the characters Java makes of it`() {
         func partition(_ bytes: [UInt8]) -> Int32 {
             OffsetsPartitioner.partition(of: String(wireBytes: bytes), count: .max)
         }
-        #expect(partition(Array("e\u{301}".utf8)) == 3_900)
-        #expect(partition(Array("\u{f7ff}".utf8)) == 0xf7ff)
-        #expect(partition([0xff]) == 0xfffd)
+        expectEqual(partition(Array("e\u{301}".utf8)), 3_900)
+        expectEqual(partition(Array("\u{f7ff}".utf8)), 0xf7ff)
+        expectEqual(partition([0xff]), 0xfffd)
     }
 
     @Test func `at the initial level only what release 0.1.0 reads is stored`() throws {
         let cluster = try start(level: .initial)
-        #expect(try cluster.commit(Self.binary, 1) == [ErrorCode.invalidGroupId.rawValue])
-        #expect(try cluster.commit("g", 1, metadata: Self.binary) == [0])
+        try expectEqual(cluster.commit(Self.binary, 1), [ErrorCode.invalidGroupId.rawValue])
+        try expectEqual(cluster.commit("g", 1, metadata: Self.binary), [0])
         let stored = try cluster.fetch("g").topics.first?.partitions.first?.metadata
-        #expect(stored?.wireBytes == Array("m\u{fffd}\u{fffd}".utf8))
+        expectEqual(stored?.wireBytes, Array("m\u{fffd}\u{fffd}".utf8))
         let joined = try cluster.join("g", instance: Self.binary)
-        #expect(joined.errorCode == ErrorCode.invalidRequest.rawValue)
+        expectEqual(joined.errorCode, ErrorCode.invalidRequest.rawValue)
     }
 
     @Test func `a member's names are bytes`() throws {
         let cluster = try start()
         let joined = try cluster.join(Self.binary, instance: Self.binary)
-        #expect(joined.errorCode == 0)
-        #expect(joined.members.map(\.groupInstanceId) == [Self.binary])
+        expectEqual(joined.errorCode, 0)
+        expectEqual(joined.members.map(\.groupInstanceId), [Self.binary])
         var heartbeat = HeartbeatRequest()
         heartbeat.groupId = Self.binary
         heartbeat.memberId = joined.memberId
         heartbeat.groupInstanceId = Self.binary
         heartbeat.generationId = joined.generationId
-        #expect(try cluster.ask(heartbeat, version: 4).errorCode == 0)
+        try expectEqual(cluster.ask(heartbeat, version: 4).errorCode, 0)
     }
 
     @Test func `the longest topic name of invalid bytes is refused and echoed`() throws {
@@ -87,7 +88,7 @@ import Testing
         request.timeoutMs = 30_000
         for machine in cluster.machines {
             let result = try cluster.ask(request, version: 4, of: machine).topics.first
-            #expect(result?.errorCode == 17)
+            expectEqual(result?.errorCode, 17)
             let isEchoed = result?.name == topic.name
             #expect(isEchoed)
         }
@@ -98,25 +99,28 @@ import Testing
         let cluster = try start(level: level)
         let retentions: [Int64] = [86_400_000, .max, -1, 1_000]
         for retention in retentions {
-            #expect(try cluster.commit("\(retention)", 5, retention: retention, version: 2) == [0])
+            try expectEqual(
+                cluster.commit("\(retention)", 5, retention: retention, version: 2),
+                [0]
+            )
         }
         try cluster.restart()
         _ = cluster.simulation.run(for: .seconds(660))
         let kept = try retentions.map { retention in
             try cluster.fetch("\(retention)").topics.first?.partitions.first?.committedOffset
         }
-        #expect(kept == (level == .initial ? [-1, -1, -1, -1] : [5, 5, -1, -1]))
+        expectEqual(kept, (level == .initial ? [-1, -1, -1, -1] : [5, 5, -1, -1]))
     }
 
     @Test func `version 10 names topics by id`() throws {
         let cluster = try start()
-        let id = try #require(cluster.machine(1).topic("t")?.id)
+        let id = try unwrap(cluster.machine(1).topic("t")?.id)
         var commit = OffsetCommitRequest("g", 7, partitions: [1, 2])
         commit.topics.append(commit.topics[0])
         commit.topics[0].topicId = id
         let committed = try cluster.ask(commit, version: 10).topics
-        #expect(committed.map(\.topicId) == [id, .zero])
-        #expect(committed.map { $0.partitions.map(\.errorCode) } == [[0, 3], [100, 100]])
+        expectEqual(committed.map(\.topicId), [id, .zero])
+        expectEqual(committed.map { $0.partitions.map(\.errorCode) }, [[0, 3], [100, 100]])
 
         var group = OffsetFetchRequest.OffsetFetchRequestGroup()
         group.groupId = "g"
@@ -128,40 +132,40 @@ import Testing
         var fetch = OffsetFetchRequest()
         fetch.groups = [group]
         let named = try cluster.ask(fetch, version: 10).groups.flatMap(\.topics)
-        #expect(named.map(\.topicId) == [id, .zero])
-        #expect(named.flatMap(\.partitions).map(\.committedOffset) == [7, -1])
-        #expect(named.flatMap(\.partitions).map(\.errorCode) == [0, 100])
+        expectEqual(named.map(\.topicId), [id, .zero])
+        expectEqual(named.flatMap(\.partitions).map(\.committedOffset), [7, -1])
+        expectEqual(named.flatMap(\.partitions).map(\.errorCode), [0, 100])
         fetch.groups[0].topics = nil
         let all = try cluster.ask(fetch, version: 10).groups.flatMap(\.topics)
-        #expect(all.map(\.topicId) == [id])
-        #expect(all.flatMap(\.partitions).map(\.committedOffset) == [7])
+        expectEqual(all.map(\.topicId), [id])
+        expectEqual(all.flatMap(\.partitions).map(\.committedOffset), [7])
     }
 
     @Test func `each partition of a commit has its own error`() throws {
         let cluster = try start()
         var commit = OffsetCommitRequest("g", 7, partitions: [0, 9])
         commit.generationIdOrMemberEpoch = 3
-        #expect(try cluster.ask(commit, version: 8).codes == [22, 3])
-        #expect(try cluster.ask(commit, version: 9).codes == [69, 3])
+        try expectEqual(cluster.ask(commit, version: 8).codes, [22, 3])
+        try expectEqual(cluster.ask(commit, version: 9).codes, [69, 3])
         commit = OffsetCommitRequest("g", 7, partitions: [0, 0, 1])
         commit.topics[0].partitions[1].committedMetadata = String(repeating: "x", count: 4_097)
         commit.topics[0].partitions[2].committedMetadata = String(repeating: "é", count: 4_096)
-        #expect(try cluster.ask(commit, version: 9).codes == [0, 12, 0])
+        try expectEqual(cluster.ask(commit, version: 9).codes, [0, 12, 0])
     }
 
     @Test func `an item named many times appears once in the response`() throws {
         let cluster = try start()
-        #expect(try cluster.commit("g", 5, metadata: String(repeating: "m", count: 4_096)) == [0])
+        try expectEqual(cluster.commit("g", 5, metadata: String(repeating: "m", count: 4_096)), [0])
         var fetch = OffsetFetchRequest("g", partitions: .init(repeating: 0, count: 10_000))
         fetch.topics? += OffsetFetchRequest("g", partitions: [1, 0]).topics ?? []
         let topics = try cluster.ask(fetch, version: 1).topics
-        #expect(topics.map { $0.partitions.map(\.committedOffset) } == [[5, -1]])
+        expectEqual(topics.map { $0.partitions.map(\.committedOffset) }, [[5, -1]])
         var find = FindCoordinatorRequest()
         find.coordinatorKeys = ["g", "h", "g"]
-        #expect(try cluster.ask(find, version: 6).coordinators.map(\.key) == ["g", "h"])
+        try expectEqual(cluster.ask(find, version: 6).coordinators.map(\.key), ["g", "h"])
         var delete = DeleteGroupsRequest()
         delete.groupsNames = ["g", "g"]
-        #expect(try cluster.ask(delete, version: 2).results.map(\.errorCode) == [0])
+        try expectEqual(cluster.ask(delete, version: 2).results.map(\.errorCode), [0])
     }
 
     @Test func `a long group id limits how many offsets the group has`() throws {
@@ -180,36 +184,37 @@ import Testing
             return !effects.writes.isEmpty
         }
         let commits: [Range<Int32>] = [0..<500, 500..<1_000, 1_000..<1_049, 1_000..<1_048, 0..<9]
-        #expect(commits.map(isWritten) == [true, true, false, true, true])
+        expectEqual(commits.map(isWritten), [true, true, false, true, true])
     }
 
     @Test func `groups are described and listed as Kafka does`() throws {
         let cluster = try start()
-        #expect(try cluster.commit("g", 5) == [0])
+        try expectEqual(cluster.commit("g", 5), [0])
         var describe = DescribeGroupsRequest()
         describe.groups = ["g", "missing"]
-        #expect(
-            try cluster.ask(describe, version: 5).groups.map(\.authorizedOperations) == [
+        try expectEqual(
+            cluster.ask(describe, version: 5).groups.map(\.authorizedOperations),
+            [
                 .min, .min,
             ]
         )
         describe.includeAuthorizedOperations = true
-        #expect(try cluster.ask(describe, version: 5).groups.map(\.errorCode) == [0, 0])
+        try expectEqual(cluster.ask(describe, version: 5).groups.map(\.errorCode), [0, 0])
         let groups = try cluster.ask(describe, version: 6).groups
-        #expect(groups.map(\.errorCode) == [0, 69])
-        #expect(groups.map(\.groupState) == ["Empty", "Dead"])
-        #expect(groups.map(\.authorizedOperations) == [3_400, .min])
-        #expect(groups.map { $0.errorMessage == nil } == [true, false])
+        expectEqual(groups.map(\.errorCode), [0, 69])
+        expectEqual(groups.map(\.groupState), ["Empty", "Dead"])
+        expectEqual(groups.map(\.authorizedOperations), [3_400, .min])
+        expectEqual(groups.map { $0.errorMessage == nil }, [true, false])
         var list = ListGroupsRequest()
         list.statesFilter = [" EMPTY "]
-        #expect(try cluster.ask(list, version: 5).groups.map(\.groupId) == ["g"])
+        try expectEqual(cluster.ask(list, version: 5).groups.map(\.groupId), ["g"])
     }
 
     @Test func `refusals have Kafka's codes and fields`() throws {
         let cluster = try start()
-        #expect(try cluster.commit("g", 5) == [0])
+        try expectEqual(cluster.commit("g", 5), [0])
         var delete = OffsetDeleteRequest()
-        #expect(try cluster.ask(delete, version: 0).errorCode == 24)
+        try expectEqual(cluster.ask(delete, version: 0).errorCode, 24)
         delete.groupId = "g"
         delete.topics = [("t", 0), ("t", 2), ("missing", 0)].map { (name: String, index: Int32) in
             var partition = OffsetDeleteRequest.OffsetDeleteRequestPartition()
@@ -219,14 +224,14 @@ import Testing
             return topic
         }
         let deleted = try cluster.ask(delete, version: 0).topics.flatMap(\.partitions)
-        #expect(deleted.map(\.errorCode) == [0, 3, 3])
-        #expect(try cluster.ask(JoinGroupRequest(), version: 6).protocolName == "")
-        #expect(try cluster.ask(JoinGroupRequest(), version: 7).protocolName == nil)
+        expectEqual(deleted.map(\.errorCode), [0, 3, 3])
+        try expectEqual(cluster.ask(JoinGroupRequest(), version: 6).protocolName, "")
+        try expectNil(cluster.ask(JoinGroupRequest(), version: 7).protocolName)
         var find = FindCoordinatorRequest()
         find.coordinatorKeys = ["k"]
         for keyType: Int8 in [2, 3] {
             find.keyType = keyType
-            #expect(try cluster.ask(find, version: 5).coordinators.map(\.errorCode) == [42])
+            try expectEqual(cluster.ask(find, version: 5).coordinators.map(\.errorCode), [42])
         }
     }
 
@@ -234,11 +239,11 @@ import Testing
         let cluster = try NodeCluster(1, seed: 37)
         let fetch = OffsetFetchRequest("g", partitions: [0])
         let first = try cluster.ask(fetch, version: 1)
-        #expect(first.topics.flatMap(\.partitions).map(\.errorCode) == [16])
+        expectEqual(first.topics.flatMap(\.partitions).map(\.errorCode), [16])
         let second = try cluster.ask(fetch, version: 2)
         #expect(second.errorCode == 16 && second.topics.isEmpty)
-        #expect(try cluster.ask(HeartbeatRequest(), version: 4).errorCode == 24)
-        #expect(try cluster.commit("g", 5) == [3])
+        try expectEqual(cluster.ask(HeartbeatRequest(), version: 4).errorCode, 24)
+        try expectEqual(cluster.commit("g", 5), [3])
     }
 }
 

@@ -1,4 +1,5 @@
 import KafkaMessages
+import TestSupport
 import Testing
 
 @Suite struct ListConfigResourcesTests {
@@ -16,13 +17,13 @@ import Testing
             guard response.errorCode == 0 else { return ["error \(response.errorCode)"] }
             return response.configResources.map { "\($0.resourceType) \($0.resourceName)" }
         }
-        #expect(try list([]) == ["2 t", "4 1", "4 2", "4 3", "8 1", "8 2", "8 3", "32 g"])
-        #expect(try list([32, 32, 16]) == ["32 g"])
-        #expect(try list([2, 3]) == ["error 35"])
-        #expect(try list([], version: 0) == [])
+        try expectEqual(list([]), ["2 t", "4 1", "4 2", "4 3", "8 1", "8 2", "8 3", "32 g"])
+        try expectEqual(list([32, 32, 16]), ["32 g"])
+        try expectEqual(list([2, 3]), ["error 35"])
+        try expectEqual(list([], version: 0), [])
         let subscribed = try ConfigRequestTests.change(["metrics": "*"], of: 16, "s", in: cluster)
         try #require(subscribed.errorCode == 0)
-        #expect(try list([16]) == ["16 s"])
-        #expect(try list([], version: 0) == ["16 s"])
+        try expectEqual(list([16]), ["16 s"])
+        try expectEqual(list([], version: 0), ["16 s"])
     }
 }

@@ -4,7 +4,7 @@ import KafkaProtocol
 import Platform
 import RaftRuntime
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -25,15 +25,15 @@ import Testing
         // It is the only one that could lead, and the others do not miss it yet.
         try cluster.makeTopics(["t"], on: [[dead.id]], through: asked)
         let early = try cluster.metadata(of: ["t"], by: asked).topics.flatMap(\.partitions)
-        #expect(early.map(\.leaderId) == [-1])
-        #expect(early.map(\.leaderEpoch) == [-1])
-        #expect(early.map(\.errorCode) == [ErrorCode.leaderNotAvailable.rawValue])
+        expectEqual(early.map(\.leaderId), [-1])
+        expectEqual(early.map(\.leaderEpoch), [-1])
+        expectEqual(early.map(\.errorCode), [ErrorCode.leaderNotAvailable.rawValue])
         try cluster.eventually("it is missed") {
             asked.image.broker(dead.id).map(\.isFenced) ?? false
         }
         let late = try cluster.metadata(of: ["t"], by: asked).topics.flatMap(\.partitions)
-        #expect(late.map(\.leaderId) == [-1])
-        #expect(late.map(\.errorCode) == [ErrorCode.leaderNotAvailable.rawValue])
+        expectEqual(late.map(\.leaderId), [-1])
+        expectEqual(late.map(\.errorCode), [ErrorCode.leaderNotAvailable.rawValue])
     }
 
     @Test func `as soon as a topic is made, every partition of it has a leader to go to`() throws {
@@ -44,7 +44,7 @@ import Testing
             let replicas: [[Int32]] = [[1, 2, 3], [2, 3, 1], [3, 1, 2]]
             try cluster.makeTopics([name], on: replicas, through: asked)
             let reported = try cluster.metadata(of: [name], by: asked)
-            #expect(reported.topics.flatMap(\.partitions).map(\.leaderId) == [1, 2, 3])
+            expectEqual(reported.topics.flatMap(\.partitions).map(\.leaderId), [1, 2, 3])
             #expect(reported.topics.flatMap(\.partitions).allSatisfy { $0.leaderEpoch > 0 })
         }
     }
@@ -57,7 +57,7 @@ import Testing
         topic.replicationFactor = 1
         var creation = CreateTopicsRequest()
         creation.topics = [topic]
-        #expect(try cluster.ask(creation, version: 0).topics.map(\.errorCode) == [0])
+        try expectEqual(cluster.ask(creation, version: 0).topics.map(\.errorCode), [0])
         var resource = DescribeConfigsRequest.DescribeConfigsResource()
         resource.resourceType = 2
         resource.resourceName = "t"
@@ -68,7 +68,7 @@ import Testing
         #expect(described.map(\.name) == ["retention.ms"] && described.allSatisfy(\.isDefault))
         var deletion = DeleteTopicsRequest()
         deletion.topicNames = ["t"]
-        #expect(try cluster.ask(deletion, version: 0).responses.map(\.errorCode) == [0])
+        try expectEqual(cluster.ask(deletion, version: 0).responses.map(\.errorCode), [0])
     }
 
     @Test func `nodes are at rest again soon after topics are deleted`() throws {
@@ -76,7 +76,7 @@ import Testing
         let names = (0..<6).map { "t\($0)" }
         for name in names { try cluster.createTopic(name, on: [[1, 2, 3], [2, 3, 1]]) }
         let managers = try cluster.machines.flatMap {
-            try #require($0.node).admin.shards.map(\.manager)
+            try unwrap($0.node).admin.shards.map(\.manager)
         }
         let needTicks = managers.contains { $0.keepsTime }
         #expect(needTicks)
@@ -93,7 +93,7 @@ import Testing
     func `groups that are founded one after another campaign together`(seed: UInt64) throws {
         let cluster = try NodeCluster(seed: seed)
         let controller = try cluster.metadata(of: [], by: cluster.machine(1)).controllerId
-        let shards = try #require(cluster.machine(1).node).admin.shards
+        let shards = try unwrap(cluster.machine(1).node).admin.shards
         let loop = cluster.clients.loops[0]
         let watcher = Task(executorPreference: loop) {
             var campaigned: [[TopicPartition: Int64]] = shards.map { _ in [:] }

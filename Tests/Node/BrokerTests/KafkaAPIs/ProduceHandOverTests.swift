@@ -2,6 +2,7 @@ import Bytes
 import KafkaMessages
 import Platform
 import Simulator
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -46,7 +47,7 @@ import WriteAheadLog
 
     @Test func `produces of one turn share one hand-over per loop each way, in order`() throws {
         let clients = try connect(4)
-        let platform = try #require(cluster.machine(1).platform)
+        let platform = try unwrap(cluster.machine(1).platform)
         let loops = platform.loops.compactMap { $0 as? SimulatedEventLoop }
         let partitions = (0..<2 * Self.loops).map { Int32($0 % Self.loops) }
         _ = cluster.simulation.run(for: .milliseconds(5_030))
@@ -66,7 +67,8 @@ import WriteAheadLog
                 for partition in partitions {
                     let response = try await client.response(to: ProduceRequest.self, version: 9)
                     let result = response.responses[0].partitionResponses[0]
-                    #expect(result.index == partition && result.errorCode == 0)
+                    expectEqual(result.index, partition)
+                    expectEqual(result.errorCode, 0)
                     own.append(result.baseOffset)
                 }
                 offsets.append(own)
@@ -75,7 +77,7 @@ import WriteAheadLog
         }
         // 56 of the 64 produces went to another loop and back.
         let received = zip(loops, before).map { $0.handOverCount - $1 }
-        #expect(received.sorted() == [1, 1, 1, 1, 1, 1, 1, 7])
+        expectEqual(received.sorted(), [1, 1, 1, 1, 1, 1, 1, 7])
         for own in offsets {
             for place in 0..<Self.loops { #expect(own[place] < own[place + Self.loops]) }
         }
@@ -118,6 +120,6 @@ import WriteAheadLog
             ["wide-0@0", "wide-1@0", "wide-2@0", "other-0@0"], ["other-0@1", "wide-2@1"],
             ["wide-5@0"], ["wide-99@-1", "wide-5@1"], ["other-0@2"],
         ]
-        #expect(responses == expected)
+        expectEqual(responses, expected)
     }
 }

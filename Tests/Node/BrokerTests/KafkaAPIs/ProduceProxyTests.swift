@@ -5,7 +5,7 @@ import KafkaProtocol
 import Platform
 import RaftRuntime
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -68,16 +68,16 @@ import Testing
                 acks: acks
             )
             let responses = Self.responses(try cluster.ask(request, version: 11, of: proxy))
-            #expect(responses.map(\.index) == [0, 1, 2])
-            #expect(responses.map(\.errorCode) == [0, 0, 0])
-            #expect(responses.map(\.baseOffset) == [number, number, number])
+            expectEqual(responses.map(\.index), [0, 1, 2])
+            expectEqual(responses.map(\.errorCode), [0, 0, 0])
+            expectEqual(responses.map(\.baseOffset), [number, number, number])
         }
-        #expect(Self.proxied(proxy) == 10)
-        #expect(Self.proxied(cluster.machine(2)) == 0)
+        expectEqual(Self.proxied(proxy), 10)
+        expectEqual(Self.proxied(cluster.machine(2)), 0)
         for partition in 0..<3 as Range<Int32> {
             let wanted = (0..<5).map { ByteSlice("\(partition) \($0)") }
             for machine in cluster.machines {
-                #expect(try cluster.content(of: Self.topic, partition, on: machine) == wanted)
+                try expectEqual(cluster.content(of: Self.topic, partition, on: machine), wanted)
             }
         }
     }
@@ -85,7 +85,7 @@ import Testing
     @Test func `what metadata says stays true`() throws {
         let cluster = try Self.cluster()
         let response = try cluster.metadata(of: [Self.topic], by: cluster.machine(1))
-        #expect(response.topics.flatMap(\.partitions).map(\.leaderId) == [1, 2, 3])
+        expectEqual(response.topics.flatMap(\.partitions).map(\.leaderId), [1, 2, 3])
     }
 
     @Test func `the leader's errors are passed word for word`() throws {
@@ -112,7 +112,7 @@ import Testing
                 of: cluster.machine(1)
             )
             #expect(Self.responses(direct)[0].errorCode != 0)
-            #expect(Self.responses(direct) == Self.responses(passed))
+            expectEqual(Self.responses(direct), Self.responses(passed))
         }
     }
 
@@ -125,7 +125,7 @@ import Testing
         let responses = Self.responses(
             try cluster.ask(request, version: 11, of: cluster.machine(1))
         )
-        #expect(responses.map(\.errorCode) == [ErrorCode.notLeaderOrFollower.rawValue])
+        expectEqual(responses.map(\.errorCode), [ErrorCode.notLeaderOrFollower.rawValue])
     }
 
     @Test func `an unresponsive leader leaves the outcome open, and for the time given`() throws {
@@ -138,7 +138,7 @@ import Testing
             try cluster.ask(request, version: 11, of: cluster.machine(1))
         )
         let took = cluster.simulation.clock.monotonicNanoseconds - before
-        #expect(responses.map(\.errorCode) == [ErrorCode.requestTimedOut.rawValue])
+        expectEqual(responses.map(\.errorCode), [ErrorCode.requestTimedOut.rawValue])
         #expect(took < .milliseconds(500))
     }
 
@@ -161,13 +161,13 @@ import Testing
             // The next response belongs to the next request.
             let second = Self.request([(2, .of("second"))])
             let response = Self.responses(try await client.call(second, version: 9))
-            #expect(response.map(\.baseOffset) == [1])
+            expectEqual(response.map(\.baseOffset), [1])
             try await client.send(bad)
             return try await client.receive() == nil
         }
         #expect(isClosed)
         let wanted = [ByteSlice("good"), ByteSlice("second")]
-        #expect(try cluster.content(of: Self.topic, 2, on: cluster.machine(3)) == wanted)
+        try expectEqual(cluster.content(of: Self.topic, 2, on: cluster.machine(3)), wanted)
     }
 
     @Test(arguments: sized([1], full: [1, 2, 3, 4]) as [UInt64])
@@ -194,7 +194,7 @@ import Testing
                 let found = try cluster.content(of: Self.topic, partition, on: machine)
                 // What was under way at the end may be there.
                 #expect(found.count >= acknowledged)
-                #expect(found == found.indices.map { ByteSlice("\(partition) \($0)") })
+                expectEqual(found, found.indices.map { ByteSlice("\(partition) \($0)") })
             }
         }
     }
@@ -269,7 +269,7 @@ private final class IdempotentLoad: @unchecked Sendable {
         var ended: Int32 = 0
         var isBroken = false
         for _ in 0..<Self.window {
-            let frame = try #require(try await client.receive())
+            let frame = try unwrap(try await client.receive())
             var reader = ByteReader(frame)
             _ = try ResponseHeader(
                 from: &reader,

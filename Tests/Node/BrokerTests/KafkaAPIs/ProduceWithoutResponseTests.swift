@@ -5,6 +5,7 @@ import LogStorage
 import Platform
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -36,7 +37,7 @@ import WriteAheadLog
     }
 
     private static func durable(on machine: Machine, of cluster: NodeCluster) throws -> Int {
-        let shards = try #require(machine.node).admin.shards
+        let shards = try unwrap(machine.node).admin.shards
         return try cluster.perform { _ in
             for shard in shards {
                 let ends = await shard.readEach { Int($0.log.logEndOffset.rawValue) }
@@ -72,7 +73,7 @@ import WriteAheadLog
             let sent = flood.sent
             most = max(most, sent - (try Self.durable(on: machine, of: cluster)))
         }
-        #expect(flood.sent == values.count)
+        expectEqual(flood.sent, values.count)
         // Beside those in progress the network and the connection's buffer hold 20 at most.
         #expect(most <= limit + 20)
         let last = ByteSlice("last")
@@ -80,8 +81,8 @@ import WriteAheadLog
             try await client.call(ProduceRequest(last, to: Self.place.topic, 0), version: 9)
         }
         let offset = response.responses.first?.partitionResponses.first?.baseOffset
-        #expect(offset == Int64(values.count))
+        expectEqual(offset, Int64(values.count))
         machine.disk.failure = nil
-        #expect(try cluster.content(of: Self.place.topic, on: machine) == values + [last])
+        try expectEqual(cluster.content(of: Self.place.topic, on: machine), values + [last])
     }
 }

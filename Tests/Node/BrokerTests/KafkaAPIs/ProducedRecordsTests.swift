@@ -6,6 +6,7 @@ import KafkaProtocol
 import Platform
 import Simulator
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -105,7 +106,7 @@ import Testing
             for _ in values { _ = try await client.receive() }
         }
         for machine in cluster.machines {
-            #expect(try cluster.content(of: "t", on: machine) == values)
+            try expectEqual(cluster.content(of: "t", on: machine), values)
         }
     }
 
@@ -117,9 +118,10 @@ import Testing
         let cut = good.bytes.dropFirst(RecordBatch.headerBytes)
         let bad = good.replacingPayload(with: cut.prefix(cut.count - 3), codec: .gzip)
         let refusal = try produce(bad, in: cluster)
-        #expect(refusal.errorCode == ErrorCode.invalidRecord.rawValue && refusal.baseOffset == -1)
-        #expect(refusal.errorMessage?.contains("gzip") == true)
-        #expect(try produce(good, in: cluster).baseOffset == 0)
+        expectEqual(refusal.errorCode, ErrorCode.invalidRecord.rawValue)
+        expectEqual(refusal.baseOffset, -1)
+        expectEqual(refusal.errorMessage?.contains("gzip"), true)
+        try expectEqual(produce(good, in: cluster).baseOffset, 0)
     }
 
     @Test func `the compressed batches of a request share a trip to the worker`() throws {
@@ -142,10 +144,10 @@ import Testing
         }
         defer { CoverageMark.watch(nil) }
         let results = try cluster.ask(request, version: 9).responses[0].partitionResponses
-        #expect(results.filter { $0.errorCode != 0 }.map(\.index) == [17])
-        let loops = try #require(cluster.machine(1).node).admin.shards.count
+        expectEqual(results.filter { $0.errorCode != 0 }.map(\.index), [17])
+        let loops = try unwrap(cluster.machine(1).node).admin.shards.count
         let count = trips.load(ordering: .relaxed)
-        #expect(count == loops)
+        expectEqual(count, loops)
     }
 
     @Test func `one request decompresses to a limited number of bytes`() throws {
@@ -157,13 +159,13 @@ import Testing
             count: 200
         )
         let results = try cluster.ask(request, version: 9).responses[0].partitionResponses
-        #expect(results.map(\.errorCode) == [0, 0, 0] + [Int16](repeating: 7, count: 197))
-        #expect(try produce(large, in: cluster).baseOffset == 3)
+        expectEqual(results.map(\.errorCode), [0, 0, 0] + [Int16](repeating: 7, count: 197))
+        try expectEqual(produce(large, in: cluster).baseOffset, 3)
     }
 
     @Test func `batches that grow when they are recompressed count as memory`() throws {
         let cluster = try start(["compression.type": "uncompressed"], nodes: 3)
-        let budget = try #require(cluster.machine(1).node).admin.shards[0].environment.budget
+        let budget = try unwrap(cluster.machine(1).node).admin.shards[0].environment.budget
         let value = ByteSlice([UInt8](repeating: 0, count: 1_000_000))
         var request = Self.request(Self.batch([0], .zstd, value: value).bytes)
         request.topicData[0].partitionData = Array(
@@ -183,18 +185,18 @@ import Testing
     @Test func `the record with a timestamp out of range is named`() throws {
         let cluster = try start(["log.message.timestamp.before.max.ms": "3600000"])
         let result = try produce(Self.batch([0, 1, -7_200_000, 2], .lz4), in: cluster)
-        #expect(result.errorCode == ErrorCode.invalidTimestamp.rawValue)
-        #expect(result.recordErrors.map(\.batchIndex) == [2])
+        expectEqual(result.errorCode, ErrorCode.invalidTimestamp.rawValue)
+        expectEqual(result.recordErrors.map(\.batchIndex), [2])
     }
 
     @Test(arguments: Codec.allCases)
     func `batches are stored in the configured codec`(codec: Codec) throws {
         let cluster = try start(["compression.type": codec == .none ? "uncompressed" : "\(codec)"])
         for (offset, sent) in Codec.allCases.enumerated() {
-            #expect(try produce(Self.batch([0], sent), in: cluster).errorCode == 0)
+            try expectEqual(produce(Self.batch([0], sent), in: cluster).errorCode, 0)
             let fetched = try cluster.ask(FetchRequest("t", 0, from: Int64(offset)), version: 11)
-            let bytes = try #require(fetched.responses[0].partitions[0].records?.joined())
-            #expect(try RecordBatch.validated(bytes).compression == codec)
+            let bytes = try unwrap(fetched.responses[0].partitions[0].records?.joined())
+            try expectEqual(RecordBatch.validated(bytes).compression, codec)
         }
     }
 
@@ -204,9 +206,9 @@ import Testing
         try produce(Self.batch([10, 90, 20, 90], codec), in: cluster)
         try produce(Self.batch([30, 70, 40], codec), in: cluster)
         for _ in 0..<2 {
-            #expect(try offset(Self.now + 11, in: cluster) == 1)
-            #expect(try offset(Self.now + 91, in: cluster) == -1)
-            #expect(try offset(-3, in: cluster) == 1)
+            try expectEqual(offset(Self.now + 11, in: cluster), 1)
+            try expectEqual(offset(Self.now + 91, in: cluster), -1)
+            try expectEqual(offset(-3, in: cluster), 1)
             try cluster.machine(1).stop()
             cluster.machine(1).start()
             try cluster.machine(1).waitReady()
@@ -220,7 +222,7 @@ import Testing
             var request = DeleteRecordsRequest()
             request.topics = [topic]
             _ = try cluster.ask(request, version: 2)
-            #expect(try offset(-3, in: cluster) == newest, "from \(start)")
+            try expectEqual(offset(-3, in: cluster), newest, "from \(start)")
         }
     }
 
@@ -236,32 +238,32 @@ import Testing
             try offsets([$0], in: cluster)[0].leaderEpoch
         }
         #expect(epochs[2] > first)
-        #expect(epochs == [first, first, epochs[2], -1, -1])
+        expectEqual(epochs, [first, first, epochs[2], -1, -1])
     }
 
     @Test func `ListOffsets refuses a repeated partition and a query its version lacks`() throws {
         let cluster = try start()
         let repeated = try offsets([-1, -2], in: cluster)
-        #expect(repeated.map(\.errorCode) == [ErrorCode.invalidRequest.rawValue])
+        expectEqual(repeated.map(\.errorCode), [ErrorCode.invalidRequest.rawValue])
         for (timestamp, since) in [(-3, 7), (-4, 8), (-5, 9), (-6, 11)] as [(Int64, Int16)] {
-            #expect(try offsets([timestamp], in: cluster, version: since)[0].errorCode == 0)
+            try expectEqual(offsets([timestamp], in: cluster, version: since)[0].errorCode, 0)
             let early = try offsets([timestamp], in: cluster, version: since - 1)[0]
-            #expect(early.errorCode == ErrorCode.unsupportedVersion.rawValue)
+            expectEqual(early.errorCode, ErrorCode.unsupportedVersion.rawValue)
         }
     }
 
     @Test func `version 13 names topics by id`() throws {
         let cluster = try start()
         var request = Self.request(Self.batch().bytes, to: "")
-        let id = try #require(cluster.machine(1).topic("t")).id
+        let id = try unwrap(cluster.machine(1).topic("t")).id
         request.topicData[0].topicId = id
         let response = try cluster.ask(request, version: 13).responses[0]
         #expect(response.topicId == id && response.partitionResponses[0].baseOffset == 0)
         try cluster.deleteTopic("t")
         try cluster.createTopic("t", on: [[1]])
         let stale = try cluster.ask(request, version: 13).responses[0]
-        #expect(stale.partitionResponses[0].errorCode == ErrorCode.unknownTopicId.rawValue)
-        #expect(try offset(-1, in: cluster) == 0)
+        expectEqual(stale.partitionResponses[0].errorCode, ErrorCode.unknownTopicId.rawValue)
+        try expectEqual(offset(-1, in: cluster), 0)
     }
 
     @Test func `small refusals have Kafka's error codes`() throws {
@@ -271,13 +273,13 @@ import Testing
             return ErrorCode(rawValue: response.responses[0].partitionResponses[0].errorCode)
         }
         let good = Self.batch([0], .zstd).bytes
-        #expect(try code(Self.request(ByteSlice())) == .invalidRecord)
-        #expect(try code(Self.request(good.prefix(good.count - 1))) == .invalidRecord)
-        #expect(try code(Self.request(good), version: 6) == .unsupportedCompressionType)
-        #expect(try code(Self.request(good), version: 7) == ErrorCode.none)
+        try expectEqual(code(Self.request(ByteSlice())), .invalidRecord)
+        try expectEqual(code(Self.request(good.prefix(good.count - 1))), .invalidRecord)
+        try expectEqual(code(Self.request(good), version: 6), .unsupportedCompressionType)
+        try expectEqual(code(Self.request(good), version: 7), ErrorCode.none)
         var named = Self.request(good)
         named.transactionalId = ""
-        #expect(try code(named) == ErrorCode.none)
+        try expectEqual(code(named), ErrorCode.none)
     }
 
     @Test(arguments: [(1, 3), (-1, 1)] as [(Int16, Int)])
@@ -296,7 +298,7 @@ import Testing
         (request.acks, request.timeoutMs) = (acks, 0)
         for _ in 0..<3 {
             let response = try cluster.ask(request, version: 9)
-            #expect(response.responses[0].partitionResponses[0].errorCode == 0)
+            expectEqual(response.responses[0].partitionResponses[0].errorCode, 0)
         }
     }
 
@@ -306,7 +308,7 @@ import Testing
         let first = try produce(batch, in: cluster)
         _ = cluster.simulation.run(for: .seconds(1))
         #expect(first.logAppendTimeMs >= Self.now)
-        #expect(try produce(batch, in: cluster) == first)
+        try expectEqual(produce(batch, in: cluster), first)
     }
 
     @Test func `a producer outlives its topic, and no batch overtakes an earlier one`() throws {
@@ -320,14 +322,14 @@ import Testing
         }
         let retry = ErrorCode.notEnoughReplicas.rawValue
         let outOfOrder = ErrorCode.outOfOrderSequenceNumber.rawValue
-        #expect(try send(old, [0, 1]) == [0, 0])
+        try expectEqual(send(old, [0, 1]), [0, 0])
         try cluster.deleteTopic("t")
         try cluster.createTopic("t", on: [[1]])
-        #expect(try send(old, [2, 3, 2, 3, 5]) == [retry, retry, 0, 0, outOfOrder])
+        try expectEqual(send(old, [2, 3, 2, 3, 5]), [retry, retry, 0, 0, outOfOrder])
         // Its first batch was lost on the way.
-        #expect(try send(idle, [1, 0, 1]) == [retry, 0, 0])
-        #expect(try send(old, [1, 1, 0], to: "other") == [outOfOrder, outOfOrder, 0])
-        #expect(try offset(-1, in: cluster) == 4)
+        try expectEqual(send(idle, [1, 0, 1]), [retry, 0, 0])
+        try expectEqual(send(old, [1, 1, 0], to: "other"), [outOfOrder, outOfOrder, 0])
+        try expectEqual(offset(-1, in: cluster), 4)
     }
 
     @Test func `after a clean stop the newest segment ends with its last batch`() throws {
@@ -340,7 +342,7 @@ import Testing
             try produce(batch, in: cluster)
             try cluster.machine(1).stop()
             let file = cluster.machine(1).disk.contents("/data/topics/t-0/00000000000000000000.log")
-            #expect(file.count == count * batch.bytes.count)
+            expectEqual(file.count, count * batch.bytes.count)
             cluster.machine(1).start()
             try cluster.machine(1).waitReady()
         }

@@ -4,6 +4,7 @@ import KafkaProtocol
 import Platform
 import RaftRuntime
 import Simulator
+import TestSupport
 import Testing
 
 @testable import KafkaAPIs
@@ -136,14 +137,14 @@ import Testing
         let passed = (1...6).map { world.pass("\($0)") }
         // Another node has a window of its own.
         let other = world.pass("other", to: 3)
-        #expect(world.calls.order == ["2:1", "2:2", "3:other"])
+        expectEqual(world.calls.order, ["2:1", "2:2", "3:other"])
         for number in 0..<7 {
             #expect(world.calls.waiting.count <= 3)
             #expect(!world.calls.waiting.isEmpty, "\(number)")
             try world.calls.respond()
             world.settle()
         }
-        #expect(world.calls.order == ["2:1", "2:2", "3:other", "2:3", "2:4", "2:5", "2:6"])
+        expectEqual(world.calls.order, ["2:1", "2:2", "3:other", "2:3", "2:4", "2:5", "2:6"])
         #expect((passed + [other]).allSatisfy { Self.code($0) == ErrorCode.none })
     }
 
@@ -151,10 +152,10 @@ import Testing
         let world = World(calls: 10)
         _ = (1...3).map { world.pass("\($0)", bytes: 9_000) }
         _ = world.pass("small")
-        #expect(world.calls.order == ["2:1", "2:2"])
+        expectEqual(world.calls.order, ["2:1", "2:2"])
         try world.calls.respond()
         world.settle()
-        #expect(world.calls.order == ["2:1", "2:2", "2:3", "2:small"])
+        expectEqual(world.calls.order, ["2:1", "2:2", "2:3", "2:small"])
     }
 
     @Test func `what waits for longer than its request gives is not sent`() throws {
@@ -164,13 +165,14 @@ import Testing
         let long = world.pass("long", timeout: 5_000)
         world.run(100)
         world.settle()
-        #expect(Self.code(short) == .requestTimedOut)
+        expectEqual(Self.code(short), .requestTimedOut)
         try world.calls.respond()
         world.settle()
-        #expect(world.calls.order == ["2:first", "2:long"])
+        expectEqual(world.calls.order, ["2:first", "2:long"])
         // The wait was of its time.
         #expect(world.calls.waiting[0].timeout < .milliseconds(5_250 - 100))
-        #expect(Self.code(first) == ErrorCode.none && Self.code(long) == nil)
+        expectEqual(Self.code(first), ErrorCode.none)
+        expectNil(Self.code(long))
     }
 
     @Test func `a node that is not live is not asked, nor is anybody who waits for it`() throws {
@@ -181,9 +183,9 @@ import Testing
         try world.calls.respond(.failure(.unreachable))
         world.settle()
         // It may have done what it was asked, and nothing else.
-        #expect(Self.code(first) == .requestTimedOut)
+        expectEqual(Self.code(first), .requestTimedOut)
         #expect(waiting.allSatisfy { Self.code($0) == .notLeaderOrFollower })
-        #expect(world.calls.order == ["2:first"])
+        expectEqual(world.calls.order, ["2:first"])
     }
 
     @Test func `the reason for a missing response says whether a batch may be there`() throws {
@@ -197,18 +199,18 @@ import Testing
             let passed = world.pass("topic")
             try world.calls.respond(.failure(error))
             world.settle()
-            #expect(Self.code(passed) == code)
+            expectEqual(Self.code(passed), code)
         }
         let garbled = world.pass("topic")
         try world.calls.respond(.success(ByteSlice("no result")))
         world.settle()
-        #expect(Self.code(garbled) == .requestTimedOut)
+        expectEqual(Self.code(garbled), .requestTimedOut)
     }
 
     @Test func `what is too long for a call is refused`() throws {
         let world = World()
         let passed = world.pass("topic", bytes: 10_001)
-        #expect(Self.code(passed) == .messageTooLarge)
+        expectEqual(Self.code(passed), .messageTooLarge)
         #expect(world.calls.order.isEmpty)
     }
 }

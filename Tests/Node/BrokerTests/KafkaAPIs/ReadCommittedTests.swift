@@ -8,6 +8,7 @@ import Raft
 import RaftRuntime
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -32,12 +33,14 @@ import Testing
                     try log.fetch(from: 4, of: machine).highWatermark == 6
                 }
                 let beyond = try log.fetch(from: 5, of: machine)
-                #expect(beyond.errorCode == 0 && beyond.lastStableOffset == 4)
-                #expect(beyond.records?.isEmpty == true)
-                #expect(try log.fetch(from: 2, of: machine).abortedTransactions == [])
+                expectEqual(beyond.errorCode, 0)
+                expectEqual(beyond.lastStableOffset, 4)
+                expectEqual(beyond.records?.isEmpty, true)
+                try expectEqual(log.fetch(from: 2, of: machine).abortedTransactions, [])
                 let all = try log.fetch(from: 4, of: machine, isolation: 0)
-                #expect(all.lastStableOffset == 4 && all.abortedTransactions == nil)
-                #expect(all.records?.isEmpty == false)
+                expectEqual(all.lastStableOffset, 4)
+                expectNil(all.abortedTransactions)
+                expectEqual(all.records?.isEmpty, false)
             }
             for machine in log.cluster.up { try machine.stop() }
             for machine in log.cluster.machines { machine.start() }
@@ -70,8 +73,8 @@ import Testing
             return (loop.clock.monotonicNanoseconds - began, [first, second])
         }
         let partitions = responses.compactMap { $0.responses.first?.partitions.first }
-        #expect(partitions.map(\.lastStableOffset) == [0, 2])
-        #expect(partitions.map { $0.records?.isEmpty } == [true, false])
+        expectEqual(partitions.map(\.lastStableOffset), [0, 2])
+        expectEqual(partitions.map { $0.records?.isEmpty }, [true, false])
         #expect(waited >= .milliseconds(300) && waited < .milliseconds(900))
     }
 
@@ -92,12 +95,12 @@ import Testing
                 (request.replicaId, request.isolationLevel) = (-1, isolation)
                 request.topics = [topic]
                 let found = try log.cluster.ask(request, version: 7).topics[0].partitions[0]
-                #expect(found.errorCode == 0)
+                expectEqual(found.errorCode, 0)
                 return found.offset
             }
         }
-        #expect(try offsets(isolation: 0) == [2, 0, 1, 0, 1])
-        #expect(try offsets(isolation: 1) == [1, 0, -1, 0, -1])
+        try expectEqual(offsets(isolation: 0), [2, 0, 1, 0, 1])
+        try expectEqual(offsets(isolation: 1), [1, 0, -1, 0, -1])
         try log.end(1, .commit)
         let ended = try offsets(isolation: 1)
         #expect(ended[0] == 3 && ended[4] == 1)
@@ -112,12 +115,13 @@ import Testing
         var request = DescribeProducersRequest()
         request.topics = [topic]
         let partitions = try log.cluster.ask(request, version: 0).topics[0].partitions
-        #expect(partitions.map(\.errorCode) == [0, ErrorCode.unknownTopicOrPartition.rawValue])
+        expectEqual(partitions.map(\.errorCode), [0, ErrorCode.unknownTopicOrPartition.rawValue])
         let producers = partitions[0].activeProducers
-        #expect(producers.map(\.producerId) == [1, 2] && producers.map(\.lastSequence) == [0, -1])
-        #expect(producers.map(\.currentTxnStartOffset) == [1, -1])
-        #expect(producers.map(\.coordinatorEpoch) == [-1, 3])
-        let node = try #require(log.leader().node)
+        expectEqual(producers.map(\.producerId), [1, 2])
+        expectEqual(producers.map(\.lastSequence), [0, -1])
+        expectEqual(producers.map(\.currentTxnStartOffset), [1, -1])
+        expectEqual(producers.map(\.coordinatorEpoch), [-1, 3])
+        let node = try unwrap(log.leader().node)
         func metrics() throws -> String {
             try log.cluster.perform { _ in await node.admin.sampleMetrics() }
             return node.metrics.prometheusText()
@@ -152,7 +156,7 @@ import Testing
         // The log ends in a marker, which goes too (Redpanda #13609).
         try log.expectEverywhere(["key=committed"])
         try log.expectCommitted(["key=committed"])
-        let metrics = try #require(log.leader().node).metrics
+        let metrics = try unwrap(log.leader().node).metrics
         try log.wait("the pass is counted") {
             let text = metrics.prometheusText()
             return text.contains("aborted_records_total 1\n")
@@ -183,7 +187,10 @@ import Testing
         try log.put("filler", nil)
         let expected = ["a=committed", "b=committed", "c=committed"]
         try log.expectCommitted(expected)
-        #expect(try log.inspect(log.leader()) { $0.log.producers.transactions.aborted.count } == 0)
+        try expectEqual(
+            log.inspect(log.leader()) { $0.log.producers.transactions.aborted.count },
+            0
+        )
         away.start()
         try away.waitReady()
         try log.wait("it leads, and serves everything") {
@@ -195,7 +202,7 @@ import Testing
             }
             return leader === away && served == expected
         }
-        #expect(away.disk.paths.contains { $0.contains("snapshot-") } == needsSnapshot)
+        expectEqual(away.disk.paths.contains { $0.contains("snapshot-") }, needsSnapshot)
         try log.put("later", "1")
         try log.expectCommitted(expected + ["later=1"])
     }
@@ -216,13 +223,13 @@ import Testing
         stale.start()
         try stale.waitReady()
         try other.stop()
-        let path = try #require(try log.inspect(damaged) { $0.log.segments[0].files.logPath })
+        let path = try unwrap(try log.inspect(damaged) { $0.log.segments[0].files.logPath })
         damaged.disk.damage(path) { $0[65] ^= 1 }
         try log.wait("the damage is found") {
             try log.inspect(damaged) { $0.log.damage.count } == 1
         }
         log.run(5_000)
-        #expect(try log.inspect(damaged) { $0.log.damage.count } == 1)
+        try expectEqual(log.inspect(damaged) { $0.log.damage.count }, 1)
         stale.failRewrites(false)
         try log.expectEverywhere(["a=committed"])
     }
@@ -240,8 +247,8 @@ extension Changelog {
         _ batch: RecordBatch,
         on machine: Machine
     ) throws -> (PartitionShard, AppendItem) {
-        let shards = try #require(machine.node).admin.shards
-        let group = try #require(machine.partition(Self.topic)).groupID
+        let shards = try unwrap(machine.node).admin.shards
+        let group = try unwrap(machine.partition(Self.topic)).groupID
         let id = TopicPartition(topic: Self.topic, partition: 0)
         return (
             shards[Placement.loop(of: group, of: shards.count)],
@@ -282,7 +289,7 @@ extension Changelog {
         var request = FetchRequest(Self.topic, 0, from: offset)
         request.isolationLevel = isolation
         let response = try cluster.ask(request, version: 11, of: machine)
-        return try #require(response.responses.first?.partitions.first)
+        return try unwrap(response.responses.first?.partitions.first)
     }
 
     /// What Kafka's Java consumer returns up to the last stable offset; `nil` if refused.
@@ -295,9 +302,9 @@ extension Changelog {
             let partition = try fetch(from: next, of: machine)
             guard partition.errorCode == 0 else { return nil }
             if next >= partition.lastStableOffset { return found }
-            var rest = try #require(partition.records?.joined())
+            var rest = try unwrap(partition.records?.joined())
             try #require(!rest.isEmpty, "a consumer is stuck at offset \(next)")
-            var listed = try #require(partition.abortedTransactions)
+            var listed = try unwrap(partition.abortedTransactions)
             var aborting: Set<Int64> = []
             while !rest.isEmpty {
                 let batch = try RecordBatch.framed(rest)

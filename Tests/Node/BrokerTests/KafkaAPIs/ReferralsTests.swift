@@ -1,4 +1,5 @@
 import Platform
+import TestSupport
 import Testing
 
 @testable import KafkaAPIs
@@ -14,8 +15,8 @@ import Testing
 
     @Test mutating func `who comes back for the same offset is served here for a while`() {
         referrals.refer(1, at: 10, now: 0)
-        #expect(mayRefer(1, at: 10, now: 5) == false)
-        #expect(mayRefer(1, at: 90, now: 6) == false)
+        expectEqual(mayRefer(1, at: 10, now: 5), false)
+        expectEqual(mayRefer(1, at: 90, now: 6), false)
         #expect(mayRefer(2, at: 10, now: 6))
         #expect(mayRefer(1, at: 90, now: 5 + Referrals.stay))
     }

@@ -3,6 +3,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import KafkaAPIs
@@ -47,12 +48,12 @@ import Testing
             try cluster.perform { _ in try await Self.send(sequences, by: client) }
         }
         let outOfOrder = ErrorCode.outOfOrderSequenceNumber.rawValue
-        #expect(try send([0]) == [ErrorCode.unknownTopicOrPartition.rawValue])
+        try expectEqual(send([0]), [ErrorCode.unknownTopicOrPartition.rawValue])
         try cluster.createTopic("late", on: [[1]])
-        #expect(try send([1, 2, 5]) == [Self.retry, Self.retry, outOfOrder])
+        try expectEqual(send([1, 2, 5]), [Self.retry, Self.retry, outOfOrder])
         // A producer that has given up its first batch learns of the gap.
-        #expect(try send([1]) == [outOfOrder])
-        #expect(try send([0, 1, 2, 4]) == [0, 0, 0, outOfOrder])
+        try expectEqual(send([1]), [outOfOrder])
+        try expectEqual(send([0, 1, 2, 4]), [0, 0, 0, outOfOrder])
         try cluster.perform { _ in client.socket.close() }
     }
 
@@ -67,7 +68,7 @@ import Testing
         _ = try send(0, to: ["a", "b"])
         for topic in ["a", "b", "c"] { try cluster.createTopic(topic, on: [[1]]) }
         let outOfOrder = ErrorCode.outOfOrderSequenceNumber.rawValue
-        #expect(try send(1, to: ["c", "a", "b"]) == [outOfOrder, Self.retry, Self.retry])
+        try expectEqual(send(1, to: ["c", "a", "b"]), [outOfOrder, Self.retry, Self.retry])
         try cluster.perform { _ in client.socket.close() }
     }
 
@@ -84,8 +85,8 @@ import Testing
             let gap = AppendResult(error: .outOfOrderSequenceNumber)
             return refused.review(gap, of: batches[1], to: topic, partition: Int32(earlier)).error
         }
-        #expect(gap(after: RefusedBatches.limit) == .notEnoughReplicas)
-        #expect(gap(after: 2 * RefusedBatches.limit) == .outOfOrderSequenceNumber)
+        expectEqual(gap(after: RefusedBatches.limit), .notEnoughReplicas)
+        expectEqual(gap(after: 2 * RefusedBatches.limit), .outOfOrderSequenceNumber)
     }
 
     @Test func `a refusal counts though its request ends after the next one`() throws {
@@ -106,11 +107,11 @@ import Testing
             return [try await client.receive(), try await client.receive()]
         }
         let codes = try responses.map { frame in
-            var reader = ByteReader(try #require(frame))
+            var reader = ByteReader(try unwrap(frame))
             _ = try ResponseHeader(from: &reader, version: 1)
             let response = try ProduceResponse(from: &reader, version: 9)
             return response.responses[0].partitionResponses[0].errorCode
         }
-        #expect(codes == [ErrorCode.unknownTopicOrPartition.rawValue, Self.retry])
+        expectEqual(codes, [ErrorCode.unknownTopicOrPartition.rawValue, Self.retry])
     }
 }

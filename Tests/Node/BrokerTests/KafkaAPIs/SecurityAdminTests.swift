@@ -8,7 +8,7 @@ import Platform
 import Security
 import ServerDefaults
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -58,8 +58,8 @@ import Testing
     }
 
     private func leader(of cluster: NodeCluster) throws -> Machine {
-        let metadata = try #require(cluster.up.first?.node).admin.metadata
-        return cluster.machine(try #require(try cluster.perform { _ in await metadata.leader }))
+        let metadata = try unwrap(cluster.up.first?.node).admin.metadata
+        return cluster.machine(try unwrap(try cluster.perform { _ in await metadata.leader }))
     }
 
     // MARK: ACLs
@@ -73,10 +73,10 @@ import Testing
                 version: 3,
                 of: machine
             )
-            #expect(response.results.map(\.errorCode) == [0, 0, 0, 0])
+            expectEqual(response.results.map(\.errorCode), [0, 0, 0, 0])
             #expect(acls.allSatisfy(machine.image.acls.contains))
             let described = try describeAcls(cluster, on: machine.id % 3 + 1).resources
-            #expect(described.map(\.resourceName).sorted() == ["orders", "other"])
+            expectEqual(described.map(\.resourceName).sorted(), ["orders", "other"])
             #expect(described.allSatisfy { $0.acls.count == machine.id })
         }
     }
@@ -93,11 +93,12 @@ import Testing
         var request = DeleteAclsRequest(ofPrincipals: ["User:a", "User:a", "User:nobody", nil])
         request.filters[3].operation = 0
         let results = try cluster.ask(request, version: 1).filterResults
-        #expect(results.map(\.errorCode) == [0, 0, 0, ErrorCode.invalidRequest.rawValue])
-        #expect(
-            results.map { $0.matchingAcls.map(\.principal) } == [["User:a"], ["User:a"], [], []]
+        expectEqual(results.map(\.errorCode), [0, 0, 0, ErrorCode.invalidRequest.rawValue])
+        expectEqual(
+            results.map { $0.matchingAcls.map(\.principal) },
+            [["User:a"], ["User:a"], [], []]
         )
-        #expect(Set(cluster.machine(1).image.acls.all) == [Self.acl("b"), deny])
+        expectEqual(Set(cluster.machine(1).image.acls.all), [Self.acl("b"), deny])
     }
 
     @Test func `a denial for a range of addresses is refused, because it would not hold`() throws {
@@ -107,7 +108,7 @@ import Testing
             request.creations[index].permissionType = AclBinding.Permission.deny.rawValue
         }
         let results = try cluster(1).ask(request, version: 3).results
-        #expect(results.map(\.errorCode) == [ErrorCode.invalidRequest.rawValue, 0])
+        expectEqual(results.map(\.errorCode), [ErrorCode.invalidRequest.rawValue, 0])
     }
 
     @Test func `an invalid ACL fails alone, and too many items fail together`() throws {
@@ -119,16 +120,19 @@ import Testing
         request.creations[4].resourceName = ""
         let invalid = ErrorCode.invalidRequest.rawValue
         let results = try cluster.ask(request, version: 2).results
-        #expect(results.map(\.errorCode) == [invalid, invalid, invalid, 0, invalid])
+        expectEqual(results.map(\.errorCode), [invalid, invalid, invalid, 0, invalid])
         let many = Array(repeating: Self.acl("v"), count: MetadataChanges.maxItems + 1)
         let refused = try cluster.ask(CreateAclsRequest(of: many), version: 2).results
-        #expect(refused.count { $0.errorCode == ErrorCode.policyViolation.rawValue } == many.count)
+        expectEqual(
+            refused.count { $0.errorCode == ErrorCode.policyViolation.rawValue },
+            many.count
+        )
         _ = try cluster.ask(CreateAclsRequest(of: (0..<100).map { Self.acl("w\($0)") }), version: 2)
         let broad = DeleteAclsRequest(ofPrincipals: Array(repeating: nil, count: 100))
         #expect(
             try cluster.ask(broad, version: 2).filterResults.allSatisfy { $0.errorCode == invalid }
         )
-        #expect(cluster.machine(1).image.acls.count == 101)
+        expectEqual(cluster.machine(1).image.acls.count, 101)
     }
 
     @Test func `without authorization the ACL APIs say so`() throws {
@@ -140,7 +144,7 @@ import Testing
             try cluster.ask(DeleteAclsRequest(ofPrincipals: [nil]), version: 3).filterResults[0]
                 .errorCode,
         ]
-        #expect(codes(responses) == [.securityDisabled, .securityDisabled, .securityDisabled])
+        expectEqual(codes(responses), [.securityDisabled, .securityDisabled, .securityDisabled])
         #expect(cluster.machine(1).image.acls.isEmpty)
     }
 
@@ -157,8 +161,8 @@ import Testing
             _ = loop.schedule(after: 1 + microseconds * 1_000) { leader.kill() }
             return try await client.call(DeleteAclsRequest(ofPrincipals: ["User:a"]), version: 3)
         }
-        #expect(response.filterResults.map { $0.matchingAcls.map(\.principal) } == [["User:a"]])
-        #expect(other.image.acls.all == [Self.acl("b")])
+        expectEqual(response.filterResults.map { $0.matchingAcls.map(\.principal) }, [["User:a"]])
+        expectEqual(other.image.acls.all, [Self.acl("b")])
     }
 
     // MARK: Users and quotas
@@ -173,21 +177,25 @@ import Testing
         request.upsertions[5].mechanism = 3
         request.upsertions[6].saltedPassword = ByteSlice("plain password")
         let results = try cluster.ask(request, version: 0).results
-        #expect(
-            results.map(\.user) == ["both", "nobody", "alice", "twice", "weak", "odd", "short"]
+        expectEqual(
+            results.map(\.user),
+            ["both", "nobody", "alice", "twice", "weak", "odd", "short"]
         )
         let expected: [ErrorCode] = [
             .duplicateResource, .resourceNotFound, .none, .duplicateResource,
             .unacceptableCredential, .unsupportedSaslMechanism, .unacceptableCredential,
         ]
-        #expect(results.map(\.errorCode) == expected.map(\.rawValue))
+        expectEqual(results.map(\.errorCode), expected.map(\.rawValue))
         let credential = Scram.credential(
             password: Array("alice".utf8),
             salt: Array("salt of alice".utf8),
             iterations: 4_096,
             mechanism: .sha256
         )
-        #expect(cluster.machine(1).image.users.records == [.credential(user: "alice", credential)])
+        expectEqual(
+            cluster.machine(1).image.users.records,
+            [.credential(user: "alice", credential)]
+        )
 
         var describe = DescribeUserScramCredentialsRequest()
         let all = try cluster.ask(describe, version: 0).results
@@ -198,7 +206,7 @@ import Testing
             return user
         }
         let named = try cluster.ask(describe, version: 0).results
-        #expect(codes(named.map(\.errorCode)) == [.duplicateResource, .resourceNotFound])
+        expectEqual(codes(named.map(\.errorCode)), [.duplicateResource, .resourceNotFound])
     }
 
     @Test func `quotas are altered by entity and described by filter`() throws {
@@ -218,8 +226,8 @@ import Testing
             request.validateOnly = validateOnly
             let entries = try cluster.ask(request, version: 1).entries
             let invalid = ErrorCode.invalidRequest.rawValue
-            #expect(entries.map(\.errorCode) == [0, 0] + Array(repeating: invalid, count: 5))
-            #expect(cluster.machine(1).image.quotas.count == (validateOnly ? 0 : 2))
+            expectEqual(entries.map(\.errorCode), [0, 0] + Array(repeating: invalid, count: 5))
+            expectEqual(cluster.machine(1).image.quotas.count, (validateOnly ? 0 : 2))
         }
         request.entries = [QuotaEntry(of: [("user", "a")], setting: [(rate, nil)])]
         _ = try cluster.ask(request, version: 0)
@@ -230,7 +238,7 @@ import Testing
         for (strict, values) in [(false, [2.5, 7]), (true, [2.5])] {
             describe.strict = strict
             let entries = try cluster.ask(describe, version: 1).entries
-            #expect(entries?.flatMap { $0.values.map(\.value) }.sorted() == values)
+            expectEqual(entries?.flatMap { $0.values.map(\.value) }.sorted(), values)
         }
     }
 
@@ -247,12 +255,12 @@ import Testing
         _ = cluster.simulation.run(for: .seconds(2))
         #expect(try cluster.metadataLog(on: leader(of: cluster)).start > 0)
         let records = cluster.machine(1).image.securityRecords
-        #expect(records.count == 12)
+        expectEqual(records.count, 12)
         cluster.machine(1).kill()
         for machine in [cluster.machine(1), cluster.machine(3)] { machine.start() }
         for machine in cluster.machines {
             try machine.waitReady()
-            #expect(machine.image.securityRecords == records)
+            expectEqual(machine.image.securityRecords, records)
         }
     }
 
@@ -260,7 +268,7 @@ import Testing
         let cluster = try cluster(1) { $0.bootstrapUser = Self.root("secret") }
         let request = FetchRequest(InternalTopic.clusterMetadata.rawValue, 0, from: 0)
         let partition = try cluster.ask(request, version: 11).responses[0].partitions[0]
-        #expect(partition.errorCode == ErrorCode.unknownTopicOrPartition.rawValue)
+        expectEqual(partition.errorCode, ErrorCode.unknownTopicOrPartition.rawValue)
     }
 
     // MARK: The bootstrap user
@@ -289,12 +297,12 @@ import Testing
             AlterUserScramCredentialsRequest(setting: [], deleting: [("root", .sha256)]),
         ]
         for step in steps {
-            #expect(try cluster.ask(step, version: 0).results.map(\.errorCode) == [0])
+            try expectEqual(cluster.ask(step, version: 0).results.map(\.errorCode), [0])
             let records = machine.image.securityRecords
             machine.kill()
             machine.start()
             try machine.waitReady()
-            #expect(machine.image.securityRecords == records)
+            expectEqual(machine.image.securityRecords, records)
         }
         #expect(machine.image.users.isEmpty)
     }
@@ -313,7 +321,7 @@ import Testing
         }
         try upgrade(cluster.machine(1))
         let result = try cluster.ask(CreateAclsRequest(of: [Self.acl("a")]), version: 3).results[0]
-        #expect(result.errorMessage?.contains("needs level 2") == true)
+        expectEqual(result.errorMessage?.contains("needs level 2"), true)
         #expect(cluster.up.allSatisfy { $0.image.securityRecords.isEmpty })
         for machine in cluster.machines.dropFirst() { try upgrade(machine) }
         try cluster.eventually("the user exists") {

@@ -7,6 +7,7 @@ import Platform
 import Security
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -55,7 +56,7 @@ extension ShareAcknowledgeRequest {
             topics: [String] = ["jobs"]
         ) throws {
             self.cluster = cluster
-            let address = try #require(machine.node).address
+            let address = try unwrap(machine.node).address
             client = try cluster.perform { try await TestClient.open(address, on: $0) }
             request = ShareFetchRequest(
                 opening: "g",
@@ -100,7 +101,7 @@ extension ShareAcknowledgeRequest {
         try cluster.createTopic("jobs", on: [cluster.machines.map(\.id)])
         let leader = try leader(of: "jobs", in: cluster)
         let (shares, topic) = (
-            try #require(leader.node).clients.apis.shares, try #require(leader.topic("jobs"))
+            try unwrap(leader.node).clients.apis.shares, try unwrap(leader.topic("jobs"))
         )
         let change = ShareStateChange(
             topicID: topic.id,
@@ -130,21 +131,21 @@ extension ShareAcknowledgeRequest {
     ) throws {
         let cluster = try start()
         let member = try Member(cluster, on: cluster.machine(1))
-        #expect(try member.acquire() == [0, 1, 2])
-        #expect(try member.acknowledge(0...0, 2) == [])
+        try expectEqual(member.acquire(), [0, 1, 2])
+        try expectEqual(member.acknowledge(0...0, 2), [])
         try cluster.truncate("jobs", before: 3)
-        #expect(try member.acknowledge(1...2, 1, 2) == [])
-        #expect(try member.acquire() == [])
+        try expectEqual(member.acknowledge(1...2, 1, 2), [])
+        try expectEqual(member.acquire(), [])
         if undoes {
-            try cluster.undoHiding(try #require(cluster.hidingActs().first))
+            try cluster.undoHiding(try unwrap(cluster.hidingActs().first))
         } else {
             try cluster.finalizeHiding()
         }
         _ = cluster.simulation.run(for: .seconds(5))
         member.request.maxWaitMs = 500
         member.request.minBytes = 1
-        #expect(try member.acquire() == (undoes ? [0, 2] : []))
-        let shards = try #require(cluster.machine(1).node).admin.shards
+        try expectEqual(member.acquire(), (undoes ? [0, 2] : []))
+        let shards = try unwrap(cluster.machine(1).node).admin.shards
         let expired = try cluster.perform { _ in
             var all: [Int64] = []
             for shard in shards {
@@ -153,7 +154,7 @@ extension ShareAcknowledgeRequest {
             }
             return all
         }
-        #expect(expired == [undoes ? 0 : 2])
+        expectEqual(expired, [undoes ? 0 : 2])
     }
 
     private func leader(
@@ -171,7 +172,7 @@ extension ShareAcknowledgeRequest {
             }
             return found != nil
         }
-        return try #require(found)
+        return try unwrap(found)
     }
 
     private func configure(
@@ -196,48 +197,48 @@ extension ShareAcknowledgeRequest {
         let (member, other) = (
             try Member(cluster, on: cluster.machine(1)), try Member(cluster, on: cluster.machine(1))
         )
-        #expect(
-            try member.ask(ShareAcknowledgeRequest(member.request, epoch: 0, 0...0, [1])).errors
-                == [.invalidShareSessionEpoch]
+        try expectEqual(
+            member.ask(ShareAcknowledgeRequest(member.request, epoch: 0, 0...0, [1])).errors,
+            [.invalidShareSessionEpoch]
         )
-        #expect(
-            try member.ask(ShareAcknowledgeRequest(member.request, epoch: 1, 0...0, [1])).errors
-                == [.shareSessionNotFound]
+        try expectEqual(
+            member.ask(ShareAcknowledgeRequest(member.request, epoch: 1, 0...0, [1])).errors,
+            [.shareSessionNotFound]
         )
-        #expect(try member.acquire() == [0, 1, 2])
-        #expect(
-            try member.ask(ShareAcknowledgeRequest(member.request, epoch: 7, 0...0, [1])).errors
-                == [.invalidShareSessionEpoch]
+        try expectEqual(member.acquire(), [0, 1, 2])
+        try expectEqual(
+            member.ask(ShareAcknowledgeRequest(member.request, epoch: 7, 0...0, [1])).errors,
+            [.invalidShareSessionEpoch]
         )
         // The member's next session keeps its locks, also when the old connection ends.
-        #expect(try other.acquire() == [])
+        try expectEqual(other.acquire(), [])
         try member.disconnect()
-        #expect(try other.acknowledge(0...0, 1) == [])
+        try expectEqual(other.acknowledge(0...0, 1), [])
         try other.disconnect()
         let next = try Member(cluster, on: cluster.machine(1), "next")
         next.request.maxWaitMs = 1_000
-        #expect(try next.acquire() == [1, 2])
+        try expectEqual(next.acquire(), [1, 2])
     }
 
     @Test func `a member uses and closes its session on any connection`() throws {
         let cluster = try start()
         let member = try Member(cluster, on: cluster.machine(1))
-        #expect(try member.acquire() == [0, 1, 2])
+        try expectEqual(member.acquire(), [0, 1, 2])
         // Connections take turns among the loops.
         for epoch: Int32 in 1...2 {
             let (other, offset) = (try Member(cluster, on: cluster.machine(1)), Int64(epoch - 1))
             other.request.shareSessionEpoch = epoch
-            #expect(try other.acknowledge(offset...offset, 1) == [])
+            try expectEqual(other.acknowledge(offset...offset, 1), [])
             try other.disconnect()
         }
         let closer = try Member(cluster, on: cluster.machine(1))
         closer.request.shareSessionEpoch = -1
-        #expect(try closer.fetch().errors == [])
+        try expectEqual(closer.fetch().errors, [])
         member.request.shareSessionEpoch = 3
-        #expect(try member.fetch().errors == [.shareSessionNotFound])
+        try expectEqual(member.fetch().errors, [.shareSessionNotFound])
         let next = try Member(cluster, on: cluster.machine(1), "next")
         next.request.maxWaitMs = 1_000
-        #expect(try next.acquire() == [2])
+        try expectEqual(next.acquire(), [2])
     }
 
     @Test(arguments: [Int32(2), -1])
@@ -246,7 +247,7 @@ extension ShareAcknowledgeRequest {
         let (member, other) = (
             try Member(cluster, on: cluster.machine(1)), try Member(cluster, on: cluster.machine(1))
         )
-        #expect(try member.acquire() == [0, 1, 2])
+        try expectEqual(member.acquire(), [0, 1, 2])
         member.request.maxWaitMs = 30_000
         other.request.shareSessionEpoch = epoch
         let (waiting, next) = (member.request, other.request)
@@ -255,7 +256,7 @@ extension ShareAcknowledgeRequest {
             let fetch = Task(executorPreference: loop) { try await first.call(waiting, version: 2) }
             await loop.sleep(nanoseconds: .milliseconds(100))
             let responses = [try await second.call(next, version: 2), try await fetch.value]
-            #expect(responses.map(\.errorCode) == [0, 0])
+            expectEqual(responses.map(\.errorCode), [0, 0])
             return loop.clock.monotonicNanoseconds - began
         }
         #expect(time < .milliseconds(500))
@@ -283,7 +284,7 @@ extension ShareAcknowledgeRequest {
             for client in clients { client.socket.close() }
             return errors
         }
-        #expect(errors == [[], [.shareSessionNotFound], [.shareSessionNotFound], [], [], []])
+        expectEqual(errors, [[], [.shareSessionNotFound], [.shareSessionNotFound], [], [], []])
     }
 
     @Test(arguments: [false, true])
@@ -292,23 +293,23 @@ extension ShareAcknowledgeRequest {
         let member = try Member(cluster, on: cluster.machine(1))
         let limits = (member.request.maxBytes, member.request.maxRecords)
         if limitsBytes { member.request.maxBytes = 0 } else { member.request.maxRecords = 0 }
-        #expect(try member.acquire() == [])
+        try expectEqual(member.acquire(), [])
         (member.request.maxBytes, member.request.maxRecords) = limits
-        #expect(try member.acquire() == [0, 1, 2])
+        try expectEqual(member.acquire(), [0, 1, 2])
     }
 
     @Test func `bad acknowledgements get Kafka's errors and change nothing`() throws {
         let cluster = try start()
         let member = try Member(cluster, on: cluster.machine(1))
-        #expect(try member.acquire() == [0, 1, 2])
-        #expect(try member.acknowledge(0...2, 1, 1) == [.invalidRequest])
-        #expect(try member.acknowledge(0...2, 5) == [.invalidRequest])
-        #expect(try member.acknowledge(0...2, 4) == [.invalidRequest])
-        #expect(try member.acknowledge(-1...2, 1) == [.invalidRequest])
-        #expect(try member.acknowledge(0...Int64.max, 1) == [.invalidRequest])
-        #expect(try member.acknowledge(0...3, 1) == [.invalidRecordState])
-        #expect(try member.acknowledge(0...2, 1, 2, 1) == [])
-        #expect(try member.acquire() == [1])
+        try expectEqual(member.acquire(), [0, 1, 2])
+        try expectEqual(member.acknowledge(0...2, 1, 1), [.invalidRequest])
+        try expectEqual(member.acknowledge(0...2, 5), [.invalidRequest])
+        try expectEqual(member.acknowledge(0...2, 4), [.invalidRequest])
+        try expectEqual(member.acknowledge(-1...2, 1), [.invalidRequest])
+        try expectEqual(member.acknowledge(0...Int64.max, 1), [.invalidRequest])
+        try expectEqual(member.acknowledge(0...3, 1), [.invalidRecordState])
+        try expectEqual(member.acknowledge(0...2, 1, 2, 1), [])
+        try expectEqual(member.acquire(), [1])
     }
 
     private static func isWokenWhileRetiring(
@@ -334,8 +335,8 @@ extension ShareAcknowledgeRequest {
 
     @Test func `a fetch sleeps until the proposals of a retiring queue are committed`() throws {
         let cluster = try start()
-        let groupID = try #require(cluster.machine(1).partition("jobs")).groupID
-        let shards = try #require(cluster.machine(1).node).clients.apis.shares.shards
+        let groupID = try unwrap(cluster.machine(1).partition("jobs")).groupID
+        let shards = try unwrap(cluster.machine(1).node).clients.apis.shares.shards
         let shard = shards[Placement.loop(of: groupID, of: shards.count)]
         let isWoken = try cluster.perform { _ in
             try await Self.isWokenWhileRetiring(in: groupID, on: shard)
@@ -349,11 +350,11 @@ extension ShareAcknowledgeRequest {
             try Member(cluster, on: cluster.machine(1)),
             try Member(cluster, on: cluster.machine(1), "n")
         )
-        #expect(try first.fetch().errors == [])
-        #expect(try second.ask(second.request).errors == [.shareSessionLimitReached])
+        try expectEqual(first.fetch().errors, [])
+        try expectEqual(second.ask(second.request).errors, [.shareSessionLimitReached])
         first.request.shareSessionEpoch = -1
-        #expect(try first.fetch().errors == [])
-        #expect(try second.fetch().errors == [])
+        try expectEqual(first.fetch().errors, [])
+        try expectEqual(second.fetch().errors, [])
     }
 
     @Test(arguments: [false, true])
@@ -363,14 +364,17 @@ extension ShareAcknowledgeRequest {
         let machine = cluster.machine(1)
         let member = try Member(cluster, on: machine)
         _ = try member.acquire()
-        #expect(try member.acknowledge(0...1, 2, 1) == [])
+        try expectEqual(member.acknowledge(0...1, 2, 1), [])
         if flushes { try cluster.flush(machine) }
         machine.kill()
         machine.start()
         try machine.waitReady()
         let next = try Member(cluster, on: try leader(of: "jobs", in: cluster))
         let acquired = try next.fetch().responses[0].partitions[0].acquiredRecords
-        #expect(acquired.map { [$0.firstOffset, Int64($0.deliveryCount)] } == [[0, 2], [2, 1]])
+        expectEqual(
+            acquired.map { [$0.firstOffset, Int64($0.deliveryCount)] },
+            [[0, 2], [2, 1]]
+        )
     }
 
     @Test func `scenario 57: a topic that is deleted under a fetch gets its own error`() throws {
@@ -378,12 +382,13 @@ extension ShareAcknowledgeRequest {
         try cluster.createTopic("gone", on: [[1]])
         let member = try Member(cluster, on: cluster.machine(1), topics: ["jobs", "gone"])
         member.request.maxRecords = 1
-        #expect(try member.acquire() == [0])
+        try expectEqual(member.acquire(), [0])
         try cluster.deleteTopic("gone")
         let response = try member.fetch()
         let partitions = response.responses.map { $0.partitions[0] }
-        #expect(response.errorCode == 0 && partitions.map(\.acquiredRecords.count) == [1, 0])
-        #expect(partitions.map(\.errorCode) == [0, ErrorCode.unknownTopicId.rawValue])
+        expectEqual(response.errorCode, 0)
+        expectEqual(partitions.map(\.acquiredRecords.count), [1, 0])
+        expectEqual(partitions.map(\.errorCode), [0, ErrorCode.unknownTopicId.rawValue])
     }
 
     @Test func `a kept topic writes no dead letter, and comes back with its delivery state`() throws
@@ -392,8 +397,8 @@ extension ShareAcknowledgeRequest {
         let (machine, keys) = (cluster.machine(1), "errors.deadletterqueue.")
         try configure(cluster, type: 32, "g", [keys + "topic.name": "dlq.jobs"])
         let member = try Member(cluster, on: machine)
-        #expect(try member.acquire() == [0, 1, 2])
-        #expect(try member.acknowledge(0...1, 1, 3) == [])
+        try expectEqual(member.acquire(), [0, 1, 2])
+        try expectEqual(member.acknowledge(0...1, 1, 3), [])
         let act = try cluster.deleteAndKeep("jobs")
         try cluster.createTopic("dlq.jobs", on: [[1]])
         try configure(cluster, type: 2, "dlq.jobs", [keys + "group.enable": "true"])
@@ -402,10 +407,10 @@ extension ShareAcknowledgeRequest {
             let request = FetchRequest("dlq.jobs", 0, from: 0)
             return try cluster.ask(request, version: 12).responses[0].partitions[0].highWatermark
         }
-        #expect(try letters() == 0)
+        try expectEqual(letters(), 0)
         try cluster.bringBack(act, as: "jobs")
-        #expect(try letters() == 1)
-        #expect(try Member(cluster, on: machine, "next").acquire() == [2])
+        try expectEqual(letters(), 1)
+        try expectEqual(Member(cluster, on: machine, "next").acquire(), [2])
     }
 
     @Test func `scenario 53: after a failover while archiving, the letter is written`() throws {
@@ -420,11 +425,11 @@ extension ShareAcknowledgeRequest {
         let old = try leader(of: "jobs", in: cluster)
         let member = try Member(cluster, on: old)
         member.request.maxWaitMs = 1_000
-        #expect(try member.acquire() == [0, 1, 2])
-        #expect(try member.acknowledge(0...2, 1, 3, 1) == [])
+        try expectEqual(member.acquire(), [0, 1, 2])
+        try expectEqual(member.acknowledge(0...2, 1, 3, 1), [])
         old.kill()
         let new = try leader(of: "jobs", in: cluster)
-        let conditions = try #require(new.node).partitions.environment.conditions
+        let conditions = try unwrap(new.node).partitions.environment.conditions
         try cluster.eventually("the health names the target") {
             conditions.all.contains {
                 $0.kind == "dead_letters" && $0.message.contains("dlq.jobs does not exist")
@@ -444,7 +449,7 @@ extension ShareAcknowledgeRequest {
             letters = (try? RecordBatch.framed(bytes).records()) ?? []
             return !letters.isEmpty
         }
-        #expect(letters.map(\.value) == [ByteSlice("b")])
+        expectEqual(letters.map(\.value), [ByteSlice("b")])
         try cluster.eventually("the health recovers") { conditions.all.isEmpty }
     }
 }

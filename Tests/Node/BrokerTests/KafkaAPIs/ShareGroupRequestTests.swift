@@ -6,6 +6,7 @@ import KafkaProtocol
 import Security
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -30,61 +31,63 @@ import Testing
     @Test func `share groups are refused below feature level 3`() throws {
         let cluster = try start(level: .level2)
         let join = ShareGroupHeartbeatRequest(joining: "g", for: "t")
-        #expect(try cluster.ask(join, version: 1).errors == [.unsupportedVersion])
+        try expectEqual(cluster.ask(join, version: 1).errors, [.unsupportedVersion])
         let reset = AlterShareGroupOffsetsRequest("g", "t", to: [0])
-        #expect(try cluster.ask(reset, version: 0).errors == [.unsupportedVersion])
+        try expectEqual(cluster.ask(reset, version: 0).errors, [.unsupportedVersion])
     }
 
     @Test func `offsets are started, reset and deleted at the leaders of their partitions`() throws
     {
         let cluster = try start(nodes: 3)
-        #expect(try cluster.shareOffsets() == [])
+        try expectEqual(cluster.shareOffsets(), [])
         var heartbeat = ShareGroupHeartbeatRequest(joining: "g", for: "t")
         try cluster.eventually("both partitions are assigned") {
             let response = try? cluster.askCoordinator(heartbeat, version: 1)
             return response?.assignment?.topicPartitions.map(\.partitions) == [[0, 1]]
         }
-        #expect(try cluster.shareOffsets() == ["t-0 at 10, lag 0", "t-1 at -1, lag 0"])
+        try expectEqual(cluster.shareOffsets(), ["t-0 at 10, lag 0", "t-1 at -1, lag 0"])
         let reset = AlterShareGroupOffsetsRequest("g", "t", to: [4, 99])
-        #expect(try cluster.askCoordinator(reset, version: 0).errors == [.nonEmptyGroup])
+        try expectEqual(cluster.askCoordinator(reset, version: 0).errors, [.nonEmptyGroup])
         heartbeat.memberEpoch = -1
-        #expect(try cluster.askCoordinator(heartbeat, version: 1).errors == [])
-        #expect(try cluster.askCoordinator(reset, version: 0).errors == [])
-        #expect(try cluster.shareOffsets() == ["t-0 at 4, lag 6", "t-1 at -1, lag 0"])
-        #expect(
-            try cluster.askCoordinator(DeleteShareGroupOffsetsRequest("g", "t"), version: 0).errors
-                == []
+        try expectEqual(cluster.askCoordinator(heartbeat, version: 1).errors, [])
+        try expectEqual(cluster.askCoordinator(reset, version: 0).errors, [])
+        try expectEqual(cluster.shareOffsets(), ["t-0 at 4, lag 6", "t-1 at -1, lag 0"])
+        try expectEqual(
+            cluster.askCoordinator(DeleteShareGroupOffsetsRequest("g", "t"), version: 0).errors,
+            []
         )
-        #expect(try cluster.shareOffsets() == [])
+        try expectEqual(cluster.shareOffsets(), [])
         // The same id starts anew after the group's deletion.
-        #expect(try cluster.askCoordinator(reset, version: 0).errors == [])
+        try expectEqual(cluster.askCoordinator(reset, version: 0).errors, [])
         var delete = DeleteGroupsRequest()
         delete.groupsNames = ["g"]
-        #expect(try cluster.askCoordinator(delete, version: 2).errors == [])
-        #expect(try cluster.askCoordinator(delete, version: 2).errors == [.groupIdNotFound])
-        #expect(
-            try cluster.askCoordinator(AlterShareGroupOffsetsRequest("g", "t", to: [7]), version: 0)
-                .errors == []
+        try expectEqual(cluster.askCoordinator(delete, version: 2).errors, [])
+        try expectEqual(cluster.askCoordinator(delete, version: 2).errors, [.groupIdNotFound])
+        try expectEqual(
+            cluster.askCoordinator(AlterShareGroupOffsetsRequest("g", "t", to: [7]), version: 0)
+                .errors,
+            []
         )
-        #expect(try cluster.shareOffsets() == ["t-0 at 7, lag 3"])
+        try expectEqual(cluster.shareOffsets(), ["t-0 at 7, lag 3"])
     }
 
     @Test func `a reset outlasts a restart, and goes with its topic`() throws {
         let cluster = try start()
-        #expect(
-            try cluster.askCoordinator(AlterShareGroupOffsetsRequest("g", "t", to: [4]), version: 0)
-                .errors == []
+        try expectEqual(
+            cluster.askCoordinator(AlterShareGroupOffsetsRequest("g", "t", to: [4]), version: 0)
+                .errors,
+            []
         )
         cluster.machine(1).kill()
         cluster.machine(1).start()
         try cluster.machine(1).waitReady()
-        #expect(try cluster.shareOffsets() == ["t-0 at 4, lag 6"])
+        try expectEqual(cluster.shareOffsets(), ["t-0 at 4, lag 6"])
         try cluster.deleteTopic("t")
         try cluster.createTopic("t", on: [[1]])
-        #expect(try cluster.shareOffsets() == [])
+        try expectEqual(cluster.shareOffsets(), [])
         var list = ListGroupsRequest()
         list.typesFilter = ["Share"]
-        #expect(try cluster.ask(list, version: 5).groups.map(\.groupState) == ["Empty"])
+        try expectEqual(cluster.ask(list, version: 5).groups.map(\.groupState), ["Empty"])
     }
 
     @Test func `a restored cluster has the group and its offsets`() throws {
@@ -92,7 +95,7 @@ import Testing
         try old.createTopic(partitions: 2)
         try old.produce(10)
         let reset = AlterShareGroupOffsetsRequest("g", "orders", to: [4, 0])
-        #expect(try old.nodes.askCoordinator(reset, version: 0).errors == [])
+        try expectEqual(old.nodes.askCoordinator(reset, version: 0).errors, [])
         _ = try old.nextPoint()
         let new = try TieredCluster.empty(1, objects: old.store.objects)
         try new.restore()
@@ -115,10 +118,10 @@ import Testing
             AclBinding(.allow, alice, .write, on: .topic, "*"),
         ]
         try secured.setAcls(others + [AclBinding(.deny, alice, .write, on: .topic, "dlq.g")])
-        #expect(try secured.ask(request, version: 1).errors == [.topicAuthorizationFailed])
+        try expectEqual(secured.ask(request, version: 1).errors, [.topicAuthorizationFailed])
         #expect(secured.cluster.machine(1).image.configuredGroups.isEmpty)
         try secured.setAcls(others)
-        #expect(try secured.ask(request, version: 1).errors == [])
+        try expectEqual(secured.ask(request, version: 1).errors, [])
     }
 }
 
@@ -138,7 +141,7 @@ extension NodeCluster {
             }
             return found != nil
         }
-        return try #require(found)
+        return try unwrap(found)
     }
 
     fileprivate func shareOffsets() throws -> [String] {

@@ -3,6 +3,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import Security
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -36,8 +37,8 @@ import Testing
 
     @Test func `streams groups are refused below feature level 3`() throws {
         let refused = try start(level: .level2).ask(join(), version: 0)
-        #expect(refused.errors == [.unsupportedVersion])
-        #expect(refused.errorMessage?.contains("group.protocol=classic") == true)
+        expectEqual(refused.errors, [.unsupportedVersion])
+        expectEqual(refused.errorMessage?.contains("group.protocol=classic"), true)
     }
 
     @Test(arguments: [FeatureLevel.level3, .level4], [0, 1] as [Int16])
@@ -48,34 +49,34 @@ import Testing
         request.instanceId = "i"
         let response = try secured.ask(request, version: version)
         guard level == .level4 else {
-            #expect(response.errors == [.invalidRequest])
-            #expect(response.errorMessage?.contains("chronik.version 4") == true)
+            expectEqual(response.errors, [.invalidRequest])
+            expectEqual(response.errorMessage?.contains("chronik.version 4"), true)
             return
         }
-        #expect(response.acceptableRecoveryLag == (version == 1 ? 10_000 : -1))
+        expectEqual(response.acceptableRecoveryLag, (version == 1 ? 10_000 : -1))
         var describe = StreamsGroupDescribeRequest()
         (describe.groupIds, describe.includeTopologyDescription) = (["g"], version == 1)
-        let group = try #require(try secured.ask(describe, version: version).groups.first)
-        #expect(group.members.map(\.instanceId) == ["i"])
-        #expect(group.assignorName == (version == 1 ? "sticky" : nil))
-        #expect(group.topologyDescriptionStatus == (version == 1 ? 1 : 0))
+        let group = try unwrap(try secured.ask(describe, version: version).groups.first)
+        expectEqual(group.members.map(\.instanceId), ["i"])
+        expectEqual(group.assignorName, (version == 1 ? "sticky" : nil))
+        expectEqual(group.topologyDescriptionStatus, (version == 1 ? 1 : 0))
     }
 
     @Test func `an internal topic is created only for a member that may create it`() throws {
         let secured = try start()
         let (cluster, request) = (secured.cluster, join())
         let refused = try secured.ask(request, version: 0)
-        #expect(refused.status?.last?.statusDetail.contains("needs Create") == true)
+        expectEqual(refused.status?.last?.statusDetail.contains("needs Create"), true)
         var list = ListGroupsRequest()
         (list.typesFilter, list.statesFilter) = (["Streams"], ["not_ready"])
-        #expect(try cluster.ask(list, version: 5).groups.map(\.groupState) == ["NotReady"])
-        #expect(cluster.machine(1).topic("counts") == nil)
+        try expectEqual(cluster.ask(list, version: 5).groups.map(\.groupState), ["NotReady"])
+        expectNil(cluster.machine(1).topic("counts"))
 
         try secured.setAcls(Self.member + [.alice(may: .create, .topic, "counts")])
         try cluster.eventually("the member has its tasks") {
             (try? secured.ask(request, version: 0))?.activeTasks?.first?.partitions == [0, 1]
         }
-        let created = try #require(cluster.machine(1).topic("counts"))
+        let created = try unwrap(cluster.machine(1).topic("counts"))
         #expect(created.partitions.count == 2 && created.configs["cleanup.policy"] == "compact")
     }
 
@@ -87,7 +88,7 @@ import Testing
             let status = (try? secured.ask(request, version: 0))?.status?.last
             return status?.statusDetail.contains("cleanup.policy") == true
         }
-        #expect(secured.cluster.machine(1).topic("counts") == nil)
+        expectNil(secured.cluster.machine(1).topic("counts"))
     }
 }
 

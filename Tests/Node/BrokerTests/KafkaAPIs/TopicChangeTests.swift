@@ -2,6 +2,7 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import Simulator
+import TestSupport
 import Testing
 
 @testable import KafkaAPIs
@@ -91,14 +92,15 @@ import Testing
     @Test func `a success has no message, and a repeated topic is refused once`() throws {
         let cluster = try NodeCluster(1, seed: 310)
         let made = try Self.create(["a", "b", "a"].map { Self.topic($0) }, in: cluster)
-        #expect(made.map(\.name) == ["a", "b"] && made.map(\.errorCode) == [Self.refused, 0])
+        expectEqual(made.map(\.name), ["a", "b"])
+        expectEqual(made.map(\.errorCode), [Self.refused, 0])
         #expect(made[1].errorMessage == nil && made[1].configs?.count == 35)
-        #expect(cluster.machine(1).image.sortedTopics.map(\.name) == ["b"])
+        expectEqual(cluster.machine(1).image.sortedTopics.map(\.name), ["b"])
 
         let twice = try Self.grow([("b", 2), ("b", 3)], in: cluster)
-        #expect(twice.map(\.errorCode) == [Self.refused])
-        #expect(try Self.grow([("b", 2)], in: cluster).map(\.errorMessage) == [nil])
-        #expect(cluster.machine(1).topic("b")?.partitions.count == 2)
+        expectEqual(twice.map(\.errorCode), [Self.refused])
+        try expectEqual(Self.grow([("b", 2)], in: cluster).map(\.errorMessage), [nil])
+        expectEqual(cluster.machine(1).topic("b")?.partitions.count, 2)
     }
 
     @Test func `a topic with several faults gets the error that Kafka finds first`() throws {
@@ -121,9 +123,9 @@ import Testing
             .topicAlreadyExists, .invalidConfig, .invalidReplicationFactor, .invalidPartitions,
             .invalidConfig, .invalidConfig, .invalidConfig,
         ]
-        #expect(results.map(\.errorCode) == expected.map(\.rawValue))
+        expectEqual(results.map(\.errorCode), expected.map(\.rawValue))
         let unknown = try Self.grow([(long, 2)], in: cluster)
-        #expect(unknown.map(\.errorCode) == [ErrorCode.unknownTopicOrPartition.rawValue])
+        expectEqual(unknown.map(\.errorCode), [ErrorCode.unknownTopicOrPartition.rawValue])
     }
 
     @Test func `no partition is assigned to brokers that are all down`() throws {
@@ -137,7 +139,7 @@ import Testing
         var topic = Self.topic("t", partitions: -1, replicas: -1)
         topic.assignments = [assignment]
         let results = try Self.create([topic], in: cluster)
-        #expect(results.map(\.errorCode) == [ErrorCode.invalidReplicaAssignment.rawValue])
+        expectEqual(results.map(\.errorCode), [ErrorCode.invalidReplicaAssignment.rawValue])
     }
 
     @Test func `a topic that is named ambiguously is not deleted`() throws {
@@ -149,16 +151,16 @@ import Testing
             (nil, ids[3]), (nil, .zero),
         ]
         let refused = try Self.delete(ambiguous, in: cluster)
-        #expect(refused.map(\.errorCode) == [Int16](repeating: Self.refused, count: 6))
+        expectEqual(refused.map(\.errorCode), [Int16](repeating: Self.refused, count: 6))
 
         let results = try Self.delete(
             [(nil, ids[4]), ("u", .zero), (nil, KafkaUUID(high: 7, low: 7))],
             in: cluster
         )
         let expected: [ErrorCode] = [.none, .unknownTopicOrPartition, .unknownTopicId]
-        #expect(results.map(\.errorCode) == expected.map(\.rawValue))
+        expectEqual(results.map(\.errorCode), expected.map(\.rawValue))
         #expect(results[0].name == "e" && results[0].errorMessage == nil)
-        #expect(cluster.machine(1).image.sortedTopics.map(\.name) == ["a", "b", "c", "d"])
+        expectEqual(cluster.machine(1).image.sortedTopics.map(\.name), ["a", "b", "c", "d"])
     }
 
     @Test func `a reassignment keeps the replication factor where the request says so`() throws {
@@ -172,11 +174,11 @@ import Testing
             .invalidReplicationFactor, .none, .invalidReplicaAssignment, .noReassignmentInProgress,
             .unknownTopicOrPartition,
         ]
-        #expect(response.responses[0].partitions.map(\.errorCode) == expected.map(\.rawValue))
+        expectEqual(response.responses[0].partitions.map(\.errorCode), expected.map(\.rawValue))
         let targets = cluster.machine(1).topic("t")?.partitions.map(\.assignment.target)
-        #expect(targets == [[1, 2], [2, 3], [1, 2], [1, 2]])
+        expectEqual(targets, [[1, 2], [2, 3], [1, 2], [1, 2]])
         let allowed = try cluster.ask(Self.reassignment([(0, [1])]), version: 1)
-        #expect(allowed.responses[0].partitions.map(\.errorCode) == [0])
+        expectEqual(allowed.responses[0].partitions.map(\.errorCode), [0])
     }
 
     @Test func `a partition that is named many times is listed once`() throws {
@@ -187,13 +189,13 @@ import Testing
         try cluster.eventually("3 is fenced") {
             cluster.machine(1).image.broker(3)?.isFenced == true
         }
-        #expect(try cluster.reassign("t", to: [3]) == ErrorCode.none)
+        try expectEqual(cluster.reassign("t", to: [3]), ErrorCode.none)
         var topic = ListPartitionReassignmentsRequest.ListPartitionReassignmentsTopics()
         topic.name = "t"
         topic.partitionIndexes = [Int32](repeating: 0, count: 1_000)
         var request = ListPartitionReassignmentsRequest()
         request.topics = [topic, topic]
-        #expect(try cluster.ask(request, version: 0).topics.map(\.partitions.count) == [1])
+        try expectEqual(cluster.ask(request, version: 0).topics.map(\.partitions.count), [1])
     }
 
     @Test func `a request past a limit changes nothing, and says why once`() throws {
@@ -202,7 +204,7 @@ import Testing
         let names = ["t"] + (0..<MetadataChanges.maxItems).map { "n\($0)" }
         func check(_ outcomes: [(code: Int16, message: String?)], count: Int) {
             #expect(outcomes.count == count && outcomes.allSatisfy { $0.code == Self.excessive })
-            #expect(outcomes.compactMap(\.message).count == 1)
+            expectEqual(outcomes.compactMap(\.message).count, 1)
         }
         let made = try Self.create(names.map { Self.topic($0) }, validateOnly: true, in: cluster)
         check(made.map { ($0.errorCode, $0.errorMessage) }, count: names.count)
@@ -221,6 +223,6 @@ import Testing
         check(validated.map { ($0.errorCode, $0.errorMessage) }, count: 2)
         let wider = try Self.grow([("t", 60_000), ("u", 60_000)], validateOnly: true, in: cluster)
         check(wider.map { ($0.errorCode, $0.errorMessage) }, count: 2)
-        #expect(cluster.machine(1).image.partitionCount == 2)
+        expectEqual(cluster.machine(1).image.partitionCount, 2)
     }
 }

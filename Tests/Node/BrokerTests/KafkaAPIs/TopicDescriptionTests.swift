@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -32,26 +33,26 @@ import Testing
     {
         let cluster = try NodeCluster(1, seed: 300)
         try cluster.createTopic("t", on: [[1]])
-        let id = try #require(cluster.machine(1).topic("t")).id
+        let id = try unwrap(cluster.machine(1).topic("t")).id
         let unknown = KafkaUUID(high: 7, low: 7)
         let aliases: [(String?, KafkaUUID)] = (0..<1_000).map { ("other\($0)", id) }
         var request = Self.metadata([("", id), (nil, id), ("t", .zero), ("t", unknown)] + aliases)
         request.allowAutoTopicCreation = true
         let topics = try cluster.ask(request, version: version).topics
-        #expect(topics.map(\.name) == ["t", nil])
-        #expect(topics.map(\.topicId) == [id, unknown])
-        #expect(topics.map(\.errorCode) == [0, ErrorCode.unknownTopicId.rawValue])
-        #expect(cluster.machine(1).image.topicCount == 1)
+        expectEqual(topics.map(\.name), ["t", nil])
+        expectEqual(topics.map(\.topicId), [id, unknown])
+        expectEqual(topics.map(\.errorCode), [0, ErrorCode.unknownTopicId.rawValue])
+        expectEqual(cluster.machine(1).image.topicCount, 1)
     }
 
     @Test(arguments: [10, 11] as [Int16])
     func `ids are refused before version 12`(version: Int16) throws {
         let cluster = try NodeCluster(1, seed: 301)
         try cluster.createTopic("t", on: [[1]])
-        let id = try #require(cluster.machine(1).topic("t")).id
+        let id = try unwrap(cluster.machine(1).topic("t")).id
         let topics = try cluster.ask(Self.metadata([("t", .zero), (nil, id)]), version: version)
             .topics
-        #expect(topics.map(\.name) == ["t", ""])
+        expectEqual(topics.map(\.name), ["t", ""])
         #expect(topics.allSatisfy { $0.errorCode == ErrorCode.invalidRequest.rawValue })
     }
 
@@ -63,9 +64,9 @@ import Testing
         request.allowAutoTopicCreation = true
         let codes = try cluster.ask(request, version: 13).topics.map(\.errorCode)
         try #require(codes.count == limit + 5)
-        #expect(codes[0] == 0)
-        #expect(Set(codes[1..<limit]) == [ErrorCode.invalidPartitions.rawValue])
-        #expect(Set(codes[limit...]) == [ErrorCode.unknownTopicOrPartition.rawValue])
+        expectEqual(codes[0], 0)
+        expectEqual(Set(codes[1..<limit]), [ErrorCode.invalidPartitions.rawValue])
+        expectEqual(Set(codes[limit...]), [ErrorCode.unknownTopicOrPartition.rawValue])
     }
 
     @Test func `authorized operations are given where they are asked for`() throws {
@@ -73,26 +74,26 @@ import Testing
         try cluster.createTopic("t", on: [[1]])
         var request = Self.metadata([("t", .zero), ("__transaction_state", .zero)])
         let plain = try cluster.ask(request, version: 10)
-        #expect(plain.clusterAuthorizedOperations == .min)
-        #expect(plain.topics.map(\.topicAuthorizedOperations) == [.min, .min])
-        #expect(plain.topics.map(\.isInternal) == [false, true])
+        expectEqual(plain.clusterAuthorizedOperations, .min)
+        expectEqual(plain.topics.map(\.topicAuthorizedOperations), [.min, .min])
+        expectEqual(plain.topics.map(\.isInternal), [false, true])
         request.includeClusterAuthorizedOperations = true
         request.includeTopicAuthorizedOperations = true
         let asked = try cluster.ask(request, version: 10)
-        #expect(asked.clusterAuthorizedOperations == 8096)
-        #expect(asked.topics.map(\.topicAuthorizedOperations) == [3576, 3576])
+        expectEqual(asked.clusterAuthorizedOperations, 8096)
+        expectEqual(asked.topics.map(\.topicAuthorizedOperations), [3576, 3576])
 
         var describe = DescribeClusterRequest()
-        #expect(try cluster.ask(describe, version: 2).clusterAuthorizedOperations == .min)
+        try expectEqual(cluster.ask(describe, version: 2).clusterAuthorizedOperations, .min)
         describe.includeClusterAuthorizedOperations = true
-        #expect(try cluster.ask(describe, version: 0).clusterAuthorizedOperations == 8096)
+        try expectEqual(cluster.ask(describe, version: 0).clusterAuthorizedOperations, 8096)
     }
 
     @Test func `a broker that is down shows in each API as it does in Kafka`() throws {
         let cluster = try NodeCluster(seed: 303)
         try cluster.createTopic("t", on: [[1, 2, 3]])
         try cluster.createTopic("u", on: [[3]])
-        let epoch = try #require(cluster.machine(1).partition("u")).leadership.epoch
+        let epoch = try unwrap(cluster.machine(1).partition("u")).leadership.epoch
         cluster.machine(3).kill()
         try cluster.eventually("3 is fenced") {
             cluster.machine(1).image.broker(3)?.isFenced == true
@@ -100,23 +101,24 @@ import Testing
 
         let request = Self.metadata([("t", .zero), ("u", .zero)])
         let new = try cluster.ask(request, version: 13).topics.flatMap(\.partitions)
-        #expect(new.map(\.errorCode) == [0, ErrorCode.leaderNotAvailable.rawValue])
-        #expect(new.map(\.replicaNodes) == [[1, 2, 3], [3]])
+        expectEqual(new.map(\.errorCode), [0, ErrorCode.leaderNotAvailable.rawValue])
+        expectEqual(new.map(\.replicaNodes), [[1, 2, 3], [3]])
         #expect(new[1].leaderId == -1 && new[1].leaderEpoch == epoch)
         let old = try cluster.ask(Self.version0(request), version: 0).topics.flatMap(\.partitions)
-        #expect(old[0].errorCode == ErrorCode.replicaNotAvailable.rawValue)
-        #expect(old[1].errorCode == ErrorCode.leaderNotAvailable.rawValue)
-        #expect(old.map(\.replicaNodes) == [[1, 2], []])
+        expectEqual(old[0].errorCode, ErrorCode.replicaNotAvailable.rawValue)
+        expectEqual(old[1].errorCode, ErrorCode.leaderNotAvailable.rawValue)
+        expectEqual(old.map(\.replicaNodes), [[1, 2], []])
 
         let paged = try cluster.ask(Self.page(["t", "u"]), version: 0).topics.flatMap(\.partitions)
         #expect(paged.map(\.errorCode) == [0, 0] && paged[1].leaderId == -1)
-        #expect(paged.map(\.offlineReplicas) == [[3], [3]])
+        expectEqual(paged.map(\.offlineReplicas), [[3], [3]])
 
         var describe = DescribeClusterRequest()
-        #expect(try cluster.ask(describe, version: 2).brokers.map(\.brokerId) == [1, 2])
+        try expectEqual(cluster.ask(describe, version: 2).brokers.map(\.brokerId), [1, 2])
         describe.includeFencedBrokers = true
-        #expect(
-            try cluster.ask(describe, version: 2).brokers.map(\.isFenced) == [false, false, true]
+        try expectEqual(
+            cluster.ask(describe, version: 2).brokers.map(\.isFenced),
+            [false, false, true]
         )
     }
 
@@ -127,11 +129,11 @@ import Testing
         cluster.machine(3).platform?.pause(for: .seconds(20))
         try cluster.eventually("3 is fenced") { asked.image.broker(3)?.isFenced == true }
         let early = try cluster.metadata(of: ["u"], by: asked)
-        #expect(early.brokers.map(\.nodeId) == [1, 2, 3])
-        #expect(early.topics.flatMap(\.partitions).map(\.leaderId) == [-1])
+        expectEqual(early.brokers.map(\.nodeId), [1, 2, 3])
+        expectEqual(early.topics.flatMap(\.partitions).map(\.leaderId), [-1])
 
         _ = cluster.simulation.run(for: .seconds(5))
-        #expect(try cluster.metadata(of: ["u"], by: asked).brokers.map(\.nodeId) == [1, 2])
+        try expectEqual(cluster.metadata(of: ["u"], by: asked).brokers.map(\.nodeId), [1, 2])
     }
 
     /// Version 0 cannot forbid the creation of topics.
@@ -146,10 +148,10 @@ import Testing
         var request = DescribeClusterRequest()
         request.endpointType = 2
         let mismatched = try cluster.ask(request, version: 1).errorCode
-        #expect(mismatched == ErrorCode.mismatchedEndpointType.rawValue)
+        expectEqual(mismatched, ErrorCode.mismatchedEndpointType.rawValue)
         request.endpointType = 3
         let unsupported = try cluster.ask(request, version: 1).errorCode
-        #expect(unsupported == ErrorCode.unsupportedEndpointType.rawValue)
+        expectEqual(unsupported, ErrorCode.unsupportedEndpointType.rawValue)
     }
 
     // MARK: DescribeTopicPartitions
@@ -197,8 +199,8 @@ import Testing
                 )
                 start = response.nextCursor.map { ($0.topicName, $0.partitionIndex) }
             } while start != nil && pages.count < 10
-            #expect(Array(pages.joined()) == ["a0", "a1", "a2", "b0", "b1", "c0"])
-            #expect(pages.count == (6 + size - 1) / size)
+            expectEqual(Array(pages.joined()), ["a0", "a1", "a2", "b0", "b1", "c0"])
+            expectEqual(pages.count, (6 + size - 1) / size)
             #expect(pages.allSatisfy { $0.count <= size })
         }
     }
@@ -209,15 +211,16 @@ import Testing
         func codes(_ request: DescribeTopicPartitionsRequest) throws -> [ErrorCode?] {
             try cluster.ask(request, version: 0).topics.map { ErrorCode(rawValue: $0.errorCode) }
         }
-        #expect(
-            try codes(Self.page(["u", "t", "a b"]))
-                == [.invalidTopicException, ErrorCode.none, .unknownTopicOrPartition]
+        try expectEqual(
+            codes(Self.page(["u", "t", "a b"])),
+            [.invalidTopicException, ErrorCode.none, .unknownTopicOrPartition]
         )
-        #expect(cluster.machine(1).image.topicCount == 1)
-        #expect(try codes(Self.page(["t"], from: ("s", 0))) == [.invalidRequest])
-        #expect(try codes(Self.page(["t"], from: ("t", -1))) == [.invalidRequest])
+        expectEqual(cluster.machine(1).image.topicCount, 1)
+        try expectEqual(codes(Self.page(["t"], from: ("s", 0))), [.invalidRequest])
+        try expectEqual(codes(Self.page(["t"], from: ("t", -1))), [.invalidRequest])
         let beyond = try cluster.ask(Self.page(["t"], from: ("t", .max)), version: 0)
-        #expect(beyond.topics.map(\.partitions.count) == [0] && beyond.nextCursor == nil)
+        expectEqual(beyond.topics.map(\.partitions.count), [0])
+        expectNil(beyond.nextCursor)
     }
 
     // MARK: DescribeLogDirs
@@ -228,21 +231,23 @@ import Testing
         let machine = cluster.machine(1)
         machine.disk.capacity = 1 << 32
         let produce = ProduceRequest(ByteSlice([UInt8](repeating: 7, count: 1_000)), to: "t", 2)
-        let bytes = Int64(try #require(produce.topicData[0].partitionData[0].records).count)
+        let bytes = Int64(try unwrap(produce.topicData[0].partitionData[0].records).count)
         for _ in 0..<3 { _ = try cluster.ask(produce, version: 9, of: machine) }
 
         var request = DescribeLogDirsRequest()
         request.topics = nil
-        let unflushed = try #require(cluster.ask(request, version: 5, of: machine).results.first)
-        #expect(unflushed.errorCode == 0 && unflushed.logDir == "/data")
-        #expect(unflushed.totalBytes == 1 << 32)
+        let unflushed = try unwrap(cluster.ask(request, version: 5, of: machine).results.first)
+        expectEqual(unflushed.errorCode, 0)
+        expectEqual(unflushed.logDir, "/data")
+        expectEqual(unflushed.totalBytes, 1 << 32)
         #expect(unflushed.usableBytes > 0 && unflushed.usableBytes < unflushed.totalBytes)
-        #expect(unflushed.topics.map(\.name) == ["t"])
-        #expect(unflushed.topics[0].partitions.map(\.partitionIndex) == [0, 2])
-        #expect(unflushed.topics[0].partitions.map(\.partitionSize) == [0, 3 * bytes])
+        expectEqual(unflushed.topics.map(\.name), ["t"])
+        expectEqual(unflushed.topics[0].partitions.map(\.partitionIndex), [0, 2])
+        expectEqual(unflushed.topics[0].partitions.map(\.partitionSize), [0, 3 * bytes])
         try cluster.flush(machine)
-        #expect(
-            try cluster.ask(request, version: 1, of: machine).results[0].topics == unflushed.topics
+        try expectEqual(
+            cluster.ask(request, version: 1, of: machine).results[0].topics,
+            unflushed.topics
         )
 
         var named = DescribeLogDirsRequest.DescribableLogDirTopic()
@@ -250,7 +255,7 @@ import Testing
         named.partitions = [2, 1, 2, 9, -1]
         request.topics = [named, named]
         let some = try cluster.ask(request, version: 4, of: machine).results[0].topics
-        #expect(some.map { $0.partitions.map(\.partitionIndex) } == [[2]])
+        expectEqual(some.map { $0.partitions.map(\.partitionIndex) }, [[2]])
         request.topics = []
         #expect(try cluster.ask(request, version: 4, of: machine).results[0].topics.isEmpty)
     }

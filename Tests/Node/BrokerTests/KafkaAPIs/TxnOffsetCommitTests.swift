@@ -5,6 +5,7 @@ import KafkaProtocol
 import Platform
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -61,7 +62,7 @@ import Testing
 
     private func commitPlain(_ offset: Int64, partition: Int32) throws {
         let request = OffsetCommitRequest("g", offset, partitions: [partition])
-        #expect(try cluster.ask(request, version: 6).topics[0].partitions[0].errorCode == 0)
+        try expectEqual(cluster.ask(request, version: 6).topics[0].partitions[0].errorCode, 0)
     }
 
     /// The first partition's offset; `all` asks without naming it.
@@ -94,13 +95,13 @@ import Testing
         let producer = try TransactionalProducer(cluster, bumpsEpoch: bumpsEpoch)
         var committed: Int64 = -1
         for (offset, commits) in [(5, false), (6, true), (7, false), (8, true)] as [(Int64, Bool)] {
-            #expect(try commit(offset, by: producer) == ErrorCode.none)
+            try expectEqual(commit(offset, by: producer), ErrorCode.none)
             #expect(try fetch() == .unstable && fetch(all: true) == .unstable)
-            #expect(try fetch(stable: false) == Found(offset: committed))
+            try expectEqual(fetch(stable: false), Found(offset: committed))
             try producer.end(commits: commits)
             try producer.wait(for: commits ? "CompleteCommit" : "CompleteAbort")
             if commits { committed = offset }
-            #expect(try fetch() == Found(offset: committed))
+            try expectEqual(fetch(), Found(offset: committed))
         }
     }
 
@@ -111,9 +112,9 @@ import Testing
         try cluster.keepNothingForUndo()
         let producer = try TransactionalProducer(cluster, bumpsEpoch: bumpsEpoch)
         for offset in Int64(1)...3 { try commitPlain(offset, partition: 0) }
-        #expect(try commit(9, by: producer) == ErrorCode.none)
+        try expectEqual(commit(9, by: producer), ErrorCode.none)
         for offset in Int64(1)...30 { try commitPlain(offset, partition: 1) }
-        #expect(try logStart() == 3)
+        try expectEqual(logStart(), 3)
         let machine = cluster.machine(1)
         try machine.stop()
         machine.start()
@@ -122,7 +123,7 @@ import Testing
         #expect(try fetch() == .unstable && fetch(stable: false) == Found(offset: 3))
         try producer.end(commits: true)
         try producer.wait(for: "CompleteCommit")
-        #expect(try fetch() == Found(offset: 9))
+        try expectEqual(fetch(), Found(offset: 9))
         for offset in Int64(1)...30 { try commitPlain(offset, partition: 1) }
         #expect(try logStart() > 30 && fetch() == Found(offset: 9))
     }
@@ -130,17 +131,17 @@ import Testing
     @Test(arguments: [false, true])
     func `a zombie commits no offset`(bumpsEpoch: Bool) throws {
         let zombie = try TransactionalProducer(cluster, bumpsEpoch: bumpsEpoch)
-        #expect(try commit(5, by: zombie) == ErrorCode.none)
+        try expectEqual(commit(5, by: zombie), ErrorCode.none)
         _ = try TransactionalProducer(cluster, bumpsEpoch: bumpsEpoch)
-        #expect(try commit(6, by: zombie, adds: false) == .invalidProducerEpoch)
-        #expect(try fetch() == Found(offset: -1))
+        try expectEqual(commit(6, by: zombie, adds: false), .invalidProducerEpoch)
+        try expectEqual(fetch(), Found(offset: -1))
     }
 
     @Test func `offsets that were not added to the transaction are refused`() throws {
         let producer = try TransactionalProducer(cluster, bumpsEpoch: false)
         try producer.send("1", to: "t")
-        #expect(try commit(5, by: producer, version: 3, adds: false) == .invalidTxnState)
-        #expect(try commit(5, by: producer, version: 4, adds: false) == .transactionAbortable)
-        #expect(try fetch() == Found(offset: -1))
+        try expectEqual(commit(5, by: producer, version: 3, adds: false), .invalidTxnState)
+        try expectEqual(commit(5, by: producer, version: 4, adds: false), .transactionAbortable)
+        try expectEqual(fetch(), Found(offset: -1))
     }
 }

@@ -2,6 +2,7 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import Simulator
+import TestSupport
 import Testing
 
 /// Topics that clients name and nobody has made.
@@ -20,25 +21,25 @@ import Testing
         try restart()
         let name = "__chronik_metadata"
         let refusal = [ErrorCode.invalidTopicException.rawValue]
-        #expect(try cluster.metadata(of: [name], by: machine).topics.map(\.errorCode) == refusal)
+        try expectEqual(cluster.metadata(of: [name], by: machine).topics.map(\.errorCode), refusal)
         var topic = CreateTopicsRequest.CreatableTopic()
         topic.name = name
         topic.numPartitions = 1
         topic.replicationFactor = 1
         var request = CreateTopicsRequest()
         request.topics = [topic]
-        #expect(try cluster.ask(request, version: 5).topics.map(\.errorCode) == refusal)
+        try expectEqual(cluster.ask(request, version: 5).topics.map(\.errorCode), refusal)
         #expect(machine.hasFiles(of: name))
         try restart()
-        #expect(machine.topic("t")?.partitions.count == 2)
+        expectEqual(machine.topic("t")?.partitions.count, 2)
     }
 
     @Test func `the topic of committed offsets is the same, whoever is first to name it`() throws {
         let cluster = try NodeCluster(1, seed: 42)
         let machine = cluster.machine(1)
         let reported = try cluster.metadata(of: ["__consumer_offsets"], by: machine)
-        #expect(reported.topics.map(\.partitions.count) == [2])
-        #expect(machine.topic("__consumer_offsets")?.configs["retention.ms"] == "-1")
+        expectEqual(reported.topics.map(\.partitions.count), [2])
+        expectEqual(machine.topic("__consumer_offsets")?.configs["retention.ms"], "-1")
     }
 
     @Test func `a client need not wait for a topic whose name cannot be`() throws {
@@ -53,6 +54,6 @@ import Testing
         let codes = try cluster.ask(request, version: 12).topics.map {
             ErrorCode(rawValue: $0.errorCode)
         }
-        #expect(codes == [.invalidTopicException, .unknownTopicOrPartition])
+        expectEqual(codes, [.invalidTopicException, .unknownTopicOrPartition])
     }
 }

@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Security
+import TestSupport
 import Testing
 
 /// What a connection remembers of the metadata never outlives it; all of alice's requests share one.
@@ -26,12 +27,12 @@ import Testing
             // It ends with the topic that comes first after the next change.
             for topic in ["a", "a", "b", "b", "a"] {
                 let expected: Set<ErrorCode> = topic == allowed ? [] : [.topicAuthorizationFailed]
-                #expect(try produce(to: topic, in: secured).errors == expected, "\(topic)")
+                try expectEqual(produce(to: topic, in: secured).errors, expected, "\(topic)")
             }
         }
         // The same resource by another API, which needs another operation and is audited as itself.
         let fetched = try secured.ask(FetchRequest("a", 0, from: 0), version: 12)
-        #expect(fetched.errors == [.topicAuthorizationFailed])
+        expectEqual(fetched.errors, [.topicAuthorizationFailed])
         #expect(secured.events.contains(.refused(request: "fetch", .read, .topic, name: "a")))
     }
 
@@ -41,18 +42,18 @@ import Testing
         func offset(id: KafkaUUID? = nil) throws -> Int64 {
             try produce(to: "t", id: id, in: secured).responses[0].partitionResponses[0].baseOffset
         }
-        #expect(try produce(to: "t", in: secured).errors == [.unknownTopicOrPartition])
+        try expectEqual(produce(to: "t", in: secured).errors, [.unknownTopicOrPartition])
         try secured.cluster.createTopic("t", on: [[1]])
-        let first = try #require(secured.cluster.machine(1).topic("t")).id
-        #expect(try [offset(), offset(id: first), offset()] == [0, 1, 2])
+        let first = try unwrap(secured.cluster.machine(1).topic("t")).id
+        try expectEqual([offset(), offset(id: first), offset()], [0, 1, 2])
 
         try secured.cluster.deleteTopic("t")
         try secured.cluster.createTopic("t", on: [[1]])
-        let second = try #require(secured.cluster.machine(1).topic("t")).id
-        #expect(try [offset(), offset(id: second)] == [0, 1])
-        #expect(try produce(to: "t", id: first, in: secured).errors == [.unknownTopicId])
+        let second = try unwrap(secured.cluster.machine(1).topic("t")).id
+        try expectEqual([offset(), offset(id: second)], [0, 1])
+        try expectEqual(produce(to: "t", id: first, in: secured).errors, [.unknownTopicId])
 
         try secured.cluster.deleteTopic("t")
-        #expect(try produce(to: "t", in: secured).errors == [.unknownTopicOrPartition])
+        try expectEqual(produce(to: "t", in: secured).errors, [.unknownTopicOrPartition])
     }
 }

@@ -5,6 +5,7 @@ import Platform
 import Security
 import ServerDefaults
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import KafkaAPIs
@@ -165,7 +166,7 @@ private struct Silence: RequestHandler {
 
     /// The correlation id of a response, and the bytes behind it.
     private static func open(_ frame: ByteSlice?) throws -> (id: Int32, body: ByteSlice) {
-        let frame = try #require(frame)
+        let frame = try unwrap(frame)
         return (frame.loadBigEndian(at: 0), frame.dropFirst(4))
     }
 
@@ -182,13 +183,13 @@ private struct Silence: RequestHandler {
             var ids: [Int32] = []
             for _ in 1...5 {
                 let (id, body) = try Self.open(try await client.receive())
-                #expect(body.loadBigEndian(at: 0) as Int32 == id)
+                expectEqual(body.loadBigEndian(at: 0) as Int32, id)
                 ids.append(id)
             }
             return ids
         }
-        #expect(ids == [1, 2, 3, 4, 5])
-        #expect(gate.arrived == [1, 2, 3, 4, 5])
+        expectEqual(ids, [1, 2, 3, 4, 5])
+        expectEqual(gate.arrived, [1, 2, 3, 4, 5])
     }
 
     @Test func `produces overlap, and a request of another API waits for all of them`() async throws
@@ -204,10 +205,10 @@ private struct Silence: RequestHandler {
             await gate.arrivals(3)
             for number: Int32 in 1...5 {
                 await gate.arrivals(Int(number))
-                #expect(gate.arrived == Array(1...max(3, number)))
+                expectEqual(gate.arrived, Array(1...max(3, number)))
                 gate.release(number)
                 let id = try Self.open(try await client.receive()).id
-                #expect(id == number)
+                expectEqual(id, number)
             }
         }
     }
@@ -258,7 +259,7 @@ private struct Silence: RequestHandler {
             try await client.send(Self.commit(2))
             return try Self.open(try await client.receive()).id
         }
-        #expect(id == 2)
+        expectEqual(id, 2)
     }
 
     @Test func `only so many requests are in progress, and none is lost`() async throws {
@@ -268,11 +269,11 @@ private struct Silence: RequestHandler {
         } _: { client in
             for number: Int32 in 1...20 { try await client.send(Self.commit(number)) }
             await gate.arrivals(3)
-            #expect(gate.arrived == [1, 2, 3])
+            expectEqual(gate.arrived, [1, 2, 3])
             for number: Int32 in 1...20 {
                 gate.release(number)
                 let id = try Self.open(try await client.receive()).id
-                #expect(id == number)
+                expectEqual(id, number)
                 #expect(gate.arrived.count <= Int(number) + 3)
             }
         }
@@ -289,7 +290,7 @@ private struct Silence: RequestHandler {
             while let frame = try await client.receive() { ids.append(try Self.open(frame).id) }
             return ids
         }
-        #expect(ids == [1, 2, 3])
+        expectEqual(ids, [1, 2, 3])
     }
 
     // MARK: Versions
@@ -311,7 +312,8 @@ private struct Silence: RequestHandler {
             gate.release(1)
             let first = try Self.open(try await client.receive())
             let second = try await client.receive()
-            #expect(first.id == 1 && second == nil)
+            expectEqual(first.id, 1)
+            expectNil(second)
         }
     }
 
@@ -325,7 +327,7 @@ private struct Silence: RequestHandler {
         request.topics = [topic]
         var rope = ByteRope(try TestClient.frame(request, version: 1, correlationID: 1))
         rope.append(ByteSlice([UInt8](repeating: 0, count: padding)))
-        let frame = try #require(rope.joined())
+        let frame = try unwrap(rope.joined())
         return try await withClient { client in
             try await client.send(frame)
             return try await client.receive()?.count
@@ -335,24 +337,24 @@ private struct Silence: RequestHandler {
     @Test func `a response past the limit ends the connection, whichever handler made it`()
         async throws
     {
-        #expect(budget.messages.maxResponseBytes == 32 << 20)
-        #expect(try await responseBytes(partitions: 8_000) == 14 + 8_000 * 4_112)
-        #expect(try await responseBytes(partitions: 8_200) == nil)
-        #expect(try await responseBytes(partitions: 130_000) == nil)
+        expectEqual(budget.messages.maxResponseBytes, 32 << 20)
+        try await expectEqual(responseBytes(partitions: 8_000), 14 + 8_000 * 4_112)
+        try await expectNil(responseBytes(partitions: 8_200))
+        try await expectNil(responseBytes(partitions: 130_000))
     }
 
     @Test func `a request past the limit ends the connection`() async throws {
         let limit = budget.messages.maxRequestBytes
-        #expect(try await responseBytes(partitions: 1, padding: limit - 100) == 14 + 4_112)
-        #expect(try await responseBytes(partitions: 1, padding: limit) == nil)
+        try await expectEqual(responseBytes(partitions: 1, padding: limit - 100), 14 + 4_112)
+        try await expectNil(responseBytes(partitions: 1, padding: limit))
     }
 
     @Test func `while responses overdraw their memory, only small ones are sent`() async throws {
         budget.addResponses(96 << 20)
-        #expect(try await responseBytes(partitions: 15) == 14 + 15 * 4_112)
-        #expect(try await responseBytes(partitions: 16) == nil)
+        try await expectEqual(responseBytes(partitions: 15), 14 + 15 * 4_112)
+        try await expectNil(responseBytes(partitions: 16))
         budget.addResponses(-1 << 20)
-        #expect(try await responseBytes(partitions: 16) == 14 + 16 * 4_112)
+        try await expectEqual(responseBytes(partitions: 16), 14 + 16 * 4_112)
     }
 
     @Test func `a request in progress counts by its list elements`() async throws {
@@ -368,10 +370,10 @@ private struct Silence: RequestHandler {
             try await client.send(frame)
             try await client.send(next)
             await gate.arrivals(2)
-            #expect(budget.heldBytes == frame.count + next.count + 1_000 * 512)
+            expectEqual(budget.heldBytes, frame.count + next.count + 1_000 * 512)
             for number: Int32 in 1...2 { gate.release(number) }
             for _ in 1...2 { _ = try await client.receive() }
-            #expect(budget.heldBytes == 0)
+            expectEqual(budget.heldBytes, 0)
         }
     }
 
@@ -389,7 +391,7 @@ private struct Silence: RequestHandler {
                 try await client.send(frame)
                 return try await client.receive()
             }
-            #expect(response == nil)
+            expectNil(response)
         }
         #expect(gate.arrived.isEmpty)
     }

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import KafkaServer
@@ -69,8 +70,8 @@ private final class PiecedSocket: Socket, @unchecked Sendable {
             Array(stream[$0..<min($0 + piece, stream.count)])
         }
         let (frames, failure) = await read(pieces)
-        #expect(failure == nil)
-        #expect(frames == sent.map { Array($0.dropFirst(4)) })
+        expectNil(failure)
+        expectEqual(frames, sent.map { Array($0.dropFirst(4)) })
     }
 
     @Test func `an empty stream has no frames`() async {
@@ -82,7 +83,8 @@ private final class PiecedSocket: Socket, @unchecked Sendable {
         let whole = frame(40_000)
         for count in [1, 3, 4, 5, 100, 39_999, 40_003] {
             let (frames, failure) = await read([frame(8), Array(whole[..<count])])
-            #expect(frames.count == 1 && failure == .cutShort)
+            expectEqual(frames.count, 1)
+            expectEqual(failure, .cutShort)
         }
     }
 
@@ -102,16 +104,18 @@ private final class PiecedSocket: Socket, @unchecked Sendable {
         _ failure: FrameLengthError
     ) async {
         let found = await read([frame(8), bytes])
-        #expect(found.frames.count == 1 && found.failure == failure)
+        expectEqual(found.frames.count, 1)
+        expectEqual(found.failure, failure)
         let bytewise = await read(bytes.map { [$0] })
-        #expect(bytewise.failure == failure)
+        expectEqual(bytewise.failure, failure)
     }
 
     @Test func `the limit itself is allowed`() async {
         let (frames, failure) = await read([frame(1_000)], limit: 1_000)
-        #expect(frames.count == 1 && failure == nil)
+        expectEqual(frames.count, 1)
+        expectNil(failure)
         let over = await read([frame(1_001)], limit: 1_000)
-        #expect(over.failure == .tooLong(1_001, limit: 1_000))
+        expectEqual(over.failure, .tooLong(1_001, limit: 1_000))
     }
 
     @Test func `small frames that came together take one read, and no part of each other`()
@@ -122,11 +126,11 @@ private final class PiecedSocket: Socket, @unchecked Sendable {
         var owners: [ObjectIdentifier] = []
         var frames: [ByteSlice] = []
         for _ in 0..<100 {
-            let next = try #require(try await reader.next(from: socket))
+            let next = try unwrap(try await reader.next(from: socket))
             frames.append(next)
-            owners.append(ObjectIdentifier(try #require(next.owner)))
+            owners.append(ObjectIdentifier(try unwrap(next.owner)))
         }
-        #expect(socket.reads == 1)
-        #expect(Set(owners).count == 100)
+        expectEqual(socket.reads, 1)
+        expectEqual(Set(owners).count, 100)
     }
 }

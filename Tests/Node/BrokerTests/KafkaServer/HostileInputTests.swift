@@ -2,6 +2,7 @@ import Bytes
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -111,7 +112,7 @@ import Testing
                     try await client.send(writer.finishContiguous())
                     return try await client.receive()
                 }
-                #expect(response == nil, "\(api) v\(version)")
+                expectNil(response, "\(api) v\(version)")
             }
         }
         try await node.stop()
@@ -119,7 +120,7 @@ import Testing
 
     @Test func `every API that is advertised has a request in these tests`() {
         let tested = Set(Self.requests.map { Self.key($0) } + [.apiVersions])
-        #expect(tested == Set(SupportedAPIs.versions.map(\.0)))
+        expectEqual(tested, Set(SupportedAPIs.versions.map(\.0)))
     }
 
     @Test func `a request of very many elements ends its connection`() async throws {
@@ -130,7 +131,7 @@ import Testing
         let many = request
         try await node.client { client in
             try await client.send(TestClient.frame(many, version: 1, correlationID: 1))
-            #expect(try await client.receive() == nil)
+            try await expectNil(client.receive())
         }
         try await node.stop()
     }
@@ -144,13 +145,13 @@ import Testing
             topic.name = "topic"
             var metadata = MetadataRequest()
             metadata.topics = Array(repeating: topic, count: 1_000)
-            #expect(try await client.call(metadata, version: 9).topics.count == 1)
+            try await expectEqual(client.call(metadata, version: 9).topics.count, 1)
             var resource = DescribeConfigsRequest.DescribeConfigsResource()
             resource.resourceType = 2
             resource.resourceName = "topic"
             var configs = DescribeConfigsRequest()
             configs.resources = Array(repeating: resource, count: 1_000)
-            #expect(try await client.call(configs, version: 4).results.count == 1)
+            try await expectEqual(client.call(configs, version: 4).results.count, 1)
         }
         try await node.stop()
     }
@@ -200,7 +201,7 @@ import Testing
             try await client.createTopic("after")
             return try await client.produce(ByteSlice("x"), to: "after")
         }
-        #expect(offset == 0)
+        expectEqual(offset, 0)
         withExtendedLifetime(connections) {}
         try await node.stop()
     }

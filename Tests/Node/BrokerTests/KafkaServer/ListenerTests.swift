@@ -6,6 +6,7 @@ import KafkaProtocol
 import Platform
 import Security
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -94,12 +95,12 @@ import Testing
         try cluster.createTopic("t", on: [[2]])
         for (listener, host) in [(Self.inside(1), "node"), (Self.outside(1), "public")] {
             let all = (1...3).map { "\(host)\($0):\(listener.address.port)" }
-            #expect(try brokers(cluster, at: listener) == all)
+            try expectEqual(brokers(cluster, at: listener), all)
             let described = try ask(DescribeClusterRequest(), version: 1, cluster, at: listener)
-            #expect(described.brokers.map { "\($0.host):\($0.port)" } == all)
+            expectEqual(described.brokers.map { "\($0.host):\($0.port)" }, all)
             let fetch = FetchRequest("t", 0, from: 0).naming(cluster.machine(1).topic("t")?.id)
             let fetched = try ask(fetch, version: 16, cluster, at: listener)
-            #expect(fetched.nodeEndpoints.map { "\($0.host):\($0.port)" } == [all[1]])
+            expectEqual(fetched.nodeEndpoints.map { "\($0.host):\($0.port)" }, [all[1]])
 
             var find = FindCoordinatorRequest()
             find.coordinatorKeys = (0..<8).map { "group\($0)" }
@@ -109,13 +110,13 @@ import Testing
                     .allSatisfy { $0.leadership.leader > 0 } == true
             }
             for found in try ask(find, version: 4, cluster, at: listener).coordinators {
-                #expect("\(found.host):\(found.port)" == all[checked: found.nodeId - 1])
+                expectEqual("\(found.host):\(found.port)", all[checked: found.nodeId - 1])
             }
         }
-        let admin = try #require(cluster.machine(1).node).admin
+        let admin = try unwrap(cluster.machine(1).node).admin
         let member = try cluster.perform { _ in await admin.members() }.members[2]
-        #expect(member.kafkaAddress == "node3:9092")
-        #expect(member.listeners.map(\.address) == ["node3:9092", "public3:9093"])
+        expectEqual(member.kafkaAddress, "node3:9092")
+        expectEqual(member.listeners.map(\.address), ["node3:9092", "public3:9093"])
     }
 
     @Test func `a refused produce names the leader by the client's listener`() throws {
@@ -125,7 +126,7 @@ import Testing
         try waitForLeader(cluster, of: "t", 2)
         let request = ProduceRequest(ByteSlice([1]), to: "t", 0)
         let response = try ask(request, version: 12, cluster, at: Self.outside(1))
-        #expect(response.nodeEndpoints.map { "\($0.host):\($0.port)" } == ["public2:9093"])
+        expectEqual(response.nodeEndpoints.map { "\($0.host):\($0.port)" }, ["public2:9093"])
     }
 
     @Test func `a node without the listener is offline to its clients`() throws {
@@ -135,20 +136,21 @@ import Testing
         try restart(cluster.machine(3), on: [Self.outside(3)])
         try waitForListeners(cluster, [2, 1, 1])
         try waitForLeader(cluster, of: "t", 2)
-        #expect(try brokers(cluster, at: Self.inside(1)) == ["node1:9092", "node2:9092"])
-        #expect(try brokers(cluster, at: Self.outside(1)) == ["public1:9093", "public3:9093"])
+        try expectEqual(brokers(cluster, at: Self.inside(1)), ["node1:9092", "node2:9092"])
+        try expectEqual(brokers(cluster, at: Self.outside(1)), ["public1:9093", "public3:9093"])
         for (version, error) in [(12, ErrorCode.listenerNotFound), (5, .leaderNotAvailable)] {
             let response = try metadata(cluster, at: Self.outside(1), version: Int16(version))
-            let partition = try #require(response.topics.first?.partitions.first)
-            #expect(partition.errorCode == error.rawValue)
-            #expect(partition.leaderId == -1 && partition.offlineReplicas == [2])
+            let partition = try unwrap(response.topics.first?.partitions.first)
+            expectEqual(partition.errorCode, error.rawValue)
+            expectEqual(partition.leaderId, -1)
+            expectEqual(partition.offlineReplicas, [2])
             #expect(response.controllerId != 2)
         }
         let response = try metadata(cluster, at: Self.inside(1))
-        #expect(response.topics.first?.partitions.map(\.leaderId) == [2])
+        expectEqual(response.topics.first?.partitions.map(\.leaderId), [2])
         #expect(response.controllerId != 3)
         // This is the address that a node of release 0.1.0 would give to every client.
-        #expect(cluster.machine(1).image.broker(3)?.port == 0)
+        expectEqual(cluster.machine(1).image.broker(3)?.port, 0)
     }
 
     @Test func `a consumer is not sent to a follower that lacks its listener`() throws {
@@ -168,7 +170,7 @@ import Testing
                 .preferredReadReplica
         }
         try cluster.eventually("node 2 keeps up") { (try? preferred(at: Self.inside(1))) == 2 }
-        #expect(try preferred(at: Self.outside(1)) == -1)
+        try expectEqual(preferred(at: Self.outside(1)), -1)
     }
 
     @Test func `listeners are registered once the feature level allows it`() throws {
@@ -177,12 +179,12 @@ import Testing
         }
         try waitForListeners(cluster, [1, 1, 1])
         try #require(cluster.machine(1).image.featureLevel == .initial)
-        #expect(try brokers(cluster, at: Self.inside(1)).count == 3)
-        #expect(try brokers(cluster, at: Self.outside(1)) == ["public1:9093"])
+        try expectEqual(brokers(cluster, at: Self.inside(1)).count, 3)
+        try expectEqual(brokers(cluster, at: Self.outside(1)), ["public1:9093"])
         cluster.machine(3).support(.level2)
         try restart(cluster.machine(3), on: [Self.inside(3), Self.outside(3)])
         try waitForListeners(cluster, [2, 2, 2])
-        #expect(try brokers(cluster, at: Self.outside(1)).count == 3)
+        try expectEqual(brokers(cluster, at: Self.outside(1)).count, 3)
     }
 
     @Test func `listeners survive a snapshot, and a command for an old epoch is refused`() throws {
@@ -190,12 +192,12 @@ import Testing
         try waitForListeners(cluster, [2, 2, 2])
         let image = cluster.machine(1).image
         let records = MetadataRecord.snapshot(of: image, at: .init(index: 1, term: 1))
-        #expect(try MetadataImage(log: records).brokers == image.brokers)
-        let epoch = try #require(image.broker(2)).epoch
+        try expectEqual(MetadataImage(log: records).brokers, image.brokers)
+        let epoch = try unwrap(image.broker(2)).epoch
         let stale = MetadataCommand(.registerListeners(.init(id: 2, epoch: epoch - 1, [])))
-        let metadata = try #require(cluster.machine(1).node).admin.metadata
+        let metadata = try unwrap(cluster.machine(1).node).admin.metadata
         let response = try cluster.perform { _ in try await metadata.write(stale) }
-        #expect(response.failure.code == .staleBrokerEpoch)
+        expectEqual(response.failure.code, .staleBrokerEpoch)
     }
 
     @Test func `an address has one limit over all listeners, and others are not affected`() throws {
@@ -224,21 +226,21 @@ import Testing
                 return served != nil
             }
         }
-        #expect(try connect(from: "a", times: 4) == [true, true, false, false])
-        #expect(try connect(from: "b", times: 1) == [true])
-        #expect(try connect(from: "banned", times: 1) == [false])
-        #expect(try connect(from: "gateway", times: 4) == [true, true, true, false])
+        try expectEqual(connect(from: "a", times: 4), [true, true, false, false])
+        try expectEqual(connect(from: "b", times: 1), [true])
+        try expectEqual(connect(from: "banned", times: 1), [false])
+        try expectEqual(connect(from: "gateway", times: 4), [true, true, true, false])
         let first = open[0]
         hosts["a"]?.loops[0].execute { first.socket.close() }
         _ = cluster.simulation.run(for: .seconds(1))
-        #expect(try connect(from: "a", times: 2) == [true, false])
+        try expectEqual(connect(from: "a", times: 2), [true, false])
     }
 
     @Test(arguments: [
         ("10.0.0.1:5", "10.0.0.1"), ("[::ffff:10.0.0.1]:5", "10.0.0.1"), ("[::1]:5", "::1"),
     ])
     func `a client's host has neither port nor brackets`(_ peer: String, _ host: String) {
-        #expect(ClientIdentity.host(ofPeer: peer) == host)
+        expectEqual(ClientIdentity.host(ofPeer: peer), host)
     }
 }
 

@@ -2,6 +2,7 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import KafkaServer
@@ -11,9 +12,9 @@ import Testing
         var bucket = TokenBucket(rate: 100, now: 0)
         bucket.advance(to: .seconds(3_600), rate: 100)
         bucket.charge(100)
-        #expect(bucket.delay(until: bucket.end) == 0)
+        expectEqual(bucket.delay(until: bucket.end), 0)
         bucket.charge(50)
-        #expect(bucket.delay(until: bucket.end) == .milliseconds(500))
+        expectEqual(bucket.delay(until: bucket.end), .milliseconds(500))
     }
 
     @Test func `a later charge does not delay an earlier one, and a new rate applies to both`() {
@@ -21,10 +22,10 @@ import Testing
         bucket.charge(300)
         let first = bucket.end
         bucket.charge(400)
-        #expect(bucket.delay(until: first) == .seconds(2))
+        expectEqual(bucket.delay(until: first), .seconds(2))
         bucket.advance(to: .seconds(1), rate: 50)
-        #expect(bucket.delay(until: first) == .seconds(2))
-        #expect(bucket.delay(until: bucket.end) == .seconds(10))
+        expectEqual(bucket.delay(until: first), .seconds(2))
+        expectEqual(bucket.delay(until: bucket.end), .seconds(10))
     }
 
     @Test(arguments: [Double.leastNonzeroMagnitude, 1, Double(Int64.max) * 1e7])
@@ -32,7 +33,7 @@ import Testing
         var bucket = TokenBucket(rate: rate, now: 0)
         bucket.charge(1e15)
         bucket.advance(to: .seconds(1_000_000), rate: rate)
-        #expect((bucket.delay(until: bucket.end) > 0) == (rate <= 1))
+        expectEqual((bucket.delay(until: bucket.end) > 0), (rate <= 1))
     }
 
     @Test func `invented client ids take bounded memory, and an account in use stays`() {
@@ -65,15 +66,15 @@ import Testing
                 user: parts.0 == .absent ? .absent : user,
                 clientID: parts.1 == .absent ? .absent : id
             )
-            #expect(
-                table.limit(.producerByteRate, user: "u", clientID: "c")
-                    == QuotaTable.Limit(Double(rank + 1), sharedBy: group)
+            expectEqual(
+                table.limit(.producerByteRate, user: "u", clientID: "c"),
+                QuotaTable.Limit(Double(rank + 1), sharedBy: group)
             )
         }
         // An entity hides only the quotas that it sets.
-        #expect(table.limit(.consumerByteRate, user: "u", clientID: "c") == nil)
+        expectNil(table.limit(.consumerByteRate, user: "u", clientID: "c"))
         table.set(.consumerByteRate, to: 9, of: QuotaEntity(clientID: .default))
-        #expect(table.limit(.consumerByteRate, user: "u", clientID: "c")?.value == 9)
+        expectEqual(table.limit(.consumerByteRate, user: "u", clientID: "c")?.value, 9)
         for (entity, values) in table.all {
             for (key, _) in values.all { table.set(key, to: nil, of: entity) }
         }

@@ -5,6 +5,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -112,7 +113,7 @@ import WriteAheadLog
             let response = try rig.call(ProduceRequest(Self.value, to: "t", 0), as: id)
             #expect((1_000...1_200).contains(response.throttleTimeMs), "\(id)")
         }
-        let text = try #require(rig.machine.node).metrics.prometheusText()
+        let text = try unwrap(rig.machine.node).metrics.prometheusText()
         #expect(
             text.contains("chronik_quota_throttle_seconds_count{quota=\"producer_byte_rate\"} 3\n")
         )
@@ -146,13 +147,13 @@ import WriteAheadLog
             let response = try await client.call(request, version: 9, as: "greedy")
             rig.total = max(rig.total, Int(response.throttleTimeMs))
         }
-        #expect(try rig.records() == 1)
+        try expectEqual(rig.records(), 1)
         #expect(rig.total > 2_000_000)
-        #expect(try rig.throttledConnections() == 1)
+        try expectEqual(rig.throttledConnections(), 1)
         try rig.set(.producerByteRate, quota, of: Self.greedy)
         _ = rig.cluster.simulation.run(for: .milliseconds(1_200))
-        #expect(try rig.records() == 2)
-        #expect(try rig.throttledConnections() == 0)
+        try expectEqual(rig.records(), 2)
+        try expectEqual(rig.throttledConnections(), 0)
     }
 
     @Test func `a new connection far over its quota is closed, and its batch is not stored`() throws
@@ -166,7 +167,7 @@ import WriteAheadLog
             return (try? await client.receive()) != nil
         }
         #expect(!isCompleted)
-        #expect(try rig.records() == 1)
+        try expectEqual(rig.records(), 1)
     }
 
     @Test func `a request that waits for its quota gives way when memory is exhausted`() throws {
@@ -174,7 +175,7 @@ import WriteAheadLog
         try rig.set(.producerByteRate, 250, of: Self.greedy)
         let request = ProduceRequest(Self.value, to: "t", 0)
         _ = try rig.call(request, as: "greedy")
-        let budget = try #require(rig.machine.node).admin.shards[0].environment.budget
+        let budget = try unwrap(rig.machine.node).admin.shards[0].environment.budget
         let isCompleted = try rig.withClient { client in
             try await client.post(request, version: 9, as: "greedy")
             await rig.loop.sleep(nanoseconds: .milliseconds(500))
@@ -183,15 +184,15 @@ import WriteAheadLog
             return (try? await client.receive()) != nil
         }
         #expect(!isCompleted)
-        #expect(try rig.records() == 1)
+        try expectEqual(rig.records(), 1)
     }
 
     @Test func `a node stops while a connection is throttled`() throws {
         let rig = try QuotaRig()
         try rig.set(.producerByteRate, 1, of: Self.greedy)
         _ = try rig.call(ProduceRequest(Self.value, to: "t", 0), as: "greedy")
-        #expect(try rig.throttledConnections() == 1)
-        let metrics = try #require(rig.machine.node).metrics
+        try expectEqual(rig.throttledConnections(), 1)
+        let metrics = try unwrap(rig.machine.node).metrics
         _ = try rig.machine.stop()
         #expect(metrics.prometheusText().contains("chronik_quota_throttled_connections 0\n"))
     }
@@ -204,7 +205,7 @@ import WriteAheadLog
         // At the leader the client still has all its credit.
         for node: Int32 in [1, 2] {
             let response = try rig.call(request, as: "greedy", on: node)
-            #expect(response.responses.first?.partitionResponses.first?.errorCode == 0)
+            expectEqual(response.responses.first?.partitionResponses.first?.errorCode, 0)
             #expect((900...1_200).contains(response.throttleTimeMs), "node \(node)")
         }
     }
@@ -272,11 +273,11 @@ private final class QuotaRig: @unchecked Sendable {
     func records() throws -> Int {
         var request = FetchRequest("t", 0, from: 0)
         request.maxBytes = 1
-        return Int(try #require(call(request, as: "other").partitions.first).highWatermark)
+        return Int(try unwrap(call(request, as: "other").partitions.first).highWatermark)
     }
 
     func throttledConnections() throws -> Int64 {
-        try #require(machine.node).metrics.gauge("chronik_quota_throttled_connections", "").current
+        try unwrap(machine.node).metrics.gauge("chronik_quota_throttled_connections", "").current
     }
 
     /// Repeats `step` for so many seconds, and checks halfway that another client is as fast as before.
@@ -338,7 +339,7 @@ private final class QuotaRig: @unchecked Sendable {
             for _ in 0..<101 {
                 let start = loop.clock.monotonicNanoseconds
                 let response = try await client.call(request, version: 9, as: "neighbour")
-                #expect(response.throttleTimeMs == 0)
+                expectEqual(response.throttleTimeMs, 0)
                 times.append(loop.clock.monotonicNanoseconds - start)
             }
             return (times.sorted()[times.count / 2], times.reduce(0, +))

@@ -2,6 +2,7 @@ import Bytes
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 /// A request sees the effect of those before it on its connection, though all are sent at once.
@@ -44,7 +45,7 @@ import Testing
                     deleted.responses[0].errorCode, after.topics[0].errorCode,
                 ]
             }
-            #expect(codes == [0, 2, 0, ErrorCode.unknownTopicOrPartition.rawValue])
+            expectEqual(codes, [0, 2, 0, ErrorCode.unknownTopicOrPartition.rawValue])
         }
     }
 
@@ -76,7 +77,7 @@ import Testing
             let fetched = try await client.response(to: FetchRequest.self, version: 11)
             return [offsets.topics[0].partitions[0].offset, fetched.partitions[0].highWatermark]
         }
-        #expect(found == [3, 4])
+        expectEqual(found, [3, 4])
     }
 
     @Test func `a committed offset is the last that was sent before it is asked for`() throws {
@@ -117,6 +118,6 @@ import Testing
             }
             return offsets
         }
-        #expect(offsets == [10, 20])
+        expectEqual(offsets, [10, 20])
     }
 }

@@ -3,6 +3,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -27,7 +28,7 @@ import WriteAheadLog
         for _ in 0..<Self.batches {
             _ = try cluster.ask(ProduceRequest(Self.value, to: "t", 0), version: 9)
         }
-        budget = try #require(cluster.machine(1).node).admin.shards[0].environment.budget
+        budget = try unwrap(cluster.machine(1).node).admin.shards[0].environment.budget
         address = cluster.machine(1).address
     }
 
@@ -123,7 +124,7 @@ import WriteAheadLog
             }
             withExtendedLifetime(storage) {}
         }
-        #expect(closedCount == 0)
+        expectEqual(closedCount, 0)
     }
 
     @Test func `a reader that trickles does not keep its share of a full pool`() throws {
@@ -172,14 +173,16 @@ import WriteAheadLog
     @Test func `a fetch waits for memory, and returns without records if none comes`() throws {
         budget.addResponses(budget.responses.limit)
         let empty = try cluster.ask(Self.everything, version: 11).partitions[0]
-        #expect(empty.errorCode == 0 && empty.highWatermark == 6 && empty.records?.count == 0)
+        expectEqual(empty.errorCode, 0)
+        expectEqual(empty.highWatermark, 6)
+        expectEqual(empty.records?.count, 0)
         let client = try stall(1)[0]
         _ = cluster.simulation.run(for: .milliseconds(200))
         budget.addResponses(-1)
         let size = try cluster.perform { _ in
             try await client.response(to: FetchRequest.self, version: 11).sizes[0]
         }
-        #expect(size / Self.value.count == 1)
+        expectEqual(size / Self.value.count, 1)
     }
 
     @Test func `a fetch that waits for more keeps no records`() throws {
@@ -188,7 +191,7 @@ import WriteAheadLog
         (request.minBytes, request.maxWaitMs) = (2_000_000, 60_000)
         let clients = try stall(3, with: request)
         _ = cluster.simulation.run(for: .milliseconds(500))
-        #expect(budget.responses.bytes == 0)
+        expectEqual(budget.responses.bytes, 0)
         withExtendedLifetime(clients) {}
     }
 
@@ -201,7 +204,7 @@ import WriteAheadLog
         let sizes = try cluster.perform(seconds: 2) { _ in
             try await client.response(to: FetchRequest.self, version: 11).sizes
         }
-        #expect(sizes == [0])
+        expectEqual(sizes, [0])
     }
 }
 
@@ -209,7 +212,7 @@ import WriteAheadLog
     @Test(arguments: [false, true])
     func `large requests that wait for a rebalance give their memory up`(isBehind: Bool) throws {
         let cluster = try NodeCluster(1, seed: 31)
-        let budget = try #require(cluster.machine(1).node).admin.shards[0].environment.budget
+        let budget = try unwrap(cluster.machine(1).node).admin.shards[0].environment.budget
         let address = cluster.machine(1).address
         var range = JoinGroupRequest.JoinGroupRequestProtocol()
         range.name = "range"
@@ -226,7 +229,7 @@ import WriteAheadLog
         let small = try TestClient.frame(join, version: 2, correlationID: 1)
         var padded = ByteRope(small)
         padded.append(ByteSlice([UInt8](repeating: 0, count: 1 << 20)))
-        let large = try #require(padded.joined())
+        let large = try unwrap(padded.joined())
         let client = try cluster.perform { loop in
             let client = try await TestClient.open(address, on: loop)
             if isBehind { try await client.send(small) }
@@ -253,9 +256,9 @@ import WriteAheadLog
         for text in ["abc", "d", "efghijkl"] { rope.append(ByteSlice(text)) }
         let chunks = Array(RopeChunks(rope, size: size))
         let bytes: [UInt8] = chunks.flatMap { $0.joined()?.array ?? [] }
-        #expect(bytes == [UInt8]("abcdefghijkl".utf8))
+        expectEqual(bytes, [UInt8]("abcdefghijkl".utf8))
         let count: Int = (12 + size - 1) / size
-        #expect(chunks.count == count)
+        expectEqual(chunks.count, count)
         #expect(chunks.dropLast().allSatisfy { $0.count == size })
     }
 
@@ -268,7 +271,7 @@ import WriteAheadLog
                 ranges.append(region.offset..<region.offset + region.count)
             }
         }
-        #expect(ranges == [100..<600_096, 600_096..<1_000_100])
-        #expect(rope.residentBytes == 4 + 128 * 1_024)
+        expectEqual(ranges, [100..<600_096, 600_096..<1_000_100])
+        expectEqual(rope.residentBytes, 4 + 128 * 1_024)
     }
 }

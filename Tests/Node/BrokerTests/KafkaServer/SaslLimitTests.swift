@@ -4,6 +4,7 @@ import KafkaMessages
 import Platform
 import Security
 import Simulator
+import TestSupport
 import Testing
 
 @testable import KafkaServer
@@ -46,14 +47,14 @@ import Testing
                 #expect(await client.isClosed())
             }
         }
-        #expect(cluster.metric("login_timeouts_total") == 0)
+        expectEqual(cluster.metric("login_timeouts_total"), 0)
     }
 
     @Test func `a failed login is closed after a delay, or at the client's next byte`() throws {
         let cluster = try SaslCluster()
         for sendsMore in [false, true] {
             try cluster.connect { client, loop in
-                #expect(try await client.logIn(.plain, "alice", "wrong").errorCode == 58)
+                try await expectEqual(client.logIn(.plain, "alice", "wrong").errorCode, 58)
                 let began = loop.clock.monotonicNanoseconds
                 if sendsMore { try await client.socket.write(Self.prefix(100)) }
                 #expect(await client.isClosed())
@@ -61,7 +62,7 @@ import Testing
                 #expect(waited < .seconds(3) && (waited < .seconds(1)) == sendsMore)
             }
         }
-        #expect(cluster.metric("login_timeouts_total") == 0)
+        expectEqual(cluster.metric("login_timeouts_total"), 0)
     }
 
     @Test func `a large token is taken, and large requests after the login`() throws {
@@ -69,10 +70,10 @@ import Testing
         try cluster.connect { client, _ in
             let token =
                 cluster.secret(for: .oauthBearer) + "." + String(repeating: "x", count: 30_000)
-            #expect(try await client.logIn(.oauthBearer, "", token).errorCode == 0)
+            try await expectEqual(client.logIn(.oauthBearer, "", token).errorCode, 0)
             try await client.createTopic("t")
             let value = ByteSlice([UInt8](repeating: 7, count: 100_000))
-            #expect(try await client.produce(value, to: "t") == 0)
+            try await expectEqual(client.produce(value, to: "t"), 0)
         }
     }
 
@@ -91,12 +92,15 @@ import Testing
                     try? await one.socket.write(ByteRope(ByteSlice([0])))
                 }
                 guard second == 1 else { continue }
-                #expect(cluster.metric("logins_in_progress") == 200)
+                expectEqual(cluster.metric("logins_in_progress"), 200)
                 let other = try await TestClient.open(address, on: loop)
-                #expect(try await other.logIn(.plain, "alice", SaslCluster.password).errorCode == 0)
+                try await expectEqual(
+                    other.logIn(.plain, "alice", SaslCluster.password).errorCode,
+                    0
+                )
             }
-            #expect(cluster.metric("login_timeouts_total") == 200)
-            #expect(cluster.metric("logins_in_progress") == 0)
+            expectEqual(cluster.metric("login_timeouts_total"), 200)
+            expectEqual(cluster.metric("logins_in_progress"), 0)
             for one in slow { #expect(await one.isClosed()) }
             #expect(await client.isServed(), "the deadline ends with the login")
         }
@@ -130,7 +134,7 @@ import Testing
             #expect(try await takesLargeToken(), "a length alone takes no memory")
             for _ in 0..<4 { strangers.append(try await stranger(sending: size / 2 + 1)) }
             #expect(try await !takesLargeToken())
-            #expect(try await client.logIn(.plain, "alice", SaslCluster.password).errorCode == 0)
+            try await expectEqual(client.logIn(.plain, "alice", SaslCluster.password).errorCode, 0)
             for one in strangers { one.socket.close() }
             #expect(try await takesLargeToken())
         }
@@ -148,8 +152,8 @@ import Testing
             await loop.sleep(nanoseconds: .seconds(1))
             try await client.logIn(.scramSHA512, "alice", SaslCluster.password)
             #expect(await client.isServed())
-            #expect(cluster.logins("PLAIN", "authenticated") == 0)
-            #expect(try await plain.value == 0)
+            expectEqual(cluster.logins("PLAIN", "authenticated"), 0)
+            try await expectEqual(plain.value, 0)
         }
     }
 }

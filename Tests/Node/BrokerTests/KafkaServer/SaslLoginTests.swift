@@ -6,6 +6,7 @@ import KafkaProtocol
 import Platform
 import Security
 import Simulator
+import TestSupport
 import Testing
 
 @testable import KafkaAPIs
@@ -23,16 +24,16 @@ import Testing
                     #expect(offered.contains { $0.apiKey == APIKey.saslAuthenticate.rawValue })
                     let secret = cluster.secret(for: mechanism)
                     let last = try await client.logIn(mechanism, "alice", secret, version: version)
-                    #expect(last.errorCode == 0, "\(mechanism) \(last)")
+                    expectEqual(last.errorCode, 0, "\(mechanism) \(last)")
                     #expect(await client.isServed(), "\(mechanism)")
                 }
-                let event = try #require(cluster.audit.events.last)
-                #expect(event.details == .login(mechanism: mechanism.rawValue))
-                #expect(event.client.principal == Principal(user: "alice"))
+                let event = try unwrap(cluster.audit.events.last)
+                expectEqual(event.details, .login(mechanism: mechanism.rawValue))
+                expectEqual(event.client.principal, Principal(user: "alice"))
             }
-            #expect(cluster.logins(mechanism.rawValue, "authenticated") == 4)
+            expectEqual(cluster.logins(mechanism.rawValue, "authenticated"), 4)
         }
-        #expect(cluster.metric("logins_in_progress") == 0)
+        expectEqual(cluster.metric("logins_in_progress"), 0)
     }
 
     @Test(arguments: [
@@ -53,7 +54,8 @@ import Testing
             try cluster.connect { client, loop in
                 let began = loop.clock.monotonicNanoseconds
                 let last = try await client.logIn(mechanism, user, "hunter2")
-                #expect(last.errorCode == Self.failed && last.errorMessage == message)
+                expectEqual(last.errorCode, Self.failed)
+                expectEqual(last.errorMessage, message)
                 #expect(loop.clock.monotonicNanoseconds - began >= .seconds(2))
                 #expect(await client.isClosed())
             }
@@ -65,7 +67,7 @@ import Testing
             }
             #expect(loop.clock.monotonicNanoseconds - began >= .seconds(2))
         }
-        #expect(cluster.logins(mechanism.rawValue, "failed") == 3)
+        expectEqual(cluster.logins(mechanism.rawValue, "failed"), 3)
         let events = cluster.audit.events
         #expect(events.count == 3 && events.allSatisfy { $0.client.principal == .anonymous })
         #expect(!"\(events)".contains("hunter2"))
@@ -76,12 +78,12 @@ import Testing
         for name in ["PLAIN", "GSSAPI", "scram-sha-512", ""] {
             try cluster.connect { client, _ in
                 let response = try await client.handshake(name)
-                #expect(response.errorCode == ErrorCode.unsupportedSaslMechanism.rawValue)
-                #expect(response.mechanisms == ["SCRAM-SHA-512"])
+                expectEqual(response.errorCode, ErrorCode.unsupportedSaslMechanism.rawValue)
+                expectEqual(response.mechanisms, ["SCRAM-SHA-512"])
                 #expect(await client.isClosed())
             }
         }
-        #expect(cluster.logins("other", "failed") == 4)
+        expectEqual(cluster.logins("other", "failed"), 4)
     }
 
     @Test func `no other API is served at any step of a login`() throws {
@@ -128,29 +130,29 @@ import Testing
             try await client.post(create, version: 5)
             var responses = 0
             while responses < 3, await !client.isClosed() { responses += 1 }
-            #expect((responses == 3) == isRight)
+            expectEqual((responses == 3), isRight)
         }
-        #expect((cluster.nodes.machine(1).topic("t") != nil) == isRight)
+        expectEqual((cluster.nodes.machine(1).topic("t") != nil), isRight)
     }
 
     @Test func `ApiVersions may be repeated in an older version, but not without end`() throws {
         try SaslCluster().connect { client, _ in
             try await client.send(ByteSlice([0, 18, 0, 99, 0, 0, 0, 1, 0xff, 0xff]))
             let refusal = try await client.receive()
-            #expect(refusal?.loadBigEndian(at: 4) == ErrorCode.unsupportedVersion.rawValue)
+            expectEqual(refusal?.loadBigEndian(at: 4), ErrorCode.unsupportedVersion.rawValue)
             var responded = 1
             while responded < 9, (try? await client.call(ApiVersionsRequest(), version: 0)) != nil {
                 responded += 1
             }
-            #expect(responded == 4)
+            expectEqual(responded, 4)
         }
     }
 
     @Test func `SASL requests outside a login are in an illegal state`() throws {
         let check: @Sendable (TestClient) async throws -> Void = { client throws in
             let illegal = ErrorCode.illegalSaslState.rawValue
-            #expect(try await client.handshake("PLAIN").errorCode == illegal)
-            #expect(try await client.authenticate([1]).errorCode == illegal)
+            try await expectEqual(client.handshake("PLAIN").errorCode, illegal)
+            try await expectEqual(client.authenticate([1]).errorCode, illegal)
             #expect(await client.isServed())
         }
         try SaslCluster().connect { client, _ in
@@ -183,18 +185,18 @@ import Testing
             }
         }
         let first = try salt(on: 1)
-        #expect(first.count == "salt of alice".utf8.count)
+        expectEqual(first.count, "salt of alice".utf8.count)
         try cluster.nodes.machine(1).stop()
         cluster.nodes.machine(1).start()
         try cluster.nodes.machine(1).waitReady()
         for node: Int32 in 1...3 {
-            #expect(try salt(on: node) == first)
+            try expectEqual(salt(on: node), first)
             let codes = try ["new", SaslCluster.password].map { password in
                 try cluster.connect(to: node) { client, _ in
                     try await client.logIn(.scramSHA256, "alice", password).errorCode
                 }
             }
-            #expect(codes == [0, Self.failed])
+            expectEqual(codes, [0, Self.failed])
         }
     }
 }

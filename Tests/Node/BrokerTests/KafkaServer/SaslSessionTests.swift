@@ -5,6 +5,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Security
+import TestSupport
 import Testing
 
 /// Session lifetimes and re-authentication (KIP-368).
@@ -17,14 +18,14 @@ import Testing
         for version in [nil, 0, 1, 2] as [Int16?] {
             try cluster.connect { client, loop in
                 let last = try await client.logIn(.plain, "alice", Self.password, version: version)
-                #expect(last.sessionLifetimeMs == (version ?? 0 >= 1 ? 5_000 : 0))
+                expectEqual(last.sessionLifetimeMs, (version ?? 0 >= 1 ? 5_000 : 0))
                 await loop.sleep(nanoseconds: .seconds(4))
                 #expect(await client.isServed())
                 await loop.sleep(nanoseconds: .seconds(2))
                 #expect(await !client.isServed())
             }
         }
-        #expect(cluster.metric("expired_sessions_total") == 4)
+        expectEqual(cluster.metric("expired_sessions_total"), 4)
     }
 
     @Test(arguments: [0, 60_000])
@@ -35,8 +36,8 @@ import Testing
                 try await client.logIn(.oauthBearer, "", token).sessionLifetimeMs
             }
         }
-        #expect(try lifetime("alice.\(Int64.max)") == (limit > 0 ? 60_000 : 315_360_000_000))
-        #expect(try lifetime("alice.\(Int64.min)") == 1)
+        try expectEqual(lifetime("alice.\(Int64.max)"), (limit > 0 ? 60_000 : 315_360_000_000))
+        try expectEqual(lifetime("alice.\(Int64.min)"), 1)
         try cluster.connect { client, loop in
             let token = cluster.secret(for: .oauthBearer, lifetime: 3_000)
             let last = try await client.logIn(.oauthBearer, "", token)
@@ -55,11 +56,11 @@ import Testing
                 for seconds: Int64 in [0, 4, 4, 9] {
                     await loop.sleep(nanoseconds: .seconds(seconds))
                     let last = try await client.logIn(mechanism, "alice", secret, version: version)
-                    #expect(last.errorCode == 0)
+                    expectEqual(last.errorCode, 0)
                     #expect(await client.isServed())
                 }
             }
-            #expect(cluster.logins(mechanism.rawValue, "reauthenticated") == 3)
+            expectEqual(cluster.logins(mechanism.rawValue, "reauthenticated"), 3)
         }
     }
 
@@ -94,10 +95,10 @@ import Testing
             let fetched = try await client.response(to: FetchRequest.self, version: 11)
             #expect(fetched.sizes.reduce(0, +) > value.count)
             for id: Int32 in 2...4 {
-                #expect(try await client.receive()?.loadBigEndian(at: 0) == id)
+                try await expectEqual(client.receive()?.loadBigEndian(at: 0), id)
             }
         }
-        #expect(cluster.logins("PLAIN", "reauthenticated") == 1)
+        expectEqual(cluster.logins("PLAIN", "reauthenticated"), 1)
     }
 
     @Test(arguments: [
@@ -116,8 +117,8 @@ import Testing
         try cluster.connect { client, _ in
             try await client.logIn(.scramSHA256, "alice", Self.password)
             let last = try await client.logIn(mechanism, user, password)
-            #expect(last.errorCode == ErrorCode.saslAuthenticationFailed.rawValue)
-            #expect(last.errorMessage?.contains(message) == true, "\(last)")
+            expectEqual(last.errorCode, ErrorCode.saslAuthenticationFailed.rawValue)
+            expectEqual(last.errorMessage?.contains(message), true, "\(last)")
             #expect(await client.isClosed())
         }
     }
@@ -154,9 +155,9 @@ import Testing
         try cluster.connect { client, loop in
             for _ in 0..<2 { try await client.logIn(.plain, "alice", Self.password) }
             let early = try await client.handshake("PLAIN")
-            #expect(early.errorCode == ErrorCode.illegalSaslState.rawValue)
+            expectEqual(early.errorCode, ErrorCode.illegalSaslState.rawValue)
             await loop.sleep(nanoseconds: .seconds(1))
-            #expect(try await client.handshake("PLAIN").errorCode == 0)
+            try await expectEqual(client.handshake("PLAIN").errorCode, 0)
             #expect(await !client.isServed())
         }
     }

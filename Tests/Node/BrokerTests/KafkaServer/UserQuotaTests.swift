@@ -2,6 +2,7 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import Security
+import TestSupport
 import Testing
 
 @Suite struct UserQuotaTests {
@@ -19,9 +20,9 @@ import Testing
             return try cluster.connect { client, _ in
                 for _ in 0..<2 {
                     let response = try await client.call(ApiVersionsRequest(), version: 2)
-                    #expect(response.throttleTimeMs == 0)
+                    expectEqual(response.throttleTimeMs, 0)
                 }
-                #expect(try await client.logIn(.plain, user, "secret").errorCode == 0)
+                try await expectEqual(client.logIn(.plain, user, "secret").errorCode, 0)
                 _ = try await client.call(MetadataRequest(), version: 12)
                 return try await client.call(MetadataRequest(), version: 12).throttleTimeMs > 0
             }

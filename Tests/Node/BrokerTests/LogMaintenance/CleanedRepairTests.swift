@@ -6,6 +6,7 @@ import Platform
 import RaftRuntime
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -28,7 +29,7 @@ import Testing
     ) throws {
         let offsets = Offset.zero..<marks.cleanedThrough
         let begun: SegmentRewrite? = try cluster.on(node) { $0.log.beginRewrite(of: offsets) }
-        let rewrite = try #require(begun)
+        let rewrite = try unwrap(begun)
         for source in rewrite.sources {
             var reader = try SegmentReader(source, from: source.baseOffset, epochs: rewrite.epochs)
             while let batch = try reader.next() {
@@ -58,8 +59,8 @@ import Testing
         try cluster.flush()
         try Self.clean(1, of: cluster, removing: [3, 26], to: Self.marks(30, 30))
         try Self.damageFirstSegmentAndWait(cluster)
-        #expect(try cluster.stored(1) == cluster.values)
-        #expect(try cluster.on(1) { $0.log.cleaningMarks } == Self.marks(0, 0))
+        try expectEqual(cluster.stored(1), cluster.values)
+        try expectEqual(cluster.on(1) { $0.log.cleaningMarks }, Self.marks(0, 0))
     }
 
     @Test func `a peer that has dropped tombstones replaces all that it has cleaned`() throws {
@@ -69,8 +70,8 @@ import Testing
             try Self.clean(node, of: cluster, removing: [3, 14, 15, 26], to: Self.marks(30, 20))
         }
         try Self.damageFirstSegmentAndWait(cluster)
-        #expect(try cluster.stored(1) == Self.values(cluster, without: [3, 14, 15, 26]))
-        #expect(try cluster.on(1) { $0.log.cleaningMarks } == Self.marks(30, 20))
+        try expectEqual(cluster.stored(1), Self.values(cluster, without: [3, 14, 15, 26]))
+        try expectEqual(cluster.on(1) { $0.log.cleaningMarks }, Self.marks(30, 20))
     }
 
     @Test func `a range of a peer that is less clean is cleaned again`() throws {
@@ -81,8 +82,8 @@ import Testing
             try Self.clean(node, of: cluster, removing: [2], to: Self.marks(10, 8))
         }
         try Self.damageFirstSegmentAndWait(cluster)
-        #expect(try cluster.stored(1) == Self.values(cluster, without: [2, 26]))
-        #expect(try cluster.on(1) { $0.log.cleaningMarks } == Self.marks(10, 8))
+        try expectEqual(cluster.stored(1), Self.values(cluster, without: [2, 26]))
+        try expectEqual(cluster.on(1) { $0.log.cleaningMarks }, Self.marks(10, 8))
     }
 
     @Test func `a replica that missed the cleaning heals without the deleted key`() throws {
@@ -94,7 +95,7 @@ import Testing
         }
         log.run(500)
         try log.cluster.flush(damaged)
-        let path = try #require(try log.inspect(damaged) { $0.log.segments[0].files.logPath })
+        let path = try unwrap(try log.inspect(damaged) { $0.log.segments[0].files.logPath })
         try log.put("gone", nil)
         try log.put("last", "1")
         log.run(500)
@@ -108,16 +109,16 @@ import Testing
         damaged.start()
         try damaged.waitReady()
         try log.expectEverywhere(["kept=2", "last=1"])
-        #expect(try log.inspect(damaged) { $0.log.damage } == [])
-        let metrics = RepairMetrics(in: try #require(damaged.node).metrics)
-        #expect(metrics.segmentsRepaired.current == 1)
+        try expectEqual(log.inspect(damaged) { $0.log.damage }, [])
+        let metrics = RepairMetrics(in: try unwrap(damaged.node).metrics)
+        expectEqual(metrics.segmentsRepaired.current, 1)
     }
 
     @Test func `a range beyond all cleaning mixes with any marks`() {
         let own = Self.marks(30, 30)
-        #expect(own.splicing(from: Self.marks(0, 0), at: Offset(30)) == own)
-        #expect(own.splicing(from: Self.marks(0, 0), at: Offset(29)) == nil)
-        #expect(own.splicing(from: Self.marks(50, 31), at: Offset(30)) == nil)
+        expectEqual(own.splicing(from: Self.marks(0, 0), at: Offset(30)), own)
+        expectNil(own.splicing(from: Self.marks(0, 0), at: Offset(29)))
+        expectNil(own.splicing(from: Self.marks(50, 31), at: Offset(30)))
     }
 
     /// Node 2 responds with what the test says, and node 3 with the batches.
@@ -158,7 +159,7 @@ import Testing
                 let offsets = Offset(4)..<Offset(6)
                 let piece = try await download.piece(of: offsets, within: offsets)
                 #expect(batches.starts(with: piece.batches), "byte \(position)")
-                #expect(piece.nextOffset == piece.batches.last?.nextOffset)
+                expectEqual(piece.nextOffset, piece.batches.last?.nextOffset)
             }
         }
     }

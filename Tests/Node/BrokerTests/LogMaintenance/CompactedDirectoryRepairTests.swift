@@ -3,6 +3,7 @@ import Inspection
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 /// A stopped standalone node whose changelog was compacted, and has lost a tombstone to that.
@@ -52,7 +53,7 @@ private struct CompactedNode {
     }
 
     func putBack(_ path: String) throws {
-        let bytes = try #require(uncompacted[path])
+        let bytes = try unwrap(uncompacted[path])
         try run { try $0.replaceAtomically(path, with: ByteSlice(bytes)) }
     }
 
@@ -69,7 +70,7 @@ private struct CompactedNode {
             guard case .plan(let plan) = repair.proposal else { return nil }
             return plan
         }
-        #expect(try damagedPaths() == [])
+        try expectEqual(damagedPaths(), [])
         machine.start()
         try machine.waitReady()
         _ = try log.leader()
@@ -95,8 +96,8 @@ private struct CompactedNode {
         isDeleted: Bool
     ) throws {
         let node = try CompactedNode()
-        #expect(try node.damagedPaths() == [])
-        let path = try #require(node.paths(ending: file).first)
+        try expectEqual(node.damagedPaths(), [])
+        let path = try unwrap(node.paths(ending: file).first)
         if isDeleted {
             try node.run { try $0.remove(path) }
         } else {
@@ -106,7 +107,7 @@ private struct CompactedNode {
         let plan = try node.repair()
         let left = node.records(allBut: plan.losses)
         #expect(left == node.records || (file == ".log" && isDeleted))
-        #expect(plan.warnings.contains { $0.contains("deleted key") } == (file == ".log"))
+        expectEqual(plan.warnings.contains { $0.contains("deleted key") }, (file == ".log"))
         try node.log.expectEverywhere(left)
         try node.log.put("key11", "newest")
         try node.log.expectEverywhere(left.dropLast() + ["key11=newest"])
@@ -115,9 +116,9 @@ private struct CompactedNode {
     @Test func `a checkpoint from before the compaction hides no rewritten segment`() throws {
         let node = try CompactedNode()
         try node.putBack(CompactedNode.checkpoint)
-        #expect(try node.damagedPaths() == [CompactedNode.checkpoint])
-        #expect(try node.repair().losses == [])
-        #expect(try node.log.read(from: node.machine) == node.records)
+        try expectEqual(node.damagedPaths(), [CompactedNode.checkpoint])
+        try expectEqual(node.repair().losses, [])
+        try expectEqual(node.log.read(from: node.machine), node.records)
     }
 
     /// After a power cut, any of the files that a rewrite has replaced may be back.
@@ -125,18 +126,18 @@ private struct CompactedNode {
         let node = try CompactedNode()
         try node.putBack(CompactedNode.directory + "/00000000000000000000.log")
         node.machine.disk.damage(CompactedNode.checkpoint) { $0[30] ^= 1 }
-        #expect(try node.repair().losses == [])
-        #expect(try node.log.read(from: node.machine) == node.records)
+        try expectEqual(node.repair().losses, [])
+        try expectEqual(node.log.read(from: node.machine), node.records)
     }
 
     @Test func `without a checkpoint, an unfinished rewrite does not hide its sources`() throws {
         let node = try CompactedNode()
-        let first = try #require(node.paths(ending: ".log").first)
+        let first = try unwrap(node.paths(ending: ".log").first)
         let gap = node.machine.disk.contents(first).prefix(RecordBatch.headerBytes)
         let unfinished = CompactedNode.directory + "/00000000000000000000.99.log"
         try node.run { try $0.replaceAtomically(unfinished, with: ByteSlice(Array(gap))) }
         node.machine.disk.damage(CompactedNode.checkpoint) { $0[30] ^= 1 }
-        #expect(try node.repair().losses == [])
-        #expect(try node.log.read(from: node.machine) == node.records)
+        try expectEqual(node.repair().losses, [])
+        try expectEqual(node.log.read(from: node.machine), node.records)
     }
 }

@@ -7,6 +7,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -22,7 +23,7 @@ import Testing
         try log.produce([("a", "1"), ("b", "1"), ("a", "2"), ("b", nil)])
         try log.expectEverywhere(["a=2", "b"])
         log.run(2_500)
-        for machine in log.cluster.up { #expect(try log.read(from: machine) == ["a=2", "b"]) }
+        for machine in log.cluster.up { try expectEqual(log.read(from: machine), ["a=2", "b"]) }
         // The tombstone's time is replicated: the next leader knows it.
         try log.leader().kill()
         try log.expectEverywhere(["a=2"])
@@ -30,7 +31,7 @@ import Testing
         let leader = try log.leader()
         let last = try log.inspect(leader) { $0.replica.info.lastIndex }
         log.run(5_000)
-        #expect(try log.inspect(leader) { $0.replica.info.lastIndex } == last)
+        try expectEqual(log.inspect(leader) { $0.replica.info.lastIndex }, last)
     }
 
     @Test(arguments: [false, true])
@@ -57,11 +58,11 @@ import Testing
             #expect(served?.contains("deleted=old") != true)
             return served == ["kept=new"]
         }
-        #expect(away.disk.paths.contains { $0.contains("snapshot-") } == needsSnapshot)
+        expectEqual(away.disk.paths.contains { $0.contains("snapshot-") }, needsSnapshot)
         try Self.transfer(log, to: away)
         try log.put("later", "1")
         try log.expectEverywhere(["kept=new", "later=1"])
-        #expect(cluster.up.count == 3)
+        expectEqual(cluster.up.count, 3)
     }
 
     private static func transfer(_ log: Changelog, to target: Machine) throws {
@@ -88,11 +89,11 @@ import Testing
         stale.start()
         try stale.waitReady()
         try log.wait("it has caught up") {
-            #expect(try log.read(from: stale) == nil)
+            try expectNil(log.read(from: stale))
             return try log.state(of: stale).isStale
         }
         try Self.transfer(log, to: stale)
-        #expect(try log.read(from: stale) == nil)
+        try expectNil(log.read(from: stale))
         try log.wait("it hands over") { try log.leader() !== stale }
         stale.failRewrites(false)
         try log.expectEverywhere(["deleted"])
@@ -107,13 +108,13 @@ import Testing
         try log.put("key", "value")
         try log.expectEverywhere(["key=value"])
         let leader = try log.leader()
-        let cut = try #require(log.cluster.up.first { ($0 === leader) == leads })
+        let cut = try unwrap(log.cluster.up.first { ($0 === leader) == leads })
         for other in log.cluster.up where other !== cut {
             log.cluster.simulation.network.cutOff(from: "node\(other.id)", to: "node\(cut.id)")
         }
         log.run(20)
-        #expect(try log.inspect(cut) { $0.replica.info.leader?.node } == leader.id)
-        #expect(try log.read(from: cut) == nil)
+        try expectEqual(log.inspect(cut) { $0.replica.info.leader?.node }, leader.id)
+        try expectNil(log.read(from: cut))
     }
 
     @Test func `a live replica that cannot clean holds the tombstones back`() throws {
@@ -122,9 +123,9 @@ import Testing
         slow.failRewrites(true)
         try log.produce([("key", "old"), ("key", nil)])
         log.run(8_000)
-        #expect(try log.read(from: slow) == ["key=old", "key"])
-        #expect(try log.read(from: log.cluster.machine(1)) == ["key"])
-        let metrics = try #require(slow.node).metrics.prometheusText()
+        try expectEqual(log.read(from: slow), ["key=old", "key"])
+        try expectEqual(log.read(from: log.cluster.machine(1)), ["key"])
+        let metrics = try unwrap(slow.node).metrics.prometheusText()
         #expect(metrics.contains("chronik_cleaner_pending_partitions 1\n"))
         #expect(!metrics.contains("chronik_cleaner_failures_total 0\n"))
         slow.failRewrites(false)
@@ -135,10 +136,10 @@ import Testing
         let log = try Changelog(seed: 5, ["cleanup.policy": "compact", "retention.ms": "100"])
         try log.produce([("key", "1"), ("key", "2")])
         log.run(3_000)
-        #expect(try log.read(from: log.leader()) == ["key=1", "key=2"])
+        try expectEqual(log.read(from: log.leader()), ["key=1", "key=2"])
         try log.alter(["segment.ms": "100", "min.compaction.lag.ms": "8000"])
         log.run(4_000)
-        #expect(try log.read(from: log.leader()) == ["key=1", "key=2"])
+        try expectEqual(log.read(from: log.leader()), ["key=1", "key=2"])
         try log.expectEverywhere(["key=2"])
     }
 
@@ -156,13 +157,13 @@ import Testing
         try log.produce([(nil, "keyless"), ("key", "1"), ("key", "2")])
         try log.alter(Changelog.compacted)
         let refused = try log.produce([("key", "3"), (nil, "keyless")])
-        #expect(refused.errorCode == ErrorCode.invalidRecord.rawValue)
-        #expect(refused.recordErrors.map(\.batchIndex) == [1])
-        #expect(try log.deleteRecords(before: 1) == .policyViolation)
+        expectEqual(refused.errorCode, ErrorCode.invalidRecord.rawValue)
+        expectEqual(refused.recordErrors.map(\.batchIndex), [1])
+        try expectEqual(log.deleteRecords(before: 1), .policyViolation)
         try log.expectEverywhere(["=keyless", "key=2"])
 
         try log.alter(["cleanup.policy": "compact,delete"])
-        #expect(try log.deleteRecords(before: 1) == ErrorCode.none)
+        try expectEqual(log.deleteRecords(before: 1), ErrorCode.none)
         try log.expectEverywhere(["key=2"])
 
         try log.alter(["cleanup.policy": "delete"])
@@ -185,10 +186,10 @@ import Testing
         for machine in log.cluster.machines { machine.kill() }
         for machine in log.cluster.machines { machine.start() }
         for machine in log.cluster.machines { try machine.waitReady() }
-        #expect(try log.produce([("key", "2")], sequence: 2).baseOffset == 2)
+        try expectEqual(log.produce([("key", "2")], sequence: 2).baseOffset, 2)
         let skipping = try log.produce([("key", "4")], sequence: 4)
-        #expect(skipping.errorCode == ErrorCode.outOfOrderSequenceNumber.rawValue)
-        #expect(try log.produce([("key", "3")], sequence: 3).baseOffset == 4)
+        expectEqual(skipping.errorCode, ErrorCode.outOfOrderSequenceNumber.rawValue)
+        try expectEqual(log.produce([("key", "3")], sequence: 3).baseOffset, 4)
         try log.expectEverywhere(["key=3"])
     }
 
@@ -206,7 +207,7 @@ import Testing
             log.run(2_000)
             for machine in log.cluster.up {
                 #expect(!machine.hasFiles(of: Changelog.topic))
-                let metrics = try #require(machine.node).metrics.prometheusText()
+                let metrics = try unwrap(machine.node).metrics.prometheusText()
                 #expect(metrics.contains("chronik_cleaner_pending_partitions 0\n"))
                 #expect(metrics.contains("chronik_cleaner_failures_total 0\n"))
             }
@@ -220,11 +221,11 @@ import Testing
                 "log.cleanup.policy": "compact", "log.cleaner.max.compaction.lag.ms": "100",
             ]
         }
-        #expect(try log.alter(["cleanup.policy": "delete,compact"]) == .invalidConfig)
+        try expectEqual(log.alter(["cleanup.policy": "delete,compact"]), .invalidConfig)
         try log.produce([("key", "1"), ("key", "2")])
         log.run(3_000)
         for machine in log.cluster.machines {
-            #expect(try log.inspect(machine) { $0.log.sections[.compaction] == nil } == true)
+            try expectEqual(log.inspect(machine) { $0.log.sections[.compaction] == nil }, true)
             try machine.stop()
             machine.support(.level2)
             machine.start()
@@ -233,9 +234,9 @@ import Testing
         }
         try log.expectEverywhere(["key=2"])
         // The broker's default does not reach its own topics.
-        let shard = try #require(log.cluster.machine(1).node).admin.shards[0]
+        let shard = try unwrap(log.cluster.machine(1).node).admin.shards[0]
         let found = try log.cluster.perform { _ in await shard.readEach { $0.usesCompaction } }
-        #expect(found[MetadataPartition.id] == false)
+        expectEqual(found[MetadataPartition.id], false)
     }
 
     @Test func `a malformed request for cleaned offsets gets no response`() async {
@@ -245,9 +246,9 @@ import Testing
         let request = CleanedOffsets.call.request.encode([4, 9])
         let response = await serve(request)
         let offsets = response.flatMap { try? CleanedOffsets.call.response.decode($0) }
-        #expect(offsets == [Offset(-1), Offset(-1)])
+        expectEqual(offsets, [Offset(-1), Offset(-1)])
         for bad in [request.prefix(17), ByteSlice(request.array + [0]), ByteSlice([255, 255])] {
-            #expect(await serve(bad) == nil)
+            await expectNil(serve(bad))
         }
     }
 }

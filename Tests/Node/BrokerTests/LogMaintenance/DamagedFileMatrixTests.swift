@@ -1,4 +1,5 @@
 import Platform
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -51,7 +52,7 @@ import Testing
             stored.victim.damage = { try Self.inflict(fault, on: target, $0) }
             if target == .properties {
                 let refusal = #expect(throws: DataDirectoryError.self) { try stored.restart() }
-                #expect(refusal?.description.contains("replace the node") == true)
+                expectEqual(refusal?.description.contains("replace the node"), true)
                 stored.victim.kill()
                 stored.victim.damage = { disk in
                     _ = try disk.open("/data/meta.properties", .create)
@@ -91,12 +92,12 @@ import Testing
             expectUntouched(Topic.user.directory)
         case (.partition(.offsets, _), _):
             try stored.restart()
-            #expect(try stored.served() == stored.values.count)
+            try expectEqual(stored.served(), stored.values.count)
             #expect(try !stored.servesOffset() && !stored.isHealthy(stored.victim))
             expectUntouched(Topic.offsets.directory)
         default:
             let refusal = #expect(throws: (any Error).self) { try stored.restart() }
-            #expect("\(try #require(refusal))".contains("`chronik-server repair`"))
+            #expect("\(try unwrap(refusal))".contains("`chronik-server repair`"))
             expectUntouched("/data/topics")
             if case .partition = target { return }
             expectUntouched("/data")
@@ -107,7 +108,7 @@ import Testing
     /// beginnings of its partitions.
     private func stop(_ stored: StoredCluster, for target: Target, attempts: Int = 20) throws {
         let machine = stored.victim
-        let wal = try #require(machine.node).admin.shards[0].environment.wal
+        let wal = try unwrap(machine.node).admin.shards[0].environment.wal
         let newest = try Self.filesInUse(machine.disk).upperBound
         while try wal.oldestFile <= newest || Self.filesInUse(machine.disk).count < 3 {
             try stored.produce()
@@ -126,8 +127,8 @@ import Testing
 
     private static func filesInUse(_ disk: SimulatedFileSystem) throws -> ClosedRange<UInt64> {
         let bounds = try LogBounds.read(disk, "/data/wal")
-        let oldest = try #require(bounds.oldest)
-        let tail = try #require(bounds.tail)
+        let oldest = try unwrap(bounds.oldest)
+        let tail = try unwrap(bounds.tail)
         return oldest...tail.sequence
     }
 

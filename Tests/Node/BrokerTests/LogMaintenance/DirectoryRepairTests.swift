@@ -6,6 +6,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -127,7 +128,7 @@ private final class StoppedNode {
 
     /// Starts the node twice: it serves all that is not lost, and gives out no offset again.
     func expectServes(allBut losses: [Loss], _ comment: Comment = "") throws {
-        #expect(try findings().filter { $0.severity == .damage } == [], comment)
+        try expectEqual(findings().filter { $0.severity == .damage }, [], comment)
         for isLast in [false, true] {
             machine.start()
             try machine.waitReady()
@@ -135,18 +136,18 @@ private final class StoppedNode {
             if isLast { try expectRecords(allBut: losses, comment) }
             machine.kill()
         }
-        #expect(try findings().filter { $0.severity == .damage } == [], comment)
+        try expectEqual(findings().filter { $0.severity == .damage }, [], comment)
     }
 
     private func expectRecords(allBut losses: [Loss], _ comment: Comment) throws {
-        let admin = try #require(machine.node).admin
-        #expect(try cluster.perform { _ in await admin.health() }.issues == [], comment)
+        let admin = try unwrap(machine.node).admin
+        try expectEqual(cluster.perform { _ in await admin.health() }.issues, [], comment)
         for id in [Self.t0, Self.t1] {
             let values = acknowledged[id] ?? []
             let next = try produce(ByteSlice([255]), to: id)
             #expect(next >= Int64(values.count), comment)
             var served = try read(id, through: next)
-            #expect(served.removeValue(forKey: next) == ByteSlice([255]), comment)
+            expectEqual(served.removeValue(forKey: next), ByteSlice([255]), comment)
             for (offset, value) in values.enumerated() {
                 let isLost = losses.contains { $0.covers(Offset(Int64(offset)), of: id) }
                 let isRight = served.removeValue(forKey: Int64(offset)) == (isLost ? nil : value)
@@ -161,7 +162,7 @@ private final class StoppedNode {
         while next <= last {
             let request = FetchRequest(id.topic, id.partition, from: next)
             let response = try cluster.ask(request, version: 11).responses[0].partitions[0]
-            var rest = try #require(response.records?.joined())
+            var rest = try unwrap(response.records?.joined())
             try #require(response.errorCode == 0 && !rest.isEmpty, "offset \(next) of \(id)")
             while let batch = try? RecordBatch.framed(rest) {
                 for record in try batch.records() { values[record.offset.rawValue] = record.value }
@@ -183,9 +184,9 @@ private final class StoppedNode {
     @Test(arguments: [false, true])
     func `an undamaged directory is sound and is left as it is`(killed: Bool) throws {
         let node = try StoppedNode(killed: killed)
-        #expect(try node.findings() == [])
-        #expect(try node.repair() == [])
-        #expect(node.contents == node.original)
+        try expectEqual(node.findings(), [])
+        try expectEqual(node.repair(), [])
+        expectEqual(node.contents, node.original)
     }
 
     @Test(arguments: Fault.allCases, [false, true])
@@ -212,7 +213,7 @@ private final class StoppedNode {
             }
             let damaged = node.contents
             let findings = try node.findings()
-            #expect(node.contents == damaged, "\(path)")
+            expectEqual(node.contents, damaged, "\(path)")
             // Some files of the WAL hold nothing that is needed, and a start writes the clock's anew.
             if !path.hasPrefix("/data/wal/"), path != "/data/" + DirectoryLayout.clockName {
                 #expect(!findings.isEmpty, "\(path)")
@@ -221,9 +222,11 @@ private final class StoppedNode {
             let after = node.contents
             for (path, bytes) in damaged where after[path] != bytes {
                 let kept = "/data/quarantine/0001" + path.dropFirst("/data".count)
-                #expect(after[kept] == bytes, "\(path) is gone")
+                expectEqual(after[kept], bytes, "\(path) is gone")
             }
-            if !path.hasSuffix(".log"), !path.hasSuffix(".wal") { #expect(losses == [], "\(path)") }
+            if !path.hasSuffix(".log"), !path.hasSuffix(".wal") {
+                expectEqual(losses, [], "\(path)")
+            }
             try node.expectServes(allBut: losses, "\(path)")
         }
     }
@@ -232,11 +235,11 @@ private final class StoppedNode {
         let node = try StoppedNode()
         let segments = node.paths(in: "topics/t-0", ending: ".log")
         node.flip(segments[0], at: 10_000)
-        node.flip(try #require(segments.last), at: 10_000)
+        node.flip(try unwrap(segments.last), at: 10_000)
         let offsets = try node.findings().map(\.offsets)
-        #expect(offsets == [Offset(1)..<Offset(2), Offset(13)..<Offset(14)])
+        expectEqual(offsets, [Offset(1)..<Offset(2), Offset(13)..<Offset(14)])
         let losses = try node.repair()
-        #expect(losses == [.offsets(Self.t0, Offset(1)..<Offset(2))])
+        expectEqual(losses, [.offsets(Self.t0, Offset(1)..<Offset(2))])
         try node.expectServes(allBut: losses)
     }
 
@@ -247,9 +250,9 @@ private final class StoppedNode {
         let node = try StoppedNode(killed: true, writesDirectly: true)
         try #require(node.paths(in: "topics/t-0", ending: "012.log").count == 1)
         try #require(node.paths(in: "topics/t-1", ending: "004.log").count == 1)
-        #expect(try node.findings() == [])
-        #expect(try node.repair() == [])
-        #expect(node.contents == node.original)
+        try expectEqual(node.findings(), [])
+        try expectEqual(node.repair(), [])
+        expectEqual(node.contents, node.original)
         try node.expectServes(allBut: [])
     }
 
@@ -267,7 +270,7 @@ private final class StoppedNode {
         offsets: [Int64]
     ) throws {
         let node = try StoppedNode(killed: true, writesDirectly: true)
-        let path = try #require(node.paths(in: "topics/" + directory, ending: "0\(base).log").first)
+        let path = try unwrap(node.paths(in: "topics/" + directory, ending: "0\(base).log").first)
         let position = (Int(offsets[0]) - base) * 9_100 + 1_000
         switch fault {
         case .flip: node.flip(path, at: position)
@@ -275,23 +278,23 @@ private final class StoppedNode {
         case .delete: try node.remove(path)
         }
         let findings = try node.findings()
-        #expect(findings.map(\.offsets) == offsets.map { Offset($0)..<Offset($0 + 1) })
+        expectEqual(findings.map(\.offsets), offsets.map { Offset($0)..<Offset($0 + 1) })
         #expect(findings.allSatisfy { $0.severity == .damage && $0.path == path })
         let damaged = node.contents
         let losses = try node.repair()
         let id = directory == "t-0" ? Self.t0 : StoppedNode.t1
         let lost = Offset(offsets[0])..<Offset(offsets[0] + Int64(offsets.count))
-        #expect(losses == [.offsets(id, lost)])
+        expectEqual(losses, [.offsets(id, lost)])
         let kept = "/data/quarantine/0001" + path.dropFirst("/data".count)
-        #expect(node.contents[kept] == damaged[path])
+        expectEqual(node.contents[kept], damaged[path])
         try node.expectServes(allBut: losses)
     }
 
     @Test func `a reference is no substitute for a flushed batch`() throws {
         let node = try StoppedNode(writesDirectly: true)
-        node.flip(try #require(node.paths(in: "topics/t-0", ending: ".log").last), at: 10_000)
+        node.flip(try unwrap(node.paths(in: "topics/t-0", ending: ".log").last), at: 10_000)
         let losses = try node.repair()
-        #expect(losses == [.offsets(Self.t0, Offset(13)..<Offset(14))])
+        expectEqual(losses, [.offsets(Self.t0, Offset(13)..<Offset(14))])
         try node.expectServes(allBut: losses)
     }
 
@@ -305,19 +308,19 @@ private final class StoppedNode {
             node.flip(path, at: node.disk.contents(path).count - 2)
         }
         try #require(try node.findings().contains { $0.severity == .damage })
-        #expect(try node.repair() == [])
+        try expectEqual(node.repair(), [])
         try node.expectServes(allBut: [])
     }
 
     @Test func `a repair leaves no batch in two segments`() throws {
         let node = try StoppedNode(killed: true, writesDirectly: true)
         try node.remove("/data/topics/t-1/00000000000000000000.index")
-        #expect(try node.repair() == [])
+        try expectEqual(node.repair(), [])
         // Without a checkpoint, a file that reaches into the next would hide that one.
         try node.remove("/data/topics/t-1/checkpoint")
         let damage = try node.findings().filter { $0.severity == .damage }
-        #expect(damage.map(\.path) == ["/data/topics/t-1/checkpoint"])
-        #expect(try node.repair() == [])
+        expectEqual(damage.map(\.path), ["/data/topics/t-1/checkpoint"])
+        try expectEqual(node.repair(), [])
         try node.expectServes(allBut: [])
     }
 
@@ -328,7 +331,7 @@ private final class StoppedNode {
         #expect(losses.contains(.unknownEnd(StoppedNode.t1, from: Offset(2))))
         for path in node.paths(in: "topics/t-1", ending: ".log") {
             let kept = "/data/quarantine/0001" + path.dropFirst("/data".count)
-            #expect(node.contents[kept] == node.original[path], "\(path)")
+            expectEqual(node.contents[kept], node.original[path], "\(path)")
         }
         try node.expectServes(allBut: losses)
     }
@@ -336,7 +339,7 @@ private final class StoppedNode {
     @Test func `a wrong byte in the header of a WAL file costs nothing`() throws {
         let node = try StoppedNode(killed: true)
         for path in node.paths(in: "wal", ending: ".wal") { node.flip(path, at: 26) }
-        #expect(try node.repair() == [])
+        try expectEqual(node.repair(), [])
         try node.expectServes(allBut: [])
     }
 
@@ -362,7 +365,7 @@ private final class StoppedNode {
         try node.expectServes(allBut: losses)
         node.machine.start()
         try node.machine.waitReady()
-        #expect(node.machine.topic("t")?.configs["retention.ms"] == "-1")
+        expectEqual(node.machine.topic("t")?.configs["retention.ms"], "-1")
     }
 
     @Test func `without metadata, both topics that had one name come back`() throws {
@@ -373,7 +376,7 @@ private final class StoppedNode {
             try cluster.makeTopics(["t"], on: [[1]])
             _ = try cluster.ask(ProduceRequest(ByteSlice(value), to: "t", 0), version: 9)
         }
-        let later = try #require(machine.topic("t")).id
+        let later = try unwrap(machine.topic("t")).id
         try machine.stop()
         machine.damage = { disk in
             let findings = try DirectoryInspection("/data", files: disk).findings
@@ -387,8 +390,8 @@ private final class StoppedNode {
         try machine.waitReady()
         for (name, value) in [("t", "old"), ("t-\(later)", "new")] {
             let response = try cluster.ask(FetchRequest(name, 0, from: 0), version: 11)
-            let bytes = try #require(response.responses[0].partitions[0].records?.joined())
-            #expect(try RecordBatch.framed(bytes).records().map(\.value) == [ByteSlice(value)])
+            let bytes = try unwrap(response.responses[0].partitions[0].records?.joined())
+            try expectEqual(RecordBatch.framed(bytes).records().map(\.value), [ByteSlice(value)])
         }
     }
 
@@ -396,8 +399,8 @@ private final class StoppedNode {
         let node = try StoppedNode()
         let path = "/data/topics/t-0/checkpoint"
         try node.run { try $0.replaceAtomically(path, with: ByteSlice(node.firstCheckpoint)) }
-        #expect(try node.findings().map(\.path) == [path])
-        #expect(try node.repair() == [])
+        try expectEqual(node.findings().map(\.path), [path])
+        try expectEqual(node.repair(), [])
         try node.expectServes(allBut: [])
     }
 
@@ -406,7 +409,7 @@ private final class StoppedNode {
         try node.remove("/data/topics/t-0/checkpoint")
         try node.remove(node.paths(in: "topics/t-0", ending: ".log")[1])
         let losses = try node.repair()
-        #expect(losses == [.offsets(Self.t0, Offset(4)..<Offset(8))])
+        expectEqual(losses, [.offsets(Self.t0, Offset(4)..<Offset(8))])
         try node.expectServes(allBut: losses)
     }
 
@@ -446,7 +449,7 @@ private final class StoppedNode {
             }
             let again = try node.repair()
             #expect(again == losses || again == [], "after \(changes) changes")
-            #expect(live() == expected, "after \(changes) changes")
+            expectEqual(live(), expected, "after \(changes) changes")
             if isCommitted || isDone { try node.expectServes(allBut: losses, "after \(changes)") }
             if isDone { break }
         }
@@ -460,7 +463,7 @@ private final class StoppedNode {
             for path in strays { try disk.replaceAtomically(path, with: ByteSlice([1])) }
         }
         let findings = try node.findings()
-        #expect(findings.map(\.path).sorted() == strays)
+        expectEqual(findings.map(\.path).sorted(), strays)
         #expect(findings.allSatisfy { $0.severity == .note })
     }
 
@@ -474,7 +477,7 @@ private final class StoppedNode {
         try machine.stop()
         let process = SimulatedPlatform(cluster.simulation, host: "tool", files: disk)
         defer { process.end() }
-        #expect(Report(inspecting: "/data", files: disk, defaults: .init()).status == .sound)
+        expectEqual(Report(inspecting: "/data", files: disk, defaults: .init()).status, .sound)
         for path in ["/data/topics/t-0/checkpoint", "/data/wal", "/data/meta.properties"] {
             try disk.removeTree(path)
             let before = disk.paths

@@ -4,6 +4,7 @@ import KafkaProtocol
 import LogStorage
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -48,15 +49,15 @@ import Testing
 
     @Test func `a fetch brings the next record from the bucket, a segment or memory`() throws {
         let kept = Array(stride(from: Int64(0), to: 29, by: 4))
-        #expect(try log.alter(["max.compaction.lag.ms": "3600000"]) == ErrorCode.none)
+        try expectEqual(log.alter(["max.compaction.lag.ms": "3600000"]), ErrorCode.none)
         try log.put("new", "1")
         try expectRecords(at: kept + [30])
         // The bucket may keep a tombstone until a removed value makes the leader upload again.
-        #expect(try log.alter(Changelog.compacted) == ErrorCode.none)
+        try expectEqual(log.alter(Changelog.compacted), ErrorCode.none)
         try log.put("28", "2")
         let values = (Array(repeating: Self.long, count: 7) + ["1", "2"]).map { ByteSlice($0) }
         try log.wait("the bucket is clean") { try cluster.uploaded(Changelog.topic) == values }
-        #expect(try log.alter(["cleanup.policy": "delete"]) == ErrorCode.none)
+        try expectEqual(log.alter(["cleanup.policy": "delete"]), ErrorCode.none)
         // Local retention keeps the last segment.
         for _ in 0..<3 { try log.put("more", Self.long) }
         try cluster.flush()
@@ -68,7 +69,7 @@ import Testing
 
     @Test func `a gap at the end is sent only after the wait for a record`() throws {
         let (parts, time) = try cluster.timedFetch(request(from: 29))
-        #expect(try parts[0].batches().map { $0.isGap ? $0.nextOffset : .zero } == [Offset(30)])
+        try expectEqual(parts[0].batches().map { $0.isGap ? $0.nextOffset : .zero }, [Offset(30)])
         #expect(time > .milliseconds(3_001))
     }
 
@@ -79,18 +80,18 @@ import Testing
         both.topics += FetchRequest("other", 0, from: 0).topics
         both.maxBytes = 1
         let (parts, time) = try cluster.timedFetch(both)
-        #expect(try parts.map { try $0.batches().map(\.recordCount) } == [[0], [1]])
+        try expectEqual(parts.map { try $0.batches().map(\.recordCount) }, [[0], [1]])
         #expect(time < .seconds(1))
     }
 
     @Test func `the search for a record reads a limited number of segments`() throws {
-        let segment = try #require(try log.inspect(cluster[1]) { $0.log.segments[0] })
+        let segment = try unwrap(try log.inspect(cluster[1]) { $0.log.segments[0] })
         var (cursor, steps) = (ReadCursor(at: 100), Int64(0))
         while steps < 10_000 {
             let gap = ReadBatches(ByteRope(), end: cursor.offset + 1, isGap: true)
             guard cursor.skip(gap, in: segment, before: .max) else { break }
             steps += 1
         }
-        #expect(steps == 2_048)
+        expectEqual(steps, 2_048)
     }
 }

@@ -5,6 +5,7 @@ import KafkaProtocol
 import LogStorage
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import LogMaintenance
@@ -22,10 +23,10 @@ import Testing
         }
         try cluster.flip(14, on: 1)
         cluster.run(seconds: 8)
-        #expect(try cluster.damage(1) == [14..<15])
+        try expectEqual(cluster.damage(1), [14..<15])
         cluster[3].disk.failure = nil
         try cluster.wait(1, for: \.segmentsRepaired, toReach: 1)
-        #expect(try cluster.stored(1) == cluster.values)
+        try expectEqual(cluster.stored(1), cluster.values)
     }
 
     @Test func `only a standalone node recommends the offline repair`() {
@@ -35,7 +36,7 @@ import Testing
                 isAlone: true,
                 mayRepair: true
             )
-            #expect(remedy.contains("chronik-server repair") == isStandalone)
+            expectEqual(remedy.contains("chronik-server repair"), isStandalone)
         }
     }
 
@@ -60,8 +61,8 @@ import Testing
         try stored.waitWhole()
         try machine.stop()
         let files = stored.files(in: "/data/wal").filter { $0.key.hasSuffix(".wal") }
-        let (path, bytes) = try #require(files.first { $0.value.firstRange(of: marker) != nil })
-        let position = try #require(bytes.firstRange(of: marker)).lowerBound
+        let (path, bytes) = try unwrap(files.first { $0.value.firstRange(of: marker) != nil })
+        let position = try unwrap(bytes.firstRange(of: marker)).lowerBound
         let segments = stored.files(in: directory).filter { $0.key.hasSuffix(".log") }.values
         machine.damage = { disk in
             disk.damage(path) { $0[position] ^= 1 }

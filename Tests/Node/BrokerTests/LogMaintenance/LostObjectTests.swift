@@ -6,6 +6,7 @@ import LogStorage
 import ObjectStorage
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Backup
@@ -18,7 +19,7 @@ import Testing
         _ cluster: TieredCluster,
         through node: Int32 = 1
     ) throws -> RecoveryPointOutcome {
-        let admin = try #require(cluster[node].node).admin
+        let admin = try unwrap(cluster[node].node).admin
         return try cluster.nodes.perform(seconds: 90) { _ in await admin.takeRecoveryPoint() }
     }
 
@@ -33,7 +34,7 @@ import Testing
     }
 
     private func verify(_ id: String, in cluster: TieredCluster) throws -> [VerificationStep] {
-        let admin = try #require(cluster[1].node).admin
+        let admin = try unwrap(cluster[1].node).admin
         var steps: [VerificationStep] = []
         while let position = steps.isEmpty ? 0 : steps.last?.next {
             let outcome = try cluster.nodes.perform { _ in
@@ -46,7 +47,7 @@ import Testing
     }
 
     private func health(_ cluster: TieredCluster) throws -> String {
-        let admin = try #require(cluster[1].node).admin
+        let admin = try unwrap(cluster[1].node).admin
         return "\(try cluster.nodes.perform { _ in await admin.health() }.issues)"
     }
 
@@ -75,9 +76,9 @@ import Testing
             cluster.store.objects[key] = truncates ? start : nil
         }
         let point = try take(cluster, through: 2)
-        #expect(try verify(point.id, in: cluster).flatMap(\.defects) == [])
-        #expect(try cluster.uploaded() == cluster.produced())
-        #expect(try health(cluster) == "[]")
+        try expectEqual(verify(point.id, in: cluster).flatMap(\.defects), [])
+        try expectEqual(cluster.uploaded(), cluster.produced())
+        try expectEqual(health(cluster), "[]")
     }
 
     @Test func `a leader that lacks the records gets them from a follower when a fetch fails`()
@@ -109,7 +110,7 @@ import Testing
         cluster.store.objects[key] = object
         try take(cluster)
         cluster.run(seconds: 1)
-        #expect(try health(cluster) == "[]")
+        try expectEqual(health(cluster), "[]")
     }
 
     @Test func `local retention spares the records of a lost object until they are uploaded`()
@@ -119,13 +120,13 @@ import Testing
         let point = try take(cluster)
         cluster.store.objects[try keys(cluster)[0]] = nil
         cluster.store.condition = .full
-        #expect(try verify(point.id, in: cluster).flatMap(\.defects).count == 1)
+        try expectEqual(verify(point.id, in: cluster).flatMap(\.defects).count, 1)
         try cluster.alter("orders", ["local.retention.ms": "1"])
         cluster.run(seconds: 15)
-        #expect(try cluster.on(1) { $0.log.localStartOffset } == .zero)
+        try expectEqual(cluster.on(1) { $0.log.localStartOffset }, .zero)
         cluster.store.condition = .healthy
         try cluster.wait("segments go") { try cluster.on(1) { $0.log.localStartOffset > .zero } }
-        #expect(try cluster.uploaded() == cluster.produced())
+        try expectEqual(cluster.uploaded(), cluster.produced())
     }
 
     @Test func `verifying takes steps, and finds a flipped bit that the next point is rid of`()
@@ -135,15 +136,15 @@ import Testing
         try cluster.produce(30, bytes: 4096)
         let point = try take(cluster)
         let key = try keys(cluster)[0]
-        var bytes = try #require(cluster.store.objects[key]).array
+        var bytes = try unwrap(cluster.store.objects[key]).array
         bytes[200] ^= 1
         cluster.store.objects[key] = ByteSlice(bytes)
         cluster.store.condition = .slow(.milliseconds(400))
         let steps = try verify(point.id, in: cluster)
         cluster.store.condition = .healthy
         #expect(steps.count > 1 && steps.map(\.byteCount).reduce(0, +) == point.byteCount)
-        #expect(steps.flatMap(\.defects).flatMap(\.records).map(\.offsets.lowerBound) == [0])
-        #expect(try verify(take(cluster).id, in: cluster).flatMap(\.defects) == [])
+        expectEqual(steps.flatMap(\.defects).flatMap(\.records).map(\.offsets.lowerBound), [0])
+        try expectEqual(verify(take(cluster).id, in: cluster).flatMap(\.defects), [])
     }
 
     @Test(arguments: [[3], [2, 3]] as [[Int32]])
@@ -158,14 +159,14 @@ import Testing
         try cluster.produce(5)
         let before = Set(cluster.store.objects.keys.filter { $0.hasPrefix(ObjectName.prefix) })
         for node: Int32 in 1...2 {
-            #expect(try take(cluster, through: node).omittedTopics == ["scratch"])
+            try expectEqual(take(cluster, through: node).omittedTopics, ["scratch"])
         }
         cluster.run(seconds: 2)
         #expect(before.isSubset(of: cluster.store.objects.keys))
         let restored = try TieredCluster.empty(1, objects: cluster.store.objects)
         try restored.restore()
-        #expect(try restored.served() == cluster.produced().map(TieredCluster.text))
-        #expect(try restored.served("scratch") == [])
+        try expectEqual(restored.served(), cluster.produced().map(TieredCluster.text))
+        try expectEqual(restored.served("scratch"), [])
     }
 
     @Test func `an offline partition that has stopped uploading is not omitted`() throws {

@@ -7,6 +7,7 @@ import LogStorage
 import ObjectStorage
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -37,8 +38,8 @@ import Testing
         for node: Int32 in 1...3 {
             for start in [0, 77] {
                 let read = try cluster.consume(from: Int64(start), on: node)
-                #expect(read.error == .none)
-                #expect(read.values == Array(cluster.produced()[start...]), "node \(node)")
+                expectEqual(read.error, .none)
+                expectEqual(read.values, Array(cluster.produced()[start...]), "node \(node)")
             }
         }
     }
@@ -63,12 +64,12 @@ import Testing
         var mixed = remote
         mixed.maxWaitMs = 30_000
         mixed.topics += (0...1).flatMap { FetchRequest("local", $0, from: 0).topics }
-        let budget = try #require(cluster[1].node).admin.shards[0].environment.budget
+        let budget = try unwrap(cluster[1].node).admin.shards[0].environment.budget
 
         var (parts, time) = try cluster.timedFetch(mixed)
         #expect(parts.map(\.errorCode) == [0, 0, 0] && time < .milliseconds(50))
-        #expect(parts.map { $0.records?.isEmpty } == [true, false, false])
-        #expect(parts[0].highWatermark == 200)
+        expectEqual(parts.map { $0.records?.isEmpty }, [true, false, false])
+        expectEqual(parts[0].highWatermark, 200)
 
         (parts, time) = try cluster.timedFetch(remote)
         #expect(parts[0].errorCode == 0 && parts[0].records?.isEmpty == true)
@@ -79,7 +80,7 @@ import Testing
             try cluster.timedFetch(mixed).parts.allSatisfy { $0.records?.isEmpty == false }
         }
         cluster.run(seconds: 1)
-        #expect(budget.responses.bytes == 0)
+        expectEqual(budget.responses.bytes, 0)
     }
 
     @Test func `the limit of a response holds across remote and local partitions`() throws {
@@ -93,7 +94,7 @@ import Testing
         for (maxBytes, batches) in [(1, [1, 0]), (600, [2, 1])] {
             request.maxBytes = Int32(maxBytes)
             let parts = try cluster.timedFetch(request).parts
-            #expect(try parts.map { try $0.batches().count } == batches)
+            try expectEqual(parts.map { try $0.batches().count }, batches)
         }
     }
 
@@ -116,8 +117,8 @@ import Testing
             request.maxBytes = 1
             let read = cluster.store.requests.bytesRead
             let part = try cluster.timedFetch(request).parts[0]
-            #expect(try part.batches().map(\.baseOffset) == [Offset(offset)])
-            #expect(part.abortedTransactions?.map(\.firstOffset) == aborted)
+            try expectEqual(part.batches().map(\.baseOffset), [Offset(offset)])
+            expectEqual(part.abortedTransactions?.map(\.firstOffset), aborted)
             cluster.run(seconds: 1)
             #expect(cluster.store.requests.bytesRead - read < 20_000)
         }
@@ -132,7 +133,7 @@ import Testing
         try cluster.produce(100)
         try cluster.waitRemoteOnly(below: 50)
         let read = try cluster.consume(from: 0, on: 1, isReadCommitted: true)
-        #expect(read.values == Array(cluster.produced()[..<5]))
+        expectEqual(read.values, Array(cluster.produced()[..<5]))
     }
 
     @Test(arguments: [ObjectStoreError.Reason.notFound, .damaged])
@@ -141,9 +142,9 @@ import Testing
     ) throws {
         let cluster = try tiered(3)
         try cluster.dropCaches()
-        let extent = try #require(try cluster.remote().extents(from: Offset(60)).first)
-        let content = try #require(extent.content)
-        let object = try #require(cluster.store.objects[content.object.key])
+        let extent = try unwrap(try cluster.remote().extents(from: Offset(60)).first)
+        let content = try unwrap(extent.content)
+        let object = try unwrap(cluster.store.objects[content.object.key])
         var changed = object.array
         // The base offset, which no batch CRC covers.
         changed[content.indexRange.upperBound + 7] ^= 1
@@ -151,32 +152,32 @@ import Testing
         let leader = try cluster.leader()
         for node: Int32 in 1...3 {
             let read = try cluster.consume(from: 0, on: node)
-            #expect(read.error == (node == leader ? .kafkaStorageError : .notLeaderOrFollower))
+            expectEqual(read.error, (node == leader ? .kafkaStorageError : .notLeaderOrFollower))
             let intact = Int(extent.offsets.lowerBound.rawValue)
-            #expect(read.values == Array(cluster.produced()[..<intact]))
+            expectEqual(read.values, Array(cluster.produced()[..<intact]))
             cluster.run(seconds: 1)
             // A follower cannot distinguish a lost object from one that was collected.
             let failure = try cluster.reader(of: node).failure
-            #expect(failure?.reason == (node == leader || reason == .damaged ? reason : nil))
+            expectEqual(failure?.reason, (node == leader || reason == .damaged ? reason : nil))
             #expect(failure?.location.hasSuffix(content.object.key) != false)
         }
         cluster.store.objects[content.object.key] = object
         cluster.run(seconds: 2)
-        #expect(try cluster.consume(from: 0, on: leader).values == cluster.produced())
-        #expect(try cluster.reader(of: leader).failure == nil)
+        try expectEqual(cluster.consume(from: 0, on: leader).values, cluster.produced())
+        try expectNil(cluster.reader(of: leader).failure)
     }
 
     @Test func `a store that is down fails only reads of what is not local`() throws {
         let cluster = try tiered(1)
         cluster.store.condition = .down
         try cluster.produce(5)
-        #expect(try cluster.consume(from: 0, on: 1).error == .kafkaStorageError)
-        #expect(try cluster.consume(from: 200, on: 1).values == Array(cluster.produced()[200...]))
-        #expect(try cluster.listOffset(0).errorCode == ErrorCode.kafkaStorageError.rawValue)
-        #expect(try cluster.listOffset(-2).offset == 0)
+        try expectEqual(cluster.consume(from: 0, on: 1).error, .kafkaStorageError)
+        try expectEqual(cluster.consume(from: 200, on: 1).values, Array(cluster.produced()[200...]))
+        try expectEqual(cluster.listOffset(0).errorCode, ErrorCode.kafkaStorageError.rawValue)
+        try expectEqual(cluster.listOffset(-2).offset, 0)
         cluster.store.condition = .healthy
         cluster.run(seconds: 2)
-        #expect(try cluster.consume(from: 0, on: 1).values == cluster.produced())
+        try expectEqual(cluster.consume(from: 0, on: 1).values, cluster.produced())
     }
 
     @Test func `a node that has lost its store's settings skips no record`() throws {
@@ -187,8 +188,8 @@ import Testing
         try cluster.start([cluster[1]])
         let read = try cluster.consume(from: 0, on: 1)
         #expect(read.error == .kafkaStorageError && read.values.isEmpty)
-        #expect(try cluster.listOffset(0).errorCode == ErrorCode.kafkaStorageError.rawValue)
-        #expect(try cluster.consume(from: 200, on: 1).values.count == 1)
+        try expectEqual(cluster.listOffset(0).errorCode, ErrorCode.kafkaStorageError.rawValue)
+        try expectEqual(cluster.consume(from: 200, on: 1).values.count, 1)
     }
 
     @Test func `a consumer reads on while its records leave the disk`() throws {
@@ -200,7 +201,7 @@ import Testing
             try cluster.nodes.flush(cluster[1])
             let end = min(values.count + 25, cluster.produced().count)
             let read = try cluster.consume(from: Int64(values.count), on: 1, before: Int64(end))
-            #expect(read.error == .none)
+            expectEqual(read.error, .none)
             values += read.values.prefix(25)
         }
         #expect(values.count > 250 && cluster.produced().starts(with: values))
@@ -227,11 +228,11 @@ import Testing
                 let found = try cluster.listOffset(time)
                 let expected = times[start...].firstIndex { $0 >= time }
                 #expect(found.errorCode == 0 && found.offset == Int64(expected ?? -1), "\(time)")
-                #expect(found.timestamp == expected.map { times[$0] } ?? -1)
+                expectEqual(found.timestamp, expected.map { times[$0] } ?? -1)
             }
             let newest = try cluster.listOffset(-3)
-            #expect(newest.timestamp == times[start...].max())
-            #expect(Int(newest.offset) == times.firstIndex(of: newest.timestamp))
+            expectEqual(newest.timestamp, times[start...].max())
+            expectEqual(Int(newest.offset), times.firstIndex(of: newest.timestamp))
         }
     }
 
@@ -239,7 +240,7 @@ import Testing
         let cluster = try tiered(1)
         cluster.store.condition = .slow(.seconds(3_000))
         let found = try cluster.listOffset(0, timeout: 1_500)
-        #expect(found.errorCode == ErrorCode.requestTimedOut.rawValue)
+        expectEqual(found.errorCode, ErrorCode.requestTimedOut.rawValue)
     }
 
     @Test func `the searches of one request overlap`() throws {
@@ -249,7 +250,7 @@ import Testing
         for index: Int32 in 0..<12 { try cluster.waitRemoteOnly(below: 1, index) }
         cluster.store.condition = .slow(.seconds(1))
         let found = try cluster.listOffsets(0, partitions: 12, timeout: 4_500)
-        #expect(found.map(\.errorCode) == Array(repeating: 0, count: 12))
+        expectEqual(found.map(\.errorCode), Array(repeating: 0, count: 12))
         #expect(found.map(\.partitionIndex) == Array(0..<12) && found.allSatisfy { $0.offset == 0 })
     }
 
@@ -259,26 +260,26 @@ import Testing
             try [-2, -4, -5, -6].map { try cluster.listOffset($0).offset }
         }
         try cluster.createTopic(Self.topic, Self.keepsLittle)
-        #expect(try offsets() == [0, 0, -1, -1])
+        try expectEqual(offsets(), [0, 0, -1, -1])
         cluster.store.condition = .down
         try cluster.produce(100)
-        #expect(try offsets() == [0, 0, -1, 0])
+        try expectEqual(offsets(), [0, 0, -1, 0])
         cluster.store.condition = .healthy
         try cluster.waitRemoteOnly(below: 50)
         try cluster.flush()
         let local = try cluster.on(1) { $0.log.localStartOffset.rawValue }
         // As in Kafka, an offset that no record has yet is not returned.
-        #expect(try offsets() == [0, local, 99, -1])
+        try expectEqual(offsets(), [0, local, 99, -1])
         cluster.store.condition = .down
         try cluster.produce(1)
-        #expect(try offsets() == [0, local, 99, 100])
+        try expectEqual(offsets(), [0, local, 99, 100])
         let epoch = try cluster.on(1) { $0.leaderEpoch }
-        #expect(try cluster.listOffset(-5).leaderEpoch == epoch)
+        try expectEqual(cluster.listOffset(-5).leaderEpoch, epoch)
     }
 
     @Test func `epochs, sizes and the admin API distinguish remote from local records`() throws {
         let cluster = try tiered(1)
-        let first = try #require(try cluster.on(1) { $0.leaderEpoch })
+        let first = try unwrap(try cluster.on(1) { $0.leaderEpoch })
         _ = try cluster[1].stop()
         try cluster.start([cluster[1]])
         try cluster.produce(100)
@@ -292,18 +293,19 @@ import Testing
         var request = OffsetForLeaderEpochRequest()
         request.topics = [entry]
         let end = try cluster.nodes.ask(request, version: 4).topics[0].partitions[0]
-        #expect(end.leaderEpoch == first && end.endOffset == 200)
-        #expect(try cluster.listOffset(0).leaderEpoch == first)
+        expectEqual(end.leaderEpoch, first)
+        expectEqual(end.endOffset, 200)
+        try expectEqual(cluster.listOffset(0).leaderEpoch, first)
 
         var all = DescribeLogDirsRequest()
         all.topics = nil
         let topics = try cluster.nodes.ask(all, version: 4).results[0].topics
-        let size = try #require(topics.first { $0.name == Self.topic }).partitions[0].partitionSize
+        let size = try unwrap(topics.first { $0.name == Self.topic }).partitions[0].partitionSize
         let local = try cluster.on(1) { $0.log.localStartOffset.rawValue }
-        #expect(size == (300 - local) * 170)
+        expectEqual(size, (300 - local) * 170)
 
         let tiering = try cluster.on(1) { PartitionReading($0).tiering }
-        #expect(tiering == .init(localStartOffset: local, remoteEndOffset: 300))
+        expectEqual(tiering, .init(localStartOffset: local, remoteEndOffset: 300))
     }
 }
 
@@ -330,7 +332,7 @@ extension TieredCluster {
     }
 
     fileprivate func reader(of node: Int32) throws -> RemoteReader {
-        try #require(self[node].node?.partitions.maintenance[0].objectStorage).reader
+        try unwrap(self[node].node?.partitions.maintenance[0].objectStorage).reader
     }
 
     /// The partitions of the response, and how much virtual time it took.
@@ -364,7 +366,7 @@ extension TieredCluster {
             request.isolationLevel = isReadCommitted ? 1 : 0
             let part = try timedFetch(request, on: node).parts[0]
             guard part.errorCode == 0 else {
-                return (values, try #require(ErrorCode(rawValue: part.errorCode)))
+                return (values, try unwrap(ErrorCode(rawValue: part.errorCode)))
             }
             let batches = try part.batches()
             if batches.isEmpty { break }

@@ -3,6 +3,7 @@ import KafkaProtocol
 import LogStorage
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -59,13 +60,13 @@ import Testing
         cluster.store.condition = .flaky(percent: 10)
         try cluster.wait("its bytes are gone") { !holdsDeletedBytes(cluster) }
         for index in 0..<Int32(2) {
-            #expect(try cluster.uploaded("kept", index) == cluster.produced("kept", index))
+            try expectEqual(cluster.uploaded("kept", index), cluster.produced("kept", index))
         }
         // Retention dates records by these times, and nothing is repacked twice.
         let repacked = try cluster.remote("kept").extents
-        #expect(repacked.map(\.uploaded) == times)
+        expectEqual(repacked.map(\.uploaded), times)
         cluster.run(seconds: 8)
-        #expect(try cluster.remote("kept").extents == repacked)
+        try expectEqual(cluster.remote("kept").extents, repacked)
     }
 
     @Test func `a damaged object is replaced from the disk, not copied`() throws {
@@ -73,7 +74,7 @@ import Testing
         let before = try (0..<2).map { try cluster.remote("kept", $0).extents }
         for content in before.joined().compactMap(\.content)
         where shared.contains(content.object.key) {
-            var bytes = try #require(cluster.store.objects[content.object.key]).array
+            var bytes = try unwrap(cluster.store.objects[content.object.key]).array
             bytes[content.indexRange.upperBound] ^= 1
             cluster.store.objects[content.object.key] = ByteSlice(bytes)
         }
@@ -82,7 +83,7 @@ import Testing
             shared.allSatisfy { cluster.store.objects[$0] == nil }
         }
         for index in 0..<Int32(2) {
-            #expect(try cluster.uploaded("kept", index) == cluster.produced("kept", index))
+            try expectEqual(cluster.uploaded("kept", index), cluster.produced("kept", index))
         }
     }
 
@@ -98,12 +99,12 @@ import Testing
         sparse.addOldest(sized(names[..<199], 100))
         let rounds = (7..<11).map { sparse.chosen(in: $0) }
         #expect(rounds.allSatisfy { $0.count == SparseObjects.maxPerRound })
-        #expect(Set(rounds.joined()) == Set(names[2..<198]))
+        expectEqual(Set(rounds.joined()), Set(names[2..<198]))
     }
 
     @Test func `a malformed request is refused`() throws {
         let cluster = try TieredCluster(1)
-        let layer = try #require(cluster[1].node).partitions
+        let layer = try unwrap(cluster[1].node).partitions
         let handler = RepackCall(maintenance: layer.maintenance, in: layer.environment)
         let requests: [[UInt8]] = [[], [0, 1, 7], [0, 0, 7], [0, 0]]
         let served = try requests.map { request in
@@ -111,6 +112,6 @@ import Testing
                 await handler.routes[0].serve(ByteSlice(request), from: 2) != nil
             }
         }
-        #expect(served == [false, false, false, true])
+        expectEqual(served, [false, false, false, true])
     }
 }

@@ -12,6 +12,7 @@ import Raft
 import RaftRuntime
 import ShareDelivery
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -38,7 +39,7 @@ import Testing
         let response = try cluster.ask(request, version: 9)
         try #require(response.responses[0].partitionResponses[0].errorCode == 0)
         try cluster.flush(machine)
-        for shard in try #require(machine.node).admin.shards {
+        for shard in try unwrap(machine.node).admin.shards {
             for payload in commands.map({ RaftPayload($0.encoded()) }) {
                 try cluster.perform { _ in try await shard.propose(payload, to: Self.id) }
             }
@@ -55,7 +56,7 @@ import Testing
         tool.end()
         machine.start()
         try machine.waitReady()
-        let found = try #require(machine.node).admin.shards.compactMap { shard in
+        let found = try unwrap(machine.node).admin.shards.compactMap { shard in
             try cluster.perform { _ in
                 await shard.readEach {
                     ($0.log.sections, $0.log.features, $0.log.producers.producers.count)
@@ -64,7 +65,7 @@ import Testing
                 ]
             }
         }
-        return try #require(found.first)
+        return try unwrap(found.first)
     }
 
     @Test(arguments: [false, true])
@@ -75,18 +76,19 @@ import Testing
             mirror.stage = .promoted(MirrorPromotion(offset: 1, highestProducerID: 7, aborted: []))
         }
         let (_, kept, producers) = try repaired(after: [.mirror(copying), .mirror(mirror)])
-        #expect(kept[MirrorSection.self].encoded() == mirror.entry.dropFirst(1))
-        #expect(producers == (isPromoted ? 0 : 1))
+        expectEqual(kept[MirrorSection.self].encoded(), mirror.entry.dropFirst(1))
+        expectEqual(producers, (isPromoted ? 0 : 1))
     }
 
     @Test func `a share group keeps its start`() throws {
         let start = ShareCommand(group: "g", stateEpoch: 1, .start(at: 1))
-        #expect(
-            try repaired(after: [.share(start)]).features[ShareTable.self].groups["g"]?.start == 1
+        try expectEqual(
+            repaired(after: [.share(start)]).features[ShareTable.self].groups["g"]?.start,
+            1
         )
     }
 
     @Test func `a restore stays complete`() throws {
-        #expect(try repaired(after: [.restored(epoch: 3)]).sections.restoreEpoch == 3)
+        try expectEqual(repaired(after: [.restored(epoch: 3)]).sections.restoreEpoch, 3)
     }
 }

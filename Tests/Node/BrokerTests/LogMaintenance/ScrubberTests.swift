@@ -5,6 +5,7 @@ import LogStorage
 import Platform
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -32,20 +33,21 @@ import Testing
         }
         try cluster.flush()
         let (segments, disk) = (try cluster.segments(1), cluster[1].disk)
-        let newest = try #require(segments.last).files
+        let newest = try unwrap(segments.last).files
         let paths = [
             segments[0].files.indexPath, segments[1].files.timeIndexPath, newest.indexPath,
         ]
         let before = paths.map(disk.contents)
         for path in paths { try harm.apply(to: path, on: disk) }
         try cluster.wait(1, for: \.indexesRebuilt, toReach: 3)
-        #expect(paths.map(disk.contents) == before)
+        expectEqual(paths.map(disk.contents), before)
         try cluster.produce(3)
         try cluster.restart()
         try cluster.wait(1, for: \.scrubPasses, toReach: 2)
-        #expect(cluster.counter(1, \.indexesRebuilt) == 0 && cluster.counter(1, \.damageFound) == 0)
-        #expect(disk.contents("/data/topics/orders-0/checkpoint")[4...5] == [0, 3])
-        #expect(try cluster.served(by: 1) == cluster.values)
+        expectEqual(cluster.counter(1, \.indexesRebuilt), 0)
+        expectEqual(cluster.counter(1, \.damageFound), 0)
+        expectEqual(disk.contents("/data/topics/orders-0/checkpoint")[4...5], [0, 3])
+        try expectEqual(cluster.served(by: 1), cluster.values)
     }
 
     @Test func `a read that finds an index missing has it rebuilt`() throws {
@@ -53,7 +55,7 @@ import Testing
         try cluster.restart()
         let path = try cluster.segments(1)[1].files.indexPath
         try cluster[1].disk.remove(path)
-        #expect(try cluster.fetch(14, from: 1).first == cluster.values[14])
+        try expectEqual(cluster.fetch(14, from: 1).first, cluster.values[14])
         try cluster.wait(1, for: \.indexesRebuilt, toReach: 1)
         #expect(cluster[1].disk.exists(path))
     }
@@ -76,14 +78,14 @@ import Testing
         try cluster[2].disk.removeTree("/data/topics/orders-0")
         try cluster.wait(2, for: \.segmentsRepaired, toReach: count)
         try cluster.restart()
-        #expect(try cluster.stored(2) == cluster.values)
+        try expectEqual(cluster.stored(2), cluster.values)
     }
 
     @Test func `an interval of 0 turns it off`() throws {
         let cluster = try DamagedCluster(1, scrubMilliseconds: 0)
         try cluster.flush()
         cluster.run(seconds: 120)
-        #expect(cluster.counter(1, \.scrubbedBytes) == 0)
+        expectEqual(cluster.counter(1, \.scrubbedBytes), 0)
         #expect(!cluster[1].disk.exists("/data/" + ScrubCursor.fileName))
     }
 
@@ -102,7 +104,7 @@ import Testing
         #expect(cluster.counter(1, \.scrubbedBytes) > 20 * 60_000)
         try cluster.restart()
         cluster.run(seconds: 30)
-        #expect(cluster.counter(1, \.scrubbedBytes) == 0)
+        expectEqual(cluster.counter(1, \.scrubbedBytes), 0)
     }
 
     @Test func `a node that restarts more often than a segment takes gets to its end`() throws {
@@ -135,13 +137,13 @@ import Testing
         let path = "/data/" + ScrubCursor.fileName
         let cursor = ScrubCursor(passStart: 7, position: .init(groupID: 3, offset: Offset(9)))
         try cursor.write(to: "/data", disk)
-        #expect(ScrubCursor.read(from: "/data", disk) == cursor)
+        expectEqual(ScrubCursor.read(from: "/data", disk), cursor)
         for position in disk.contents(path).indices {
             try disk.open(path, .readWrite).sync()
             disk.damage(path) { $0[position] ^= 1 }
-            #expect(ScrubCursor.read(from: "/data", disk) == nil)
+            expectNil(ScrubCursor.read(from: "/data", disk))
             disk.damage(path) { $0.removeSubrange(position...) }
-            #expect(ScrubCursor.read(from: "/data", disk) == nil)
+            expectNil(ScrubCursor.read(from: "/data", disk))
             try cursor.write(to: "/data", disk)
         }
     }

@@ -8,6 +8,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -26,13 +27,13 @@ import Testing
         let node = cluster.leader
         let length = try cluster.place(of: 14, on: node).bytes.count
         try cluster.flip(14, on: node, byte: byte)
-        #expect(try cluster.fetch(14, from: node).error == .kafkaStorageError)
+        try expectEqual(cluster.fetch(14, from: node).error, .kafkaStorageError)
         try cluster.wait(node, for: \.segmentsRepaired, toReach: 1)
-        #expect(cluster.counter(node, \.repairedBytes) == length)
-        #expect(cluster.counter(node, \.damageFound) == 1)
+        expectEqual(cluster.counter(node, \.repairedBytes), length)
+        expectEqual(cluster.counter(node, \.damageFound), 1)
         try cluster.restart()
-        #expect(try cluster.stored(node) == cluster.values)
-        #expect(try cluster.served(by: node) == cluster.values)
+        try expectEqual(cluster.stored(node), cluster.values)
+        try expectEqual(cluster.served(by: node), cluster.values)
     }
 
     enum Harm: CaseIterable { case cut, emptied, deleted, wiped }
@@ -57,7 +58,7 @@ import Testing
         try cluster.nodes.flush(cluster[1])
         try cluster.wait(1, for: \.segmentsRepaired, toReach: 1)
         try cluster.restart()
-        #expect(try cluster.stored(1) == cluster.values)
+        try expectEqual(cluster.stored(1), cluster.values)
     }
 
     @Test func `a file that is missing at a start is fetched without a read`() throws {
@@ -67,7 +68,7 @@ import Testing
         cluster[2].damage = { try $0.remove(path) }
         try cluster.restart()
         try cluster.wait(2, for: \.segmentsRepaired, toReach: 1)
-        #expect(try cluster.stored(2) == cluster.values)
+        try expectEqual(cluster.stored(2), cluster.values)
     }
 
     @Test func `a range that no single peer has whole heals from several`() throws {
@@ -77,10 +78,10 @@ import Testing
             for offset in offsets { try cluster.flip(Int64(offset), on: Int32(node)) }
         }
         try cluster.restart()
-        #expect(try cluster.fetch(13, from: 1).error == .kafkaStorageError)
+        try expectEqual(cluster.fetch(13, from: 1).error, .kafkaStorageError)
         for node in [1, 2, 3] as [Int32] {
             try cluster.wait(node, for: \.segmentsRepaired, toReach: 1)
-            #expect(try cluster.stored(node) == cluster.values)
+            try expectEqual(cluster.stored(node), cluster.values)
         }
     }
 
@@ -90,24 +91,24 @@ import Testing
         try cluster.flush()
         for machine in cluster.nodes.machines { try cluster.flip(14, on: machine.id, byte: 16) }
         try cluster.restart()
-        #expect(try cluster.fetch(14, from: cluster.leader).error == .kafkaStorageError)
+        try expectEqual(cluster.fetch(14, from: cluster.leader).error, .kafkaStorageError)
         cluster.run(seconds: 25)
         let terms = try cluster.nodes.terms(of: "orders")
         for _ in 0..<10 {
-            #expect(try cluster.fetch(14, from: cluster.leader).error == .kafkaStorageError)
+            try expectEqual(cluster.fetch(14, from: cluster.leader).error, .kafkaStorageError)
             try cluster.produce(1)
             cluster.run(seconds: 3)
         }
-        #expect(try cluster.nodes.terms(of: "orders") == terms)
+        try expectEqual(cluster.nodes.terms(of: "orders"), terms)
         for offset in [13, 15, 45] {
-            #expect(
-                try cluster.fetch(Int64(offset), from: cluster.leader).first
-                    == cluster.values[offset]
+            try expectEqual(
+                cluster.fetch(Int64(offset), from: cluster.leader).first,
+                cluster.values[offset]
             )
         }
         for machine in cluster.nodes.machines {
-            #expect(try cluster.damage(machine.id) == [14..<15])
-            #expect(cluster.counter(machine.id, \.damageFound) == 1)
+            try expectEqual(cluster.damage(machine.id), [14..<15])
+            expectEqual(cluster.counter(machine.id, \.damageFound), 1)
         }
 
         var partition = DeleteRecordsRequest.DeleteRecordsPartition()
@@ -136,12 +137,13 @@ import Testing
         try cluster.flip(14, on: 1)
         try cluster.nodes.eventually("another node leads") { cluster.leader > 1 }
         var hasLed = cluster.nodes.simulation.run(for: .seconds(25)) { cluster.leader == 1 }
-        let admin = try #require(cluster[1].node).admin
+        let admin = try unwrap(cluster[1].node).admin
         let outcome = try cluster.nodes.perform { _ in
             await admin.transferLeadership(topic: "orders", partition: 0, to: 1)
         }
-        #expect(
-            outcome == .targetUnavailable(reason: "node 1 has damaged segments of the partition")
+        expectEqual(
+            outcome,
+            .targetUnavailable(reason: "node 1 has damaged segments of the partition")
         )
         for _ in 0..<2 {
             let gone = cluster[cluster.leader]
@@ -179,7 +181,7 @@ import Testing
             cluster[3].disk.exists("/data/topics/orders-0/checkpoint")
         }
         cluster.run(seconds: 1)
-        #expect(try cluster.stored(3) == cluster.values)
+        try expectEqual(cluster.stored(3), cluster.values)
     }
 
     @Test func `damage that has expired on the peers moves the start no further than itself`()
@@ -192,8 +194,8 @@ import Testing
         }
         try cluster.flip(14, on: 1)
         try cluster.wait(1, for: \.segmentsRepaired, toReach: 1)
-        #expect(try cluster.on(1) { $0.log.logStartOffset } == Offset(15))
-        #expect(try Array(cluster.stored(1).suffix(25)) == Array(cluster.values[15...]))
+        try expectEqual(cluster.on(1) { $0.log.logStartOffset }, Offset(15))
+        try expectEqual(Array(cluster.stored(1).suffix(25)), Array(cluster.values[15...]))
     }
 
     @Test func `nothing expires while a replica that may have the range is away`() throws {
@@ -203,11 +205,11 @@ import Testing
         cluster[3].kill()
         try cluster.flip(14, on: 1)
         cluster.run(seconds: 10)
-        #expect(try cluster.damage(1) == [14..<15])
+        try expectEqual(cluster.damage(1), [14..<15])
         cluster[3].start()
         try cluster.wait(1, for: \.segmentsRepaired, toReach: 1)
-        #expect(try cluster.on(1) { $0.log.logStartOffset } == .zero)
-        #expect(try cluster.stored(1) == cluster.values)
+        try expectEqual(cluster.on(1) { $0.log.logStartOffset }, .zero)
+        try expectEqual(cluster.stored(1), cluster.values)
     }
 
     @Test func `a repair waits for free space`() throws {
@@ -217,10 +219,10 @@ import Testing
         disk.capacity = disk.usedBytes + (3 << 19)
         try cluster.flip(14, on: 2)
         cluster.run(seconds: 10)
-        #expect(try cluster.damage(2) == [14..<15])
+        try expectEqual(cluster.damage(2), [14..<15])
         disk.capacity = .max
         try cluster.wait(2, for: \.segmentsRepaired, toReach: 1)
-        #expect(try cluster.stored(2) == cluster.values)
+        try expectEqual(cluster.stored(2), cluster.values)
     }
 
     @Test func `below feature level 2 damaged replicas pass leadership ever more rarely`() throws {
@@ -240,7 +242,7 @@ import Testing
     @Test func `the metadata heals like any partition`() throws {
         let cluster = try DamagedCluster(scrubMilliseconds: 2_000)
         try cluster.flush()
-        let segment = try #require(cluster.segments(2, of: MetadataPartition.id).first)
+        let segment = try unwrap(cluster.segments(2, of: MetadataPartition.id).first)
         cluster[2].disk.damage(segment.files.logPath) { $0[70] ^= 1 }
         try cluster.wait(2, for: \.segmentsRepaired, toReach: 1)
         try cluster.restart()
@@ -253,12 +255,12 @@ import Testing
         cluster[1].disk.failure = { operation, path in
             operation == .read && path.hasSuffix(".log") ? .inputOutput : nil
         }
-        #expect(try cluster.fetch(0, from: 1).error == .kafkaStorageError)
+        try expectEqual(cluster.fetch(0, from: 1).error, .kafkaStorageError)
         try cluster.wait(1, for: \.damageFound, toReach: 1)
         cluster[1].disk.failure = nil
         cluster.run(seconds: 2)
         #expect(try cluster.damage(1).isEmpty)
-        #expect(try cluster.served(by: 1) == cluster.values)
+        try expectEqual(cluster.served(by: 1), cluster.values)
     }
 
     @Test func `below feature level 2 nothing is rewritten, and the upgrade heals it`() throws {
@@ -269,10 +271,10 @@ import Testing
         try cluster.flip(14, on: 1)
         try cluster.nodes.eventually("another node leads") { cluster.leader > 1 }
         cluster.run(seconds: 5)
-        #expect(try cluster.damage(1) == [14..<15])
+        try expectEqual(cluster.damage(1), [14..<15])
         #expect(try cluster.segments(1).allSatisfy { $0.generation == 0 })
         try cluster.restart { for machine in cluster.nodes.machines { machine.support(.level2) } }
         try cluster.wait(1, for: \.segmentsRepaired, toReach: 1)
-        #expect(try cluster.stored(1) == cluster.values)
+        try expectEqual(cluster.stored(1), cluster.values)
     }
 }

@@ -5,6 +5,7 @@ import LogStorage
 import ObjectStorage
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -40,11 +41,11 @@ import Testing
         }
         try log.put("key 0", nil)
         try log.expectEverywhere((1..<12).map { "key \($0)=1" + long })
-        #expect(try stored(cluster) == (1..<12).map { _ in "1" + long })
+        try expectEqual(stored(cluster), (1..<12).map { _ in "1" + long })
         let puts = cluster.store.requests.puts
         try log.leader().kill()
         cluster.run(seconds: 10)
-        #expect(cluster.store.requests.puts == puts)
+        expectEqual(cluster.store.requests.puts, puts)
     }
 
     @Test func `nothing is compacted before it is uploaded`() throws {
@@ -55,7 +56,7 @@ import Testing
         try log.expectEverywhere(["a=1", "a=2", "b=1", "b"])
         cluster.store.condition = .flaky(percent: 30)
         try log.expectEverywhere(["a=2"])
-        #expect(try stored(cluster) == ["2"])
+        try expectEqual(stored(cluster), ["2"])
     }
 
     @Test func `a topic that has stopped uploading is compacted, and keeps its tombstones`() throws
@@ -64,15 +65,15 @@ import Testing
         try log.put("deleted", "old")
         try cluster.waitUploaded(Self.topic)
         let stopped = Changelog.compacted.merging(["remote.log.copy.disable": "true"]) { $1 }
-        #expect(try log.alter(stopped) == ErrorCode.none)
+        try expectEqual(log.alter(stopped), ErrorCode.none)
         try log.put("deleted", nil)
         try log.expectEverywhere(["deleted"])
         cluster.run(seconds: 8)
         try log.expectEverywhere(["deleted"])
-        #expect(try stored(cluster) == ["old"])
-        #expect(try log.alter(["remote.log.copy.disable": "false"]) == ErrorCode.none)
+        try expectEqual(stored(cluster), ["old"])
+        try expectEqual(log.alter(["remote.log.copy.disable": "false"]), ErrorCode.none)
         try log.expectEverywhere([])
-        #expect(try stored(cluster) == [])
+        try expectEqual(stored(cluster), [])
     }
 
     @Test func `a topic that was compacted first becomes tiered`() throws {
@@ -81,7 +82,7 @@ import Testing
         try log.produce([("a", "1"), ("b", "1")])
         try log.produce([("a", nil), ("c", "1")])
         try log.expectEverywhere(["b=1", "c=1"])
-        #expect(try log.alter(["remote.storage.enable": "true"]) == ErrorCode.none)
+        try expectEqual(log.alter(["remote.storage.enable": "true"]), ErrorCode.none)
         try log.put("b", "2")
         try log.expectEverywhere(["c=1", "b=2"])
         try log.wait("the bucket is clean") { try stored(cluster) == ["1", "2"] }
@@ -103,18 +104,21 @@ import Testing
         try cluster.flush()
         try log.wait("the oldest records are only remote") { try everyReplica(lacksPrefix: true) }
         cluster.store.condition = .flaky(percent: 20)
-        #expect(try log.alter(Changelog.compacted) == ErrorCode.none)
+        try expectEqual(log.alter(Changelog.compacted), ErrorCode.none)
         try log.wait("all replicas are whole") { try everyReplica(lacksPrefix: false) }
         let expected = (17..<20).map { "key \($0 % 4)=\($0)" + long }
         try log.expectEverywhere(expected)
         cluster.store.condition = .healthy
-        #expect(try log.alter(["cleanup.policy": "delete"]) == ErrorCode.none)
+        try expectEqual(log.alter(["cleanup.policy": "delete"]), ErrorCode.none)
         for number in 0..<4 { try log.put("new \(number)", long) }
         try cluster.flush()
         try log.wait("the compacted records are only remote") {
             try everyReplica(lacksPrefix: true)
         }
-        #expect(try stored(cluster) == (17..<20).map { "\($0)" + long } + (0..<4).map { _ in long })
+        try expectEqual(
+            stored(cluster),
+            (17..<20).map { "\($0)" + long } + (0..<4).map { _ in long }
+        )
     }
 
     /// The table that a consumer of the leader ends with; a fetch from the bucket may be empty.
@@ -130,7 +134,7 @@ import Testing
             var rest = found.records?.joined() ?? ByteSlice()
             while let batch = try? RecordBatch.framed(rest) {
                 for record in try batch.records() {
-                    table[TieredCluster.text(try #require(record.key))] = record.value.map(
+                    table[TieredCluster.text(try unwrap(record.key))] = record.value.map(
                         TieredCluster.text
                     )
                 }
@@ -158,9 +162,9 @@ import Testing
         let new = try TieredCluster.empty(to, objects: old.store.objects)
         try new.restore()
         let restored = Changelog(on: new.nodes)
-        #expect(try table(of: new) == ["kept": "1", "replaced": "1"])
+        try expectEqual(table(of: new), ["kept": "1", "replaced": "1"])
         // It was served from the bucket: the cleaner's first check comes 15 s after the start.
-        #expect(try restored.inspect(restored.leader(), \.log.lacksPrefix) == true)
+        try expectEqual(restored.inspect(restored.leader(), \.log.lacksPrefix), true)
         try restored.put("replaced", "2")
         try new.wait("the bucket is clean", seconds: 120) { try stored(new) == ["1", "2"] }
         try restored.expectEverywhere(["kept=1", "replaced=2"])
@@ -171,16 +175,16 @@ import Testing
         for _ in 0..<8 { try log.put("key", String(repeating: ".", count: 900)) }
         try cluster.flush()
         try log.wait("it is only remote") { try log.inspect(cluster[1], \.log.lacksPrefix) == true }
-        let content = try #require(cluster.remote(Self.topic).extents.first?.content)
+        let content = try unwrap(cluster.remote(Self.topic).extents.first?.content)
         let (key, intact) = (content.object.key, cluster.store.objects)
-        var bytes = try #require(intact[key]).array
+        var bytes = try unwrap(intact[key]).array
         bytes[bytes.count - 1] ^= 1
         cluster.store.objects[key] = ByteSlice(bytes)
         try log.alter(Changelog.compacted)
-        let reader = try #require(cluster[1].node?.partitions.maintenance[0].objectStorage).reader
+        let reader = try unwrap(cluster[1].node?.partitions.maintenance[0].objectStorage).reader
         try log.wait("the damage is reported") { reader.failure != nil }
-        #expect(reader.failure?.location.hasSuffix(key) == true)
-        #expect(try log.inspect(cluster[1], \.log.lacksPrefix) == true)
+        expectEqual(reader.failure?.location.hasSuffix(key), true)
+        try expectEqual(log.inspect(cluster[1], \.log.lacksPrefix), true)
         cluster.store.objects[key] = intact[key]
         try log.wait("it is compacted") { try stored(cluster).count == 1 }
     }

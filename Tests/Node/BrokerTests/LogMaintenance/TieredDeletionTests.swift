@@ -3,6 +3,7 @@ import KafkaProtocol
 import LogStorage
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Partitions
@@ -34,7 +35,7 @@ import Testing
             try cluster.on(3) { $0.log.configuration.retentionMilliseconds } == -1
         }
         cluster.run(seconds: 3)
-        #expect(try cluster.served(by: 3) == cluster.produced())
+        try expectEqual(cluster.served(by: 3), cluster.produced())
 
         try #require(cluster.alter(Self.topic, ["retention.ms": "30000"]) == nil)
         try cluster.nodes.finalizeHiding()
@@ -63,7 +64,7 @@ import Testing
         cluster.run(seconds: 5)
         for index in indexes {
             let served = try cluster.served(by: 1, Self.topic, index)
-            #expect(served == cluster.produced(Self.topic, index))
+            expectEqual(served, cluster.produced(Self.topic, index))
         }
     }
 }

@@ -8,6 +8,7 @@ import ObjectStorage
 import Platform
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -86,12 +87,12 @@ import Testing
         let damaged = try cluster.nodes.up.filter {
             try cluster.on($0.id) { !$0.log.damage.isEmpty }
         }
-        let node = try #require(damaged.first).id
+        let node = try unwrap(damaged.first).id
         cluster.store.condition = .healthy
         try cluster.wait("the segment is repaired") {
             try cluster.on(node) { $0.log.damage.isEmpty }
         }
-        #expect(try cluster.on(node) { $0.log.localStartOffset } == .zero)
+        try expectEqual(cluster.on(node) { $0.log.localStartOffset }, .zero)
         for machine in cluster.nodes.up { try Self.waitWhole(cluster, machine.id) }
     }
 
@@ -107,10 +108,11 @@ import Testing
         try cluster.start([cluster[1]])
         for index in Int32(1)..<3 { try cluster.waitUploaded(Self.topic, index) }
         cluster.run(seconds: 3)
-        #expect(try cluster.uploaded() == Array(cluster.produced()[..<3]))
-        let loops = try #require(cluster[1].node).partitions.maintenance
+        try expectEqual(cluster.uploaded(), Array(cluster.produced()[..<3]))
+        let loops = try unwrap(cluster[1].node).partitions.maintenance
         let failures = loops.compactMap { $0.uploader?.failure?.description }
-        #expect(failures.count == 1 && failures.first?.contains(path) == true)
+        expectEqual(failures.count, 1)
+        expectEqual(failures.first?.contains(path), true)
     }
 
     // MARK: A stopped node
@@ -131,7 +133,7 @@ import Testing
         let stored = try Self.onDisk(cluster) {
             try Checkpoint.read(from: PartitionDirectory(path: Self.directory, files: $0))
         }
-        #expect(stored?.remote == remote)
+        expectEqual(stored?.remote, remote)
         try cluster.start([cluster[1]])
         try Self.waitWhole(cluster, 1)
     }
@@ -168,7 +170,7 @@ import Testing
         try cluster.flush()
         cluster.store.condition = .healthy
         try cluster.wait("the first segment is removed") { !cluster[1].disk.exists(path) }
-        #expect(try cluster.served(by: 1) == cluster.produced())
+        try expectEqual(cluster.served(by: 1), cluster.produced())
     }
 
     @Test func `retention frees a full disk that commits nothing`() throws {
@@ -187,7 +189,7 @@ import Testing
             try !cluster[1].disk.exists(path)
                 && cluster.on(1) { $0.log.logStartOffset } >= Offset(40)
         }
-        #expect(try cluster.on(1) { $0.log.remote.start } == .zero)
+        try expectEqual(cluster.on(1) { $0.log.remote.start }, .zero)
     }
 
     @Test func `produces stop short of a full disk while the store is down, and resume`() throws {
@@ -207,7 +209,7 @@ import Testing
             try produce(to: Self.topic) == .kafkaStorageError
         }
         #expect(disk.capacity - disk.usedBytes > 8 << 20)
-        #expect(try produce(to: "local") == ErrorCode.none)
+        try expectEqual(produce(to: "local"), ErrorCode.none)
         cluster.store.condition = .healthy
         try cluster.waitUploaded()
         try cluster.wait("produces are taken") { try produce(to: Self.topic) == ErrorCode.none }

@@ -9,7 +9,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -40,7 +40,7 @@ extension TieredCluster {
 
     /// Runs `upload` on the leader of the topic's first partition.
     fileprivate func requestUpload() throws -> UploadError? {
-        let loops = try #require(self[try leader()].node).partitions.maintenance
+        let loops = try unwrap(self[try leader()].node).partitions.maintenance
         return try nodes.perform { _ in
             for loop in loops {
                 let shard = loop.shard
@@ -83,10 +83,10 @@ extension TieredCluster {
         }
         let uploaded = try cluster.uploaded()
         #expect(uploaded.count > 95 && uploaded == Array(cluster.produced().prefix(uploaded.count)))
-        #expect(try cluster.requestUpload() == nil)
-        #expect(try cluster.uploaded() == cluster.produced())
+        try expectNil(cluster.requestUpload())
+        try expectEqual(cluster.uploaded(), cluster.produced())
         for machine in cluster.nodes.up {
-            #expect(try cluster.served(by: machine.id) == cluster.produced())
+            try expectEqual(cluster.served(by: machine.id), cluster.produced())
         }
     }
 
@@ -102,16 +102,16 @@ extension TieredCluster {
         for index in Int32(0)..<20 {
             try cluster.waitUploaded(Self.topic, index)
             objects.formUnion(try cluster.remote(Self.topic, index).extents.map(\.content?.object))
-            #expect(try cluster.uploaded(Self.topic, index).count == 1)
+            try expectEqual(cluster.uploaded(Self.topic, index).count, 1)
         }
         // One per event loop.
-        #expect(objects.count == 2)
+        expectEqual(objects.count, 2)
         var requests = cluster.store.requests
         cluster.run(seconds: 100)
         // The node checks its prefix every ten seconds.
         #expect(cluster.store.requests.lists - requests.lists <= 10)
         requests.lists = cluster.store.requests.lists
-        #expect(cluster.store.requests == requests)
+        expectEqual(cluster.store.requests, requests)
     }
 
     @Test func `a slow partition does not gain an extent per interval`() throws {
@@ -124,8 +124,8 @@ extension TieredCluster {
             try cluster.produce(1)
             try cluster.waitUploaded()
         }
-        #expect(try cluster.remote().extents.count == 1)
-        #expect(try cluster.uploaded() == cluster.produced())
+        try expectEqual(cluster.remote().extents.count, 1)
+        try expectEqual(cluster.uploaded(), cluster.produced())
     }
 
     @Test func `a busy partition overlaps a bounded number of writes`() throws {
@@ -133,13 +133,13 @@ extension TieredCluster {
         try cluster.passFirstPoint()
         try cluster.createTopic()
         try cluster.produce(1)
-        #expect(try cluster.requestUpload() == nil)
+        try expectNil(cluster.requestUpload())
         cluster.store.condition = .slow(.seconds(100_000))
         let before = cluster.store.requests.count
         try cluster.produce(120, bytes: 1_000)
         cluster.run(seconds: 1)
         // Its loop's own, and half of the shared ones.
-        #expect(cluster.store.requests.count - before == 17)
+        expectEqual(cluster.store.requests.count - before, 17)
     }
 
     @Test func `every loop may hold one object, and shares the further ones`() {
@@ -169,7 +169,7 @@ extension TieredCluster {
         }
         try cluster.waitUploaded()
         #expect(leaders.count > 1)
-        #expect(try cluster.uploaded() == cluster.produced())
+        try expectEqual(cluster.uploaded(), cluster.produced())
         let remote = try cluster.remote()
         for machine in cluster.nodes.up {
             try cluster.wait("node \(machine.id) has the same extents and few segments") {
@@ -188,7 +188,7 @@ extension TieredCluster {
         #expect(try cluster.remote().extents.isEmpty)
         try cluster.produce(5)
         try cluster.waitUploaded()
-        #expect(try cluster.uploaded() == Array(cluster.produced()[30...]))
+        try expectEqual(cluster.uploaded(), Array(cluster.produced()[30...]))
     }
 
     @Test func `retention by size counts remote records, and is the same on every replica`() throws
@@ -198,10 +198,10 @@ extension TieredCluster {
         try cluster.produce(80, bytes: 1_000)
         try cluster.waitUploaded()
         cluster.run(seconds: 3)
-        let start = try #require(cluster.remote().start).rawValue
+        let start = try unwrap(cluster.remote().start).rawValue
         #expect((44...52).contains(start))
         try cluster.waitStart(start)
-        #expect(try cluster.uploaded() == Array(cluster.produced()[Int(start)...]))
+        try expectEqual(cluster.uploaded(), Array(cluster.produced()[Int(start)...]))
     }
 
     // Redpanda #26052
@@ -220,12 +220,12 @@ extension TieredCluster {
         var request = DeleteRecordsRequest()
         (request.topics, request.timeoutMs) = ([topic], 10_000)
         let response = try cluster.nodes.ask(request, version: 2, of: cluster[try cluster.leader()])
-        #expect(response.topics.first?.partitions.first?.lowWatermark == offset)
+        expectEqual(response.topics.first?.partitions.first?.lowWatermark, offset)
         try cluster.nodes.finalizeHiding()
         cluster.store.condition = .healthy
         try cluster.waitUploaded()
         try cluster.waitStart(offset)
-        #expect(try cluster.uploaded() == Array(cluster.produced()[Int(offset)...]))
+        try expectEqual(cluster.uploaded(), Array(cluster.produced()[Int(offset)...]))
     }
 
     @Test func `with a copy lag, records are uploaded when they are old, or on request`() throws {
@@ -238,9 +238,9 @@ extension TieredCluster {
         try cluster.waitUploaded(seconds: 10)
         try cluster.produce(1)
         cluster.run(seconds: 5)
-        #expect(try cluster.uploaded().count == 40)
-        #expect(try cluster.requestUpload() == nil)
-        #expect(try cluster.uploaded() == cluster.produced())
+        try expectEqual(cluster.uploaded().count, 40)
+        try expectNil(cluster.requestUpload())
+        try expectEqual(cluster.uploaded(), cluster.produced())
     }
 
     @Test func `with a copy lag in bytes, only the newest segments wait`() throws {
@@ -254,7 +254,7 @@ extension TieredCluster {
         let uploaded = try cluster.uploaded()
         // A segment has up to 16 records, and 19 make up the lag.
         #expect((45...61).contains(uploaded.count))
-        #expect(uploaded == Array(cluster.produced().prefix(uploaded.count)))
+        expectEqual(uploaded, Array(cluster.produced().prefix(uploaded.count)))
     }
 
     // KAFKA-15351
@@ -271,7 +271,7 @@ extension TieredCluster {
         cluster.run(seconds: 3)
         try cluster.waitStart(0)
         try cluster.produce(1)
-        #expect(try cluster.served(by: 1) == cluster.produced())
+        try expectEqual(cluster.served(by: 1), cluster.produced())
     }
 
     @Test(arguments: [.down, .full, .refusingCredentials] as [SimulatedObjectStore.Condition])
@@ -296,13 +296,13 @@ extension TieredCluster {
             Issue.record("the request did not fail with the store's error")
             return
         }
-        let metrics = UploadMetrics(in: try #require(cluster[1].node).metrics)
+        let metrics = UploadMetrics(in: try unwrap(cluster[1].node).metrics)
         #expect(metrics.pendingBytes.current > 40_000 && metrics.failures.current > 0)
         cluster.store.condition = .healthy
         try cluster.waitUploaded()
-        #expect(try cluster.uploaded() == cluster.produced())
-        #expect(metrics.pendingBytes.current == 0)
-        #expect(metrics.remoteBytes.current == Int64(try cluster.remote().byteCount))
+        try expectEqual(cluster.uploaded(), cluster.produced())
+        expectEqual(metrics.pendingBytes.current, 0)
+        expectEqual(metrics.remoteBytes.current, Int64(try cluster.remote().byteCount))
     }
 
     // AutoMQ #3416: some of these writes take effect long after they failed, and read their body then.
@@ -317,10 +317,10 @@ extension TieredCluster {
         // Two of three requests fail, and each failure in a row lengthens the back-off.
         try cluster.waitUploaded(seconds: 600)
         cluster.run(seconds: 4)
-        #expect(try cluster.uploaded() == cluster.produced())
+        try expectEqual(cluster.uploaded(), cluster.produced())
         let named = Set(try cluster.remote().extents.compactMap(\.content?.object.key))
         #expect(named.isStrictSubset(of: cluster.dataObjects))
-        let metrics = UploadMetrics(in: try #require(cluster[1].node).metrics)
+        let metrics = UploadMetrics(in: try unwrap(cluster[1].node).metrics)
         #expect(metrics.failures.current > 0)
     }
 
@@ -329,7 +329,7 @@ extension TieredCluster {
         try cluster.passFirstPoint()
         try cluster.createTopic()
         let first = try cluster.leader()
-        let loops = try #require(cluster[first].node).partitions.maintenance
+        let loops = try unwrap(cluster[first].node).partitions.maintenance
         func inFlight() throws -> [ObjectName] {
             try cluster.nodes.perform { _ in
                 var names: [ObjectName] = []
@@ -343,10 +343,10 @@ extension TieredCluster {
         }
         // The leader confirms the bucket's owner with its first upload.
         try cluster.produce(1)
-        #expect(try cluster.requestUpload() == nil)
+        try expectNil(cluster.requestUpload())
         cluster.store.condition = .slow(.seconds(20))
         try cluster.produce(5, bytes: 1_000)
-        let name = try #require(try inFlight().first)
+        let name = try unwrap(try inFlight().first)
         try cluster.on(first) {
             try? $0.replica.transferLeadership(to: ReplicaID(node: first % 3 + 1))
         }
@@ -356,8 +356,8 @@ extension TieredCluster {
         }
         cluster.store.condition = .healthy
         cluster.run(seconds: 45)
-        #expect(try cluster.requestUpload() == nil)
-        #expect(try cluster.uploaded() == cluster.produced())
+        try expectNil(cluster.requestUpload())
+        try expectEqual(cluster.uploaded(), cluster.produced())
         #expect(try !cluster.remote().extents.contains { $0.content?.object == name })
     }
 
@@ -371,38 +371,38 @@ extension TieredCluster {
         try cluster.flush()
         #expect(try !cluster.remote().isTiered)
         let on = Self.small.merging(["remote.storage.enable": "true"]) { $1 }
-        #expect(try cluster.alter(Self.topic, on) == nil)
+        try expectNil(cluster.alter(Self.topic, on))
         try cluster.waitUploaded()
-        #expect(
-            try cluster.alter(
+        try expectNil(
+            cluster.alter(
                 Self.topic,
                 ["remote.log.copy.disable": "true", "local.retention.bytes": "-2"]
-            ) == nil
+            )
         )
         cluster.run(seconds: 1)
         try cluster.produce(20, bytes: 300)
         try cluster.flush()
-        #expect(try cluster.uploaded() == Array(cluster.produced()[..<30]))
-        #expect(
-            try cluster.requestUpload() == .notUploading(.init(topic: Self.topic, partition: 0))
+        try expectEqual(cluster.uploaded(), Array(cluster.produced()[..<30]))
+        try expectEqual(
+            cluster.requestUpload(),
+            .notUploading(.init(topic: Self.topic, partition: 0))
         )
         let local = try cluster.on(cluster.leader()) { $0.log.localStartOffset }.rawValue
         #expect((1...30).contains(local))
         #expect(try cluster.alter(Self.topic, ["remote.storage.enable": "false"]) != nil)
-        #expect(
-            try cluster.alter(
+        try expectNil(
+            cluster.alter(
                 Self.topic,
                 ["remote.storage.enable": "false", "remote.log.delete.on.disable": "true"]
-            ) == nil
+            )
         )
         try cluster.waitStart(local)
         #expect(try !cluster.remote().isTiered)
-        #expect(
-            try cluster.alter(Self.topic, on.merging(["remote.log.copy.disable": "false"]) { $1 })
-                == nil
+        try expectNil(
+            cluster.alter(Self.topic, on.merging(["remote.log.copy.disable": "false"]) { $1 })
         )
         try cluster.waitUploaded()
-        #expect(try cluster.uploaded() == Array(cluster.produced()[Int(local)...]))
+        try expectEqual(cluster.uploaded(), Array(cluster.produced()[Int(local)...]))
     }
 
     @Test func `the broker-wide default tiers user topics only`() throws {
@@ -426,15 +426,15 @@ extension TieredCluster {
         let third = cluster[3]
         third.kill()
         third.disk.replace()
-        let admin = try #require(cluster[1].node).admin
+        let admin = try unwrap(cluster[1].node).admin
         try cluster.wait("its disk is given up") {
             try cluster.nodes.perform { _ in await admin.replaceNode(3) } == .done
         }
         try cluster.start([third])
         try cluster.nodes.waitPlaced(Self.topic, on: [1, 2, 3])
         #expect(try cluster.on(1) { $0.log.byteCount } > 100_000)
-        #expect(try cluster.on(3) { $0.log.byteCount } == 0)
-        #expect(try cluster.served(by: 3) == cluster.produced())
+        try expectEqual(cluster.on(3) { $0.log.byteCount }, 0)
+        try expectEqual(cluster.served(by: 3), cluster.produced())
     }
 }
 

@@ -1,4 +1,5 @@
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import NodeCore
@@ -36,10 +37,10 @@ import Testing
         let pool = ArrivalPool(limit: 2 << 20)
         let arrivals = (0..<3).map { _ in ArrivalPool.Arrival(length: 1 << 20) }
         let capacities: [Int] = [1 << 20, 1 << 20, 64 << 10]
-        #expect(arrivals.map(pool.firstCapacity) == capacities)
-        #expect(pool.firstCapacity(for: ArrivalPool.Arrival(length: 100 << 20)) == 64 << 10)
+        expectEqual(arrivals.map(pool.firstCapacity), capacities)
+        expectEqual(pool.firstCapacity(for: ArrivalPool.Arrival(length: 100 << 20)), 64 << 10)
         for arrival in arrivals { pool.end(arrival) }
-        #expect(pool.firstCapacity(for: ArrivalPool.Arrival(length: 100 << 20)) == 100 << 20)
+        expectEqual(pool.firstCapacity(for: ArrivalPool.Arrival(length: 100 << 20)), 100 << 20)
     }
 
     @Test func `in a full pool one request goes on`() async {
@@ -77,6 +78,6 @@ import Testing
             #expect(pool.hasWaiting)
             pool.end(first)
         }
-        #expect(order.places.withLock { $0 } == [1, 2, 0])
+        expectEqual(order.places.withLock { $0 }, [1, 2, 0])
     }
 }

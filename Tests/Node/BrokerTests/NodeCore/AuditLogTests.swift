@@ -3,6 +3,7 @@ import KafkaMessages
 import Platform
 import Security
 import Simulator
+import TestSupport
 import Testing
 
 @testable import NodeCore
@@ -33,17 +34,17 @@ import Testing
         refuse(quiet)
         refuse(client("loud", at: "10.0.0.2"))
         audit.login(loud, mechanism: "PLAIN")
-        #expect(sink.events.count == AuditLog.linesPerWindow + 3)
+        expectEqual(sink.events.count, AuditLog.linesPerWindow + 3)
         _ = simulation.run(for: AuditLog.windowNanoseconds + .seconds(1))
-        #expect(
-            Array(sink.events.dropFirst(AuditLog.linesPerWindow + 3))
-                == [AuditEvent(loud, .suppressed(.refused, count: 480))]
+        expectEqual(
+            Array(sink.events.dropFirst(AuditLog.linesPerWindow + 3)),
+            [AuditEvent(loud, .suppressed(.refused, count: 480))]
         )
         let text = metrics.prometheusText()
         #expect(text.contains("chronik_audit_events_total{event=\"refused\"} 502\n"))
         #expect(text.contains("chronik_audit_suppressed_events_total 480\n"))
         refuse(loud)
-        #expect(sink.events.count == AuditLog.linesPerWindow + 5)
+        expectEqual(sink.events.count, AuditLog.linesPerWindow + 5)
     }
 
     @Test func `claiming other names gives a client no more lines`() {
@@ -51,14 +52,14 @@ import Testing
             let stranger = client("ANONYMOUS")
             audit.loginFailed(stranger, user: "u\(number)", mechanism: "PLAIN", reason: "wrong")
         }
-        #expect(sink.events.count == AuditLog.linesPerWindow)
+        expectEqual(sink.events.count, AuditLog.linesPerWindow)
     }
 
     @Test func `clients beyond the table are counted together`() {
         for number in 0..<AuditLog.maxClients + 7 { refuse(client("u\(number)")) }
         _ = simulation.run(for: AuditLog.windowNanoseconds + .seconds(1))
-        #expect(sink.events.count == AuditLog.maxClients + 1)
-        #expect(sink.events.last?.details == .suppressed(.refused, count: 7))
+        expectEqual(sink.events.count, AuditLog.maxClients + 1)
+        expectEqual(sink.events.last?.details, .suppressed(.refused, count: 7))
     }
 
     @Test func `changes are never dropped, and anonymous connections are no logins`() {
@@ -66,7 +67,7 @@ import Testing
         for _ in 0..<100 {
             audit.changed(client("a"), request: "deleteTopics", resource: "topic:t")
         }
-        #expect(sink.events.count == 100)
+        expectEqual(sink.events.count, 100)
     }
 
     @Test(arguments: [
@@ -78,12 +79,12 @@ import Testing
         let value = AuditLogger.value(String(wireBytes: text.utf8))
         #expect(value.utf8.allSatisfy { (0x20..<0x7f).contains($0) })
         let read = try JSONDecoder().decode([String].self, from: Data("[\(value)]".utf8))
-        #expect(read.map { Array($0.utf8) } == [Array(text.utf8)])
+        expectEqual(read.map { Array($0.utf8) }, [Array(text.utf8)])
     }
 
     @Test func `a plain word stays as it is, and a long one is cut`() {
-        #expect(AuditLogger.value("User:alice") == "User:alice")
+        expectEqual(AuditLogger.value("User:alice"), "User:alice")
         let kept = String(repeating: "x", count: AuditLogger.maxValueLength)
-        #expect(AuditLogger.value(kept + "x") == "\"\(kept)...\"")
+        expectEqual(AuditLogger.value(kept + "x"), "\"\(kept)...\"")
     }
 }

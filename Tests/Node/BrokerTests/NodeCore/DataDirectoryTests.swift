@@ -3,6 +3,7 @@ import ClusterMetadata
 import KafkaMessages
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import ControlPlane
@@ -29,7 +30,7 @@ import Testing
         }
         let again = try open(ids: [])
         #expect(!again.isNew && again.directoryID == KafkaUUID(high: 0, low: 2))
-        #expect(again.clusterID == "\(KafkaUUID(high: 0, low: 1))")
+        expectEqual(again.clusterID, "\(KafkaUUID(high: 0, low: 1))")
         #expect(meta.contains("directory.id=\(KafkaUUID(high: 0, low: 2))\n"))
     }
 
@@ -53,7 +54,7 @@ import Testing
             let opened = try open(ids: [9])
             #expect(!opened.isNew && opened.directoryID == KafkaUUID(high: 0, low: 9))
         }
-        #expect(try open(ids: []).directoryID == KafkaUUID(high: 0, low: 9))
+        try expectEqual(open(ids: []).directoryID, KafkaUUID(high: 0, low: 9))
     }
 
     @Test func `an id that cannot be read is refused`() throws {
@@ -80,7 +81,7 @@ import Testing
                 var found = try DirectoryProperties.read(written.path, files)
                 // Only the checksum's own key was hit.
                 found.hasChecksum = true
-                #expect(found == written)
+                expectEqual(found, written)
             } catch {
                 #expect("\(error)".contains("replace the node"), "\(error)")
             }
@@ -104,7 +105,7 @@ import Testing
         let meta = "version=1\ncluster.id=abc\nnode.id=1\n"
         try files.replaceAtomically("/data/meta.properties", with: ByteSlice(meta))
         #expect(throws: DataDirectoryError.self) { try open() }
-        #expect(files.contents("/data/meta.properties") == Array(meta.utf8))
+        expectEqual(files.contents("/data/meta.properties"), Array(meta.utf8))
     }
 
     @Test func `directories that are disks of their own are no data`() throws {
@@ -130,11 +131,11 @@ import Testing
         try files.remove(marker(2))
         for owner in owners { _ = try files.open(marker(owner), .create) }
         try files.createDirectory("/data/topics/t-0")
-        #expect(refusal()?.contains("mount this node's own") == true)
+        expectEqual(refusal()?.contains("mount this node's own"), true)
         try files.remove("/data/topics/t-0")
-        #expect(refusal() == nil)
+        expectNil(refusal())
         try files.createDirectory("/data/topics/t-0")
-        #expect(refusal() == nil)
+        expectNil(refusal())
     }
 
     @Test func `the topics volume of an earlier release is adopted once`() throws {
@@ -143,17 +144,18 @@ import Testing
         try released.write(files)
         try files.remove(marker(2))
         try files.createDirectory("/data/topics/t-0")
-        #expect(refusal() == nil)
+        expectNil(refusal())
         try files.remove(marker(2))
-        #expect(refusal()?.hasPrefix("\(marker(2)) is missing") == true)
+        expectEqual(refusal()?.hasPrefix("\(marker(2)) is missing"), true)
     }
 
     @Test func `an id is read as it was written`() {
         for (high, low): (UInt64, UInt64) in [(0, 0), (.max, .max), (0x0123_4567_89AB_CDEF, 42)] {
             let id = KafkaUUID(high: high, low: low)
-            #expect(KafkaUUID("\(id)") == id)
+            expectEqual(KafkaUUID("\(id)"), id)
         }
-        #expect(KafkaUUID("") == nil && KafkaUUID("AAAAAAAAAAAAAAAAAAAAAB") == nil)
-        #expect(KafkaUUID("AAAAAAAAAAAAAAAAAAAA!A") == nil)
+        expectNil(KafkaUUID(""))
+        expectNil(KafkaUUID("AAAAAAAAAAAAAAAAAAAAAB"))
+        expectNil(KafkaUUID("AAAAAAAAAAAAAAAAAAAA!A"))
     }
 }

@@ -1,4 +1,5 @@
 import Platform
+import TestSupport
 import Testing
 
 @testable import NodeCore
@@ -43,7 +44,7 @@ import Testing
                 budget.add(-20)
             }
         }
-        #expect(passed.current == 10)
+        expectEqual(passed.current, 10)
     }
 
     @Test func `no wake-up is lost between many that wait and many that give back`() async {
@@ -58,6 +59,6 @@ import Testing
                 }
             }
         }
-        #expect(budget.heldBytes == 0)
+        expectEqual(budget.heldBytes, 0)
     }
 }

@@ -1,5 +1,6 @@
 import Bytes
 import Platform
+import TestSupport
 import Testing
 
 @testable import ControlPlane
@@ -36,7 +37,8 @@ import Testing
         run(for: 0, error: step)
         let clock = ClusterClock(Stopped(wallMilliseconds: now + step))
         clock.set(to: trusted, systemClock: .isReference)
-        #expect(clock.now == now && clock.present == (step < Self.hour ? now + step : now))
+        expectEqual(clock.now, now)
+        expectEqual(clock.present, (step < Self.hour ? now + step : now))
     }
 
     @Test(arguments: [-400 * day, -2 * hour, 2 * hour, 400 * day])
@@ -55,7 +57,7 @@ import Testing
         run(for: 1_000, error: 0)
         #expect(trusted.isSettled && trusted.time == now)
         // What was stamped meanwhile seems older than it is only if the clock was behind.
-        #expect((trusted.agesFrom == now) == (jump < 0))
+        expectEqual((trusted.agesFrom == now), (jump < 0))
     }
 
     @Test mutating func `a small jump ahead ages nothing by more than a tenth`() {
@@ -63,7 +65,7 @@ import Testing
         run(for: 10 * Self.minute)
         #expect(trusted.isSettled && trusted.time == now + Self.minute)
         run(for: 5 * Self.hour)
-        #expect(trusted.time == now + error)
+        expectEqual(trusted.time, now + error)
     }
 
     @Test mutating func `small jumps add up`() {
@@ -80,10 +82,11 @@ import Testing
         run(for: 12 * Self.hour)
         try restart()
         run(for: 12 * Self.hour - 1)
-        #expect(trusted.isSettled == !waits && trusted.time == now)
+        expectEqual(trusted.isSettled, !waits)
+        expectEqual(trusted.time, now)
         run(for: 1)
         #expect(trusted.isSettled)
-        #expect((trusted.agesFrom == now) == (downtime > 30 * Self.day))
+        expectEqual((trusted.agesFrom == now), (downtime > 30 * Self.day))
     }
 
     @Test(arguments: [-400 * day, 10 * hour, 400 * day])
@@ -91,7 +94,7 @@ import Testing
     {
         try restart(after: 5 * Self.hour, error: jump)
         run(for: Self.minute)
-        #expect(trusted.isSettled == (jump == 10 * Self.hour))
+        expectEqual(trusted.isSettled, (jump == 10 * Self.hour))
         run(for: 1_000, error: 0)
         #expect(trusted.isSettled && trusted.time == now)
     }
@@ -100,7 +103,7 @@ import Testing
         run(for: 1_000, error: 400 * Self.day)
         let (right, wrong) = (now, now + error)
         let outcomes = [trusted.accept(right), trusted.hasJumped, trusted.accept(wrong)]
-        #expect(outcomes == [false, true, true])
+        expectEqual(outcomes, [false, true, true])
         #expect(trusted.isSettled && trusted.time == wrong && trusted.agesFrom == wrong)
         // The operator was mistaken.
         run(for: 1_000, error: 0)
@@ -113,7 +116,8 @@ import Testing
     @Test func `stored data can make a node without a record wait, and never sets its time`() {
         for (age, waits) in [(-400 * Self.day, false), (Self.hour, false), (2 * Self.day, true)] {
             let first = TrustedTime(reference: now, lastUse: now - age)
-            #expect(first.time == now && first.wait == (waits ? Self.hour : 0))
+            expectEqual(first.time, now)
+            expectEqual(first.wait, (waits ? Self.hour : 0))
         }
     }
 
@@ -129,19 +133,20 @@ import Testing
     }
 
     @Test func `the cluster's time is that of a majority of the clocks`() {
-        #expect(agreement([(200, nil), (Self.day, nil)])?.offset == 0)
-        #expect(agreement([(-Self.day, nil), (-Self.day, nil)])?.offset == -Self.day)
-        #expect(agreement([(Self.day, nil)]) == nil)
-        #expect(agreement([(Self.day, nil), (-Self.day, nil)]) == nil)
-        #expect(agreement([(0, nil)], of: 5) == nil)
+        expectEqual(agreement([(200, nil), (Self.day, nil)])?.offset, 0)
+        expectEqual(agreement([(-Self.day, nil), (-Self.day, nil)])?.offset, -Self.day)
+        expectNil(agreement([(Self.day, nil)]))
+        expectNil(agreement([(Self.day, nil), (-Self.day, nil)]))
+        expectNil(agreement([(0, nil)], of: 5))
     }
 
     @Test func `a new node does not vouch for clocks that have jumped together`() throws {
         var jumped = TrustedTime(reference: now - 400 * Self.day)
         jumped.advance(by: 0, to: now)
         let mixed = agreement([(0, jumped), (0, trusted)])
-        let found = try #require(mixed)
-        #expect(found.model == jumped && found.witness(for: jumped) == nil)
-        #expect(agreement([(0, trusted), (0, trusted)])?.witness(for: jumped) == trusted)
+        let found = try unwrap(mixed)
+        expectEqual(found.model, jumped)
+        expectNil(found.witness(for: jumped))
+        expectEqual(agreement([(0, trusted), (0, trusted)])?.witness(for: jumped), trusted)
     }
 }

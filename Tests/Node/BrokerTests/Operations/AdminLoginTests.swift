@@ -4,6 +4,7 @@ import ClusterMetadata
 import Platform
 import Security
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -16,8 +17,8 @@ import Testing
     {
         let audit = RecordedAudit()
         let cluster = try NodeCluster(1, seed: 1) { $0.auditSink = audit }
-        let node = try #require(cluster.machine(1).node)
-        let platform = try #require(cluster.machine(1).platform)
+        let node = try unwrap(cluster.machine(1).node)
+        let platform = try unwrap(cluster.machine(1).platform)
         let credential = Scram.credential(
             password: Array("right".utf8),
             salt: [UInt8](repeating: 1, count: 16),
@@ -52,8 +53,9 @@ import Testing
         #expect(try logIn("ada", "right") == (.accepted(Principal(user: "ada")), false))
         #expect(try logIn("ada", "wrong") == (.rejected, true))
         #expect(try logIn("eve", "right") == (.rejected, true))
-        #expect(
-            audit.events.map(\.details) == [
+        expectEqual(
+            audit.events.map(\.details),
+            [
                 .loginFailed(user: "ada", mechanism: "Basic", reason: "wrong password"),
                 .loginFailed(user: "eve", mechanism: "Basic", reason: "unknown user"),
             ]

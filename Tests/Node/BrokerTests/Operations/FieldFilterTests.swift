@@ -1,6 +1,6 @@
 import Admin
 import Platform
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import Operations
@@ -56,32 +56,32 @@ struct FieldFilterTests {
             let bits = ones.map { $0 ? 1 : 0 }
             let value = #"{"a":\#(bits[0]),"b b":\#(bits[1]),"c.c":\#(bits[2]),"d":\#(bits[3])}"#
             let (text, holds) = expression(depth: 1, ones: ones, &random)
-            #expect(try matches(text, value: value) == holds, "seed \(seed): \(text) on \(value)")
+            try expectEqual(matches(text, value: value), holds, "seed \(seed): \(text) on \(value)")
         }
     }
 
     @Test(arguments: ["or", "not", "matches", "(a", "a)", "f(x)", "~a", "a~b", ")", "it's"])
     func `an unquoted value keeps its words and parentheses`(key: String) throws {
-        #expect(try matches("key = \(key)", key: key) == true)
-        #expect(try matches("key =\(key) and key != b", key: key) == true)
-        #expect(try matches("key = \(key)", key: "a") == false)
+        try expectEqual(matches("key = \(key)", key: key), true)
+        try expectEqual(matches("key =\(key) and key != b", key: key), true)
+        try expectEqual(matches("key = \(key)", key: "a"), false)
     }
 
     @Test func `quotes that are part of a name still find it`() throws {
-        #expect(try matches(#"value."a" = 1"#, value: #"{"\"a\"":1}"#) == true)
-        #expect(try matches("value.'a = 1", value: #"{"'a":1}"#) == true)
-        #expect(try matches("value.f(x) = 1", value: #"{"f(x)":1}"#) == true)
+        try expectEqual(matches(#"value."a" = 1"#, value: #"{"\"a\"":1}"#), true)
+        try expectEqual(matches("value.'a = 1", value: #"{"'a":1}"#), true)
+        try expectEqual(matches("value.f(x) = 1", value: #"{"f(x)":1}"#), true)
     }
 
     @Test func `a pattern keeps its own parentheses within those of the filter`() throws {
-        #expect(try matches("(key = x or key matches ^(eu|us))", key: "us-1") == true)
-        #expect(try matches("(key = x or key matches ^(eu|us))", key: "aus") == false)
+        try expectEqual(matches("(key = x or key matches ^(eu|us))", key: "us-1"), true)
+        try expectEqual(matches("(key = x or key matches ^(eu|us))", key: "aus"), false)
     }
 
     @Test func `a pattern that would take too long gives no result`() throws {
         let long = String(repeating: "a", count: 1 << 20)
-        #expect(try matches("not value matches [ab]{500}c", value: long) == nil)
-        #expect(try matches("value matches ^a", value: long) == true)
+        try expectNil(matches("not value matches [ab]{500}c", value: long))
+        try expectEqual(matches("value matches ^a", value: long), true)
     }
 
     @Test func `an error names its position`() {

@@ -5,6 +5,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -45,7 +46,7 @@ import Testing
 
     @Test func `every node's conditions show on every node`() throws {
         let cluster = try makeCluster(seed: 77, replicas: [1, 2])
-        let node = try #require(cluster.machine(3).node)
+        let node = try unwrap(cluster.machine(3).node)
         let conditions = node.admin.shards[0].environment.conditions
         let shown = ClusterHealth.Issue.condition(node: 3, kind: "odd", message: "m")
         conditions.set("a", to: NodeCondition(severity: .error, kind: "odd", message: "m"))
@@ -65,13 +66,13 @@ import Testing
         var status = NodeStatus()
         status.replicas = ReplicaReport(led: [1], offline: [], damage: [])
         let bytes = status.encoded()
-        #expect(try NodeStatus(decoding: bytes.prefix(bytes.count - 1)) == status)
+        try expectEqual(NodeStatus(decoding: bytes.prefix(bytes.count - 1)), status)
     }
 
     @Test func `a replica that a move has yet to fill is not missed`() throws {
         let cluster = try makeCluster(seed: 78, replicas: [1])
         cluster.machine(3).kill()
-        #expect(try cluster.reassign("t", to: [1, 3]) == ErrorCode.none)
+        try expectEqual(cluster.reassign("t", to: [1, 3]), ErrorCode.none)
         let metadata = ClusterHealth.Issue.underReplicated(
             topic: "__chronik_metadata",
             partition: 0,
@@ -80,7 +81,7 @@ import Testing
         try waitForAll(cluster, "only the node is missed") {
             $0.issues == [.nodeDown(3), metadata]
         }
-        #expect(cluster.machine(1).partition("t")?.assignment.adding == [3])
+        expectEqual(cluster.machine(1).partition("t")?.assignment.adding, [3])
     }
 
     @Test func `a partition whose only replica was on a lost disk is leaderless`() throws {
@@ -88,7 +89,7 @@ import Testing
         let third = cluster.machine(3)
         third.kill()
         third.disk.replace()
-        let first = try #require(cluster.machine(1).node).admin
+        let first = try unwrap(cluster.machine(1).node).admin
         try cluster.eventually("its disk is given up") {
             (try? cluster.perform { _ in await first.replaceNode(3) }) == .done
         }
@@ -96,9 +97,9 @@ import Testing
         try third.waitReady()
         _ = cluster.simulation.run(for: .seconds(5))
         for machine in cluster.machines {
-            #expect(try #require(health(cluster, machine)).issues.contains(Self.leaderless))
+            #expect(try unwrap(health(cluster, machine)).issues.contains(Self.leaderless))
             // Without reports, as among nodes of release 0.1.0.
-            let admin = try #require(machine.node).admin
+            let admin = try unwrap(machine.node).admin
             let alone = try cluster.perform { _ in
                 let readings = await admin.cluster.readings()
                 return await admin.cluster.view().issues(readings)
@@ -152,7 +153,7 @@ import Testing
         try third.waitReady()
         let records = DamagedRecords(topic: "t", partition: 0, file: file, offsets: 0..<1)
         try waitForAll(cluster, "it is named") { $0.issues == [.damaged(node: 3, records)] }
-        let node = try #require(third.node)
+        let node = try unwrap(third.node)
         func metrics() throws -> String {
             try cluster.perform { _ in await node.admin.sampleMetrics() }
             return node.metrics.prometheusText()
@@ -172,16 +173,16 @@ import Testing
 
     @Test func `a node reports its replicas only on request`() throws {
         let cluster = try makeCluster(seed: 75, replicas: [1])
-        let admin = try #require(cluster.machine(1).node).admin
+        let admin = try unwrap(cluster.machine(1).node).admin
         func status(_ payload: ByteSlice) throws -> ByteSlice? {
             try cluster.perform { _ in await admin.healthCheck.routes[0].serve(payload, from: 2) }
         }
-        #expect(try status(ByteSlice()) == ByteSlice([1, 0]))
-        #expect(try NodeStatus(decoding: ByteSlice([1, 4])).replicas == nil)
+        try expectEqual(status(ByteSlice()), ByteSlice([1, 0]))
+        try expectNil(NodeStatus(decoding: ByteSlice([1, 4])).replicas)
         let full = try status(ReplicaReport.request)
-        let report = try NodeStatus(decoding: try #require(full)).replicas
-        let group = try #require(cluster.machine(1).partition("t")).groupID
-        #expect(report?.led.contains(group) == true)
+        let report = try NodeStatus(decoding: try unwrap(full)).replicas
+        let group = try unwrap(cluster.machine(1).partition("t")).groupID
+        expectEqual(report?.led.contains(group), true)
     }
 
     @Test func `a report lists a hundred damaged ranges, and a cut one is refused`() throws {
@@ -192,8 +193,9 @@ import Testing
         status.replicas = ReplicaReport(led: [1, 2], offline: [3], damage: damage)
         let bytes = status.encoded()
         let decoded = try NodeStatus(decoding: bytes)
-        #expect(decoded == status)
-        #expect(decoded.replicas?.damage.count == 100 && decoded.replicas?.unlistedDamage == 50)
+        expectEqual(decoded, status)
+        expectEqual(decoded.replicas?.damage.count, 100)
+        expectEqual(decoded.replicas?.unlistedDamage, 50)
         for length in 3..<100 {
             #expect(throws: MalformedBytes.self) { try NodeStatus(decoding: bytes.prefix(length)) }
         }

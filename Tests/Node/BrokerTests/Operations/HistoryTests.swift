@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import KafkaProtocol
 import Partitions
+import TestSupport
 import Testing
 
 @testable import Operations
@@ -26,9 +27,9 @@ import Testing
         var values = RecentValues<Int, Int>(limit: 1_000)
         for step in 1...500 { values.append(interval(step), all: [1: 7]) }
         let history = values.history { $0 == 1 }
-        #expect(history.count == 180)
+        expectEqual(history.count, 180)
         #expect(history.allSatisfy { $0.values == [7] })
-        #expect(values.bytes == 0)
+        expectEqual(values.bytes, 0)
         #expect(!values.isShortened)
     }
 
@@ -42,15 +43,15 @@ import Testing
         #expect(history.allSatisfy { $0.values == [Int($0.interval.time / 5_000)] })
         for step in 101...300 { values.append(interval(step), all: [2: 7]) }
         #expect(!values.isShortened)
-        #expect(values.latest == [2: 7])
+        expectEqual(values.latest, [2: 7])
     }
 
     @Test func `a clock that is set back begins the history anew`() {
         var values = RecentValues<Int, Int>(limit: 1_000)
         for step in [10, 11, 5] { values.append(interval(step), all: [1: 7]) }
         let history = values.history { $0 == 1 }
-        #expect(history.map { $0.interval.time } == [25_000])
-        #expect(history.map { $0.values } == [[7]])
+        expectEqual(history.map { $0.interval.time }, [25_000])
+        expectEqual(history.map { $0.values }, [[7]])
     }
 
     @Test func `a rate is known if all nodes counted, or the leaders of all partitions`() {
@@ -58,12 +59,12 @@ import Testing
         let all = moved + [part(records: 0, led: 0)]
         let restarted = moved + [part(records: 5, led: 0, milliseconds: 0)]
         let leader = [part(records: 50, led: 1)]
-        #expect(TrafficRates(all, partitions: 1)?.recordsIn == 10)
-        #expect(TrafficRates(moved, partitions: 1) == nil)
-        #expect(TrafficRates(restarted, partitions: 1) == nil)
-        #expect(TrafficRates(leader, partitions: 1)?.recordsIn == 10)
-        #expect(TrafficRates(leader, partitions: 2) == nil)
-        #expect(TrafficRates([], partitions: 1) == nil)
+        expectEqual(TrafficRates(all, partitions: 1)?.recordsIn, 10)
+        expectNil(TrafficRates(moved, partitions: 1))
+        expectNil(TrafficRates(restarted, partitions: 1))
+        expectEqual(TrafficRates(leader, partitions: 1)?.recordsIn, 10)
+        expectNil(TrafficRates(leader, partitions: 2))
+        expectNil(TrafficRates([], partitions: 1))
     }
 
     @Test func `the counters of an earlier release give a rate where the leader responded`() {
@@ -85,10 +86,10 @@ import Testing
                 partitions: [led: PartitionStatistics(replicas: [2: leader])]
             )
         )
-        #expect(window.rates(of: [led])?.recordsIn == 10)
-        #expect(window.rates(of: [led])?.bytesIn == 100)
-        #expect(window.rates(of: [led, leaderless]) == nil)
-        #expect(CounterRates.Window(earlier: nil, now: window.now).rates(of: [led]) == nil)
+        expectEqual(window.rates(of: [led])?.recordsIn, 10)
+        expectEqual(window.rates(of: [led])?.bytesIn, 100)
+        expectNil(window.rates(of: [led, leaderless]))
+        expectNil(CounterRates.Window(earlier: nil, now: window.now).rates(of: [led]))
     }
 
     @Test func `a history arrives as it was sent, and a truncated one is refused`() throws {
@@ -96,9 +97,9 @@ import Testing
         let sent = NodeHistory<GroupFigures>(isLimited: true, samples: [(interval(1), figures)])
         let received = try NodeHistory<GroupFigures>(decoding: sent.encoded())
         #expect(received.isLimited)
-        #expect(received.samples.map { $0.figures } == [figures])
-        #expect(received.samples.map { $0.interval } == [interval(1)])
+        expectEqual(received.samples.map { $0.figures }, [figures])
+        expectEqual(received.samples.map { $0.interval }, [interval(1)])
         let truncated = ByteSlice(Array(sent.encoded().array.dropLast()))
-        #expect((try? NodeHistory<GroupFigures>(decoding: truncated)) == nil)
+        expectNil((try? NodeHistory<GroupFigures>(decoding: truncated)))
     }
 }

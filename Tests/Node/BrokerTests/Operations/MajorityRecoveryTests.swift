@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -30,7 +31,7 @@ import Testing
     }
 
     private func produce(_ value: ByteSlice, in cluster: NodeCluster) throws {
-        let leader = try #require(cluster.machine(3).partition("t")).leadership.leader
+        let leader = try unwrap(cluster.machine(3).partition("t")).leadership.leader
         let request = ProduceRequest(value, to: "t", 0)
         let response = try cluster.ask(request, version: 9, of: cluster.machine(leader))
         try #require(response.responses[0].partitionResponses[0].errorCode == 0)
@@ -96,8 +97,8 @@ import Testing
         _ = cluster.simulation.run(for: .seconds(1))
         try recoverAndStart([1], of: cluster)
         try cluster.bringBack(act, as: "first")
-        #expect(try cluster.content(of: "first", on: cluster.machine(1)) == [first])
-        #expect(try cluster.content(of: "t", on: cluster.machine(1)) == [ByteSlice("new")])
+        try expectEqual(cluster.content(of: "first", on: cluster.machine(1)), [first])
+        try expectEqual(cluster.content(of: "t", on: cluster.machine(1)), [ByteSlice("new")])
     }
 
     @Test func `empty nodes with the old configuration join the survivor`() throws {
@@ -128,7 +129,7 @@ import Testing
         }
         for machine in cluster.machines { machine.start() }
         for machine in cluster.machines.dropFirst() { try machine.waitReady() }
-        #expect(cluster.up.map(\.id) == [2, 3, 4, 5])
+        expectEqual(cluster.up.map(\.id), [2, 3, 4, 5])
     }
 
     @Test func `new nodes found no cluster while a configured node refuses them`() throws {
@@ -138,7 +139,7 @@ import Testing
         cluster.machine(1).configure(nodes: 1)
         for machine in cluster.machines { machine.start() }
         _ = cluster.simulation.run(for: .seconds(15))
-        #expect(cluster.up.map(\.id) == [1])
+        expectEqual(cluster.up.map(\.id), [1])
         cluster.machine(1).kill()
         for machine in cluster.machines.dropFirst() { try machine.waitReady() }
     }
@@ -154,7 +155,7 @@ import Testing
     @Test func `of logs that end alike, one that abstains is kept before a damaged one`() throws {
         let cluster = try cluster(3)
         var id = ByteWriter(capacity: 16)
-        id.write(try #require(cluster.machine(1).topic("t")).id)
+        id.write(try unwrap(cluster.machine(1).topic("t")).id)
         let topicID = id.finishContiguous().withUnsafeBytes { Array($0) }
         for machine in cluster.machines { machine.kill() }
         let saved = try saveStates(of: [1, 2], in: cluster).map {
@@ -164,7 +165,7 @@ import Testing
             let states = try zip(saved, conditions).map { body, condition in
                 var body = body
                 // A replica begins with its topic id, and its condition is the last of its 45 bytes.
-                body[try #require(body.firstRange(of: topicID)).lowerBound + 44] =
+                body[try unwrap(body.firstRange(of: topicID)).lowerBound + 44] =
                     condition.rawValue
                 var file = ByteWriter(capacity: body.count + 4)
                 file.write(body.withUnsafeBytes { CRC32C.checksum($0) })
@@ -172,14 +173,14 @@ import Testing
                 return try SurvivorState(decoding: file.finishContiguous())
             }
             let plan = try RecoveryPlan(states, resetsLostPartitions: false)
-            let partition = try #require(plan.partitions.first { $0.id.topic == "t" })
-            #expect((partition.outcome == .complete) == conditions.allSatisfy { $0 == .intact })
+            let partition = try unwrap(plan.partitions.first { $0.id.topic == "t" })
+            expectEqual((partition.outcome == .complete), conditions.allSatisfy { $0 == .intact })
             return partition.source
         }
-        #expect(try source(.intact, .intact) == 1)
-        #expect(try source(.abstaining, .intact) == 2)
-        #expect(try source(.damaged, .abstaining) == 2)
-        #expect(try source(.abstaining, .damaged) == 1)
+        try expectEqual(source(.intact, .intact), 1)
+        try expectEqual(source(.abstaining, .intact), 2)
+        try expectEqual(source(.damaged, .abstaining), 2)
+        try expectEqual(source(.abstaining, .damaged), 1)
     }
 
     @Test(arguments: [true, false])
@@ -217,7 +218,7 @@ import Testing
             survivor.start()
             try survivor.waitReady()
             let served = try cluster.content(of: "t", on: survivor)
-            #expect(served == [first, second], "after \(changes) changes")
+            expectEqual(served, [first, second], "after \(changes) changes")
             survivor.kill()
             if isDone { break }
         }

@@ -1,4 +1,5 @@
 import Bytes
+import TestSupport
 import Testing
 
 @testable import Operations
@@ -13,19 +14,19 @@ struct PayloadFormatTests {
         for _ in 0..<SchemalessProtobuf.maxDepth { bytes = [18, UInt8(bytes.count)] + bytes }
         let opening = String(repeating: #"{"2":"#, count: SchemalessProtobuf.maxDepth)
         let closing = String(repeating: "}", count: SchemalessProtobuf.maxDepth)
-        #expect(protobuf(bytes) == opening + #"{"hex":"0801"}"# + closing)
+        expectEqual(protobuf(bytes), opening + #"{"hex":"0801"}"# + closing)
     }
 
     @Test func `a Protobuf message with too many fields is not decoded`() {
         let field: [UInt8] = [8, 1]
         let most = Array(repeatElement(field, count: SchemalessProtobuf.maxFields).joined())
         #expect(protobuf(most) != nil)
-        #expect(protobuf(most + field) == nil)
+        expectNil(protobuf(most + field))
     }
 
     @Test func `a registry's id and message indexes are skipped`() {
-        #expect(protobuf([0, 0, 0, 0, 7, 0, 8, 1]) == #"{"1":1}"#)
-        #expect(protobuf([0, 0, 0, 0, 7, 4, 2, 0, 8, 1]) == #"{"1":1}"#)
-        #expect(protobuf([0, 0, 0, 0, 7, 254, 255, 255, 255, 15]) == nil)
+        expectEqual(protobuf([0, 0, 0, 0, 7, 0, 8, 1]), #"{"1":1}"#)
+        expectEqual(protobuf([0, 0, 0, 0, 7, 4, 2, 0, 8, 1]), #"{"1":1}"#)
+        expectNil(protobuf([0, 0, 0, 0, 7, 254, 255, 255, 255, 15]))
     }
 }

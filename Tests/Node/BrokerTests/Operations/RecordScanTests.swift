@@ -3,6 +3,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Security
+import TestSupport
 import Testing
 
 @testable import Operations
@@ -21,26 +22,26 @@ struct RecordScanTests {
 
     @Test func `a filter finds a text that begins within a failed match`() {
         var found = scan(["aabaAbaaC", "aabaab", "", "aabaac"], filter: "AABAac")
-        #expect(found.finish().map { $0["offset"]?.stringValue } == ["0", "3"])
+        expectEqual(found.finish().map { $0["offset"]?.stringValue }, ["0", "3"])
     }
 
     @Test func `a scan without matches stops at its limit, within a batch`() {
         let found = scan(Array(repeating: "a", count: RecordScan.maxRecords + 5), filter: "b")
-        #expect(found.partitions[0].position == Int64(RecordScan.maxRecords))
+        expectEqual(found.partitions[0].position, Int64(RecordScan.maxRecords))
         #expect(found.unfinished.isEmpty)
     }
 
     @Test func `records that do not fit the response are left to the next scan`() {
         let large = String(repeating: "a", count: 1 << 20)
         var found = scan(Array(repeating: large, count: 6), maxBytes: 1 << 20)
-        #expect(found.finish().count == 4)
-        #expect(found.partitions[0].position == 4)
+        expectEqual(found.finish().count, 4)
+        expectEqual(found.partitions[0].position, 4)
     }
 
     @Test func `a peer can forward only the requests that the console sends`() throws {
         let client = ClientIdentity(principal: .anonymous, host: "::1", listener: "admin")
         let fetch = ForwardedRequest(from: client, frame: ByteSlice([0, 1, 0, 12]))
-        #expect(try ForwardedRequest(decoding: fetch.encoded()) == fetch)
+        try expectEqual(ForwardedRequest(decoding: fetch.encoded()), fetch)
         let createAcls = ForwardedRequest(from: client, frame: ByteSlice([0, 30, 0, 3]))
         #expect(throws: MalformedBytes.self) {
             try ForwardedRequest(decoding: createAcls.encoded())
@@ -49,8 +50,8 @@ struct RecordScanTests {
 
     @Test func `a quantile is interpolated within its bucket`() {
         let histogram = LatencyHistogram()
-        #expect(LatencyHistogram.nanoseconds(atQuantile: 0.5, of: histogram.counts) == nil)
+        expectNil(LatencyHistogram.nanoseconds(atQuantile: 0.5, of: histogram.counts))
         for time: Int64 in [3_000, 3_000, 3_000, 3_000] { histogram.record(time) }
-        #expect(LatencyHistogram.nanoseconds(atQuantile: 0.5, of: histogram.counts) == 3_000)
+        expectEqual(LatencyHistogram.nanoseconds(atQuantile: 0.5, of: histogram.counts), 3_000)
     }
 }

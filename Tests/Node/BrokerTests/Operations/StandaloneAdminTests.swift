@@ -1,6 +1,7 @@
 import Admin
 import Bytes
 import Platform
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -26,15 +27,16 @@ import Testing
             for _ in 0..<3 { _ = try await client.produce(ByteSlice([1, 2, 3]), to: "t", 1) }
         }
         let partitions = await ask(node) { await $0.partitions() }
-        #expect(partitions.map(\.topic) == ["__chronik_metadata", "t", "t"])
+        expectEqual(partitions.map(\.topic), ["__chronik_metadata", "t", "t"])
         #expect(partitions.allSatisfy { $0.leader == 1 && $0.leaderEpoch >= 1 })
         #expect(partitions.allSatisfy { $0.replicas == [1] && $0.inSyncReplicas == [1] })
-        #expect(partitions.map(\.highWatermark)[1...] == [0, 3])
+        expectEqual(partitions.map(\.highWatermark)[1...], [0, 3])
         let members = await ask(node) { await $0.members() }
-        #expect(members.clusterID == node.node.clusterID && members.metadataLeader == 1)
-        #expect(members.members.map(\.kafkaAddress) == ["\(node.node.address)"])
+        expectEqual(members.clusterID, node.node.clusterID)
+        expectEqual(members.metadataLeader, 1)
+        expectEqual(members.members.map(\.kafkaAddress), ["\(node.node.address)"])
         #expect(await ask(node) { await $0.health() }.isHealthy)
-        #expect(await ask(node) { await $0.readiness() } == .ready)
+        await expectEqual(ask(node) { await $0.readiness() }, .ready)
         try await node.stop()
     }
 
@@ -48,10 +50,10 @@ import Testing
                 await $0.transferLeadership(topic: topic, partition: partition, to: to)
             }
         }
-        #expect(await transfer("t", 0, 1) == .alreadyLeader)
-        #expect(await transfer("t", 0, 2) == .notAReplica(replicas: [1]))
-        #expect(await transfer("t", 1, 1) == .unknownPartition)
-        #expect(await transfer("u", 0, 1) == .unknownPartition)
+        await expectEqual(transfer("t", 0, 1), .alreadyLeader)
+        await expectEqual(transfer("t", 0, 2), .notAReplica(replicas: [1]))
+        await expectEqual(transfer("t", 1, 1), .unknownPartition)
+        await expectEqual(transfer("u", 0, 1), .unknownPartition)
         try await node.stop()
     }
 
@@ -59,8 +61,9 @@ import Testing
         let node = try await TestNode.start()
         defer { TestNode.remove(node.directory) }
         try await node.stop()
-        #expect(
-            await ask(node) { await $0.readiness() } == .notReady(reason: "the node is stopping")
+        await expectEqual(
+            ask(node) { await $0.readiness() },
+            .notReady(reason: "the node is stopping")
         )
     }
 
@@ -80,13 +83,14 @@ import Testing
         try TestNode.platform.files.replaceAtomically(path, with: ByteSlice([0]))
         let second = try await TestNode.start(wreck)
         let health = await ask(second) { await $0.health() }
-        #expect(
-            health.issues == [
+        expectEqual(
+            health.issues,
+            [
                 .offline(node: 1, topic: "t", partition: 1), .leaderless(topic: "t", partition: 1),
             ]
         )
         let found = await ask(second) { await $0.partitions() }
-        #expect(found.map(\.leader) == [1, 1, nil])
+        expectEqual(found.map(\.leader), [1, 1, nil])
         await ask(second) { await $0.sampleMetrics() }
         let text = second.node.metrics.prometheusText()
         #expect(text.contains("\nchronik_leaderless_partitions 1\n"))

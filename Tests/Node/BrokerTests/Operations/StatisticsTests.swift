@@ -3,6 +3,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import NodeCore
+import TestSupport
 import Testing
 
 @testable import ControlPlane
@@ -15,8 +16,8 @@ import Testing
             [[0x67], [0x67, 0xff], [0x67, 0xfe], [0x1b, 0x0a], []]
             + ["g\u{fffd}ff", "\u{e9}", "e\u{301}", "a\"\n"].map { Array($0.utf8) }
         let labels = ids.map { GroupLabel.text(of: String(wireBytes: $0)) }
-        #expect(Set(labels.map { Array($0.utf8) }).count == ids.count)
-        #expect(labels.map { GroupLabel.id(of: $0).wireBytes } == ids)
+        expectEqual(Set(labels.map { Array($0.utf8) }).count, ids.count)
+        expectEqual(labels.map { GroupLabel.id(of: $0).wireBytes }, ids)
     }
 
     @Test func `a topic's counter does not fall when a replica leaves or restarts`() {
@@ -34,13 +35,14 @@ import Testing
             )
         }
         var traffic = TopicTraffic()
-        #expect(
-            traffic.add([replica(0, 5), replica(1, 7)], readDuring: 0...1)["t"]?.recordsIn == 12
+        expectEqual(
+            traffic.add([replica(0, 5), replica(1, 7)], readDuring: 0...1)["t"]?.recordsIn,
+            12
         )
-        #expect(traffic.add([replica(0, 6)], readDuring: 2...4)["t"]?.recordsIn == 13)
+        expectEqual(traffic.add([replica(0, 6)], readDuring: 2...4)["t"]?.recordsIn, 13)
         // A concurrent scrape, with an older reading.
-        #expect(traffic.add([replica(0, 5)], readDuring: 3...5)["t"]?.recordsIn == 13)
-        #expect(traffic.add([replica(0, 2)], readDuring: 6...7)["t"]?.recordsIn == 15)
+        expectEqual(traffic.add([replica(0, 5)], readDuring: 3...5)["t"]?.recordsIn, 13)
+        expectEqual(traffic.add([replica(0, 2)], readDuring: 6...7)["t"]?.recordsIn, 15)
     }
 
     @Test func `pages of groups give each group once`() throws {
@@ -59,7 +61,7 @@ import Testing
         let first = try GroupPage(decoding: all.page(after: nil).encoded())
         let second = all.page(after: first.groups.last?.summary.id)
         #expect(!first.isLast && second.isLast)
-        #expect(first.groups + second.groups == groups)
+        expectEqual(first.groups + second.groups, groups)
     }
 
     @Test(arguments: [GroupSelection.all, .summaries, .topic("t"), .group("")], [nil, "", "g"])
@@ -68,16 +70,16 @@ import Testing
         after: String?
     ) throws {
         let request = StatisticsRequest.groups(selection, after: after)
-        #expect(try StatisticsRequest(decoding: request.encoded()) == request)
+        try expectEqual(StatisticsRequest(decoding: request.encoded()), request)
     }
 
     @Test func `a start names its stage`() {
         let progress = StartupProgress()
         progress.enter(.recoveringWAL)
-        #expect(progress.waitsFor == "the node is recovering its write-ahead log")
+        expectEqual(progress.waitsFor, "the node is recovering its write-ahead log")
         progress.enter(.startingReplicas(started: 3, of: 40))
-        #expect(progress.waitsFor == "the node has started 3 of 40 replicas")
+        expectEqual(progress.waitsFor, "the node has started 3 of 40 replicas")
         progress.enter(.restoring)
-        #expect(progress.waitsFor == "the node is restoring a recovery point")
+        expectEqual(progress.waitsFor, "the node is restoring a recovery point")
     }
 }

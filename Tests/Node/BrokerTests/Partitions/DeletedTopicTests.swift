@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -13,7 +14,7 @@ import Testing
 @Suite struct DeletedTopicTests {
     private static func produce(_ value: ByteSlice, in cluster: NodeCluster) throws {
         let response = try cluster.ask(ProduceRequest(value, to: "t", 0), version: 9)
-        #expect(response.responses.flatMap(\.partitionResponses).map(\.errorCode) == [0])
+        expectEqual(response.responses.flatMap(\.partitionResponses).map(\.errorCode), [0])
     }
 
     @Test func `a topic that was made again keeps its records, though old metadata has the first`()
@@ -33,7 +34,7 @@ import Testing
         try cluster.createTopic("t", on: [[1]])
         let values = (0..<11).map { ByteSlice("\($0)") }
         for value in values.dropLast() { try Self.produce(value, in: cluster) }
-        let shard = try #require(machine.node).admin.shards[1]
+        let shard = try unwrap(machine.node).admin.shards[1]
         try cluster.perform { _ in await shard.flushAll() }
         #expect(machine.hasFiles(of: "t"))
         try Self.produce(values[10], in: cluster)
@@ -96,10 +97,10 @@ import Testing
             {}
             return []
         }
-        #expect(codes == [0])
+        expectEqual(codes, [0])
         machine.disk.failure = nil
         _ = cluster.simulation.run(for: .seconds(10))
-        #expect(try cluster.content(of: "t", last, on: machine) == [ByteSlice("new")])
+        try expectEqual(cluster.content(of: "t", last, on: machine), [ByteSlice("new")])
     }
 
     @Test func `a topic's creator gets a response, though another client deletes it meanwhile`()
@@ -119,7 +120,7 @@ import Testing
             deletion.topics = [gone]
             return try await other.call(deletion, version: 6).responses.map(\.errorCode)
         }
-        #expect(codes == [0, 0])
+        expectEqual(codes, [0, 0])
     }
 
     @Test func `a topic takes along the files of a partition that could not be started`() throws {

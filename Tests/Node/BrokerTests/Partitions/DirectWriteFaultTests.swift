@@ -6,6 +6,7 @@ import LogStorage
 import Platform
 import RaftRuntime
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Partitions
@@ -34,7 +35,7 @@ import Testing
             if round == 1 { for machine in cluster.nodes.up { try cluster.nodes.flush(machine) } }
             try cluster.produce(2, bytes: 300)
             try cluster.produce(3)
-            #expect(cluster.count(\.writes, on: try #require(cluster.leader())) == 5)
+            expectEqual(cluster.count(\.writes, on: try unwrap(cluster.leader())), 5)
             for machine in cluster.nodes.machines { try Self.end(machine, by: ending) }
             for machine in cluster.nodes.machines { machine.start() }
             for machine in cluster.nodes.machines { try machine.waitReady() }
@@ -74,7 +75,7 @@ import Testing
         let cluster = try DirectWriteCluster(3, brokerConfigs: Self.smallSegments)
         try cluster.produce(2)
         cluster.run(seconds: 1)
-        let old = try #require(cluster.leader())
+        let old = try unwrap(cluster.leader())
         let others = cluster.nodes.machines.filter { $0 !== old }
         for machine in others { machine.kill() }
         let written = cluster.count(\.bytes, on: old)
@@ -115,11 +116,11 @@ import Testing
         }
         try cluster.produce()
         #expect(cluster.isInWAL(cluster.acknowledged[0][2], on: machine))
-        #expect(cluster.count(\.fallbacks, on: machine) == 1)
+        expectEqual(cluster.count(\.fallbacks, on: machine), 1)
         machine.disk.failure = nil
         cluster.run(seconds: 3)
         try cluster.produce(2)
-        #expect(cluster.count(\.writes, on: machine) == 4)
+        expectEqual(cluster.count(\.writes, on: machine), 4)
         machine.disk.cutPower()
         try cluster.restart(machine)
         try cluster.expectAllStored()
@@ -136,17 +137,17 @@ import Testing
         cluster.awaitSpaceCheck()
         machine.disk.capacity = machine.disk.usedBytes + 400 << 10
         try cluster.produce()
-        #expect(cluster.count(\.writes, on: machine) == 3)
-        #expect(cluster.isInWAL(try #require(cluster.acknowledged[0].last), on: machine))
+        expectEqual(cluster.count(\.writes, on: machine), 3)
+        #expect(cluster.isInWAL(try unwrap(cluster.acknowledged[0].last), on: machine))
         // The flush that follows at once finds no space, and must not trim the first three.
         cluster.run(seconds: 1)
-        #expect(try cluster.attempt() == .kafkaStorageError)
+        try expectEqual(cluster.attempt(), .kafkaStorageError)
         machine.disk.cutPower()
         try cluster.restart(machine)
         machine.disk.capacity = .max
         cluster.run(seconds: 5)
         try cluster.produce(2)
-        #expect(cluster.count(\.writes, on: machine) == 2)
+        expectEqual(cluster.count(\.writes, on: machine), 2)
         try cluster.expectAllStored()
     }
 
@@ -158,20 +159,20 @@ import Testing
         try cluster.produce(5)
         cluster.run(seconds: 1)
         let victim = cluster[3]
-        let path = try #require(cluster.segmentFiles(on: victim).first)
+        let path = try unwrap(cluster.segmentFiles(on: victim).first)
         for machine in cluster.nodes.machines { machine.kill() }
         if losesFile { victim.disk.lose(path) } else { victim.disk.damage(path) { $0[7_000] ^= 1 } }
         // With one other node it has the metadata's majority, but not the partition's.
         for machine in [cluster[1], victim] { machine.start() }
         for machine in [cluster[1], victim] { try machine.waitReady() }
         cluster.run(seconds: 5)
-        #expect(try cluster.read(on: victim) { $0.replica.storage.abstention != nil } == true)
-        #expect(cluster.leader() == nil)
+        try expectEqual(cluster.read(on: victim) { $0.replica.storage.abstention != nil }, true)
+        expectNil(cluster.leader())
         try cluster.restart(cluster[2])
         try cluster.waitForLeaders()
         try cluster.produce()
         try cluster.expectAllStored()
-        #expect(try cluster.read(on: victim) { $0.replica.storage.abstention == nil } == true)
+        try expectEqual(cluster.read(on: victim) { $0.replica.storage.abstention == nil }, true)
     }
 
     @Test func `damage after the start has checked a batch leaves the replica online`() throws {
@@ -179,7 +180,7 @@ import Testing
         try cluster.produce(3)
         cluster.run(seconds: 1)
         let victim = cluster[3]
-        let path = try #require(cluster.segmentFiles(on: victim).first)
+        let path = try unwrap(cluster.segmentFiles(on: victim).first)
         victim.kill()
         // The check has ended when another file is used after the segment was read.
         var (isRead, isDamaged) = (false, false)
@@ -198,20 +199,20 @@ import Testing
         let state = try cluster.read(on: victim) {
             [$0.hasFailed ? -1 : $0.log.logEndOffset.rawValue]
         }
-        #expect(state == [4])
+        expectEqual(state, [4])
     }
 
     @Test func `alone, a partition with a damaged batch stays offline and unchanged`() throws {
         let cluster = try DirectWriteCluster(1)
         let machine = cluster[1]
         try cluster.produce(3)
-        let path = try #require(cluster.segmentFiles(on: machine).first)
+        let path = try unwrap(cluster.segmentFiles(on: machine).first)
         machine.kill()
         machine.disk.damage(path) { $0[7_000] ^= 1 }
         let damaged = machine.disk.contents(path)
         try cluster.restart(machine)
         cluster.run(seconds: 2)
-        #expect(cluster.leader() == nil)
+        expectNil(cluster.leader())
         let isUnchanged = machine.disk.contents(path) == damaged
         #expect(isUnchanged)
         try machine.stop()
@@ -234,6 +235,6 @@ import Testing
         }
         try cluster.restart(machine)
         try cluster.expectAllStored()
-        #expect(failures == 0)
+        expectEqual(failures, 0)
     }
 }

@@ -6,6 +6,7 @@ import LogStorage
 import Platform
 import RaftRuntime
 import Simulator
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -44,7 +45,7 @@ import WriteAheadLog
         }
         let before = cluster[1].disk.syncs
         try cluster.produceToAll(batches: 4, bytes: 4 << 10)
-        #expect(cluster.count(\.writes, on: cluster[1]) == 0)
+        expectEqual(cluster.count(\.writes, on: cluster[1]), 0)
         #expect(cluster[1].disk.syncs - before < 48 * 4 / 2)
     }
 
@@ -61,7 +62,7 @@ import WriteAheadLog
             }
         }
         try cluster.expectAllStored()
-        #expect(cluster.segmentFiles(on: cluster[1]).count == 3)
+        expectEqual(cluster.segmentFiles(on: cluster[1]).count, 3)
     }
 
     @Test(arguments: [1, 3])
@@ -72,7 +73,7 @@ import WriteAheadLog
         try cluster.produce(3)
         cluster.run(seconds: 1)
         for machine in cluster.nodes.machines {
-            #expect(cluster.count(\.writes, on: machine) == 0)
+            expectEqual(cluster.count(\.writes, on: machine), 0)
             #expect(cluster.acknowledged[0].allSatisfy { cluster.isInWAL($0, on: machine) })
         }
     }
@@ -80,16 +81,16 @@ import WriteAheadLog
     @Test func `a WAL that does not sync gets no reference`() throws {
         let cluster = try DirectWriteCluster(1) { $0.wal.syncs = false }
         try cluster.produce(3)
-        #expect(cluster.count(\.writes, on: cluster[1]) == 0)
+        expectEqual(cluster.count(\.writes, on: cluster[1]), 0)
     }
 
     @Test func `a partition that falls idle is flushed, so that its segment is released`() throws {
         let cluster = try DirectWriteCluster(1)
         try cluster.produce(2)
-        #expect(try cluster.read(on: cluster[1]) { $0.log.hasWrittenAhead } == true)
+        try expectEqual(cluster.read(on: cluster[1]) { $0.log.hasWrittenAhead }, true)
         cluster.run(seconds: 7)
-        #expect(try cluster.read(on: cluster[1]) { $0.log.hasWrittenAhead } == false)
-        #expect(try cluster.read(on: cluster[1]) { $0.log.flushedOffset } == Offset(2))
+        try expectEqual(cluster.read(on: cluster[1]) { $0.log.hasWrittenAhead }, false)
+        try expectEqual(cluster.read(on: cluster[1]) { $0.log.flushedOffset }, Offset(2))
     }
 
     @Test func `a flush that meets a direct write waits for it`() throws {
@@ -102,7 +103,7 @@ import WriteAheadLog
             (try? cluster.read(on: machine) { $0.log.isWritingDirectly }) == true
         }
         try cluster.nodes.flush(machine)
-        let flushed = try #require(try cluster.read(on: machine) { $0.log.flushedOffset })
+        let flushed = try unwrap(try cluster.read(on: machine) { $0.log.flushedOffset })
         #expect(flushed >= Offset(2))
     }
 
@@ -116,11 +117,11 @@ import WriteAheadLog
         _ = try cluster.read(on: machine) { $0.events.flusher.requestFlush($0) }
         try cluster.produce(3)
         // After the first, the others do not even wait.
-        #expect(cluster.count(\.fallbacks, on: machine) == 1)
+        expectEqual(cluster.count(\.fallbacks, on: machine), 1)
         #expect(cluster.acknowledged[0].suffix(3).allSatisfy { cluster.isInWAL($0, on: machine) })
         cluster.run(seconds: 31)
         try cluster.produce()
-        #expect(cluster.count(\.writes, on: machine) == 2)
+        expectEqual(cluster.count(\.writes, on: machine), 2)
         try cluster.expectAllStored()
     }
 
@@ -157,10 +158,10 @@ import WriteAheadLog
         let policy = DirectWritePolicy(DirectWriteLimits())
         for (bytes, isTaken) in [(expected, true), (expected - 1, false)] {
             let offer = EntryOffer(bytes: bytes, largestEntryBytes: 60_000)
-            #expect(policy.takes(offer, costs: costs, now: 0) == isTaken)
+            expectEqual(policy.takes(offer, costs: costs, now: 0), isTaken)
         }
         let absurd = DiskCosts(syncNanoseconds: .max, bytesPerSecond: .max)
-        #expect(policy.threshold(for: absurd) == 4 << 20)
+        expectEqual(policy.threshold(for: absurd), 4 << 20)
     }
 
     @Test func `a large batch goes through the WAL while the disk has bandwidth to spare`() {
@@ -171,7 +172,7 @@ import WriteAheadLog
         var policy = DirectWritePolicy(limits)
         for count in 1...10 {
             policy.count(large, costs: costs, now: 0)
-            #expect(policy.takes(large, costs: costs, now: 0) == (count == 10))
+            expectEqual(policy.takes(large, costs: costs, now: 0), (count == 10))
         }
         #expect(policy.takes(large, costs: costs, now: .seconds(4)))
         #expect(!policy.takes(large, costs: costs, now: .seconds(5)))

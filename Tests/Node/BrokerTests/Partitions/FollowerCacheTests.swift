@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import LogStorage
+import TestSupport
 import Testing
 
 @testable import Partitions
@@ -16,14 +17,14 @@ import Testing
             try cluster.settle()
             return try nodes.map { node in
                 try node.flush()
-                return try #require(node.partition).log.isInMemory(offset)
+                return try unwrap(node.partition).log.isInMemory(offset)
             }
         }
-        #expect(try produceAndFlush() == [true, false, false])
+        try expectEqual(produceAndFlush(), [true, false, false])
         let served = try nodes[1].read(from: 0)
-        try #require(served.source).traffic.fetched(records: 1, bytes: served.records.count)
-        #expect(try produceAndFlush() == [true, true, false])
-        #expect(try produceAndFlush() == [true, false, false])
-        #expect(try nodes[2].content() == leader.content())
+        try unwrap(served.source).traffic.fetched(records: 1, bytes: served.records.count)
+        try expectEqual(produceAndFlush(), [true, true, false])
+        try expectEqual(produceAndFlush(), [true, false, false])
+        try expectEqual(nodes[2].content(), leader.content())
     }
 }

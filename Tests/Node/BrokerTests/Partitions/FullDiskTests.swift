@@ -4,7 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -41,7 +41,7 @@ import Testing
         try cluster.eventually("the group has a coordinator") {
             (try? Self.commit(in: cluster)) == 0
         }
-        for _ in 0..<50 { #expect(try Self.produce(in: cluster) == 0) }
+        for _ in 0..<50 { try expectEqual(Self.produce(in: cluster), 0) }
         try cluster.flush(machine)
         machine.disk.capacity = machine.disk.usedBytes
         // Whatever is written until it is refused, something is left for the metadata.
@@ -71,10 +71,10 @@ import Testing
         )
         let machine = cluster.machine(1)
         try cluster.createTopic("t", on: [[1]])
-        for _ in 0..<150 { #expect(try Self.produce(in: cluster) == 0) }
+        for _ in 0..<150 { try expectEqual(Self.produce(in: cluster), 0) }
         try cluster.flush(machine)
         // To be written when retention comes.
-        for _ in 0..<10 { #expect(try Self.produce(in: cluster) == 0) }
+        for _ in 0..<10 { try expectEqual(Self.produce(in: cluster), 0) }
         let full = machine.disk.usedBytes
         // Enough for a checkpoint.
         machine.disk.capacity = full + 64 << 10
@@ -87,7 +87,7 @@ import Testing
         request.topics = [topic]
         request.timeoutMs = 10_000
         let response = try cluster.ask(request, version: 2)
-        #expect(response.topics.first?.partitions.first?.errorCode == 0)
+        expectEqual(response.topics.first?.partitions.first?.errorCode, 0)
         try cluster.eventually("the files are gone") {
             machine.disk.usedBytes < full - 1 << 20
         }
@@ -110,9 +110,9 @@ import Testing
         for _ in 0..<100 {
             let request = ProduceRequest(value, to: "t", 0)
             let response = try cluster.ask(request, version: 9, of: leader)
-            #expect(response.responses.first?.partitionResponses.first?.errorCode == 0)
+            expectEqual(response.responses.first?.partitionResponses.first?.errorCode, 0)
         }
-        let shard = try #require(follower.node?.admin.shards.first)
+        let shard = try unwrap(follower.node?.admin.shards.first)
         #expect(shard.environment.budget.heldBytes < 24 << 20)
         try cluster.eventually("it lags") { led()?.inSync.sorted() == [1, 2] }
         follower.disk.failure = nil
@@ -129,7 +129,7 @@ import Testing
         for value in ["flushed", "kept"] {
             let request = ProduceRequest(ByteSlice(value), to: "bad", 0)
             let response = try cluster.ask(request, version: 9)
-            #expect(response.responses.first?.partitionResponses.first?.errorCode == 0)
+            expectEqual(response.responses.first?.partitionResponses.first?.errorCode, 0)
             if value == "flushed" { try cluster.flush(machine) }
         }
         machine.kill()
@@ -140,7 +140,7 @@ import Testing
         try machine.waitReady()
         try cluster.eventually("the other is led") { (try? Self.produce(in: cluster)) == 0 }
         // Several times what the log may have.
-        for _ in 0..<500 { #expect(try Self.produce(in: cluster) == 0) }
+        for _ in 0..<500 { try expectEqual(Self.produce(in: cluster), 0) }
         if restarts { machine.kill() }
         machine.disk.failure = nil
         if restarts {
@@ -160,7 +160,7 @@ import Testing
         // One for each loop.
         try cluster.createTopic("bad", on: [[1], [1]])
         try cluster.createTopic("t", on: [[1]])
-        #expect(try Self.produce(in: cluster) == 0)
+        try expectEqual(Self.produce(in: cluster), 0)
         for round in 0...1 {
             for partition in [0, 1] as [Int32] {
                 let request = ProduceRequest(ByteSlice("a"), to: "bad", partition)

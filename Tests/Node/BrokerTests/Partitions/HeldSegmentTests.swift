@@ -6,6 +6,7 @@ import LogStorage
 import Platform
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -39,7 +40,7 @@ import Testing
         request.topics = [topic]
         request.timeoutMs = 10_000
         let response = try cluster.nodes.ask(request, version: 2)
-        #expect(response.topics.first?.partitions.first?.errorCode == 0)
+        expectEqual(response.topics.first?.partitions.first?.errorCode, 0)
         try cluster.nodes.eventually("the segment is gone", seconds: 20) {
             cluster.segmentFiles(on: cluster[1]).isEmpty
         }
@@ -49,13 +50,13 @@ import Testing
         let cluster = try Self.makeCluster(partitions: 1)
         cluster.awaitSpaceCheck()
         try cluster.produce(2)
-        #expect(cluster.count(\.fallbacks, on: cluster[1]) == 1)
+        expectEqual(cluster.count(\.fallbacks, on: cluster[1]), 1)
         try Self.expectDeletionFreesSegment(cluster)
     }
 
     @Test func `deletion frees it while other partitions wait for space`() throws {
         let cluster = try Self.makeCluster(partitions: 5)
-        let shards = try #require(cluster[1].node).admin.shards
+        let shards = try unwrap(cluster[1].node).admin.shards
         try cluster.nodes.perform { _ in
             for shard in shards {
                 for index in Int32(1)..<5 {

@@ -7,6 +7,7 @@ import NodeCore
 import Platform
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -43,17 +44,18 @@ import Testing
     func `deleted records return on every replica, also after a crash`(isTiered: Bool) throws {
         let cluster = try start(isTiered: isTiered)
         let done = try cluster.nodes.truncate(Self.topic, before: 30, on: cluster[cluster.leader()])
-        #expect(done.map(\.errorCode) == [0] && done.map(\.lowWatermark) == [30])
+        expectEqual(done.map(\.errorCode), [0])
+        expectEqual(done.map(\.lowWatermark), [30])
         cluster.run(seconds: 3)
         try cluster.dropCaches()
         try cluster.waitStarts(visible: 30, stored: 0)
         #expect(try cluster.listed(-2) == 30 && cluster.listed(0) == 30)
-        #expect(try cluster.fetchError(at: 29) == ErrorCode.offsetOutOfRange.rawValue)
-        #expect(try cluster.fetchError(at: 30) == 0)
+        try expectEqual(cluster.fetchError(at: 29), ErrorCode.offsetOutOfRange.rawValue)
+        try expectEqual(cluster.fetchError(at: 30), 0)
 
-        try cluster.nodes.undoHiding(try #require(cluster.nodes.hidingActs().first))
+        try cluster.nodes.undoHiding(try unwrap(cluster.nodes.hidingActs().first))
         try cluster.waitStarts(visible: 0, stored: 0)
-        for node: Int32 in 1...3 { #expect(try cluster.served(by: node) == cluster.produced()) }
+        for node: Int32 in 1...3 { try expectEqual(cluster.served(by: node), cluster.produced()) }
     }
 
     @Test(arguments: [false, true], ["retention.ms", "retention.bytes"])
@@ -70,9 +72,9 @@ import Testing
         }
         try cluster.flush()
         try cluster.waitStarts(visible: cluster.listed(-2), stored: 0)
-        try cluster.nodes.undoHiding(try #require(cluster.nodes.hidingActs().first))
+        try cluster.nodes.undoHiding(try unwrap(cluster.nodes.hidingActs().first))
         cluster.run(seconds: 3)
-        for node: Int32 in 1...3 { #expect(try cluster.served(by: node) == cluster.produced()) }
+        for node: Int32 in 1...3 { try expectEqual(cluster.served(by: node), cluster.produced()) }
     }
 
     @Test func `the objects of hidden records outlast the recovery points that name them`() throws {
@@ -88,8 +90,8 @@ import Testing
         }
         try #require(cluster.on(1) { $0.log.localStartOffset } >= Offset(40))
         try cluster.dropCaches()
-        try cluster.nodes.undoHiding(try #require(cluster.nodes.hidingActs().first))
-        #expect(try cluster.served(by: 1) == cluster.produced())
+        try cluster.nodes.undoHiding(try unwrap(cluster.nodes.hidingActs().first))
+        try expectEqual(cluster.served(by: 1), cluster.produced())
     }
 
     @Test func `the files of a final act go without a check of retention`() throws {
@@ -108,23 +110,23 @@ import Testing
         try cluster.createTopic("wide", partitions: 2)
         for index: Int32 in 0...1 { try cluster.produce(3, to: "wide", index) }
         let refused = try cluster.nodes.truncate("wide", before: 0, 4)
-        #expect(refused.map(\.errorCode) == [0, ErrorCode.offsetOutOfRange.rawValue])
-        #expect(try cluster.nodes.hidingActs() == [])
-        #expect(try cluster.nodes.truncate("wide", before: 1, 2).map(\.lowWatermark) == [1, 2])
-        #expect(try cluster.nodes.hidingActs().count == 1)
+        expectEqual(refused.map(\.errorCode), [0, ErrorCode.offsetOutOfRange.rawValue])
+        try expectEqual(cluster.nodes.hidingActs(), [])
+        try expectEqual(cluster.nodes.truncate("wide", before: 1, 2).map(\.lowWatermark), [1, 2])
+        try expectEqual(cluster.nodes.hidingActs().count, 1)
     }
 
     @Test func `with undo turned off, records are deleted at once`() throws {
         let cluster = try start(1, brokerConfigs: ["undo.retention.ms": "0"])
         try cluster.nodes.truncate(Self.topic, before: 30)
-        #expect(try cluster.nodes.hidingActs() == [])
+        try expectEqual(cluster.nodes.hidingActs(), [])
         try cluster.waitStarts(visible: 30, stored: 30)
     }
 
     @Test func `a deletion that its act's undo has overtaken fails`() throws {
         let cluster = try start(1)
         try cluster.nodes.truncate(Self.topic, before: 5)
-        let act = try #require(cluster.nodes.hidingActs().first)
+        let act = try unwrap(cluster.nodes.hidingActs().first)
         try cluster.nodes.undoHiding(act)
         let partition = try cluster.on(1) { $0 }
         let shard = partition.events.shard
@@ -136,8 +138,8 @@ import Testing
                 act: act
             )
         }
-        #expect(late.error == .requestTimedOut)
-        #expect(try cluster.served(by: 1) == cluster.produced())
+        expectEqual(late.error, .requestTimedOut)
+        try expectEqual(cluster.served(by: 1), cluster.produced())
     }
 
     @Test func `a node with outdated metadata keeps what an act that it lacks hides`() throws {
@@ -176,7 +178,7 @@ import Testing
         try cluster.wait("node 3 drops them") { try cluster.segmentFiles()[2] < 5 }
         #expect(try cluster.on(3) { KeptPartition($0.log).hasDroppedEarly })
         cluster[3].disk.failure = nil
-        try cluster.nodes.undoHiding(try #require(cluster.nodes.hidingActs().first))
+        try cluster.nodes.undoHiding(try unwrap(cluster.nodes.hidingActs().first))
         cluster.run(seconds: 5)
         #expect(try cluster.on(3) { $0.startRefusal } != nil)
         cluster[1].kill()
@@ -192,12 +194,12 @@ import Testing
         try cluster.flush()
         try cluster.wait("retention passes the deletion") { try cluster.listed(-2) > 20 }
         let (start, found) = (try cluster.listed(-2), try cluster.on(1) { KeptPartition($0.log) })
-        #expect(found.hidden.map(\.offsets) == [0..<start, start..<start])
-        #expect(found.hiddenBytes * 60 == found.bytes * start)
+        expectEqual(found.hidden.map(\.offsets), [0..<start, start..<start])
+        expectEqual(found.hiddenBytes * 60, found.bytes * start)
         var out = ByteWriter()
         found.write(to: &out)
         var reader = ByteReader(out.finishContiguous())
-        #expect(try KeptPartition(from: &reader) == found)
+        try expectEqual(KeptPartition(from: &reader), found)
     }
 }
 

@@ -6,7 +6,7 @@ import Platform
 import RaftRuntime
 import Simulator
 import Synchronization
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -71,21 +71,21 @@ import Testing
         var watch = Self.watch()
         let status = try Self.status(last: 200, match: 90)
         let early = watch.update(status, linked: Self.peers, cameBack: { _ in nil }, at: 1)
-        #expect(early == Self.ids)
+        expectEqual(early, Self.ids)
         let late = watch.update(
             status,
             linked: Self.peers,
             cameBack: { _ in nil },
             at: .seconds(3)
         )
-        #expect(late == [Self.ids[0], Self.ids[1]])
+        expectEqual(late, [Self.ids[0], Self.ids[1]])
     }
 
     @Test func `one that needs a snapshot is not in sync`() throws {
         var watch = Self.watch()
         let status = try Self.status(last: 200, match: 90, .snapshot(LogIndex(150)))
         let found = watch.update(status, linked: Self.peers, cameBack: { _ in nil }, at: 1)
-        #expect(found == [Self.ids[0], Self.ids[1]])
+        expectEqual(found, [Self.ids[0], Self.ids[1]])
     }
 
     @Test func `one that was away is in sync when it has caught up, and no sooner`() throws {
@@ -93,12 +93,12 @@ import Testing
         let back: (ReplicaID) -> Int64? = { $0 == Self.ids[2] ? 5 : nil }
         let behind = try Self.status(last: 200, match: 90)
         let lagging = watch.update(behind, linked: Self.peers, cameBack: back, at: 6)
-        #expect(lagging == [Self.ids[0], Self.ids[1]])
+        expectEqual(lagging, [Self.ids[0], Self.ids[1]])
         let level = try Self.status(last: 210, match: 200)
-        #expect(watch.update(level, linked: Self.peers, cameBack: back, at: 7) == Self.ids)
+        expectEqual(watch.update(level, linked: Self.peers, cameBack: back, at: 7), Self.ids)
         // From then on it may lag a little like any other.
         let again = try Self.status(last: 300, match: 205)
-        #expect(watch.update(again, linked: Self.peers, cameBack: back, at: 8) == Self.ids)
+        expectEqual(watch.update(again, linked: Self.peers, cameBack: back, at: 8), Self.ids)
     }
 
     @Test func `when all have everything there is nothing to see until the log grows`() throws {
@@ -155,11 +155,11 @@ import Testing
         let cluster = try NodeCluster(seed: 8)
         try cluster.createTopic("orders", on: [[1, 2, 3]])
         let machine = cluster.machine(1)
-        let group = try #require(machine.partition("orders")).groupID
+        let group = try unwrap(machine.partition("orders")).groupID
         try cluster.eventually("it leads", seconds: 5) {
             machine.partition("orders")?.leadership.inSync.sorted() == [1, 2, 3]
         }
-        let admin = try #require(machine.node?.admin)
+        let admin = try unwrap(machine.node?.admin)
         let shard = admin.shards[Placement.loop(of: group, of: admin.shards.count)]
         let reported = Mutex<[[Int32]]>([])
         let duties = LeaderDuties(shard: shard, nodeID: 1, published: admin.published) { found in
@@ -167,7 +167,7 @@ import Testing
         }
         shard.loop.execute { duties.assumeIsolated { $0.leads(group) } }
         _ = cluster.simulation.run(for: .seconds(1))
-        #expect(reported.withLock { $0 } == [[1, 2, 3]])
+        expectEqual(reported.withLock { $0 }, [[1, 2, 3]])
         shard.loop.execute {
             let all = shard.manager.peers
             let less = PeerView(livePeers: [ReplicaID(2)], linked: [ReplicaID(2)])
@@ -176,7 +176,7 @@ import Testing
             shard.manager.peersChanged(all)
         }
         _ = cluster.simulation.run(for: .seconds(1))
-        #expect(reported.withLock { $0 } == [[1, 2, 3], [1, 2], [1, 2, 3]])
+        expectEqual(reported.withLock { $0 }, [[1, 2, 3], [1, 2], [1, 2, 3]])
     }
 
     @Test func `a replica that does not respond is not in sync, whatever it had`() throws {
@@ -190,7 +190,7 @@ import Testing
             cameBack: { _ in nil },
             at: .seconds(3)
         )
-        #expect(found == [Self.ids[0], Self.ids[1]])
+        expectEqual(found, [Self.ids[0], Self.ids[1]])
     }
 
     @Test func `a replica that cannot be started is not in sync, though nothing is written`() throws
@@ -217,7 +217,7 @@ import Testing
         third.start()
         try third.waitReady()
         _ = cluster.simulation.run(for: .seconds(10))
-        #expect(inSync() == [1, 2])
+        expectEqual(inSync(), [1, 2])
         third.disk.failure = nil
         try cluster.eventually("it is in sync again", seconds: 20) { inSync() == [1, 2, 3] }
     }

@@ -8,6 +8,7 @@ import Platform
 import RaftRuntime
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Backup
@@ -29,7 +30,7 @@ import Testing
             $0.broker.options.transactionPartitions = 1
         }
         try cluster.createTopic("t", on: [replicas])
-        #expect(try produce("old", in: cluster) == .none)
+        try expectEqual(produce("old", in: cluster), .none)
         for machine in cluster.machines { try cluster.flush(machine) }
         return cluster
     }
@@ -67,7 +68,7 @@ import Testing
         _ cluster: NodeCluster,
         at location: SourceLocation = #_sourceLocation
     ) throws {
-        for id in try #require(cluster.up[0].partition(topic)).replicas {
+        for id in try unwrap(cluster.up[0].partition(topic)).replicas {
             let found = try cluster.content(of: topic, on: cluster.machine(id))
             #expect(found == values.map { ByteSlice($0) }, "node \(id)", sourceLocation: location)
         }
@@ -92,7 +93,7 @@ import Testing
         let cluster = try make(1, on: [1])
         try cluster.waitForUndoLevel()
         let machine = cluster.machine(1)
-        let (id, address) = (try #require(machine.topic("t")).id, machine.address)
+        let (id, address) = (try unwrap(machine.topic("t")).id, machine.address)
         var waiting = FetchRequest("t", 0, from: 1)
         (waiting.minBytes, waiting.maxWaitMs) = (1, 30_000)
         let loop = cluster.clients.loops[0]
@@ -103,10 +104,10 @@ import Testing
         try cluster.deleteAndKeep("t")
         let unknown = ErrorCode.unknownTopicOrPartition.rawValue
         let woken = try cluster.perform(seconds: 1) { _ in try await fetch.value }
-        #expect(woken.responses[0].partitions[0].errorCode == unknown)
+        expectEqual(woken.responses[0].partitions[0].errorCode, unknown)
         for name in ["t", MetadataImage.keptName(of: id)] {
             let read = try cluster.ask(FetchRequest(name, 0, from: 0), version: 11)
-            #expect(read.responses[0].partitions[0].errorCode == unknown)
+            expectEqual(read.responses[0].partitions[0].errorCode, unknown)
             #expect(try produce("late", to: name, in: cluster) != .none)
         }
         var all = MetadataRequest()
@@ -115,7 +116,7 @@ import Testing
         var directories = DescribeLogDirsRequest()
         directories.topics = nil
         #expect(try cluster.ask(directories, version: 2).results.flatMap(\.topics).isEmpty)
-        let node = try #require(machine.node)
+        let node = try unwrap(machine.node)
         try cluster.perform { _ in await node.admin.sampleMetrics() }
         let metrics = node.metrics.prometheusText()
         #expect(!metrics.contains("topic=\"~") && metrics.contains("\nchronik_partitions 0\n"))
@@ -140,7 +141,7 @@ import Testing
             try expect(["new"], cluster)
             for machine in cluster.machines { try cluster.flush(machine) }
         }
-        let new = try #require(cluster.machine(3).topic("t"))
+        let new = try unwrap(cluster.machine(3).topic("t"))
         for machine in cluster.machines {
             #expect(machine.hasFiles(of: "t") && machine.hasFiles(of: "t~\(new.id)"))
             #expect(!machine.disk.paths.contains { $0.contains("quarantine") })
@@ -154,11 +155,11 @@ import Testing
         var request = InitProducerIdRequest()
         request.transactionalId = nil
         let producer = try cluster.ask(request, version: 2).producerId
-        #expect(try produce("0", as: (producer, 0), in: cluster) == .none)
+        try expectEqual(produce("0", as: (producer, 0), in: cluster), .none)
         let act = try cluster.deleteAndKeep("t")
         try cluster.createTopic("t", on: [replicas])
-        #expect(try produce("1", as: (producer, 1), in: cluster) == .none)
-        let seen = try #require(cluster.up[0].partition("t")).leadership.epoch
+        try expectEqual(produce("1", as: (producer, 1), in: cluster), .none)
+        let seen = try unwrap(cluster.up[0].partition("t")).leadership.epoch
         try cluster.deleteAndKeep("t")
         try cluster.bringBack(act, as: "t")
         #expect(
@@ -166,16 +167,16 @@ import Testing
                 > seen
         )
         // A retry from before the deletion is still known, and only the first gap is accepted.
-        #expect(try produce("0", as: (producer, 0), in: cluster) == .none)
-        #expect(try produce("2", as: (producer, 2), in: cluster) == .none)
-        #expect(try produce("4", as: (producer, 4), in: cluster) == .outOfOrderSequenceNumber)
+        try expectEqual(produce("0", as: (producer, 0), in: cluster), .none)
+        try expectEqual(produce("2", as: (producer, 2), in: cluster), .none)
+        try expectEqual(produce("4", as: (producer, 4), in: cluster), .outOfOrderSequenceNumber)
         try expect(["old", "0", "2"], cluster)
     }
 
     @Test func `a replaced disk gets the kept topic, and health only warns meanwhile`() throws {
         let cluster = try make()
         let act = try cluster.deleteAndKeep("t")
-        let (third, admin) = (cluster.machine(3), try #require(cluster.machine(1).node).admin)
+        let (third, admin) = (cluster.machine(3), try unwrap(cluster.machine(1).node).admin)
         third.kill()
         third.disk.replace()
         try cluster.eventually("the disk is given up") {
@@ -188,7 +189,7 @@ import Testing
         third.start()
         try third.waitReady()
         try waitInSync(cluster, on: [1, 2, 3])
-        #expect(try cluster.perform { _ in await admin.health() }.warnings == [])
+        try expectEqual(cluster.perform { _ in await admin.health() }.warnings, [])
         try cluster.bringBack(act, as: "t")
         try expect(["old"], cluster)
     }
@@ -198,14 +199,14 @@ import Testing
     {
         let cluster = try make(on: replicas)
         let act = try cluster.deleteAndKeep("t")
-        let admin = try #require(cluster.machine(1).node).admin
-        #expect(try cluster.perform { _ in await admin.setDraining(true, of: 3) } == .done)
+        let admin = try unwrap(cluster.machine(1).node).admin
+        try expectEqual(cluster.perform { _ in await admin.setDraining(true, of: 3) }, .done)
         try cluster.eventually("the node is removed") {
             (try? cluster.perform { _ in await admin.removeNode(3) }) == .done
         }
         cluster.machine(3).kill()
         try cluster.bringBack(act, as: "t")
-        #expect(cluster.up[0].partition("t")?.replicas.count == min(replicas.count, 2))
+        expectEqual(cluster.up[0].partition("t")?.replicas.count, min(replicas.count, 2))
         try expect(["old"], cluster)
     }
 
@@ -229,8 +230,8 @@ import Testing
         try next.end(commits: true)
         try next.wait(for: "CompleteCommit")
         try cluster.bringBack(act, as: "first")
-        #expect(try next.stableLog(of: "first") == ["old", "open", commits ? "commit" : "abort"])
-        #expect(try next.stableLog(of: "t") == ["later", "commit"])
+        try expectEqual(next.stableLog(of: "first"), ["old", "open", commits ? "commit" : "abort"])
+        try expectEqual(next.stableLog(of: "t"), ["later", "commit"])
     }
 
     @Test func `an undo under another name waits for the open transactions`() throws {
@@ -239,10 +240,10 @@ import Testing
         try producer.send("open", to: "t")
         try cluster.write(undo: .begin(act: cluster.deleteAndKeep("t"), name: "other"))
         _ = cluster.simulation.run(for: .seconds(5))
-        #expect(cluster.up[0].topic("other") == nil)
+        expectNil(cluster.up[0].topic("other"))
         try producer.end(commits: true)
         try cluster.waitUntilBack("other")
-        #expect(try producer.stableLog(of: "other") == ["old", "open", "commit"])
+        try expectEqual(producer.stableLog(of: "other"), ["old", "open", "commit"])
     }
 
     @Test(arguments: [false, true], ["first", "single"])
@@ -273,7 +274,7 @@ import Testing
         }
         try cluster.deleteAndKeep("single")
         try cluster.bringBack(act, as: name)
-        #expect(try producer.stableLog(of: name) == ["open", "abort"])
+        try expectEqual(producer.stableLog(of: name), ["open", "abort"])
     }
 
     @Test func `a coordinator whose metadata lacks a deferred marker writes no later one`() throws {
@@ -282,7 +283,7 @@ import Testing
         try producer.send("open", to: "t")
         let act = try cluster.deleteAndKeep("t")
         try cluster.createTopic("t", on: [[1, 2, 3]])
-        let node = try #require(cluster.machine(3).node)
+        let node = try unwrap(cluster.machine(3).node)
         let metadata = node.admin.metadata
         try cluster.eventually("node 3 has the new topic") { cluster.machine(3).topic("t") != nil }
         try cluster.perform { _ in await Self.takeOffline(metadata) }
@@ -294,10 +295,10 @@ import Testing
         let writer = MarkerWriter(node.admin.cluster)
         let id = TopicPartition(topic: "t", partition: 0)
         let results = try cluster.perform { _ in await writer.write(markers[1], to: [id]) }
-        #expect(results[id] == .notLeaderOrFollower)
+        expectEqual(results[id], .notLeaderOrFollower)
         cluster.machine(3).kill()
         try cluster.bringBack(act, as: "first")
-        #expect(try producer.stableLog(of: "first") == ["old", "open", "abort"])
+        try expectEqual(producer.stableLog(of: "first"), ["old", "open", "abort"])
     }
 
     private static func takeOffline(_ metadata: isolated MetadataService) {
@@ -327,7 +328,7 @@ import Testing
         for _ in 0..<4 { try cluster.nextPoint() }
         let objects = cluster.store.objects
         try cluster.nodes.bringBack(act, as: "orders")
-        #expect(try cluster.uploaded() == cluster.produced())
+        try expectEqual(cluster.uploaded(), cluster.produced())
 
         let restored = try TieredCluster.empty(1, objects: objects)
         let plan = try restored.prepare(restored[1])

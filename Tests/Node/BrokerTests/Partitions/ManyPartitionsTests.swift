@@ -4,6 +4,7 @@ import KafkaProtocol
 import LogStorage
 import Platform
 import Simulator
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -44,7 +45,7 @@ import WriteAheadLog
             let syncs = machine.disk.syncs + machine.disk.directorySyncs - before
             #expect((1...Self.count / 50).contains(syncs), "\(syncs) syncs")
         }
-        let shards = try #require(machine.node).admin.shards
+        let shards = try unwrap(machine.node).admin.shards
         let flushed = try cluster.perform { _ in
             var count = 0
             for shard in shards {
@@ -53,6 +54,6 @@ import WriteAheadLog
             }
             return count
         }
-        #expect(flushed == Self.count)
+        expectEqual(flushed, Self.count)
     }
 }

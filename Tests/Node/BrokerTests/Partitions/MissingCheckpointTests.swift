@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -72,7 +73,7 @@ import Testing
         let machine = cluster.machine(3)
         try restart(machine, renaming: "/checkpoint", to: "/aside")
         _ = cluster.simulation.run(for: .seconds(10))
-        #expect(try cluster.content(of: "t", on: machine).count == 40)
+        try expectEqual(cluster.content(of: "t", on: machine).count, 40)
         #expect(!machine.disk.exists(Self.segment))
     }
 }

@@ -8,6 +8,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -52,7 +53,7 @@ import Testing
         let cluster = try makeCluster()
         for node: Int32 in [1, 2] { try cluster.alterBroker(node, "log.retention.ms", "7") }
         cluster.run(seconds: 3)
-        #expect(try cluster.starts() == [0, 5, 0])
+        try expectEqual(cluster.starts(), [0, 5, 0])
     }
 
     @Test func `a trimmed replica is not chosen, and hands over if it is elected`() throws {
@@ -65,10 +66,10 @@ import Testing
         try cluster.restart(1, configs: [:])
         let terms = try cluster.nodes.terms(of: TieredCluster.topic)
         cluster.run(seconds: 30)
-        #expect(try cluster.nodes.terms(of: TieredCluster.topic) == terms)
-        #expect(try cluster.on(1) { $0.log.trimmed?.clusterStart } == .zero)
+        try expectEqual(cluster.nodes.terms(of: TieredCluster.topic), terms)
+        try expectEqual(cluster.on(1) { $0.log.trimmed?.clusterStart }, .zero)
 
-        let admin = try #require(cluster[2].node).admin
+        let admin = try unwrap(cluster[2].node).admin
         _ = try cluster.nodes.perform { _ in
             await admin.transferLeadership(topic: TieredCluster.topic, partition: 0, to: 1)
         }
@@ -86,18 +87,19 @@ import Testing
         let retry = ErrorCode.notLeaderOrFollower.rawValue
         #expect(try fetch(0, in: cluster).errorCode == retry && earliest(in: cluster) == retry)
         let end = try fetch(5, in: cluster)
-        #expect(end.errorCode == 0 && end.logStartOffset == 0)
+        expectEqual(end.errorCode, 0)
+        expectEqual(end.logStartOffset, 0)
         let leader = cluster[try cluster.leader()]
         let deletion = try cluster.nodes.truncate(TieredCluster.topic, before: 3, on: leader)
-        #expect(deletion.map(\.errorCode) == [retry])
-        let id = try #require(leader.topic(TieredCluster.topic)).id
+        expectEqual(deletion.map(\.errorCode), [retry])
+        let id = try unwrap(leader.topic(TieredCluster.topic)).id
         let jobs = ShareFetchRequest(opening: "g", topics: [id])
         let shared = try cluster.nodes.ask(jobs, version: 2, of: leader)
-        #expect(shared.responses.flatMap(\.partitions).map(\.errorCode) == [retry])
+        expectEqual(shared.responses.flatMap(\.partitions).map(\.errorCode), [retry])
 
         try cluster.restart(1)
         try cluster.wait("node 1 leads") { try cluster.leader() == 1 }
-        #expect(try cluster.served(by: 1) == cluster.produced())
+        try expectEqual(cluster.served(by: 1), cluster.produced())
     }
 
     @Test func `once every replica is trimmed, the leader's start is the cluster's`() throws {
@@ -108,7 +110,7 @@ import Testing
         _ = try cluster.nodes.reassign(TieredCluster.topic, to: [2, 3])
         try cluster.nodes.waitPlaced(TieredCluster.topic, on: [2, 3])
         try cluster.wait("the start is served") { try earliest(in: cluster) == 0 }
-        #expect(try fetch(0, in: cluster).errorCode == ErrorCode.offsetOutOfRange.rawValue)
+        try expectEqual(fetch(0, in: cluster).errorCode, ErrorCode.offsetOutOfRange.rawValue)
     }
 
     @Test func `a trimmed leader sends the snapshot that its first commit needs`() throws {
@@ -135,7 +137,7 @@ import Testing
         try cluster.alterBroker(2, "log.retention.ms", "7")
         try cluster.flush()
         cluster.run(seconds: 3)
-        #expect(try cluster.starts() == [0, 0, 0])
+        try expectEqual(cluster.starts(), [0, 0, 0])
         try cluster.alter(TieredCluster.topic, [TopicWriteCaching.key: "false"])
         try cluster.wait("node 2 trims") { try cluster.starts() == [0, 5, 0] }
     }
@@ -145,7 +147,7 @@ import Testing
         try cluster.nodes.truncate(TieredCluster.topic, before: 3, on: cluster[1])
         try cluster.alterBroker(2, "log.retention.ms", "7")
         cluster.run(seconds: 3)
-        #expect(try cluster.starts() == [0, 0, 0])
+        try expectEqual(cluster.starts(), [0, 0, 0])
     }
 
     @Test func `one node's cleanup policy neither compacts nor trims`() throws {
@@ -161,9 +163,9 @@ import Testing
         try cluster.alterBroker(3, "log.retention.ms", "7")
         try cluster.alterBroker(3, "log.cleaner.delete.retention.ms", "1")
         cluster.run(seconds: 3)
-        #expect(try cluster.starts() == [0, 0, 0])
+        try expectEqual(cluster.starts(), [0, 0, 0])
         let compaction = try cluster.on(3) { $0.configuration.compaction }
-        #expect(compaction?.deleteRetentionMilliseconds == 86_400_000)
+        expectEqual(compaction?.deleteRetentionMilliseconds, 86_400_000)
     }
 
     @Test func `the dynamic values of a cluster's only broker are the cluster's`() throws {

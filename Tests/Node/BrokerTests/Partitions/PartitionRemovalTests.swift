@@ -4,6 +4,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -18,7 +19,7 @@ import WriteAheadLog
     ) throws {
         let id = cluster.partition
         try leader.on { shard in
-            let partition = try #require(await shard.partition(id))
+            let partition = try unwrap(await shard.partition(id))
             try await partition.replica.changeMembership(ConfigurationChange([step]))
         }
     }
@@ -32,17 +33,17 @@ import WriteAheadLog
         let leader = try cluster.leader()
         for number in 0..<10 { try leader.produce(.of("\(number)")) }
         try cluster.settle()
-        let gone = try #require(cluster.followers(of: leader).last)
+        let gone = try unwrap(cluster.followers(of: leader).last)
         // Without it, there are no files yet.
         if flushes { try gone.flush() }
-        #expect(gone.disk.exists("/data/topics/orders-0") == flushes)
+        expectEqual(gone.disk.exists("/data/topics/orders-0"), flushes)
         let term = gone.partition?.replica.info.term
         try Self.change(leader, .init(.removeReplica, gone.replicaID), in: cluster)
         cluster.run(5_000) { gone.membership?.contains(gone.replicaID) == false }
         try gone.retire()
         #expect(!gone.disk.exists("/data/topics/orders-0"))
-        #expect(gone.leaders.leader(of: PartitionCluster.group) == nil)
-        for number in 10..<20 { #expect(try leader.produce(.of("\(number)")).error == .none) }
+        expectNil(gone.leaders.leader(of: PartitionCluster.group))
+        for number in 10..<20 { try expectEqual(leader.produce(.of("\(number)")).error, .none) }
         try leader.flush()
         gone.beginning = .addedReplica(after: 0, index: 0)
         if restarts {
@@ -53,11 +54,11 @@ import WriteAheadLog
         try gone.beginPartition()
         try gone.waitForPartition()
         #expect(gone.partition?.replica.info.term ?? .zero >= term ?? .zero)
-        #expect(gone.logEnd == 0)
+        expectEqual(gone.logEnd, 0)
         try Self.change(leader, .init(.addLearner, gone.replicaID), in: cluster)
         cluster.run(10_000) { gone.membership?.voters.contains(gone.replicaID) == true }
-        #expect(try gone.content() == leader.content())
-        #expect(gone.logEnd == 20)
+        try expectEqual(gone.content(), leader.content())
+        expectEqual(gone.logEnd, 20)
     }
 
     @Test func `a replica that has left is kept by nobody`() throws {
@@ -65,7 +66,7 @@ import WriteAheadLog
         let leader = try cluster.leader()
         try leader.produce(.of("1"))
         try cluster.settle()
-        let gone = try #require(cluster.followers(of: leader).last)
+        let gone = try unwrap(cluster.followers(of: leader).last)
         // Its segments are open.
         try gone.flush()
         weak let partition = gone.partition
@@ -74,7 +75,7 @@ import WriteAheadLog
         cluster.run(5_000) { gone.membership?.contains(gone.replicaID) == false }
         try gone.retire()
         cluster.run(5_000) { partition == nil }
-        #expect(partition == nil)
+        expectNil(partition)
     }
 
     @Test func `who belongs to the group is known from segments where the log lost the change`()
@@ -84,8 +85,8 @@ import WriteAheadLog
         let leader = try cluster.leader()
         for number in 0..<10 { try leader.produce(.of("\(number)")) }
         try cluster.settle()
-        let node = try #require(cluster.followers(of: leader).first)
-        let gone = try #require(cluster.followers(of: leader).last)
+        let node = try unwrap(cluster.followers(of: leader).first)
+        let gone = try unwrap(cluster.followers(of: leader).last)
         try Self.change(leader, .init(.removeReplica, gone.replicaID), in: cluster)
         try leader.produce(.of("10"))
         cluster.run(5_000) { node.membership?.voters.count == 2 && node.logEnd == 11 }
@@ -102,9 +103,9 @@ import WriteAheadLog
         try node.beginPartition()
         try node.waitForPartition()
         #expect(count > 3)
-        #expect(
-            node.partition?.replica.info.membership.voters
-                == [leader, node].map(\.replicaID).sorted()
+        expectEqual(
+            node.partition?.replica.info.membership.voters,
+            [leader, node].map(\.replicaID).sorted()
         )
     }
 
@@ -126,14 +127,14 @@ import WriteAheadLog
         }
         #expect(cluster.run(10_000) { one.epoch != nil })
         try hand(from: one, to: two)
-        for number in 0..<10 { #expect(try two.produce(.of("\(number)")).error == .none) }
+        for number in 0..<10 { try expectEqual(two.produce(.of("\(number)")).error, .none) }
         one.beginning = .addedReplica(after: 0, index: 0)
         try one.beginPartition()
         try one.waitForPartition()
         try hand(from: two, to: one)
-        for number in 10..<20 { #expect(try one.produce(.of("\(number)")).error == .none) }
+        for number in 10..<20 { try expectEqual(one.produce(.of("\(number)")).error, .none) }
         // The replica knows by itself that it was a member before, or learns it from the metadata.
-        two.beginning = .addedReplica(after: losesLog ? try #require(one.epoch) : 0, index: 0)
+        two.beginning = .addedReplica(after: losesLog ? try unwrap(one.epoch) : 0, index: 0)
         two.losesLog = losesLog
         if restarts || losesLog {
             two.cutPower()
@@ -144,10 +145,10 @@ import WriteAheadLog
         try two.waitForPartition()
         try Self.change(one, .init(.addLearner, two.replicaID), in: cluster)
         #expect(cluster.run(10_000) { one.membership?.voters.count == 2 })
-        for number in 20..<30 { #expect(try one.produce(.of("\(number)")).error == .none) }
+        for number in 20..<30 { try expectEqual(one.produce(.of("\(number)")).error, .none) }
         #expect(cluster.run(10_000) { two.logEnd == 30 })
         #expect(two.epoch == nil && one.epoch != nil)
-        #expect(try two.content() == one.content())
+        try expectEqual(two.content(), one.content())
     }
 
     @Test(arguments: [1, 2, 3] as [UInt64])
@@ -156,7 +157,7 @@ import WriteAheadLog
         let first = try cluster.leader()
         for number in 0..<10 { try first.produce(.of("\(number)")) }
         try cluster.settle()
-        let empty = try #require(cluster.followers(of: first).first)
+        let empty = try unwrap(cluster.followers(of: first).first)
         try empty.flush()
         // A new term, in which the log is reported as beginning after the end of the segments.
         first.cutPower()
@@ -188,21 +189,21 @@ import WriteAheadLog
         cluster.run(20_000) { empty.logEnd == 20 }
         try cluster.settle()
         for number in 20..<30 {
-            #expect(try cluster.leader().produce(.of("\(number)")).error == .none)
+            try expectEqual(cluster.leader().produce(.of("\(number)")).error, .none)
         }
         try cluster.settle()
-        #expect(empty.logEnd == 30)
-        #expect(try empty.content() == cluster.leader(besides: empty).content())
+        expectEqual(empty.logEnd, 30)
+        try expectEqual(empty.content(), cluster.leader(besides: empty).content())
         // It counts again: it and another are a majority.
-        let other = try #require(cluster.nodes.first { $0 !== empty && $0.epoch == nil })
+        let other = try unwrap(cluster.nodes.first { $0 !== empty && $0.epoch == nil })
         other.cutPower()
-        #expect(try cluster.leader().produce(.of("30")).error == .none)
+        try expectEqual(cluster.leader().produce(.of("30")).error, .none)
         // And what it has now outlives another start.
         empty.cutPower()
         try empty.start()
         try other.start()
         try cluster.settle()
-        #expect(empty.logEnd == 31)
+        expectEqual(empty.logEnd, 31)
     }
 
     @Test func `a lost directory is filled though the log has not one entry any more`() throws {
@@ -210,8 +211,8 @@ import WriteAheadLog
         let leader = try cluster.leader()
         for number in 0..<10 { try leader.produce(.of("\(number)")) }
         try cluster.settle()
-        let empty = try #require(cluster.followers(of: leader).first)
-        let other = try #require(cluster.followers(of: leader).last)
+        let empty = try unwrap(cluster.followers(of: leader).first)
+        let other = try unwrap(cluster.followers(of: leader).last)
         try empty.fillFileOfLog()
         // In the next file its log has a vote, and with it how far all was committed; not where it
         // begins, since nothing of it is in segments yet.
@@ -226,12 +227,12 @@ import WriteAheadLog
             shard.manager.reclaim(below: 2) { wal.release(before: $0) }
         }
         cluster.run(1_000)
-        #expect(empty.shard?.environment.wal.oldestFile == 2)
+        expectEqual(empty.shard?.environment.wal.oldestFile, 2)
         empty.cutPower()
         empty.damage = { try $0.removeTree("/data/topics/orders-0") }
         for node in [empty, leader, other] { try node.start() }
         cluster.run(20_000) { empty.logEnd == 10 }
-        #expect(try empty.content() == leader.content())
+        try expectEqual(empty.content(), leader.content())
     }
 
     @Test func `of two replicas the one that lost its directory is filled by the other`() throws {
@@ -239,7 +240,7 @@ import WriteAheadLog
         let first = try cluster.leader()
         for number in 0..<10 { try first.produce(.of("\(number)")) }
         try cluster.settle()
-        let empty = try #require(cluster.followers(of: first).first)
+        let empty = try unwrap(cluster.followers(of: first).first)
         try empty.flush()
         first.cutPower()
         try first.start()
@@ -249,10 +250,10 @@ import WriteAheadLog
         try empty.start()
         cluster.run(20_000) { empty.logEnd == 10 }
         try cluster.settle()
-        #expect(try cluster.leader().produce(.of("10")).error == .none)
+        try expectEqual(cluster.leader().produce(.of("10")).error, .none)
         try cluster.settle()
-        #expect(empty.logEnd == 11)
-        #expect(try empty.content() == first.content())
+        expectEqual(empty.logEnd, 11)
+        try expectEqual(empty.content(), first.content())
     }
 
     @Test func `of two replicas that both lost their directories neither leads without`() throws {
@@ -286,7 +287,7 @@ import WriteAheadLog
         only.cutPower()
         only.damage = { try $0.removeTree("/data/topics/orders-0") }
         let failure = #expect(throws: PartitionStartError.self) { try only.start() }
-        #expect("\(try #require(failure))".contains("no other replica has them"))
+        #expect("\(try unwrap(failure))".contains("no other replica has them"))
         #expect(!only.isOn)
     }
 
@@ -301,7 +302,7 @@ import WriteAheadLog
         for node in all where moment % 2 == 0 || node !== all[Int(moment) % 3] { node.cutPower() }
         for node in all where !node.isOn { try node.start() }
         for number in 0..<5 {
-            #expect(try cluster.leader().produce(.of("\(number)")).error == .none)
+            try expectEqual(cluster.leader().produce(.of("\(number)")).error, .none)
         }
         try cluster.settle()
         for node in all { node.cutPower() }
@@ -315,15 +316,15 @@ import WriteAheadLog
         let leader = try cluster.leader()
         for number in 0..<10 { try leader.produce(.of("\(number)")) }
         try cluster.settle()
-        let forgetful = try #require(cluster.followers(of: leader).first)
+        let forgetful = try unwrap(cluster.followers(of: leader).first)
         try forgetful.flush()
         forgetful.cutPower()
         forgetful.losesLog = true
         try forgetful.start()
         // It follows and has everything, and its voice does not count.
-        for number in 10..<15 { #expect(try leader.produce(.of("\(number)")).error == .none) }
+        for number in 10..<15 { try expectEqual(leader.produce(.of("\(number)")).error, .none) }
         cluster.run(10_000) { forgetful.logEnd == 15 }
-        #expect(forgetful.logEnd == 15)
+        expectEqual(forgetful.logEnd, 15)
         leader.cutPower()
         cluster.run(20_000)
         #expect(cluster.nodes.allSatisfy { !$0.isOn || $0.epoch == nil })

@@ -4,7 +4,7 @@ import LogStorage
 import Platform
 import Raft
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import Partitions
@@ -21,7 +21,7 @@ import Testing
         for number in first..<first + count {
             let text = "record \(number) " + String(repeating: "x", count: 300)
             let timestamp: Int64 = number < old ? 1_700_000_000_000 : 1_750_000_000_000
-            #expect(try node.produce(.of(text, timestamp: timestamp)).error == .none)
+            try expectEqual(node.produce(.of(text, timestamp: timestamp)).error, .none)
         }
     }
 
@@ -42,7 +42,7 @@ import Testing
     ) throws -> (cluster: PartitionCluster, leader: PartitionNode, late: PartitionNode) {
         let cluster = try makeCluster(seed: seed, retention: retention)
         let leader = try cluster.leader()
-        let late = try #require(cluster.followers(of: leader).first)
+        let late = try unwrap(cluster.followers(of: leader).first)
         late.cutPower()
         try fill(leader, 60, old: retention ? 40 : 0)
         try leader.flush()
@@ -58,7 +58,7 @@ import Testing
         cluster: PartitionCluster, leader: PartitionNode, late: PartitionNode, giveBack: () -> Void
     ) {
         let (cluster, leader, late) = try makeLate(seed: seed, retention: retention)
-        let limits = try #require(leader.snapshotLimits)
+        let limits = try unwrap(leader.snapshotLimits)
         var taken = 0
         while limits.takeSending() { taken += 1 }
         try late.start()
@@ -67,8 +67,8 @@ import Testing
     }
 
     /// Two replicas have the same batches, epochs and producers.
-    private static func expectEqual(_ node: PartitionNode, _ other: PartitionNode) throws {
-        #expect(node.partition?.log.logStartOffset == other.partition?.log.logStartOffset)
+    private static func expectSameLog(_ node: PartitionNode, _ other: PartitionNode) throws {
+        expectEqual(node.partition?.log.logStartOffset, other.partition?.log.logStartOffset)
         let (content, expected) = (try node.content(), try other.content())
         let place = zip(content, expected).enumerated().first { $1.0 != $1.1 }?.offset
         let isEqual = content == expected
@@ -76,9 +76,10 @@ import Testing
             isEqual,
             "\(content.count) and \(expected.count) bytes, which differ from \(place ?? -1) on"
         )
-        #expect(node.partition?.log.epochs == other.partition?.log.epochs)
-        #expect(
-            node.partition?.log.producers.producers == other.partition?.log.producers.producers
+        expectEqual(node.partition?.log.epochs, other.partition?.log.epochs)
+        expectEqual(
+            node.partition?.log.producers.producers,
+            other.partition?.log.producers.producers
         )
     }
 
@@ -88,7 +89,7 @@ import Testing
         let cluster = try Self.makeCluster(seed: seed)
         let leader = try cluster.leader()
         try Self.fill(leader, 5)
-        let late = try #require(cluster.followers(of: leader).first)
+        let late = try unwrap(cluster.followers(of: leader).first)
         late.cutPower()
         try Self.fill(leader, 100, from: 5)
         try leader.flush()
@@ -96,8 +97,8 @@ import Testing
         try late.start()
         try cluster.settle()
         #expect(cluster.wire.snapshotBytes > 30_000)
-        #expect(try late.content() == leader.content())
-        #expect(late.partition?.log.epochs == leader.partition?.log.epochs)
+        try expectEqual(late.content(), leader.content())
+        expectEqual(late.partition?.log.epochs, leader.partition?.log.epochs)
         // It is a log like any other: it goes on, is written, and found after a restart.
         try Self.fill(leader, 20, from: 110)
         try cluster.settle()
@@ -105,18 +106,18 @@ import Testing
         late.cutPower()
         try late.start()
         try cluster.settle()
-        #expect(try late.content() == cluster.leader().content())
+        try expectEqual(late.content(), cluster.leader().content())
     }
 
     @Test(arguments: 1...sized(2, full: 4) as ClosedRange<UInt64>)
     func `a snapshot goes once another loop gives a place back`(seed: UInt64) throws {
         let (cluster, leader, late, giveBack) = try Self.makeWaiting(seed: seed)
-        #expect(cluster.wire.snapshotBytes == 0)
+        expectEqual(cluster.wire.snapshotBytes, 0)
         giveBack()
         try cluster.settle()
-        #expect(late.logEnd == 60)
+        expectEqual(late.logEnd, 60)
         #expect(cluster.wire.snapshotBytes > 0)
-        try Self.expectEqual(late, leader)
+        try Self.expectSameLog(late, leader)
     }
 
     @Test func `a snapshot that waits its turn keeps no files, and goes as what there is then`()
@@ -124,10 +125,11 @@ import Testing
     {
         let (cluster, leader, late, giveBack) = try Self.makeWaiting()
         let id = cluster.partition
-        #expect(
-            try leader.on {
+        try expectEqual(
+            leader.on {
                 await $0.deleteRecords(of: id, group: PartitionCluster.group, before: 55)
-            }.error == .none
+            }.error,
+            .none
         )
         try leader.flush()
         let files = {
@@ -138,20 +140,20 @@ import Testing
         #expect(left.count < 4, "\(left)")
         giveBack()
         try cluster.settle()
-        #expect(late.partition?.log.logStartOffset.rawValue == 55)
+        expectEqual(late.partition?.log.logStartOffset.rawValue, 55)
         #expect(cluster.wire.snapshotBytes > 0 && cluster.wire.snapshotBytes < 10_000)
-        try Self.expectEqual(late, leader)
+        try Self.expectSameLog(late, leader)
     }
 
     @Test func `what a snapshot brings is kept as long as what the leader has`() throws {
         // The snapshot is as of now; while it waits the leader's segments grow too old.
         let (cluster, leader, late, giveBack) = try Self.makeWaiting(retention: true)
-        let start = try #require(leader.partition?.log.logStartOffset)
+        let start = try unwrap(leader.partition?.log.logStartOffset)
         #expect(start > .zero)
         giveBack()
         try cluster.settle()
         cluster.run(10_000) { late.partition?.log.logStartOffset == start }
-        try Self.expectEqual(late, leader)
+        try Self.expectSameLog(late, leader)
     }
 
     @Test(arguments: 1...sized(1, full: 3) as ClosedRange<UInt64>)
@@ -160,7 +162,7 @@ import Testing
         let leader = try cluster.leader()
         try Self.fill(leader, 80)
         try cluster.settle()
-        let late = try #require(cluster.followers(of: leader).first)
+        let late = try unwrap(cluster.followers(of: leader).first)
         // Its segments begin elsewhere than the leader's.
         try late.flush()
         late.cutPower()
@@ -169,14 +171,14 @@ import Testing
         try late.start()
         try cluster.settle()
         #expect(cluster.wire.snapshotBytes > 25 * 380 && cluster.wire.snapshotBytes < 60 * 380)
-        try Self.expectEqual(late, leader)
+        try Self.expectSameLog(late, leader)
         try Self.fill(leader, 20, from: 105)
         try cluster.settle()
         try late.flush()
         late.cutPower()
         try late.start()
         try cluster.settle()
-        try Self.expectEqual(late, cluster.leader())
+        try Self.expectSameLog(late, cluster.leader())
     }
 
     @Test func `a follower that has every record is sent where the log is, and no more`() throws {
@@ -184,17 +186,18 @@ import Testing
         let old = try cluster.leader()
         try Self.fill(old, 60)
         try cluster.settle()
-        let late = try #require(cluster.followers(of: old).first)
+        let late = try unwrap(cluster.followers(of: old).first)
         try late.flush()
         late.cutPower()
         // Entries without a record.
         let leader = try cluster.leader()
         let id = cluster.partition
         for start in 1...5 as ClosedRange<Int64> {
-            #expect(
-                try leader.on {
+            try expectEqual(
+                leader.on {
                     await $0.deleteRecords(of: id, group: PartitionCluster.group, before: start)
-                }.error == .none
+                }.error,
+                .none
             )
         }
         try leader.flush()
@@ -205,8 +208,8 @@ import Testing
         }
         // One piece: the header, and what came with it.
         #expect(cluster.wire.snapshotBytes > 0 && cluster.wire.snapshotBytes <= 4 << 10)
-        try Self.expectEqual(late, leader)
-        #expect(late.partition?.log.appliedRaftIndex == leader.partition?.log.appliedRaftIndex)
+        try Self.expectSameLog(late, leader)
+        expectEqual(late.partition?.log.appliedRaftIndex, leader.partition?.log.appliedRaftIndex)
     }
 
     @Test func `what a follower had beyond the commit goes when a snapshot comes`() throws {
@@ -227,32 +230,33 @@ import Testing
         try cluster.settle()
         #expect(cluster.wire.snapshotBytes > 0 && cluster.wire.snapshotBytes < 85 * 380)
         #expect(lost.value?.error != ErrorCode.none)
-        try Self.expectEqual(old, leader)
+        try Self.expectSameLog(old, leader)
     }
 
     @Test func `a snapshot begins where records were deleted`() throws {
         let cluster = try Self.makeCluster()
         let leader = try cluster.leader()
-        let late = try #require(cluster.followers(of: leader).last)
+        let late = try unwrap(cluster.followers(of: leader).last)
         late.cutPower()
         try Self.fill(leader, 60)
         let id = cluster.partition
-        #expect(
-            try leader.on {
+        try expectEqual(
+            leader.on {
                 await $0.deleteRecords(of: id, group: PartitionCluster.group, before: 45)
-            }.error == .none
+            }.error,
+            .none
         )
         try leader.flush()
         try late.start()
         try cluster.settle()
-        #expect(late.partition?.log.logStartOffset.rawValue == 45)
-        #expect(try late.content() == leader.content())
+        expectEqual(late.partition?.log.logStartOffset.rawValue, 45)
+        try expectEqual(late.content(), leader.content())
     }
 
     @Test func `idempotent producers are known from a snapshot`() throws {
         let cluster = try Self.makeCluster()
         let leader = try cluster.leader()
-        let late = try #require(cluster.followers(of: leader).last)
+        let late = try unwrap(cluster.followers(of: leader).last)
         late.cutPower()
         for number in 0..<4 as Range<Int32> {
             try leader.produce(.of("\(number)", producer: 9, sequence: number))
@@ -260,8 +264,9 @@ import Testing
         try leader.flush()
         try late.start()
         try cluster.settle()
-        #expect(
-            late.partition?.log.producers.producers == leader.partition?.log.producers.producers
+        expectEqual(
+            late.partition?.log.producers.producers,
+            leader.partition?.log.producers.producers
         )
     }
 
@@ -271,7 +276,7 @@ import Testing
         let leader = try cluster.leader()
         try Self.fill(leader, 10)
         try cluster.settle()
-        let late = try #require(cluster.followers(of: leader).first)
+        let late = try unwrap(cluster.followers(of: leader).first)
         try late.flush()
         late.cutPower()
         try Self.fill(leader, 80, from: 10)
@@ -286,7 +291,7 @@ import Testing
         }
         try late.start()
         try cluster.settle()
-        #expect(try late.content() == leader.content())
+        try expectEqual(late.content(), leader.content())
         #expect(cluster.wire.snapshotBytes > 20_000)
     }
 
@@ -307,23 +312,24 @@ import Testing
             operation != .read && path.hasSuffix(file) ? reason : nil
         }
         cluster.run(20_000)
-        #expect(late.logEnd == 0 && late.partition?.replica.hasFailed == false)
+        expectEqual(late.logEnd, 0)
+        expectEqual(late.partition?.replica.hasFailed, false)
         // The group goes on without this voter, and with it once it has free space.
         try Self.fill(leader, 5, from: 60)
         late.disk.failure = nil
         try cluster.settle()
-        #expect(late.logEnd == 65)
-        try Self.expectEqual(late, leader)
+        expectEqual(late.logEnd, 65)
+        try Self.expectSameLog(late, leader)
         late.cutPower()
         try late.start()
         try cluster.settle()
-        #expect(try late.content() == cluster.leader().content())
+        try expectEqual(late.content(), cluster.leader().content())
     }
 
     @Test func `what fails once a snapshot is the log does not bring the old one back`() throws {
         let cluster = try Self.makeCluster()
         let leader = try cluster.leader()
-        let late = try #require(cluster.followers(of: leader).first)
+        let late = try unwrap(cluster.followers(of: leader).first)
         try Self.fill(leader, 10)
         try cluster.settle()
         try late.flush()
@@ -346,12 +352,13 @@ import Testing
         cluster.run(20_000) { late.logEnd == 75 }
         late.disk.failure = nil
         #expect(isReplaced && cluster.wire.snapshotBytes > 0)
-        #expect(late.logEnd == 75 && late.partition?.replica.hasFailed == false)
+        expectEqual(late.logEnd, 75)
+        expectEqual(late.partition?.replica.hasFailed, false)
         try late.flush()
         late.kill()
         try late.start()
         try cluster.settle()
-        try Self.expectEqual(late, cluster.leader())
+        try Self.expectSameLog(late, cluster.leader())
     }
 
     @Test(arguments: [true, false])
@@ -363,7 +370,7 @@ import Testing
         late.disk.failure = { operation, path in
             operation != .read && path.hasSuffix("checkpoint.tmp") ? .noSpace : nil
         }
-        let limits = try #require(late.snapshotLimits)
+        let limits = try unwrap(late.snapshotLimits)
         cluster.run(20_000)
         #expect(limits.takeReceiving() && !limits.takeReceiving())
         let group = PartitionCluster.group
@@ -381,23 +388,24 @@ import Testing
             snapshotBytesPerSecond: 8 << 10
         )
         let leader = try cluster.leader()
-        let late = try #require(cluster.followers(of: leader).last)
+        let late = try unwrap(cluster.followers(of: leader).last)
         late.cutPower()
         try Self.fill(leader, 100)
         try leader.flush()
         try late.start()
         cluster.run(20_000) { cluster.wire.snapshotBytes > 0 }
-        #expect(late.logEnd == 0)
+        expectEqual(late.logEnd, 0)
         let id = cluster.partition
-        #expect(
-            try leader.on {
+        try expectEqual(
+            leader.on {
                 await $0.deleteRecords(of: id, group: PartitionCluster.group, before: 95)
-            }.error == .none
+            }.error,
+            .none
         )
         try leader.flush()
         try cluster.settle()
         cluster.run(5_000) { late.partition?.log.logStartOffset.rawValue == 95 }
-        #expect(try late.content() == leader.content())
+        try expectEqual(late.content(), leader.content())
         // All of it was sent, and once.
         #expect(cluster.wire.snapshotBytes > 36_000 && cluster.wire.snapshotBytes < 50_000)
         // And once it is sent, it goes.
@@ -413,42 +421,42 @@ import Testing
         try leader.flush()
         let added = try cluster.addNode()
         cluster.run(2_000)
-        #expect(added.logEnd == 0)
+        expectEqual(added.logEnd, 0)
         let id = cluster.partition
         let replica = added.replicaID
         try leader.on { shard in
-            let partition = try #require(await shard.partition(id))
+            let partition = try unwrap(await shard.partition(id))
             try await partition.replica.changeMembership(
                 ConfigurationChange([ConfigurationChange.Step(.addLearner, replica)])
             )
         }
         cluster.run(10_000) { added.membership?.voters.contains(replica) == true }
-        #expect(added.membership?.voters.contains(replica) == true)
-        #expect(try added.content() == leader.content())
+        expectEqual(added.membership?.voters.contains(replica), true)
+        try expectEqual(added.content(), leader.content())
         // The membership came with the snapshot, and is kept.
         added.cutPower()
         try added.start()
         cluster.run(2_000)
-        #expect(added.partition?.replica.info.membership.voters.count == 4)
+        expectEqual(added.partition?.replica.info.membership.voters.count, 4)
     }
 
     @Test func `a follower that was away for a moment needs no snapshot`() throws {
         let cluster = try PartitionCluster(keptBytes: 1 << 20)
         let leader = try cluster.leader()
-        let late = try #require(cluster.followers(of: leader).last)
+        let late = try unwrap(cluster.followers(of: leader).last)
         late.cutPower()
         try Self.fill(leader, 50)
         try leader.flush()
         try late.start()
         try cluster.settle()
-        #expect(cluster.wire.snapshotBytes == 0)
-        #expect(try late.content() == leader.content())
+        expectEqual(cluster.wire.snapshotBytes, 0)
+        try expectEqual(late.content(), leader.content())
     }
 
     @Test func `what is kept for those who lag has a limit`() throws {
         let cluster = try PartitionCluster(keptBytes: 10_000)
         let leader = try cluster.leader()
-        let late = try #require(cluster.followers(of: leader).last)
+        let late = try unwrap(cluster.followers(of: leader).last)
         late.cutPower()
         for round in 0..<10 {
             try Self.fill(leader, 10, from: 10 * round)
@@ -456,7 +464,7 @@ import Testing
             cluster.run(200)
             try leader.flush()
         }
-        let info = try #require(leader.partition?.replica.info)
+        let info = try unwrap(leader.partition?.replica.info)
         #expect(info.firstIndex.distance(to: info.lastIndex) <= 40)
         #expect(info.firstIndex.distance(to: info.lastIndex) >= 10)
         try late.start()

@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import LogStorage
 import PartitionStates
+import TestSupport
 import Testing
 
 @testable import Partitions
@@ -12,11 +13,11 @@ import Testing
     @Test func `no registered state has the tag of another, or of the partition's own`() {
         let states = RegisteredStates.all
         let sections = states.map { $0.tag } + CheckpointSections.Tag.allCases.map(\.rawValue)
-        #expect(Set(sections).count == sections.count)
+        expectEqual(Set(sections).count, sections.count)
         let commands = states.map { commandTag(of: $0) }
-        #expect(Set(commands).count == commands.count)
+        expectEqual(Set(commands).count, commands.count)
         for entry in commands.map({ ByteSlice([$0]) }) {
-            #expect(PartitionCommand(decoding: entry) == .feature(entry))
+            expectEqual(PartitionCommand(decoding: entry), .feature(entry))
             #expect(!states.contains { $0.takes(entry) })
         }
     }

@@ -5,6 +5,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
+import TestSupport
 import Testing
 
 @testable import NodeCore
@@ -32,8 +33,8 @@ import Testing
             for task in tasks { results.append(await task.value) }
             return results
         }
-        #expect(results == [1, nil, nil])
-        #expect(leader.partition?.nextOffset == 2)
+        expectEqual(results, [1, nil, nil])
+        expectEqual(leader.partition?.nextOffset, 2)
     }
 
     @Test func `a proposal ends although its replica stops before the wait begins`() throws {

@@ -2,6 +2,7 @@ import KafkaProtocol
 import Platform
 import Raft
 import Simulator
+import TestSupport
 import Testing
 
 @testable import NodeCore
@@ -41,7 +42,7 @@ import Testing
         for offset: Int64 in [0, 1, 2] { purgatory.awaitCommit(responses.produce(offset)) }
         purgatory.awaitCommit(ofRetry: responses.produce(0))
         purgatory.committed(below: 1)
-        #expect(responses.all == ["0", "0"])
+        expectEqual(responses.all, ["0", "0"])
         purgatory.committed(below: 3)
         #expect(responses.all == ["0", "0", "1", "2"] && purgatory.isEmpty)
     }
@@ -52,9 +53,9 @@ import Testing
         purgatory.awaitDisk(responses.produce(2), at: LogIndex(12))
         purgatory.awaitReplicas(responses.produce(3), at: LogIndex(13))
         purgatory.persisted(through: LogIndex(11))
-        #expect(responses.all == ["1"])
+        expectEqual(responses.all, ["1"])
         purgatory.committed(below: 3)
-        #expect(responses.all == ["1", "2"])
+        expectEqual(responses.all, ["1", "2"])
         purgatory.replicated(through: LogIndex(13), committedBelow: 3)
         #expect(responses.all == ["1", "2", "0"] && purgatory.awaitsReplicas)
     }
@@ -67,10 +68,10 @@ import Testing
         purgatory.expire(at: 9)
         #expect(responses.all.isEmpty)
         purgatory.expire(at: 10)
-        #expect(responses.all == ["1 failed"])
+        expectEqual(responses.all, ["1 failed"])
         purgatory.expire(at: 20)
         purgatory.committed(below: 4)
-        #expect(responses.all == ["1 failed", "2 failed", "0", "3"])
+        expectEqual(responses.all, ["1 failed", "2 failed", "0", "3"])
     }
 
     @Test func `a produce added by a response waits for its own commit`() {
@@ -78,7 +79,7 @@ import Testing
         purgatory.awaitCommit(responses.produce(0) { purgatory.awaitCommit(next) })
         purgatory.awaitCommit(responses.produce(1))
         purgatory.committed(below: 2)
-        #expect(responses.all == ["0", "1"])
+        expectEqual(responses.all, ["0", "1"])
         purgatory.failAll(with: .notLeaderOrFollower)
         #expect(responses.all == ["0", "1", "2 failed"] && purgatory.isEmpty)
     }
@@ -97,8 +98,8 @@ import Testing
         let batch = RecordBatch.of(String(repeating: "x", count: 100 << 10))
         let response = leader.beginProduce(batch, until: point, timeout: 1_000)
         cluster.run(5_900)
-        #expect(response.value == nil)
+        expectNil(response.value)
         cluster.run(300)
-        #expect(response.value?.error == .requestTimedOut)
+        expectEqual(response.value?.error, .requestTimedOut)
     }
 }

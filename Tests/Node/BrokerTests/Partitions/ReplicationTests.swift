@@ -5,7 +5,7 @@ import LogStorage
 import Platform
 import Raft
 import RaftRuntime
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import NodeCore
@@ -17,22 +17,22 @@ import Testing
         let leader = try cluster.leader()
         for number in 0..<20 {
             let result = try leader.produce(.of("record \(number)"))
-            #expect(result.error == .none)
-            #expect(result.baseOffset == Int64(number))
+            expectEqual(result.error, .none)
+            expectEqual(result.baseOffset, Int64(number))
         }
         try cluster.settle()
         let wanted = try leader.content()
         #expect(!wanted.isEmpty)
         for follower in cluster.followers(of: leader) {
-            #expect(try follower.content() == wanted)
-            #expect(follower.leaders.leader(of: PartitionCluster.group)?.id == leader.id)
+            try expectEqual(follower.content(), wanted)
+            expectEqual(follower.leaders.leader(of: PartitionCluster.group)?.id, leader.id)
         }
     }
 
     @Test func `the first replica of a new group is its first leader`() throws {
         for seed in 1...sized(2, full: 5) as ClosedRange<UInt64> {
             let cluster = try PartitionCluster(seed: seed)
-            #expect(try cluster.leader().id == 1)
+            try expectEqual(cluster.leader().id, 1)
         }
     }
 
@@ -41,10 +41,10 @@ import Testing
         let leader = try cluster.leader()
         try leader.produce(.of("first"))
         try cluster.settle()
-        let follower = try #require(cluster.followers(of: leader).first)
+        let follower = try unwrap(cluster.followers(of: leader).first)
         let refused = try follower.produce(.of("second"))
-        #expect(refused.error == .notLeaderOrFollower)
-        #expect(refused.leader == KnownLeader(id: leader.id, epoch: leader.epoch ?? -1))
+        expectEqual(refused.error, .notLeaderOrFollower)
+        expectEqual(refused.leader, KnownLeader(id: leader.id, epoch: leader.epoch ?? -1))
     }
 
     @Test(arguments: sized([1, 2], full: [1, 2, 3, 4]) as [UInt64])
@@ -57,7 +57,7 @@ import Testing
                 let text = "round \(round) record \(number)"
                 let result = try leader.produce(.of(text))
                 guard result.error == .none else { continue }
-                #expect(acknowledged.updateValue(text, forKey: result.baseOffset) == nil)
+                expectNil(acknowledged.updateValue(text, forKey: result.baseOffset))
             }
             let lost = (0..<5).map { leader.beginProduce(.of("under way \(round) \($0)")) }
             cluster.run(Int64(seed % 2))
@@ -75,24 +75,27 @@ import Testing
         while !rest.isEmpty {
             let length = Int(rest.loadBigEndian(at: 8) as Int32) + 12
             let batch = RecordBatch(committed: rest.prefix(length))
-            #expect(batch.baseOffset.rawValue == expected)
+            expectEqual(batch.baseOffset.rawValue, expected)
             expected = batch.nextOffset.rawValue
             let value = try batch.records().first?.value
             if let text = acknowledged.removeValue(forKey: batch.baseOffset.rawValue) {
-                #expect(value == ByteSlice(text))
+                expectEqual(value, ByteSlice(text))
             }
             rest = rest.dropFirst(length)
         }
         #expect(acknowledged.isEmpty)
-        for follower in cluster.followers(of: leader) { #expect(try follower.content() == content) }
+        for follower in cluster.followers(of: leader) {
+            try expectEqual(follower.content(), content)
+        }
     }
 
     @Test func `a batch the old leader left behind is not appended again`() throws {
         let cluster = try PartitionCluster()
         let leader = try cluster.leader()
         for number in 0..<3 as Range<Int32> {
-            #expect(
-                try leader.produce(.of("\(number)", producer: 5, sequence: number)).error == .none
+            try expectEqual(
+                leader.produce(.of("\(number)", producer: 5, sequence: number)).error,
+                .none
             )
         }
         // The followers get the batch, but the leader never gets their responses.
@@ -102,17 +105,18 @@ import Testing
         }
         let response = leader.beginProduce(.of("3", producer: 5, sequence: 3))
         cluster.run(20)
-        #expect(response.value == nil)
+        expectNil(response.value)
         leader.cutPower()
         cluster.wire.passes = nil
         let next = try cluster.leader()
         let again = try next.produce(.of("3", producer: 5, sequence: 3))
-        #expect(again.error == .none)
-        #expect(again.baseOffset == 3)
-        #expect(next.logEnd == 4)
-        #expect(try next.produce(.of("4", producer: 5, sequence: 4)).baseOffset == 4)
-        #expect(
-            try next.produce(.of("6", producer: 5, sequence: 6)).error == .outOfOrderSequenceNumber
+        expectEqual(again.error, .none)
+        expectEqual(again.baseOffset, 3)
+        expectEqual(next.logEnd, 4)
+        try expectEqual(next.produce(.of("4", producer: 5, sequence: 4)).baseOffset, 4)
+        try expectEqual(
+            next.produce(.of("6", producer: 5, sequence: 6)).error,
+            .outOfOrderSequenceNumber
         )
     }
 
@@ -121,7 +125,7 @@ import Testing
     {
         let cluster = try PartitionCluster()
         let leader = try cluster.leader()
-        #expect(try leader.produce(.of("0", producer: 5, sequence: 0)).error == .none)
+        try expectEqual(leader.produce(.of("0", producer: 5, sequence: 0)).error, .none)
         cluster.wire.isolate(leader.replicaID, from: cluster.ids)
         let lost = leader.beginProduce(.of("lost", producer: 5, sequence: 1))
         let written = leader.beginProduce(
@@ -129,39 +133,39 @@ import Testing
             until: .written
         )
         let next = try cluster.leader(besides: leader)
-        #expect(try next.produce(.of("1", producer: 5, sequence: 1)).baseOffset == 1)
+        try expectEqual(next.produce(.of("1", producer: 5, sequence: 1)).baseOffset, 1)
         cluster.run(5_000) { lost.value != nil }
-        #expect(lost.value?.error == .notLeaderOrFollower)
+        expectEqual(lost.value?.error, .notLeaderOrFollower)
         // What one disk has was asked for, and is lost as was agreed.
-        #expect(written.value?.error == ErrorCode.none)
+        expectEqual(written.value?.error, ErrorCode.none)
         cluster.wire.heal()
         try cluster.settle()
-        #expect(try leader.content() == next.content())
-        #expect(leader.logEnd == 2)
+        try expectEqual(leader.content(), next.content())
+        expectEqual(leader.logEnd, 2)
         let id = cluster.partition
         let successor = leader.replicaID
         try next.on { try await $0.partition(id)?.replica.transferLeadership(to: successor) }
         cluster.run(10_000) { leader.epoch != nil }
-        #expect(try leader.produce(.of("2", producer: 5, sequence: 2)).baseOffset == 2)
+        try expectEqual(leader.produce(.of("2", producer: 5, sequence: 2)).baseOffset, 2)
     }
 
     @Test func `while leadership is handed over, no batch of a producer is out of order`() throws {
         let cluster = try PartitionCluster()
         let leader = try cluster.leader()
-        #expect(try leader.produce(.of("0", producer: 5, sequence: 0)).error == .none)
-        let successor = try #require(cluster.followers(of: leader).first)
+        try expectEqual(leader.produce(.of("0", producer: 5, sequence: 0)).error, .none)
+        let successor = try unwrap(cluster.followers(of: leader).first)
         cluster.wire.passes = { [to = successor.replicaID] message in message.message.to != to }
         let (id, target) = (cluster.partition, successor.replicaID)
         try leader.on { try await $0.partition(id)?.replica.transferLeadership(to: target) }
         for sequence in 1...3 as ClosedRange<Int32> {
             let response = try leader.produce(.of("x", producer: 5, sequence: sequence))
-            #expect(response.error == .notLeaderOrFollower, "sequence \(sequence)")
+            expectEqual(response.error, .notLeaderOrFollower, "sequence \(sequence)")
         }
         cluster.wire.passes = nil
         // It succeeds or is given up.
         cluster.run(5_000)
         let next = try cluster.leader()
-        #expect(try next.produce(.of("1", producer: 5, sequence: 1)).baseOffset == 1)
+        try expectEqual(next.produce(.of("1", producer: 5, sequence: 1)).baseOffset, 1)
     }
 
     @Test func `acks of the leader alone do not wait for the others`() throws {
@@ -174,11 +178,11 @@ import Testing
         let all = leader.beginProduce(.of("all"))
         let own = leader.beginProduce(.of("own"), until: .written)
         cluster.run(100) { own.value != nil }
-        #expect(own.value?.error == ErrorCode.none)
-        #expect(all.value == nil)
+        expectEqual(own.value?.error, ErrorCode.none)
+        expectNil(all.value)
         cluster.wire.passes = nil
         cluster.run(5_000) { all.value != nil }
-        #expect(all.value?.error == ErrorCode.none)
+        expectEqual(all.value?.error, ErrorCode.none)
     }
 
     @Test func `deleted records are gone on every replica`() throws {
@@ -189,12 +193,12 @@ import Testing
         let done = try leader.on {
             await $0.deleteRecords(of: id, group: PartitionCluster.group, before: 6)
         }
-        #expect(done.error == .none)
-        #expect(done.lowWatermark == 6)
+        expectEqual(done.error, .none)
+        expectEqual(done.lowWatermark, 6)
         cluster.run(5_000) {
             cluster.nodes.allSatisfy { $0.partition?.log.logStartOffset.rawValue == 6 }
         }
-        #expect(cluster.nodes.map { $0.partition?.log.logStartOffset.rawValue } == [6, 6, 6])
+        expectEqual(cluster.nodes.map { $0.partition?.log.logStartOffset.rawValue }, [6, 6, 6])
     }
 
     @Test func `when all records are too old, none is left anywhere, and offsets go on`() throws {
@@ -203,7 +207,7 @@ import Testing
         var next: Int64 = 0
         for count in [10, 1] {
             for _ in 0..<count {
-                #expect(try leader.produce(.of("\(next)")).baseOffset == next)
+                try expectEqual(leader.produce(.of("\(next)")).baseOffset, next)
                 next += 1
             }
             let isGone = cluster.run(10_000) {
@@ -224,14 +228,15 @@ import Testing
                     clientEpoch: -1
                 )
             }
-            #expect(found.error == .none && found.offset == 11)
+            expectEqual(found.error, .none)
+            expectEqual(found.offset, 11)
         }
         for node in cluster.nodes { node.cutPower() }
         for node in cluster.nodes {
             try node.start()
-            #expect(node.partition?.log.logStartOffset.rawValue == 11)
+            expectEqual(node.partition?.log.logStartOffset.rawValue, 11)
         }
-        #expect(try cluster.leader().produce(.of("11")).baseOffset == 11)
+        try expectEqual(cluster.leader().produce(.of("11")).baseOffset, 11)
     }
 
     @Test func `a consumer may read from a follower what that has`() throws {
@@ -239,22 +244,22 @@ import Testing
         let leader = try cluster.leader()
         for number in 0..<3 { try leader.produce(.of("\(number)")) }
         try cluster.settle()
-        let follower = try #require(cluster.followers(of: leader).first)
-        let epoch = try #require(leader.epoch)
+        let follower = try unwrap(cluster.followers(of: leader).first)
+        let epoch = try unwrap(leader.epoch)
         func read(_ offset: Int64, epoch: Int32, mayFollow: Bool = true) throws -> ReadOutcome {
             try follower.read(from: offset, epoch: epoch, mayFollow: mayFollow)
         }
         let found = try read(1, epoch: epoch)
-        #expect(found.error == .none)
-        #expect(found.highWatermark == 3)
+        expectEqual(found.error, .none)
+        expectEqual(found.highWatermark, 3)
         #expect(!found.records.isEmpty)
-        #expect(try read(3, epoch: epoch).error == .none)
-        #expect(try read(4, epoch: epoch).error == .offsetNotAvailable)
-        #expect(try read(1, epoch: epoch - 1).error == .fencedLeaderEpoch)
-        #expect(try read(1, epoch: epoch + 1).error == .unknownLeaderEpoch)
+        try expectEqual(read(3, epoch: epoch).error, .none)
+        try expectEqual(read(4, epoch: epoch).error, .offsetNotAvailable)
+        try expectEqual(read(1, epoch: epoch - 1).error, .fencedLeaderEpoch)
+        try expectEqual(read(1, epoch: epoch + 1).error, .unknownLeaderEpoch)
         let refused = try read(1, epoch: epoch, mayFollow: false)
-        #expect(refused.error == .notLeaderOrFollower)
-        #expect(refused.leader == KnownLeader(id: leader.id, epoch: epoch))
+        expectEqual(refused.error, .notLeaderOrFollower)
+        expectEqual(refused.leader, KnownLeader(id: leader.id, epoch: epoch))
     }
 
     @Test func `a consumer is not sent where nobody is, nor for an offset that is out of range`()
@@ -270,16 +275,16 @@ import Testing
         }
         // Long enough for the group to quiesce.
         cluster.run(5_000)
-        let near = try #require(cluster.followers(of: leader).first)
+        let near = try unwrap(cluster.followers(of: leader).first)
         func read(_ offset: Int64) throws -> ReadOutcome {
             try leader.read(from: offset, nearNodes: [near.id])
         }
-        #expect(try read(5).preferredReplica == near.id)
-        #expect(try read(2).error == .offsetOutOfRange)
-        #expect(try read(200).error == .offsetOutOfRange)
+        try expectEqual(read(5).preferredReplica, near.id)
+        try expectEqual(read(2).error, .offsetOutOfRange)
+        try expectEqual(read(200).error, .offsetOutOfRange)
         near.kill()
         cluster.run(5_000)
-        #expect(try read(5).records.isEmpty == false)
+        try expectEqual(read(5).records.isEmpty, false)
     }
 
     @Test func `a read that retention overtakes is out of range, and the leader stays`() throws {
@@ -293,7 +298,7 @@ import Testing
             _ = await shard.deleteRecords(of: id, group: PartitionCluster.group, before: 5)
             return await shard.refusal(of: id, from: Offset(2), error)
         }
-        #expect(code == .offsetOutOfRange)
+        expectEqual(code, .offsetOutOfRange)
         cluster.run(2_000)
         #expect(try cluster.leader() === leader)
     }
@@ -307,7 +312,8 @@ import Testing
         #expect(throws: RaftError.outcomeUnknown) {
             try only.on { try await $0.propose(command, to: id) }
         }
-        #expect(only.partition?.hasFailed == true && only.logEnd == 1)
+        expectEqual(only.partition?.hasFailed, true)
+        expectEqual(only.logEnd, 1)
         #expect(try only.produce(.of("after")).error != .none)
     }
 
@@ -321,7 +327,7 @@ import Testing
         try only.produce(.of("new"))
         let id = cluster.partition
         let start = try only.on { await $0.flushWhileRetaining(id) }
-        #expect(start == 11)
+        expectEqual(start, 11)
     }
 
     @Test func `a stop without time leaves what it does not write to the log`() throws {
@@ -333,9 +339,9 @@ import Testing
         #expect(only.partition?.log.unflushedBytes ?? 0 > 0)
         only.cutPower()
         try only.start()
-        #expect(try cluster.leader().content() == content)
+        try expectEqual(cluster.leader().content(), content)
         try only.on { await $0.flushAll(within: .seconds(1)) }
-        #expect(only.partition?.log.unflushedBytes == 0)
+        expectEqual(only.partition?.log.unflushedBytes, 0)
     }
 }
 

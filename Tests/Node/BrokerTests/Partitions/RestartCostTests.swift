@@ -2,6 +2,7 @@ import Bytes
 import KafkaMessages
 import Platform
 import Simulator
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -30,7 +31,7 @@ import WriteAheadLog
         try machine.waitReady()
         for partition in 0..<partitions {
             let sent = stride(from: partition, to: values.count, by: partitions).map { values[$0] }
-            #expect(try cluster.content(of: "t", Int32(partition), on: machine) == sent)
+            try expectEqual(cluster.content(of: "t", Int32(partition), on: machine), sent)
         }
         return reads
     }

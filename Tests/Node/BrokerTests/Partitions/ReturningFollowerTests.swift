@@ -7,6 +7,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -30,7 +31,7 @@ import Testing
         while goesOn(count) {
             let end = cluster.simulation.clock.now + interval
             let index = Int32(count % partitions)
-            let leader = try #require(cluster.machine(1).partition(topic, index)).leadership.leader
+            let leader = try unwrap(cluster.machine(1).partition(topic, index)).leadership.leader
             let request = ProduceRequest(value, to: topic, index)
             let response = try cluster.ask(request, version: 9, of: cluster.machine(leader))
             try #require(response.responses.first?.partitionResponses.first?.errorCode == 0)
@@ -66,13 +67,13 @@ import Testing
         ) {
             inSync() < partitions && $0 < 1_500
         }
-        #expect(inSync() == partitions)
+        expectEqual(inSync(), partitions)
         // The produces have stayed above three times the snapshot rate.
         #expect(cluster.simulation.clock.now - began < .milliseconds(26) * Int64(count))
         // The rate still holds; the last entries come from the Raft log.
         #expect(cluster.simulation.clock.now - began > .seconds(2))
         let content = try cluster.content(of: Self.topic, on: cluster.machine(3))
-        #expect(try content == cluster.content(of: Self.topic, on: cluster.machine(1)))
+        try expectEqual(content, cluster.content(of: Self.topic, on: cluster.machine(1)))
     }
 
     @Test(arguments: [FeatureLevel.level3, .level4])
@@ -86,11 +87,11 @@ import Testing
         for machine in cluster.up { try cluster.flush(machine) }
         cluster.simulation.network.latency = .milliseconds(20)
         let began = cluster.simulation.clock.now
-        #expect(try cluster.reassign(Self.topic, to: [1, 2, 3]) == ErrorCode.none)
+        try expectEqual(cluster.reassign(Self.topic, to: [1, 2, 3]), ErrorCode.none)
         try cluster.waitPlaced(Self.topic, on: [1, 2, 3])
         let roundTrips = (cluster.simulation.clock.now - began) / .milliseconds(40)
         #expect(level == .level4 ? roundTrips < 100 : roundTrips > 150, "\(roundTrips)")
-        #expect(try cluster.content(of: Self.topic, on: cluster.machine(3)).count == 30)
+        try expectEqual(cluster.content(of: Self.topic, on: cluster.machine(3)).count, 30)
     }
 
     /// The limit is 10 kB, and 40 kB for a follower that is catching up.
@@ -105,7 +106,7 @@ import Testing
             snapshotBytesPerSecond: 20_000
         )
         let leader = try cluster.leader()
-        let late = try #require(cluster.followers(of: leader).first)
+        let late = try unwrap(cluster.followers(of: leader).first)
         func fill(kilobytes: Int) throws {
             for _ in 0..<kilobytes {
                 try #require(
@@ -120,9 +121,9 @@ import Testing
         try late.start()
         try #require(cluster.run(5_000) { cluster.wire.snapshotBytes > 0 })
         try fill(kilobytes: kilobytes)
-        #expect(late.logEnd == 0)
+        expectEqual(late.logEnd, 0)
         try cluster.settle()
-        #expect(late.shard?.environment.raftMetrics.snapshotsReceived.current == snapshots)
-        #expect(try late.content() == leader.content())
+        expectEqual(late.shard?.environment.raftMetrics.snapshotsReceived.current, snapshots)
+        try expectEqual(late.content(), leader.content())
     }
 }

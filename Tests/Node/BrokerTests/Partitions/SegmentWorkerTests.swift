@@ -1,5 +1,6 @@
 import Platform
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Partitions
@@ -25,12 +26,12 @@ import Testing
     @Test func `direct writes overlap with each other and with a flush`() {
         worker.executeBesideWrites(order.job("flush"))
         for name in ["first", "second", "third"] { worker.executeDirectWrite(order.job(name)) }
-        #expect(main.jobs.count == 1)
-        #expect(startedWrites == [1, 1])
+        expectEqual(main.jobs.count, 1)
+        expectEqual(startedWrites, [1, 1])
         writers[0].finishOne()
-        #expect(startedWrites == [1, 1])
+        expectEqual(startedWrites, [1, 1])
         writers[0].finishOne()
-        #expect(order.names.withLock { $0 } == ["second", "third"])
+        expectEqual(order.names.withLock { $0 }, ["second", "third"])
     }
 
     @Test func `a removal waits for earlier direct writes, and later jobs wait for it`() throws {
@@ -42,11 +43,11 @@ import Testing
         try #require(startedWrites == [0, 1])
         writers[1].finishOne()
         try #require(main.jobs.count == 2)
-        #expect(startedWrites == [0, 0])
+        expectEqual(startedWrites, [0, 0])
         main.finishOne()
         try #require(startedWrites == [0, 1])
         writers[1].finishOne()
         main.finishOne()
-        #expect(order.names.withLock { $0 } == ["write", "removal", "later write", "flush"])
+        expectEqual(order.names.withLock { $0 }, ["write", "removal", "later write", "flush"])
     }
 }

@@ -4,6 +4,7 @@ import KafkaMessages
 import Platform
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -37,10 +38,10 @@ import WriteAheadLog
         try cluster.waitPlaced("t", on: [1, 2, 3])
         // A replica is opened on the worker that is about to be held up.
         let (group, leaders) = (
-            try #require(slow.partition("t")).groupID, try environment(of: slow).leaders
+            try unwrap(slow.partition("t")).groupID, try environment(of: slow).leaders
         )
         try cluster.eventually("it follows") { leaders.leader(of: group)?.id == leader.id }
-        try #require(slow.platform).holdUp(workers: "segments", for: .seconds(20))
+        try unwrap(slow.platform).holdUp(workers: "segments", for: .seconds(20))
         try produceAll(to: leader, of: cluster)
         try check(slow)
         try cluster.eventually("it is out of sync") {
@@ -50,11 +51,11 @@ import WriteAheadLog
         try cluster.makeTopics(["later"], on: [[1]])
         try cluster.eventually("it learns of a topic", seconds: 1) { slow.topic("later") != nil }
         try cluster.waitPlaced("t", on: [1, 2, 3])
-        #expect(try cluster.content(of: "t", on: slow) == Self.values)
+        try expectEqual(cluster.content(of: "t", on: slow), Self.values)
     }
 
     private func environment(of machine: Machine) throws -> ShardEnvironment {
-        try #require(machine.node).admin.shards[0].environment
+        try unwrap(machine.node).admin.shards[0].environment
     }
 
     @Test func `its log stays near its limit, and it catches up afterwards`() throws {
@@ -104,16 +105,16 @@ import WriteAheadLog
         let terms = try cluster.terms(of: "t")
         let end = cluster.simulation.clock.now + .seconds(20)
         for id: Int32 in [2, 3] {
-            try #require(cluster.machine(id).platform).holdUp(
+            try unwrap(cluster.machine(id).platform).holdUp(
                 workers: "segments",
                 for: .seconds(20)
             )
         }
         try produceAll(to: cluster.machine(1), of: cluster)
         #expect(cluster.simulation.clock.now > end)
-        #expect(try cluster.terms(of: "t") == terms)
+        try expectEqual(cluster.terms(of: "t"), terms)
         for slow in cluster.machines {
-            #expect(try cluster.content(of: "t", on: slow) == Self.values)
+            try expectEqual(cluster.content(of: "t", on: slow), Self.values)
         }
     }
 }

@@ -6,7 +6,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -21,7 +21,7 @@ import Testing
         try cluster.eventually("it leads") { leader.partition("t")?.leadership.leader == 1 }
         // The transfer's target receives nothing from the leader.
         cluster.simulation.network.partition("node1", "node2")
-        let shards = try #require(leader.node).admin.shards
+        let shards = try unwrap(leader.node).admin.shards
         let response = try cluster.perform { loop in
             for shard in shards {
                 _ = await shard.readEach { partition in
@@ -33,8 +33,8 @@ import Testing
             defer { client.socket.close() }
             return try await client.call(ProduceRequest(ByteSlice("x"), to: "t", 0), version: 10)
         }
-        let found = try #require(response.responses.first?.partitionResponses.first)
-        #expect(found.errorCode == ErrorCode.notLeaderOrFollower.rawValue)
+        let found = try unwrap(response.responses.first?.partitionResponses.first)
+        expectEqual(found.errorCode, ErrorCode.notLeaderOrFollower.rawValue)
         #expect(found.currentLeader.leaderId == -1 && response.nodeEndpoints.isEmpty)
     }
 
@@ -42,10 +42,10 @@ import Testing
     func `one that is cut off does not call an offset out of range`(seed: UInt64) throws {
         let cluster = try PartitionCluster(seed: seed)
         let leader = try cluster.leader()
-        #expect(try leader.produce(.of("0")).baseOffset == 0)
+        try expectEqual(leader.produce(.of("0")).baseOffset, 0)
         try cluster.settle()
         cluster.wire.isolate(leader.replicaID, from: cluster.ids)
-        let epoch = try #require(leader.epoch)
+        let epoch = try unwrap(leader.epoch)
         let end = try leader.on { shard in
             await shard.endOffset(
                 of: PartitionCluster.topic,
@@ -54,17 +54,17 @@ import Testing
                 clientEpoch: epoch
             )
         }
-        #expect(end.error == .notLeaderOrFollower, "nor where an epoch ends")
+        expectEqual(end.error, .notLeaderOrFollower, "nor where an epoch ends")
         // Others may lead by now; this one believes that it does.
         let outcome = try leader.read(from: 2, mayFollow: false)
-        #expect(outcome.error == .notLeaderOrFollower)
+        expectEqual(outcome.error, .notLeaderOrFollower)
         let next = try cluster.leader(besides: leader)
-        #expect(try next.produce(.of("1")).baseOffset == 1)
+        try expectEqual(next.produce(.of("1")).baseOffset, 1)
         cluster.wire.heal()
         try cluster.settle()
         let current = try cluster.leader()
-        #expect(try current.read(from: 2, mayFollow: false).error == .none)
-        #expect(try current.read(from: 3, mayFollow: false).error == .offsetOutOfRange)
+        try expectEqual(current.read(from: 2, mayFollow: false).error, .none)
+        try expectEqual(current.read(from: 3, mayFollow: false).error, .offsetOutOfRange)
     }
 }
 
@@ -72,7 +72,7 @@ import Testing
     @Test func `a group is tried again later each time, and at once after space was freed`() {
         var stepDown = DiskFullStepDown()
         let tried = (0..<100).filter { stepDown.isDue(7, at: $0) }
-        #expect(tried == [0, 10, 30, 70])
+        expectEqual(tried, [0, 10, 30, 70])
         let other = stepDown.isDue(8, at: 100)
         #expect(other)
         stepDown.end()

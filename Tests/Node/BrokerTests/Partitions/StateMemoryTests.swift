@@ -7,6 +7,7 @@ import LogStorage
 import Platform
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -74,7 +75,7 @@ import Testing
     }
 
     private func environment(_ cluster: NodeCluster) throws -> ShardEnvironment {
-        try #require(cluster.machine(1).node).admin.shards[0].environment
+        try unwrap(cluster.machine(1).node).admin.shards[0].environment
     }
 
     private func warns(_ cluster: NodeCluster) throws -> Bool {
@@ -86,22 +87,22 @@ import Testing
         try cluster.createTopic("other", on: [[1]])
         let open = try TransactionalProducer(cluster, bumpsEpoch: true)
         try open.send("first", to: "t")
-        #expect(try flood(cluster) == 31)
-        #expect(try produce(cluster, as: 9_039).errorCode == ErrorCode.notEnoughReplicas.rawValue)
-        #expect(try produce(cluster, as: 9_039, to: "other").errorCode == 0)
+        try expectEqual(flood(cluster), 31)
+        try expectEqual(produce(cluster, as: 9_039).errorCode, ErrorCode.notEnoughReplicas.rawValue)
+        try expectEqual(produce(cluster, as: 9_039, to: "other").errorCode, 0)
         run(cluster, seconds: 3)
         #expect(try warns(cluster))
         for _ in 0..<4 {
-            #expect(try produce(cluster, as: 9_000).baseOffset == 1)
+            try expectEqual(produce(cluster, as: 9_000).baseOffset, 1)
             run(cluster, seconds: 4)
         }
-        #expect(try producers(cluster) == Array(repeating: [open.identity.id, 9_000], count: 3))
+        try expectEqual(producers(cluster), Array(repeating: [open.identity.id, 9_000], count: 3))
         #expect(try !warns(cluster))
-        #expect(try produce(cluster, as: 9_039).errorCode == 0)
-        #expect(try produce(cluster, as: 9_001, sequence: 1).errorCode == 0)
+        try expectEqual(produce(cluster, as: 9_039).errorCode, 0)
+        try expectEqual(produce(cluster, as: 9_001, sequence: 1).errorCode, 0)
         try open.end(commits: true)
         try open.wait(for: "CompleteCommit")
-        #expect(try open.stableLog(of: "t").first == "first")
+        try expectEqual(open.stableLog(of: "t").first, "first")
         try cluster.keepNothingForUndo()
         for topic in ["t", "other"] { try cluster.deleteTopic(topic) }
         let share = try environment(cluster).stateMemory.producers
@@ -110,7 +111,7 @@ import Testing
 
     @Test func `a follower with less memory than its leader keeps to its own share`() throws {
         let cluster = try makeCluster(small: [3])
-        #expect(try flood(cluster) == 40)
+        try expectEqual(flood(cluster), 40)
         run(cluster, seconds: 23)
         let counts = try producers(cluster).map(\.count)
         #expect(counts[0] == 40 && counts[1] == 40 && counts[2] < 32)
@@ -119,24 +120,24 @@ import Testing
     @Test(arguments: [FeatureLevel.level2, .newest])
     func `an outage makes no producer idle before it could retry`(level: FeatureLevel) throws {
         let cluster = try makeCluster(1, level: level)
-        #expect(try flood(cluster) == 32)
+        try expectEqual(flood(cluster), 32)
         try cluster.machine(1).stop()
         run(cluster, seconds: 600)
         cluster.machine(1).start()
         try cluster.machine(1).waitReady()
         run(cluster, seconds: 7)
-        #expect(try produce(cluster, as: 9_005).baseOffset == 5)
+        try expectEqual(produce(cluster, as: 9_005).baseOffset, 5)
         run(cluster, seconds: 6)
-        #expect(try producers(cluster) == [[9_005]])
+        try expectEqual(producers(cluster), [[9_005]])
     }
 
     @Test func `a clock that jumps evicts nobody`() throws {
         let cluster = try makeCluster(1)
         run(cluster, seconds: 12)
-        #expect(try flood(cluster) == 32)
+        try expectEqual(flood(cluster), 32)
         cluster.machine(1).platform?.wallOffsetMilliseconds = 600_000
         run(cluster, seconds: 4)
-        #expect(try producers(cluster).map(\.count) == [32])
+        try expectEqual(producers(cluster).map(\.count), [32])
     }
 
     @Test func `too many aborted transactions stop new ones, and not those that are open`() throws {
@@ -150,7 +151,7 @@ import Testing
         }
         try aborting.wait(for: "CompleteAbort")
         let refused = try produce(cluster, as: aborting.identity.id, in: aborting)
-        #expect(refused.errorCode == ErrorCode.policyViolation.rawValue)
+        expectEqual(refused.errorCode, ErrorCode.policyViolation.rawValue)
         try open.send("second", to: "t")
         try open.end(commits: true)
         try open.wait(for: "CompleteCommit")
@@ -167,7 +168,7 @@ import Testing
         resource.configs[0].value = "1000"
         var request = IncrementalAlterConfigsRequest()
         request.resources = [resource]
-        #expect(try cluster.ask(request, version: 1).responses[0].errorCode == 0)
+        try expectEqual(cluster.ask(request, version: 1).responses[0].errorCode, 0)
         try cluster.eventually("it expires", seconds: 400) { memory.producers.bytes == 0 }
     }
 
@@ -196,10 +197,10 @@ import Testing
             run(cluster, seconds: 35)
             let memory = try environment(cluster).stateMemory
             for share in [memory.producers, memory.groups, memory.transactionalIDs] {
-                #expect((share.bytes > 0) == isKept)
+                expectEqual((share.bytes > 0), isKept)
             }
             let fetched = try cluster.ask(FetchRequest("t", 0, from: 0), version: 11)
-            #expect((fetched.responses[0].partitions[0].errorCode == 0) == isKept)
+            expectEqual((fetched.responses[0].partitions[0].errorCode == 0), isKept)
         }
     }
 }

@@ -1,6 +1,7 @@
 import Platform
 import Simulator
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Partitions
@@ -66,7 +67,8 @@ import Testing
         let last = StorageScheduler.Priority.allCases.compactMap { priority in
             done.lastIndex { $0.priority == priority }
         }
-        #expect(done.count == 9 && last == last.sorted())
+        expectEqual(done.count, 9)
+        expectEqual(last, last.sorted())
     }
 
     @Test(arguments: StorageScheduler.Priority.allCases)
@@ -80,12 +82,13 @@ import Testing
         Task(executorPreference: platform.loops[0]) { await scheduler.run(priority) { ((), 0) } }
         _ = simulation.run(for: .seconds(1))
         worker.executeDirectWrite {}
-        #expect(main.jobs.count == 1 && writer.jobs.count == (priority == .repair ? 0 : 1))
+        expectEqual(main.jobs.count, 1)
+        expectEqual(writer.jobs.count, (priority == .repair ? 0 : 1))
         main.finishOne()
         _ = simulation.run(for: .seconds(1))
     }
 
     @Test func `no step begins once the node stops`() {
-        #expect(run([(0, .cleaning, 10)], stoppingAfter: .milliseconds(250)).count == 3)
+        expectEqual(run([(0, .cleaning, 10)], stoppingAfter: .milliseconds(250)).count, 3)
     }
 }

@@ -1,5 +1,6 @@
 import KafkaProtocol
 import LogStorage
+import TestSupport
 import Testing
 
 @testable import Partitions
@@ -21,13 +22,13 @@ import Testing
         cluster[1].kill()
         try cluster.restart(3)
         cluster.run(seconds: 25)
-        #expect(try cluster.starts() == [5, 0])
+        try expectEqual(cluster.starts(), [5, 0])
         #expect(try cluster.on(3) { $0.log.logEndOffset } < Offset(5))
 
         try cluster.restart(1)
         try cluster.wait("node 3 catches up") {
             try cluster.on(3) { $0.log.logEndOffset } == Offset(5)
         }
-        #expect(try cluster.starts() == [0, 5, 0])
+        try expectEqual(cluster.starts(), [0, 5, 0])
     }
 }

@@ -5,6 +5,7 @@ import LogStorage
 import Platform
 import RaftRuntime
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -79,7 +80,7 @@ import Testing
         let isKept = quarantined(stored) == before
         #expect(isKept)
         let bytes = before.values.reduce(0) { $0 + $1.count }
-        let metrics = try #require(stored.victim.node).metrics.prometheusText()
+        let metrics = try unwrap(stored.victim.node).metrics.prometheusText()
         #expect(metrics.contains("\nchronik_quarantine_bytes \(bytes)\n"))
     }
 
@@ -92,7 +93,7 @@ import Testing
         try victim.stop()
         try cluster.nodes.createTopic("u", on: [[1, 2, 3]])
         try cluster.nodes.eventually("the topic is known") { cluster[1].topic("u") != nil }
-        let identity = "version: 0\ntopic_id: \(try #require(cluster[1].topic("u")).id)\n"
+        let identity = "version: 0\ntopic_id: \(try unwrap(cluster[1].topic("u")).id)\n"
         victim.damage = { disk in
             try disk.createDirectory("/data/topics/u-0")
             try disk.replaceAtomically(
@@ -105,7 +106,7 @@ import Testing
             try cluster.restart(victim)
             victim.damage = nil
             cluster.run(seconds: 10)
-            let shards = try #require(victim.node).admin.shards
+            let shards = try unwrap(victim.node).admin.shards
             let isRefilledAndAbstains: [Bool] = try cluster.nodes.perform { _ in
                 var found: [Bool] = []
                 for shard in shards {
@@ -117,7 +118,7 @@ import Testing
                 }
                 return found
             }
-            #expect(isRefilledAndAbstains == [true])
+            expectEqual(isRefilledAndAbstains, [true])
             #expect(
                 victim.disk.paths.contains {
                     $0.hasPrefix(Self.entry) && $0.hasSuffix("/checkpoint")
@@ -147,7 +148,7 @@ import Testing
         let kept = stored.files(in: "/data/quarantine").keys.map {
             "/data\($0.dropFirst(Self.entry.count))"
         }
-        #expect(kept.sorted() == (strays + copy).sorted())
+        expectEqual(kept.sorted(), (strays + copy).sorted())
         #expect(stored.victim.disk.exists(notes))
     }
 
@@ -162,8 +163,8 @@ import Testing
             if operation == .rename, path == Self.directory + "/checkpoint.tmp" { machine.kill() }
             return nil
         }
-        let shards = try #require(machine.node).admin.shards
-        let loop = try #require(machine.platform).loops[0]
+        let shards = try unwrap(machine.node).admin.shards
+        let loop = try unwrap(machine.platform).loops[0]
         Task(executorPreference: loop) { for shard in shards { await shard.flushAll() } }
         try stored.cluster.eventually("the node is killed") { machine.node == nil }
         machine.disk.failure = nil

@@ -4,7 +4,7 @@ import KafkaProtocol
 import Platform
 import ServerDefaults
 import Simulator
-import TestSizes
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -43,7 +43,7 @@ import WriteAheadLog
     }
 
     private func holdSegments(of cluster: NodeCluster, for nanoseconds: Int64) throws {
-        try #require(cluster.machine(1).platform).holdUp(workers: "segments", for: nanoseconds)
+        try unwrap(cluster.machine(1).platform).holdUp(workers: "segments", for: nanoseconds)
     }
 
     private static func request(partition: Int = 0, timeout: Int32 = 60_000) -> ProduceRequest {
@@ -59,7 +59,7 @@ import WriteAheadLog
         on loop: EventLoop
     ) async throws -> Response {
         let response = try await client.response(to: ProduceRequest.self, version: 9)
-        let partition = try #require(response.responses.first?.partitionResponses.first)
+        let partition = try unwrap(response.responses.first?.partitionResponses.first)
         return Response(
             error: partition.errorCode,
             offset: partition.baseOffset,
@@ -114,9 +114,9 @@ import WriteAheadLog
         let node = try node(seed: 1)
         try holdSegments(of: node, for: .seconds(20))
         let responses = try pipeline((0..<150).map { _ in Self.request() }, to: node)
-        #expect(responses.count { $0.error != 0 } == 0)
-        #expect(responses.map(\.offset) == Array(0..<150))
-        #expect(try #require(responses.last).nanoseconds > .seconds(19))
+        expectEqual(responses.count { $0.error != 0 }, 0)
+        expectEqual(responses.map(\.offset), Array(0..<150))
+        #expect(try unwrap(responses.last).nanoseconds > .seconds(19))
     }
 
     @Test(arguments: sized([2], full: [2, 3, 4]) as [UInt64])
@@ -125,7 +125,7 @@ import WriteAheadLog
         let node = try node(seed: seed, partitions: 2)
         try holdSegments(of: node, for: .seconds(1))
         let responses = try pipeline((0..<200).map { Self.request(partition: $0 % 2) }, to: node)
-        #expect(responses.count { $0.error != 0 } == 0)
+        expectEqual(responses.count { $0.error != 0 }, 0)
     }
 
     @Test(arguments: [(0, 5), (8_000, 8)] as [(Int32, Int64)])
@@ -137,8 +137,8 @@ import WriteAheadLog
         try holdSegments(of: node, for: .seconds(25))
         let requests = (0..<100).map { _ in Self.request(timeout: timeout) }
         let refused = try send(requests, to: node, failures: 2).filter { $0.error != 0 }
-        #expect(refused.map(\.error) == [7, 7])
-        #expect(refused.map { $0.nanoseconds / .seconds(1) } == [seconds, seconds])
+        expectEqual(refused.map(\.error), [7, 7])
+        expectEqual(refused.map { $0.nanoseconds / .seconds(1) }, [seconds, seconds])
     }
 
     @Test func `a stuck disk refuses produces early, and takes them once it works again`() throws {
@@ -146,14 +146,14 @@ import WriteAheadLog
         try holdSegments(of: node, for: .seconds(100))
         let requests = (0..<100).map { _ in Self.request(timeout: .max) }
         let refused = try send(requests, to: node, failures: 2).filter { $0.error != 0 }
-        #expect(refused.map(\.error) == [7, 7])
-        #expect(refused.map { ($0.nanoseconds + .milliseconds(500)) / .seconds(1) } == [30, 0])
+        expectEqual(refused.map(\.error), [7, 7])
+        expectEqual(refused.map { ($0.nanoseconds + .milliseconds(500)) / .seconds(1) }, [30, 0])
         _ = node.simulation.run(for: .seconds(75))
-        #expect(try send(requests, to: node).count { $0.error == 0 } == 100)
+        try expectEqual(send(requests, to: node).count { $0.error == 0 }, 100)
     }
 
     private func gatedProduces(of node: NodeCluster) throws -> Int? {
-        let lines = try #require(node.machine(1).node).metrics.prometheusText().split(
+        let lines = try unwrap(node.machine(1).node).metrics.prometheusText().split(
             separator: "\n"
         )
         let line = lines.first { $0.hasPrefix("chronik_wal_produce_wait_seconds_count ") }
@@ -166,14 +166,14 @@ import WriteAheadLog
         try holdSegments(of: node, for: .seconds(4))
         let requests = (0..<450).map { Self.request(partition: $0 % 20) }
         var responses = try send(requests, to: node)
-        #expect(try gatedProduces(of: node) == 0, "below two thirds of the WAL")
+        try expectEqual(gatedProduces(of: node), 0, "below two thirds of the WAL")
         responses += try send(requests, to: node)
-        let gated = try #require(try gatedProduces(of: node))
+        let gated = try unwrap(try gatedProduces(of: node))
         #expect(gated > 100)
         responses += try send(requests, to: node)
-        #expect(try gatedProduces(of: node) == gated, "after the reclaim")
-        #expect(responses.count { $0.error == 0 } == 1_350)
-        #expect(try #require(responses.map(\.nanoseconds).max()) < .milliseconds(300))
+        try expectEqual(gatedProduces(of: node), gated, "after the reclaim")
+        expectEqual(responses.count { $0.error == 0 }, 1_350)
+        #expect(try unwrap(responses.map(\.nanoseconds).max()) < .milliseconds(300))
     }
 }
 
@@ -181,9 +181,9 @@ import WriteAheadLog
     @Test func `short delays add up, a delay is bounded, and a release clears them`() {
         var pacer = ProducePacer()
         let delays = (0..<4).map { _ in pacer.reserve(.milliseconds(1), oldestFile: 1, at: 0) }
-        #expect(delays == [0, 0, .milliseconds(2), .milliseconds(3)])
+        expectEqual(delays, [0, 0, .milliseconds(2), .milliseconds(3)])
         _ = pacer.reserve(.seconds(5), oldestFile: 1, at: 0)
-        #expect(pacer.reserve(.seconds(5), oldestFile: 1, at: 0) == ProducePacer.maxDelay)
-        #expect(pacer.reserve(.seconds(5), oldestFile: 2, at: 0) == 0)
+        expectEqual(pacer.reserve(.seconds(5), oldestFile: 1, at: 0), ProducePacer.maxDelay)
+        expectEqual(pacer.reserve(.seconds(5), oldestFile: 2, at: 0), 0)
     }
 }

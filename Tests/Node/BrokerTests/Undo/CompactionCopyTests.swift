@@ -5,6 +5,7 @@ import KafkaProtocol
 import LogStorage
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -19,18 +20,18 @@ import Testing
     private func copy(in log: Changelog) throws -> MetadataImage.Topic {
         let image = try log.leader().image
         let id = image.undo.all.compactMap(\.keptTopicID).first
-        return try #require(id.flatMap { image.storedTopic($0) })
+        return try unwrap(id.flatMap { image.storedTopic($0) })
     }
 
     private func plan(_ log: Changelog, as name: String? = before) throws -> UndoPlan {
-        let undo = try #require(log.leader().node).undo
+        let undo = try unwrap(log.leader().node).undo
         return try log.cluster.perform { _ in
             try await undo.planUndo(of: .topic(Changelog.topic), as: name)
         }
     }
 
     private func carryOut(_ plan: UndoPlan, in log: Changelog) throws {
-        let undo = try #require(log.leader().node).undo
+        let undo = try unwrap(log.leader().node).undo
         let progress = try log.cluster.perform { _ in
             try await undo.undo(plan, acceptingMissing: true)
         }
@@ -51,7 +52,7 @@ import Testing
                 var request = FetchRequest(Self.before, 0, from: next ?? start)
                 request.isolationLevel = 1
                 let response = try log.cluster.ask(request, version: 11, of: machine)
-                let data = try #require(response.responses.first?.partitions.first)
+                let data = try unwrap(response.responses.first?.partitions.first)
                 guard data.errorCode == 0 else { return false }
                 var rest = data.records?.joined() ?? ByteSlice()
                 while !rest.isEmpty {
@@ -101,13 +102,13 @@ import Testing
     ) throws {
         let log = try Changelog(seed: 1, [:], isStandalone: isStandalone)
         try log.produce([("gone", "0"), ("a", "1"), ("a", "2"), ("b", "1"), ("b", nil)])
-        #expect(try log.deleteRecords(before: 1) == ErrorCode.none)
+        try expectEqual(log.deleteRecords(before: 1), ErrorCode.none)
         try log.alter(Changelog.compacted)
         try log.expectEverywhere(["a=2"])
-        #expect(try plan(log, as: nil).missing.count == 1)
+        try expectEqual(plan(log, as: nil).missing.count, 1)
         try log.put("a", "3")
         try carryOut(plan(log), in: log)
-        #expect(try returned(in: log) == ["1 a=1", "2 a=2", "3 b=1", "4 b=", "5 a=3"])
+        try expectEqual(returned(in: log), ["1 a=1", "2 a=2", "3 b=1", "4 b=", "5 a=3"])
         try log.wait("a keyless record is appended") {
             try log.cluster.up.contains {
                 let request = ProduceRequest(ByteSlice("new"), to: Self.before, 0)
@@ -131,19 +132,19 @@ import Testing
         let plan = try plan(log)
         #expect(plan.missing.isEmpty)
         try carryOut(plan, in: log)
-        #expect(
-            try returned(in: log)
-                == (0..<3).flatMap { ["\(2 * $0) a=old", "\(2 * $0 + 1) a=\($0)"] }
+        try expectEqual(
+            returned(in: log),
+            (0..<3).flatMap { ["\(2 * $0) a=old", "\(2 * $0 + 1) a=\($0)"] }
         )
     }
 
     @Test func `compaction waits for a copy on other nodes, until the act is purged`() throws {
         let log = try Changelog(seed: 3, [:])
-        let source = try #require(log.leader().topic(Changelog.topic))
+        let source = try unwrap(log.leader().topic(Changelog.topic))
         try move(source, to: [3], log)
         try log.alter(Changelog.compacted)
         try move(source, to: [1], log)
-        #expect(try copy(in: log).partitions[0].replicas == [3])
+        try expectEqual(copy(in: log).partitions[0].replicas, [3])
         func expect(_ records: [String]) throws {
             try log.wait("node 1 has \(records)") {
                 try log.read(from: log.cluster.machine(1)) == records
@@ -155,7 +156,7 @@ import Testing
         try log.produce([("a", "3"), ("a", "4")])
         log.run(10_000)
         try expect(["a=2", "a=3", "a=4"])
-        let undo = try #require(log.leader().node).undo
+        let undo = try unwrap(log.leader().node).undo
         _ = try log.cluster.perform { _ in
             try await undo.purge(undo.planPurge(act: "1"), within: .seconds(1))
         }
@@ -176,8 +177,9 @@ import Testing
             try log.state(of: log.leader()).cleanedThrough == Offset(4)
         }
         try carryOut(plan(log), in: log)
-        #expect(
-            try returned(in: log) == [
+        try expectEqual(
+            returned(in: log),
+            [
                 "0 =true", "1 commit", "2 =false", "3 abort", "4 =open", "5 abort",
             ]
         )
@@ -196,6 +198,6 @@ import Testing
         // Nothing is due, so no replica downloads its prefix for long before the undo.
         try log.alter(["cleanup.policy": "compact", "min.compaction.lag.ms": "3600000"])
         try carryOut(plan(log), in: log)
-        #expect(try returned(in: log) == (0..<12).map { "\($0) key=\($0)" + long })
+        try expectEqual(returned(in: log), (0..<12).map { "\($0) key=\($0)" + long })
     }
 }

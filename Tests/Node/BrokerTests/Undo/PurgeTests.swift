@@ -9,6 +9,7 @@ import ObjectStorage
 import Platform
 import Security
 import Simulator
+import TestSupport
 import Testing
 
 @testable import Broker
@@ -83,7 +84,7 @@ import Testing
     }
 
     private func plan(_ act: Int64, in cluster: TieredCluster) throws -> UndoPlan {
-        let undo = try #require(cluster.nodes.up.last?.node).undo
+        let undo = try unwrap(cluster.nodes.up.last?.node).undo
         return try cluster.nodes.perform { _ in try await undo.planPurge(act: "\(act)") }
     }
 
@@ -94,7 +95,7 @@ import Testing
         seconds: Int64 = 60
     ) throws -> UndoProgress {
         let (undo, plan) = (
-            try #require(cluster.nodes.up.last?.node).undo, try plan(act, in: cluster)
+            try unwrap(cluster.nodes.up.last?.node).undo, try plan(act, in: cluster)
         )
         return try cluster.nodes.perform(seconds: 90) { _ in
             try await undo.purge(plan, within: .seconds(seconds))
@@ -105,7 +106,7 @@ import Testing
     {
         let leader = cluster[try cluster.leader(topic)]
         try #require(cluster.nodes.truncate(topic, before: before, on: leader)[0].errorCode == 0)
-        return try #require(cluster.nodes.hidingActs().last)
+        return try unwrap(cluster.nodes.hidingActs().last)
     }
 
     /// The values from an offset on, which may lie within a batch.
@@ -141,7 +142,7 @@ import Testing
     }
 
     private func takePoint(in cluster: TieredCluster) throws {
-        let admin = try #require(cluster.nodes.up.first?.node).admin
+        let admin = try unwrap(cluster.nodes.up.first?.node).admin
         let before = points(of: cluster).last
         _ = try cluster.nodes.perform { _ in await admin.takeRecoveryPoint() }
         try #require(points(of: cluster).last != before)
@@ -168,9 +169,9 @@ import Testing
         ]
         for act in acts {
             #expect(try plan(act, in: cluster).warnings.contains { $0.contains("Node 2") })
-            #expect(try purge(act, in: cluster, seconds: 10) == .pending(["node 2 is down"]))
+            try expectEqual(purge(act, in: cluster, seconds: 10), .pending(["node 2 is down"]))
         }
-        #expect(cluster.nodes.up.flatMap(files(withSecretOn:)) == [])
+        expectEqual(cluster.nodes.up.flatMap(files(withSecretOn:)), [])
         #expect(files(withSecretOn: away).count > 2)
 
         // The next metadata leader knows nothing of the erasure so far.
@@ -182,11 +183,12 @@ import Testing
             }
         }
         expectErased(cluster)
-        #expect(try read("cut", from: 5, in: cluster) == ["stays"])
-        #expect(
-            try cluster.served(by: cluster.leader("other"), "other") == cluster.produced("other")
+        try expectEqual(read("cut", from: 5, in: cluster), ["stays"])
+        try expectEqual(
+            cluster.served(by: cluster.leader("other"), "other"),
+            cluster.produced("other")
         )
-        #expect(points(of: cluster) == before, "topics that were never tiered cost no point")
+        expectEqual(points(of: cluster), before, "topics that were never tiered cost no point")
     }
 
     @Test(arguments: [1, 3])
@@ -200,11 +202,11 @@ import Testing
         for _ in 0..<16 { try send([large], to: "t", in: cluster) }
         try send([large, "a"], to: "t", in: cluster)
         try send(["b"], to: "t", in: cluster)
-        #expect(try purge(truncate("t", before: 17, in: cluster), in: cluster) == .done)
+        try expectEqual(purge(truncate("t", before: 17, in: cluster), in: cluster), .done)
         expectErased(cluster)
         try send(["c"], to: "t", in: cluster)
         try cluster.dropCaches()
-        #expect(try read("t", from: 17, in: cluster) == ["a", "b", "c"])
+        try expectEqual(read("t", from: 17, in: cluster), ["a", "b", "c"])
     }
 
     @Test func `the quarantine loses the topic's entries, and one that may be another's is named`()
@@ -215,7 +217,7 @@ import Testing
         try send([Self.secret], to: "private", in: cluster)
         try cluster.flush()
         let (disk, directory) = (cluster[1].disk, "/data/topics/private-0")
-        let quarantine = try #require(cluster[1].node).admin.shards[0].environment.quarantine
+        let quarantine = try unwrap(cluster[1].node).admin.shards[0].environment.quarantine
         let segment = directory + "/00000000000000000000.log"
         let (own, unnamed) = (
             try quarantine.preserve([directory]), try quarantine.preserve([segment])
@@ -231,7 +233,7 @@ import Testing
         #expect(!disk.exists(own) && disk.exists(unnamed))
         try disk.removeTree(unnamed)
         try cluster.wait("the purge ends") { cluster[1].image.undo[act] == nil }
-        #expect(files(withSecretOn: cluster[1]) == [])
+        expectEqual(files(withSecretOn: cluster[1]), [])
     }
 
     // MARK: The bucket
@@ -262,16 +264,16 @@ import Testing
 
         let act = try cluster.nodes.deleteAndKeep("private")
         #expect(try plan(act, in: cluster).warnings.contains { $0.contains("up to 2 of") })
-        #expect(try purge(act, in: cluster) == .done)
+        try expectEqual(purge(act, in: cluster), .done)
         expectErased(cluster)
         #expect(points(of: cluster).starts(with: older))
         #expect(!points(of: cluster).contains(where: holding.contains))
         try cluster.destroy()
         try cluster.restore()
         for index in 0..<Int32(2) {
-            #expect(
-                try cluster.served("other", index)
-                    == cluster.produced("other", index).map(TieredCluster.text)
+            try expectEqual(
+                cluster.served("other", index),
+                cluster.produced("other", index).map(TieredCluster.text)
             )
         }
     }
@@ -290,12 +292,12 @@ import Testing
         let act = try truncate("t", before: 2, in: cluster)
         #expect(!objects(withSecretIn: cluster).isEmpty)
         cluster.store.condition = .flaky(percent: 10)
-        #expect(try purge(act, in: cluster) == .done)
+        try expectEqual(purge(act, in: cluster), .done)
         expectErased(cluster)
         cluster.store.condition = .healthy
         try cluster.destroy()
         try cluster.restore()
-        #expect(try read("t", from: 2, in: cluster) == ["a", "b"])
+        try expectEqual(read("t", from: 2, in: cluster), ["a", "b"])
     }
 
     @Test func `a topic that only another node's default has tiered leaves the bucket too`() throws
@@ -305,7 +307,7 @@ import Testing
                 $0.broker.brokerConfigs["log.remote.storage.enable"] = "true"
             }
         }
-        let admin = try #require(cluster[1].node).admin
+        let admin = try unwrap(cluster[1].node).admin
         try #require(try cluster.nodes.perform { _ in await admin.metadataLeader() } != 2)
         try cluster.nodes.createTopic("t", on: [[2]])
         try send([Self.secret], to: "t", in: cluster)
@@ -314,7 +316,7 @@ import Testing
         }
         let act = try cluster.nodes.deleteAndKeep("t")
         #expect(try plan(act, in: cluster).needs.contains { $0.operation == .alter })
-        #expect(try purge(act, in: cluster) == .done)
+        try expectEqual(purge(act, in: cluster), .done)
         expectErased(cluster)
     }
 
@@ -327,7 +329,7 @@ import Testing
         cluster.store.condition = .down
         let act = try cluster.nodes.deleteAndKeep("tiered")
         #expect(try purge(act, in: cluster, seconds: 20) != .done)
-        #expect(try purge(cluster.nodes.deleteAndKeep("local"), in: cluster) == .done)
+        try expectEqual(purge(cluster.nodes.deleteAndKeep("local"), in: cluster), .done)
         cluster.store.condition = .healthy
         try cluster.wait("the purge ends", seconds: 120) { cluster[1].image.undo[act] == nil }
         expectErased(cluster)

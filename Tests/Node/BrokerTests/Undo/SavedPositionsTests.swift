@@ -6,6 +6,7 @@ import KafkaProtocol
 import Platform
 import ServerDefaults
 import Simulator
+import TestSupport
 import Testing
 import Undo
 
@@ -32,16 +33,16 @@ import Undo
         var deletion = DeleteGroupsRequest()
         deletion.groupsNames = ["g"]
         let old = try cluster.coordinator()
-        #expect(try cluster.ask(deletion, version: 2, of: old).results.map(\.errorCode) == [0])
+        try expectEqual(cluster.ask(deletion, version: 2, of: old).results.map(\.errorCode), [0])
         old.kill()
         let new = try cluster.coordinator()
-        let undo = try #require(cluster.up.first { $0 !== new }?.node).undo
+        let undo = try unwrap(cluster.up.first { $0 !== new }?.node).undo
         let (acts, isComplete) = try cluster.perform { _ in await undo.list(of: .group("g")) }
         #expect(isComplete && acts.map(\.kind) == [.resetOffsets, .deleteGroup])
         #expect(acts.allSatisfy { $0.principal == "User:ANONYMOUS" })
         for (act, before) in zip(acts, [10, 90] as [Int64]).reversed() {
             try cluster.undo(.group("g"), act: act.id, through: undo)
-            #expect(try cluster.committed() == before)
+            try expectEqual(cluster.committed(), before)
         }
     }
 
@@ -53,7 +54,7 @@ import Undo
         try cluster.deleteAndKeep("t")
         try cluster.eventually("the offset is gone") { (try? cluster.committed()) == -1 }
         try cluster.undo(.topic("t"), as: "u")
-        #expect(try cluster.committed(in: "u") == 10)
+        try expectEqual(cluster.committed(in: "u"), 10)
     }
 
     @Test func `one node's short retention expires no offset, and that of all does`() throws {
@@ -69,7 +70,7 @@ import Undo
             for group in groups { try cluster.commit(10, group: group) }
             _ = cluster.simulation.run(for: .seconds(4)) { false }
             for group in groups {
-                #expect(try cluster.committed(group: group) == (short.count == 1 ? 10 : -1))
+                try expectEqual(cluster.committed(group: group), (short.count == 1 ? 10 : -1))
             }
         }
     }
@@ -88,7 +89,7 @@ import Undo
                 cluster.ask(produce, version: 9, of: cluster.partitionLeader("t")).errors == []
             )
         }
-        #expect(try cluster.acquire(from: "t", accepting: 1) == [0, 1, 2])
+        try expectEqual(cluster.acquire(from: "t", accepting: 1), [0, 1, 2])
         let coordinator = try cluster.coordinator()
         switch act {
         case .reset: try cluster.resetShares(to: 3)
@@ -97,11 +98,14 @@ import Undo
             (request.groupId, request.topics) = ("g", [.init()])
             request.topics[0].topicName = "t"
             let response = try cluster.ask(request, version: 0, of: coordinator)
-            #expect(response.responses.map(\.errorCode) == [0])
+            expectEqual(response.responses.map(\.errorCode), [0])
         case .groupDeletion:
             var request = DeleteGroupsRequest()
             request.groupsNames = ["g"]
-            #expect(try cluster.ask(request, version: 2, of: coordinator).results[0].errorCode == 0)
+            try expectEqual(
+                cluster.ask(request, version: 2, of: coordinator).results[0].errorCode,
+                0
+            )
         case .topicDeletion: try cluster.deleteAndKeep("t")
         case .compaction:
             var config = IncrementalAlterConfigsRequest.AlterableConfig()
@@ -110,7 +114,7 @@ import Undo
             request.resources = [.init()]
             (request.resources[0].resourceType, request.resources[0].configs) = (2, [config])
             request.resources[0].resourceName = "t"
-            #expect(try cluster.ask(request, version: 1).responses.map(\.errorCode) == [0])
+            try expectEqual(cluster.ask(request, version: 1).responses.map(\.errorCode), [0])
             // The copy's partition elects a leader.
             _ = cluster.simulation.run(for: .seconds(2)) { false }
         }
@@ -121,13 +125,13 @@ import Undo
         } else {
             try cluster.undo(.group("g"))
         }
-        #expect(try cluster.acquire(from: name) == [0, 2])
+        try expectEqual(cluster.acquire(from: name), [0, 2])
         var describe = DescribeShareGroupOffsetsRequest()
         describe.groups = [.init()]
         (describe.groups[0].groupId, describe.groups[0].topics) = ("g", nil)
         let names: [String] = act == .compaction ? ["t", "u"] : [name]
         let described = try cluster.ask(describe, version: 0, of: cluster.coordinator())
-        #expect(described.groups[0].topics.map(\.topicName).sorted() == names)
+        expectEqual(described.groups[0].topics.map(\.topicName).sorted(), names)
     }
 }
 
@@ -140,11 +144,11 @@ extension NodeCluster {
             }
             return found != nil
         }
-        return try #require(found)
+        return try unwrap(found)
     }
 
     fileprivate func partitionLeader(_ topic: String) throws -> Machine {
-        try #require(up.first { $0.partition(topic)?.leadership.leader == $0.id })
+        try unwrap(up.first { $0.partition(topic)?.leadership.leader == $0.id })
     }
 
     fileprivate func commit(_ offset: Int64, group: String = "g") throws {
@@ -176,7 +180,7 @@ extension NodeCluster {
         as name: String? = nil,
         through service: UndoService? = nil
     ) throws {
-        let undo = try service ?? #require(up[0].node).undo
+        let undo = try service ?? unwrap(up[0].node).undo
         let progress = try perform { _ in
             try await undo.undo(try await undo.planUndo(of: subject, act: act, as: name))
         }
@@ -195,7 +199,7 @@ extension NodeCluster {
     /// One session, which releases what it does not accept.
     fileprivate func acquire(from topic: String, accepting offset: Int64? = nil) throws -> [Int64] {
         let leader = try partitionLeader(topic)
-        var fetch = ShareFetchRequest(opening: "g", topics: [try #require(leader.topic(topic)).id])
+        var fetch = ShareFetchRequest(opening: "g", topics: [try unwrap(leader.topic(topic)).id])
         fetch.maxWaitMs = 2_000
         return try perform { [fetch, address = leader.address] loop in
             let client = try await TestClient.open(address, on: loop)
@@ -203,7 +207,7 @@ extension NodeCluster {
             let response = try await client.call(fetch, version: 2)
             if let offset {
                 let accept = ShareAcknowledgeRequest(fetch, epoch: 1, offset...offset, [1])
-                #expect(try await client.call(accept, version: 2).errors == [])
+                try await expectEqual(client.call(accept, version: 2).errors, [])
             }
             return response.responses.flatMap(\.partitions).flatMap(\.acquiredRecords)
                 .flatMap { $0.firstOffset...$0.lastOffset }

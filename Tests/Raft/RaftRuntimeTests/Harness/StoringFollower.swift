@@ -2,6 +2,7 @@ import Bytes
 import Glibc
 import Platform
 import Raft
+import TestSupport
 import Testing
 import WriteAheadLog
 
@@ -112,7 +113,7 @@ final class StoringFollower: @unchecked Sendable {
     var acknowledged: [UInt64] { transport.indexes }
     /// The records of entries that the last start found.
     var foundEntries: [String] { incarnation.found.filter { $0.hasPrefix("entry") } }
-    var replica: PartitionReplica { get throws { try #require(manager?.replica(5)) } }
+    var replica: PartitionReplica { get throws { try unwrap(manager?.replica(5)) } }
 
     /// It follows a leader of term 2, which is durable.
     init(voters: UInt64 = 3) throws {
@@ -160,7 +161,7 @@ final class StoringFollower: @unchecked Sendable {
 
     /// The leader of `term` sends entries, and the turn ends; no completion runs before that.
     func append(_ entries: RaftEntry..., term: UInt64 = 2, commit: UInt64 = 0) throws {
-        let previous = try #require(entries.first).index - 1
+        let previous = try unwrap(entries.first).index - 1
         let append = Message.Append(
             previousIndex: previous,
             previousTerm: try storage.term(at: previous),
@@ -184,14 +185,14 @@ final class StoringFollower: @unchecked Sendable {
     func beginWrite() throws -> [StoredEntry]? {
         guard let range = try replica.beginStoreWrite() else { return nil }
         return try (range.lowerBound.rawValue...range.upperBound.rawValue)
-            .map { try #require(storage.loadedEntry(at: LogIndex($0))) }
+            .map { try unwrap(storage.loadedEntry(at: LogIndex($0))) }
             .filter { $0.payload.count >= store.leastEntryBytes }
             .map(store.write)
     }
 
     /// The store writes what it was offered, and all that follows from it happens.
     func write() throws {
-        let stored = try #require(try beginWrite())
+        let stored = try unwrap(try beginWrite())
         try replica.endStoreWrite(stored)
         machine.settle()
     }

@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Raft
@@ -36,10 +37,10 @@ import Testing
         let cluster = try written(voters: voters)
         for id in 1...max(1, voters / 2) { try restart(id, of: cluster, keeping: 2) }
         cluster.run(ticks: 300)
-        #expect(notices(of: try #require(cluster.leader)) == [])
+        expectEqual(notices(of: try unwrap(cluster.leader)), [])
         #expect(!cluster.node(1).isAbstaining && cluster.terms(1) == cluster.terms(voters))
         cluster.checkClients()
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test(arguments: 1...3)
@@ -50,10 +51,10 @@ import Testing
         for id in 1...3 { try restart(id, of: cluster, keeping: id == longest ? 5 : 3) }
         cluster.isolate(longest)
         cluster.run(ticks: 200)
-        #expect(cluster.leader == nil)
+        expectNil(cluster.leader)
         cluster.heal()
         cluster.run(ticks: 200)
-        #expect(cluster.leader?.id == cluster[longest].id)
+        expectEqual(cluster.leader?.id, cluster[longest].id)
         for id in 1...3 {
             #expect(notices(of: cluster[id]) == [6] && !cluster.node(id).isAbstaining)
         }
@@ -72,7 +73,7 @@ import Testing
         cluster.crash(1)
         try restart(2, of: cluster, keeping: 3)
         cluster.run(ticks: 200)
-        #expect(cluster.leader == nil)
+        expectNil(cluster.leader)
     }
 
     @Test func `a sole voter announces what it may have lost`() throws {
@@ -91,6 +92,6 @@ import Testing
         cluster[2].disk.lose(from: LogIndex(3))
         try cluster[2].start(abstainUntilTerm: cluster.node(1).term, votingFor: ReplicaID(1))
         cluster.run(ticks: 200)
-        #expect(notices(of: cluster[2]) == [5])
+        expectEqual(notices(of: cluster[2]), [5])
     }
 }

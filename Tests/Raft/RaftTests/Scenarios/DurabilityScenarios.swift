@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Raft
@@ -62,19 +63,19 @@ import Testing
         let second = node.ready()
         try node.step(append([4, 4], after: (1, 1), in: 4, from: 2))
         let third = node.ready()
-        #expect([first, second, third].map(\.entries.count) == [2, 1, 2])
+        expectEqual([first, second, third].map(\.entries.count), [2, 1, 2])
         node.onPersisted(first.number)
-        #expect(node.status.stableIndex == LogIndex(1))
+        expectEqual(node.status.stableIndex, LogIndex(1))
         node.onPersisted(second.number)
-        #expect(node.status.stableIndex == LogIndex(1))
+        expectEqual(node.status.stableIndex, LogIndex(1))
         log.write(first)
         log.write(second)
         log.write(third)
         node.onPersisted(third.number)
-        #expect(node.status.stableIndex == LogIndex(3))
+        expectEqual(node.status.stableIndex, LogIndex(3))
         // Each acknowledgement went with its own write.
         #expect(first.messages.isEmpty && second.messages.isEmpty && third.messages.isEmpty)
-        #expect(third.persistedMessages.count == 1)
+        expectEqual(third.persistedMessages.count, 1)
     }
 
     @Test(arguments: [1, 3])
@@ -99,12 +100,12 @@ import Testing
                 cluster.network.removeAll()
                 for id in 1...voters { try cluster.restart(id) }
                 cluster.run(ticks: 60)
-                let leader = try #require(cluster.leader)
-                let content = try #require(cluster.propose(Int(leader.id.rawValue)))
+                let leader = try unwrap(cluster.leader)
+                let content = try unwrap(cluster.propose(Int(leader.id.rawValue)))
                 cluster.run(ticks: 3)
                 #expect(cluster.acknowledged[content] != nil)
                 cluster.checkClients()
-                #expect(cluster.invariants.violations == [], "point \(point) keeping \(keep)")
+                expectEqual(cluster.invariants.violations, [], "point \(point) keeping \(keep)")
             }
         }
     }
@@ -114,14 +115,14 @@ import Testing
         cluster.with(1) { node in
             try? node.step(append([3], after: (1, 1), in: 3, from: 2))
         }
-        let ready = try #require(cluster[1].writes.first)
-        #expect(ready.hardState?.term == Term(3))
-        #expect(ready.entries.map(\.term) == [Term(3)])
+        let ready = try unwrap(cluster[1].writes.first)
+        expectEqual(ready.hardState?.term, Term(3))
+        expectEqual(ready.entries.map(\.term), [Term(3)])
         #expect(ready.mustSync)
         cluster.crash(1)
         try cluster.restart(1)
-        #expect(cluster.node(1).term == Term(1))
-        #expect(cluster.node(1).lastIndex == LogIndex(1))
+        expectEqual(cluster.node(1).term, Term(1))
+        expectEqual(cluster.node(1).lastIndex, LogIndex(1))
         // A disk that has the entries but not the term: no vote in that term was ever granted.
         let log = MemoryLog()
         log.append([RaftEntry(index: LogIndex(1), term: Term(3), payload: .empty)])
@@ -131,14 +132,14 @@ import Testing
             hardState: HardState(term: Term(2), vote: ReplicaID(2)),
             membership: Membership(voters: [ReplicaID(1)])
         )
-        #expect(node.term == Term(3))
-        #expect(node.vote == nil)
+        expectEqual(node.term, Term(3))
+        expectNil(node.vote)
     }
 
     @Test func `26 without word from the disk nothing is ever acknowledged`() throws {
         let cluster = try plain(3)
         cluster.elect(1)
-        let content = try #require(cluster.propose(1))
+        let content = try unwrap(cluster.propose(1))
         // The disks of 1 and 2 fail for good: their writes never end.
         for _ in 0..<50 {
             for id in 1...3 { cluster.tick(id) }
@@ -146,18 +147,18 @@ import Testing
             if !cluster[3].writes.isEmpty { cluster.persist(3) }
             if !cluster[3].applies.isEmpty { cluster.apply(3) }
         }
-        #expect(cluster.acknowledged[content] == nil)
-        #expect(cluster.invariants.highestCommit == LogIndex(2))
-        #expect(cluster.invariants.violations == [])
+        expectNil(cluster.acknowledged[content])
+        expectEqual(cluster.invariants.highestCommit, LogIndex(2))
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `27 a replica that lost entries abstains until they are committed again`() throws {
         let cluster = try plain(3)
         cluster.elect(1)
         cluster.isolate(3)
-        let content = try #require(cluster.propose(1))
+        let content = try unwrap(cluster.propose(1))
         cluster.stabilize()
-        #expect(cluster.acknowledged[content] == LogIndex(3))
+        expectEqual(cluster.acknowledged[content], LogIndex(3))
         // 2 loses the entry it has acknowledged. With 3, which never had it, it must not elect
         // anybody.
         cluster.crash(1)
@@ -168,14 +169,14 @@ import Testing
         cluster.invariants.forget(cluster[2])
         #expect(cluster.node(2).isAbstaining)
         cluster.run(ticks: 100)
-        #expect(cluster.leader == nil)
+        expectNil(cluster.leader)
         try cluster.restart(1)
         cluster.run(ticks: 100)
-        #expect(cluster.leader?.id == ReplicaID(1))
+        expectEqual(cluster.leader?.id, ReplicaID(1))
         #expect(!cluster.node(2).isAbstaining)
-        #expect(cluster.terms(2) == cluster.terms(1))
+        expectEqual(cluster.terms(2), cluster.terms(1))
         cluster.checkClients()
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `27b a leader that counts on lost entries sends them again`() throws {
@@ -188,10 +189,10 @@ import Testing
         try cluster[2].start(abstainUntil: LogIndex(5))
         cluster.invariants.forget(cluster[2])
         cluster.run(ticks: 5)
-        #expect(cluster.node(1).role == .leader)
-        #expect(cluster.terms(2) == cluster.terms(1))
+        expectEqual(cluster.node(1).role, .leader)
+        expectEqual(cluster.terms(2), cluster.terms(1))
         #expect(!cluster.node(2).isAbstaining)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     /// An entry that the first two of three had acknowledged is gone from the second; both are down.
@@ -199,9 +200,9 @@ import Testing
         let cluster = try plain(3)
         cluster.elect(1)
         cluster.isolate(3)
-        let content = try #require(cluster.propose(1))
+        let content = try unwrap(cluster.propose(1))
         cluster.stabilize()
-        #expect(cluster.acknowledged[content] == LogIndex(3))
+        expectEqual(cluster.acknowledged[content], LogIndex(3))
         let fence = cluster.node(1).term.next
         cluster.crash(1)
         cluster.crash(2)
@@ -219,12 +220,12 @@ import Testing
         #expect(cluster.leader == nil && cluster.node(2).isAbstaining)
         try cluster.restart(1)
         cluster.run(ticks: 200)
-        #expect(cluster.leader?.id == ReplicaID(1))
+        expectEqual(cluster.leader?.id, ReplicaID(1))
         #expect(cluster.node(1).term >= fence)
         #expect(!cluster.node(2).isAbstaining)
-        #expect(cluster.terms(2) == cluster.terms(1))
+        expectEqual(cluster.terms(2), cluster.terms(1))
         cluster.checkClients()
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `27d one that abstains may vote for the other of two, and for nobody else`() throws {
@@ -236,11 +237,11 @@ import Testing
         cluster.isolate(3)
         try cluster.restart(1)
         cluster.run(ticks: 200)
-        #expect(cluster.leader?.id == ReplicaID(1))
+        expectEqual(cluster.leader?.id, ReplicaID(1))
         #expect(!cluster.node(2).isAbstaining)
-        #expect(cluster.terms(2) == cluster.terms(1))
+        expectEqual(cluster.terms(2), cluster.terms(1))
         cluster.checkClients()
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `27e of two that both lost entries neither leads`() throws {
@@ -256,7 +257,7 @@ import Testing
             cluster.invariants.forget(cluster[id])
         }
         cluster.run(ticks: 200)
-        #expect(cluster.leader == nil)
+        expectNil(cluster.leader)
     }
 
     @Test func `27f what only one that abstains has is not waited for`() throws {
@@ -275,11 +276,11 @@ import Testing
         cluster.invariants.forget(cluster[1])
         #expect(cluster.node(1).lastIndex > cluster.node(2).lastIndex)
         cluster.run(ticks: 200)
-        #expect(cluster.leader?.id == ReplicaID(2))
+        expectEqual(cluster.leader?.id, ReplicaID(2))
         #expect(!cluster.node(1).isAbstaining)
-        #expect(cluster.terms(1) == cluster.terms(2))
+        expectEqual(cluster.terms(1), cluster.terms(2))
         cluster.checkClients()
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `27g one that abstains votes for nobody who lacks what was committed`()
@@ -300,7 +301,7 @@ import Testing
         for id in 1...2 { cluster.invariants.forget(cluster[id]) }
         #expect(cluster.node(1).commit >= LogIndex(3))
         cluster.run(ticks: 200)
-        #expect(cluster.leader == nil)
+        expectNil(cluster.leader)
     }
 
     @Test func `28 a restart goes on from snapshot and log`() throws {
@@ -314,42 +315,42 @@ import Testing
         cluster.persist(1)
         cluster.crash(1)
         try cluster.restart(1)
-        #expect(cluster.node(1).applied == index)
-        #expect(cluster.node(1).firstIndex == index - 1)
-        #expect(cluster.node(1).membership == Membership(voters: [ReplicaID(1)]))
-        #expect(cluster.node(1).term == Term(2))
+        expectEqual(cluster.node(1).applied, index)
+        expectEqual(cluster.node(1).firstIndex, index - 1)
+        expectEqual(cluster.node(1).membership, Membership(voters: [ReplicaID(1)]))
+        expectEqual(cluster.node(1).term, Term(2))
         cluster.elect(1)
-        #expect(cluster.node(1).applied == cluster.node(1).lastIndex)
+        expectEqual(cluster.node(1).applied, cluster.node(1).lastIndex)
         cluster.checkClients()
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `29 a leader whose disk hangs hands over`() throws {
         let cluster = try SimulatedCluster(voters: 3)
         cluster.elect(1)
-        let content = try #require(cluster.propose(1))
+        let content = try unwrap(cluster.propose(1))
         // Its disk takes nothing any more, but it replicates all the same.
         for _ in 0..<20 {
             while !cluster.network.isEmpty { cluster.deliver(at: 0) }
             for id in 2...3 where !cluster[id].writes.isEmpty { cluster.persist(id) }
         }
-        #expect(cluster.node(1).commit == LogIndex(3), "the others are a majority")
+        expectEqual(cluster.node(1).commit, LogIndex(3), "the others are a majority")
         cluster.with(1) { try? $0.transferLeadership(to: ReplicaID(2)) }
         cluster.stabilize([2, 3])
-        #expect(cluster.node(2).role == .leader)
+        expectEqual(cluster.node(2).role, .leader)
         cluster.run(ticks: 3)
         #expect(cluster[2].machine.index >= LogIndex(3))
-        #expect(cluster[2].machine == cluster[3].machine)
+        expectEqual(cluster[2].machine, cluster[3].machine)
         #expect(cluster.proposed[content] != nil)
         cluster.checkClients()
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `30 a wiped replica neither votes nor acknowledges what it lost`() throws {
         let cluster = try plain(3)
         cluster.elect(1)
         cluster.isolate(3)
-        let content = try #require(cluster.propose(1))
+        let content = try unwrap(cluster.propose(1))
         cluster.stabilize()
         #expect(cluster.acknowledged[content] != nil)
         // 2 comes back with an empty disk under its old id, and the caller knows.
@@ -363,13 +364,13 @@ import Testing
         cluster.crash(1)
         cluster.heal()
         cluster.run(ticks: 100)
-        #expect(cluster.leader == nil, "3 alone must not lead with a wiped 2")
+        expectNil(cluster.leader, "3 alone must not lead with a wiped 2")
         try cluster.restart(1)
         cluster[1].compact()
         cluster.run(ticks: 100)
-        #expect(cluster.leader?.id == ReplicaID(1))
-        #expect(cluster[2].machine == cluster[1].machine)
+        expectEqual(cluster.leader?.id, ReplicaID(1))
+        expectEqual(cluster[2].machine, cluster[1].machine)
         cluster.checkClients()
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 }

@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Raft
@@ -15,22 +16,22 @@ import Testing
     @Test func `1 a single voter leads without a network`() throws {
         let cluster = try SimulatedCluster(voters: 1)
         cluster.elect(1)
-        #expect(cluster.node(1).role == .leader)
-        #expect(cluster.node(1).term == Term(2))
-        #expect(cluster.node(1).applied == LogIndex(2))
+        expectEqual(cluster.node(1).role, .leader)
+        expectEqual(cluster.node(1).term, Term(2))
+        expectEqual(cluster.node(1).applied, LogIndex(2))
         #expect(cluster.network.isEmpty)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `2 one of three voters is elected and its no-op is committed everywhere`() throws {
         let cluster = try SimulatedCluster(voters: 3)
         cluster.elect(1)
         for id in 1...3 {
-            #expect(cluster.node(id).leader == ReplicaID(1))
-            #expect(cluster.node(id).term == Term(2))
-            #expect(cluster.node(id).applied == LogIndex(2))
+            expectEqual(cluster.node(id).leader, ReplicaID(1))
+            expectEqual(cluster.node(id).term, Term(2))
+            expectEqual(cluster.node(id).applied, LogIndex(2))
         }
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `3 of duelling candidates the one with the newer log wins once healed`() throws {
@@ -39,18 +40,18 @@ import Testing
         cluster.campaign(1)
         cluster.campaign(3)
         cluster.stabilize()
-        #expect(cluster.node(1).role == .leader)
-        #expect(cluster.node(3).role == .candidate)
+        expectEqual(cluster.node(1).role, .leader)
+        expectEqual(cluster.node(3).role, .candidate)
         cluster.heal()
         // Its term is higher, its log is shorter: the leader steps down, and nobody votes for it.
         cluster.campaign(3)
         cluster.stabilize()
-        #expect(cluster.node(1).role == .follower)
-        #expect(cluster.node(3).role == .follower)
+        expectEqual(cluster.node(1).role, .follower)
+        expectEqual(cluster.node(3).role, .follower)
         cluster.elect(1)
-        #expect(cluster.node(1).role == .leader)
-        #expect(cluster.node(3).lastIndex == cluster.node(1).lastIndex)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.node(1).role, .leader)
+        expectEqual(cluster.node(3).lastIndex, cluster.node(1).lastIndex)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `4 a duelling pre-candidate raises no term`() throws {
@@ -59,27 +60,30 @@ import Testing
         cluster.campaign(1)
         cluster.campaign(3)
         cluster.stabilize()
-        #expect(cluster.node(1).role == .leader)
+        expectEqual(cluster.node(1).role, .leader)
         let term = cluster.node(1).term
         cluster.heal()
         cluster.campaign(3)
         cluster.stabilize()
-        #expect(cluster.node(1).role == .leader)
-        #expect(cluster.node(1).term == term)
+        expectEqual(cluster.node(1).role, .leader)
+        expectEqual(cluster.node(1).term, term)
         #expect(cluster.node(3).term <= term)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `a campaign that asks nobody first spends a term and disturbs no leader`() throws {
         let cluster = try SimulatedCluster(voters: 3)
         cluster.with(1) { $0.campaign(asksFirst: false) }
-        #expect(cluster.node(1).role == .candidate && cluster.node(1).term == Term(2))
+        expectEqual(cluster.node(1).role, .candidate)
+        expectEqual(cluster.node(1).term, Term(2))
         cluster.stabilize()
-        #expect(cluster.node(1).role == .leader && cluster.node(1).term == Term(2))
+        expectEqual(cluster.node(1).role, .leader)
+        expectEqual(cluster.node(1).term, Term(2))
         cluster.with(3) { $0.campaign(asksFirst: false) }
         cluster.stabilize([2, 3])
-        #expect(cluster.node(2).leader == ReplicaID(1) && cluster.node(2).term == Term(2))
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.node(2).leader, ReplicaID(1))
+        expectEqual(cluster.node(2).term, Term(2))
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `5 a voter votes once a term, over a restart too`() throws {
@@ -90,18 +94,18 @@ import Testing
         }
         cluster.with(2) { try? $0.step(request(from: 1)) }
         cluster.persist(2)
-        #expect(cluster.network.map(\.body) == [.voteResponse(granted: true)])
+        expectEqual(cluster.network.map(\.body), [.voteResponse(granted: true)])
         cluster.network.removeAll()
         cluster.crash(2)
         try cluster.restart(2)
         cluster.with(2) { try? $0.step(request(from: 3)) }
         cluster.stabilize([2])
-        #expect(cluster.network.map(\.grants) == [false])
+        expectEqual(cluster.network.map(\.grants), [false])
         cluster.network.removeAll()
         cluster.with(2) { try? $0.step(request(from: 1)) }
         cluster.stabilize([2])
-        #expect(cluster.network.map(\.body) == [.voteResponse(granted: true)])
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.network.map(\.body), [.voteResponse(granted: true)])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test(
@@ -116,7 +120,7 @@ import Testing
     ) throws {
         let cluster = try plain(3)
         cluster.elect(1)
-        #expect(cluster.terms(2) == [2], "its log ends at 2 in term 2")
+        expectEqual(cluster.terms(2), [2], "its log ends at 2 in term 2")
         let body = Message.VoteRequest(lastIndex: LogIndex(lastIndex), lastTerm: Term(lastTerm))
         cluster.with(2) { node in
             try? node.step(
@@ -124,8 +128,8 @@ import Testing
             )
         }
         cluster.stabilize([2])
-        #expect(cluster.network.map(\.grants) == [granted])
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.network.map(\.grants), [granted])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `7 a stale replica that comes back does not disturb the leader`() throws {
@@ -136,13 +140,13 @@ import Testing
         cluster.run(ticks: 60)
         let term = cluster.node(1).term
         #expect(cluster.node(3).role != .leader)
-        #expect(cluster.node(3).term == term, "pre-vote keeps the term")
+        expectEqual(cluster.node(3).term, term, "pre-vote keeps the term")
         cluster.heal()
         cluster.run(ticks: 30)
-        #expect(cluster.node(1).role == .leader)
-        #expect(cluster.node(1).term == term)
-        #expect(cluster.node(3).lastIndex == cluster.node(1).lastIndex)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.node(1).role, .leader)
+        expectEqual(cluster.node(1).term, term)
+        expectEqual(cluster.node(3).lastIndex, cluster.node(1).lastIndex)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `8 a leader without a majority steps down and refuses proposals`() throws {
@@ -151,10 +155,10 @@ import Testing
         let term = cluster.node(1).term
         cluster.isolate(1)
         for _ in 0..<(2 * cluster[1].configuration.electionTicks) { cluster.tick(1) }
-        #expect(cluster.node(1).role == .follower)
-        #expect(cluster.node(1).term == term)
-        #expect(cluster.propose(1) == nil)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.node(1).role, .follower)
+        expectEqual(cluster.node(1).term, term)
+        expectNil(cluster.propose(1))
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `9 a candidate is ignored while there is a leader, and considered after silence`()
@@ -165,7 +169,7 @@ import Testing
         let term = cluster.node(1).term
         cluster.campaign(3)
         cluster.stabilize()
-        #expect(cluster.node(2).term == term, "no new term")
+        expectEqual(cluster.node(2).term, term, "no new term")
         cluster.isolate(1)
         for _ in 0..<cluster[2].configuration.electionTicks {
             cluster.with(2) { $0.setElectionTimeout(ticks: 1_000) }
@@ -173,8 +177,8 @@ import Testing
         }
         cluster.campaign(3)
         cluster.stabilize()
-        #expect(cluster.node(3).role == .leader)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.node(3).role, .leader)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `10 a stuck candidate of a higher term is freed`() throws {
@@ -188,13 +192,13 @@ import Testing
         // The node ignores the leader's heartbeat, but responds to it; the leader steps down, and
         // all nodes move on to the new term.
         cluster.run(ticks: 80)
-        let leader = try #require(cluster.leader)
+        let leader = try unwrap(cluster.leader)
         #expect(leader.node?.term ?? .zero > Term(4))
-        #expect(Set((1...3).map { cluster.node($0).term }).count == 1)
-        let content = try #require(cluster.propose(Int(leader.id.rawValue)))
+        expectEqual(Set((1...3).map { cluster.node($0).term }).count, 1)
+        let content = try unwrap(cluster.propose(Int(leader.id.rawValue)))
         cluster.stabilize()
         #expect(cluster.acknowledged[content] != nil)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `11 a group of which one has no pre-vote yet is never stuck`() throws {
@@ -207,11 +211,11 @@ import Testing
             cluster.run(ticks: 50)
             cluster.heal()
             cluster.run(ticks: 80)
-            let leader = try #require(cluster.leader)
+            let leader = try unwrap(cluster.leader)
             cluster.crash(Int(leader.id.rawValue))
             cluster.run(ticks: 80)
             #expect(cluster.leader != nil, "without pre-vote: \(without)")
-            #expect(cluster.invariants.violations == [])
+            expectEqual(cluster.invariants.violations, [])
         }
     }
 
@@ -220,8 +224,8 @@ import Testing
         cluster.elect(1)
         for _ in 0..<100 { cluster.tick(3) }
         cluster.campaign(3)
-        #expect(cluster.node(3).role == .follower)
-        #expect(cluster.node(3).term == cluster.node(1).term)
+        expectEqual(cluster.node(3).role, .follower)
+        expectEqual(cluster.node(3).term, cluster.node(1).term)
         // To the candidate, whose membership is newer, it is a voter already.
         let last = cluster.node(2).lastIndex
         let request = Message.VoteRequest(lastIndex: last, lastTerm: Term(2))
@@ -231,8 +235,8 @@ import Testing
             )
         }
         cluster.stabilize([3])
-        #expect(cluster.network.last?.body == .voteResponse(granted: true))
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.network.last?.body, .voteResponse(granted: true))
+        expectEqual(cluster.invariants.violations, [])
     }
 }
 

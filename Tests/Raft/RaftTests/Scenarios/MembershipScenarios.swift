@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Raft
@@ -30,17 +31,17 @@ import Testing
         if transition == .jointExplicit {
             #expect(cluster.node(1).membership.isJoint)
             #expect(!cluster.node(1).membership.autoLeave)
-            #expect(cluster.node(1).role == .leader, "still a voter of the outgoing set")
+            expectEqual(cluster.node(1).role, .leader, "still a voter of the outgoing set")
             #expect(!cluster.propose(change([(.addVoter, 1)]), at: 1))
             #expect(cluster.propose(.leaveJoint, at: 1))
             cluster.stabilize()
         }
         cluster.run(ticks: 60)
-        let leader = try #require(cluster.leader)
+        let leader = try unwrap(cluster.leader)
         #expect(leader.id != ReplicaID(1))
         let expected = Membership(voters: [2, 3, 4, 5].map { ReplicaID($0) })
-        for id in 2...5 { #expect(cluster.node(id).membership == expected, "replica \(id)") }
-        #expect(cluster.invariants.violations == [])
+        for id in 2...5 { expectEqual(cluster.node(id).membership, expected, "replica \(id)") }
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `36b a joint commit needs both majorities`() throws {
@@ -55,21 +56,21 @@ import Testing
         let commit = cluster.node(1).commit
         // The new set has its majority, the old one has not.
         cluster.partition([1, 4, 5, 6], from: [2, 3])
-        let content = try #require(cluster.propose(1))
+        let content = try unwrap(cluster.propose(1))
         cluster.stabilize()
-        #expect(cluster.node(1).commit == commit)
+        expectEqual(cluster.node(1).commit, commit)
         cluster.heal()
         cluster.run(ticks: 5)
         #expect(cluster.acknowledged[content] != nil)
         // The old set has its majority, the new one has not.
         cluster.partition([1, 2, 3], from: [4, 5, 6])
-        let second = try #require(cluster.propose(1))
+        let second = try unwrap(cluster.propose(1))
         cluster.run(ticks: 3)
-        #expect(cluster.acknowledged[second] == nil)
+        expectNil(cluster.acknowledged[second])
         cluster.heal()
         cluster.run(ticks: 5)
         #expect(cluster.acknowledged[second] != nil)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `36c a successor leaves the joint configuration of a dead leader`() throws {
@@ -88,10 +89,10 @@ import Testing
         #expect(cluster.node(2).membership.isJoint)
         cluster.crash(1)
         cluster.run(ticks: 100)
-        let leader = try #require(cluster.leader)
-        #expect(leader.node?.membership.isJoint == false)
-        #expect(leader.node?.membership.voters.count == 5)
-        #expect(cluster.invariants.violations == [])
+        let leader = try unwrap(cluster.leader)
+        expectEqual(leader.node?.membership.isJoint, false)
+        expectEqual(leader.node?.membership.voters.count, 5)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `37 a second change is refused while one is pending`() throws {
@@ -105,8 +106,8 @@ import Testing
         cluster.stabilize()
         #expect(cluster.propose(change([(.addLearner, 5)]), at: 1))
         cluster.stabilize()
-        #expect(cluster.node(1).membership.learners == [ReplicaID(4), ReplicaID(5)])
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.node(1).membership.learners, [ReplicaID(4), ReplicaID(5)])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `37b a new leader refuses changes until it knows of none`() throws {
@@ -127,12 +128,12 @@ import Testing
             for id in 2...3 where !cluster[id].writes.isEmpty { cluster.persist(id) }
             if !cluster.network.isEmpty { cluster.deliver(at: 0) }
         }
-        #expect(cluster.node(2).role == .leader)
+        expectEqual(cluster.node(2).role, .leader)
         #expect(!cluster.propose(change([(.addLearner, 3)]), at: 2), "it has one in its log")
         cluster.stabilize()
-        #expect(cluster.node(2).membership.learners == [ReplicaID(4)])
+        expectEqual(cluster.node(2).membership.learners, [ReplicaID(4)])
         #expect(cluster.propose(change([(.removeReplica, 4)]), at: 2))
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `38 a leader commits its own removal and steps down`() throws {
@@ -140,11 +141,11 @@ import Testing
         cluster.elect(1)
         #expect(cluster.propose(change([(.removeReplica, 1)]), at: 1))
         cluster.stabilize()
-        #expect(cluster.node(1).role == .follower)
+        expectEqual(cluster.node(1).role, .follower)
         #expect(!cluster.node(1).membership.isVoter(ReplicaID(1)))
-        #expect(cluster.propose(1) == nil)
+        expectNil(cluster.propose(1))
         cluster.run(ticks: 60)
-        let leader = try #require(cluster.leader)
+        let leader = try unwrap(cluster.leader)
         #expect(leader.id != ReplicaID(1))
         let term = leader.node?.term
         // It cannot disturb the others, even if it never learnt of its removal.
@@ -163,9 +164,9 @@ import Testing
         }
         cluster.campaign(1)
         cluster.run(ticks: 30)
-        #expect(cluster.leader?.id == leader.id)
-        #expect(cluster.leader?.node?.term == term)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.leader?.id, leader.id)
+        expectEqual(cluster.leader?.node?.term, term)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `38b a learner that caught up is named for promotion and becomes a voter`() throws {
@@ -175,14 +176,14 @@ import Testing
         cluster.isolate(2)
         for _ in 0..<10 { cluster.propose(1) }
         cluster.stabilize()
-        #expect(cluster.node(1).status.promotableLearners(maxLag: 2) == [])
-        #expect(cluster.node(1).commit == cluster.node(1).lastIndex, "a learner does not count")
+        expectEqual(cluster.node(1).status.promotableLearners(maxLag: 2), [])
+        expectEqual(cluster.node(1).commit, cluster.node(1).lastIndex, "a learner does not count")
         cluster.heal()
         cluster.run(ticks: 3)
-        #expect(cluster.node(1).status.promotableLearners(maxLag: 2) == [ReplicaID(2)])
+        expectEqual(cluster.node(1).status.promotableLearners(maxLag: 2), [ReplicaID(2)])
         cluster.propose(change([(.addVoter, 2)]), at: 1)
         cluster.stabilize()
-        #expect(cluster.node(2).membership.voters == [ReplicaID(1), ReplicaID(2)])
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.node(2).membership.voters, [ReplicaID(1), ReplicaID(2)])
+        expectEqual(cluster.invariants.violations, [])
     }
 }

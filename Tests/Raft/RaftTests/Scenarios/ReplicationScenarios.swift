@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Raft
@@ -69,11 +70,11 @@ import Testing
             }
             cluster.deliver(at: 0)
         }
-        #expect(cluster.node(1).role == .leader)
+        expectEqual(cluster.node(1).role, .leader)
         let expected = logs[0] + [9]
-        for id in 1...7 { #expect(cluster.terms(id) == expected, "replica \(id)") }
+        for id in 1...7 { expectEqual(cluster.terms(id), expected, "replica \(id)") }
         #expect(rejections.values.allSatisfy { $0 == 1 }, "\(rejections)")
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     /// Figure 8 of the paper.
@@ -106,14 +107,18 @@ import Testing
             }
             cluster.deliver(at: 0)
         }
-        #expect(cluster.node(1).role == .leader)
+        expectEqual(cluster.node(1).role, .leader)
         #expect([1, 2, 3].allSatisfy { cluster.terms($0).first == 2 })
         #expect([1, 2].allSatisfy { cluster.node(1).status.peers[$0].match == LogIndex(2) })
-        #expect(cluster.node(1).commit == LogIndex(1), "a majority has it, and it is not committed")
+        expectEqual(
+            cluster.node(1).commit,
+            LogIndex(1),
+            "a majority has it, and it is not committed"
+        )
         // (e): with an entry of its own term it is.
         cluster.run(ticks: 3)
-        #expect(cluster.node(1).commit == LogIndex(3))
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.node(1).commit, LogIndex(3))
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `15 an uncommitted tail is overwritten`() throws {
@@ -123,15 +128,15 @@ import Testing
         let lost = (0..<3).compactMap { _ in cluster.propose(1) }
         cluster.stabilize([1])
         cluster.elect(2)
-        let kept = try #require(cluster.propose(2))
+        let kept = try unwrap(cluster.propose(2))
         cluster.stabilize()
         cluster.heal()
         cluster.run(ticks: 5)
-        #expect(cluster.terms(1) == cluster.terms(2))
+        expectEqual(cluster.terms(1), cluster.terms(2))
         #expect(cluster.acknowledged[kept] != nil)
         #expect(lost.allSatisfy { cluster.acknowledged[$0] == nil })
         cluster.checkClients()
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `16 repeated and reordered appends change nothing`() throws {
@@ -139,13 +144,13 @@ import Testing
         cluster.elect(1)
         for _ in 0..<4 { cluster.propose(1) }
         let appends = cluster.network
-        #expect(appends.count == 4)
+        expectEqual(appends.count, 4)
         cluster.stabilize()
         let terms = cluster.terms(2)
         let last = cluster.node(2).lastIndex
         for message in appends.reversed() + appends {
             cluster.with(2) { try? $0.step(message) }
-            #expect(cluster.node(2).lastIndex == last, "the matching suffix stays")
+            expectEqual(cluster.node(2).lastIndex, last, "the matching suffix stays")
         }
         var match = cluster.node(1).status.peers[1].match
         while !cluster.network.isEmpty || !cluster[2].writes.isEmpty {
@@ -155,8 +160,8 @@ import Testing
             #expect(now >= match)
             match = now
         }
-        #expect(cluster.terms(2) == terms)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.terms(2), terms)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `17 a heartbeat never lets a follower commit what it has not`() throws {
@@ -165,14 +170,14 @@ import Testing
         cluster.isolate(3)
         for _ in 0..<3 { cluster.propose(1) }
         cluster.stabilize()
-        #expect(cluster.node(1).commit == LogIndex(5))
+        expectEqual(cluster.node(1).commit, LogIndex(5))
         cluster.heal()
         cluster.tick(1)
         let commits = cluster.network.compactMap { message -> LogIndex? in
             guard case .heartbeat(let heartbeat) = message.body else { return nil }
             return message.to == ReplicaID(3) ? heartbeat.commit : nil
         }
-        #expect(commits == [LogIndex(2)])
+        expectEqual(commits, [LogIndex(2)])
         let last = cluster.node(3).lastIndex
         let message = Message(
             from: ReplicaID(1),
@@ -185,28 +190,28 @@ import Testing
                 try node.step(message)
             }
         }
-        #expect(cluster.node(3).commit == LogIndex(2))
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.node(3).commit, LogIndex(2))
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `18 what a cut-off leader accepts stays uncommitted and is discarded`() throws {
         let cluster = try SimulatedCluster(voters: 3)
         cluster.elect(1)
         cluster.isolate(1)
-        let content = try #require(cluster.propose(1))
+        let content = try unwrap(cluster.propose(1))
         cluster.stabilize()
-        #expect(cluster.node(1).commit == LogIndex(2))
+        expectEqual(cluster.node(1).commit, LogIndex(2))
         cluster.run(ticks: 60)
         #expect(cluster.node(1).role != .leader)
-        let leader = try #require(cluster.leader)
+        let leader = try unwrap(cluster.leader)
         cluster.propose(Int(leader.id.rawValue))
         cluster.stabilize()
         cluster.heal()
         cluster.run(ticks: 40)
-        #expect(cluster.acknowledged[content] == nil)
-        #expect(cluster.terms(1) == cluster.terms(Int(leader.id.rawValue)))
+        expectNil(cluster.acknowledged[content])
+        expectEqual(cluster.terms(1), cluster.terms(Int(leader.id.rawValue)))
         cluster.checkClients()
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test(arguments: [true, false])
@@ -223,15 +228,15 @@ import Testing
             cluster.stabilize([1, 2])
         }
         let unresponsive = cluster.node(1).status.peers[2]
-        #expect(unresponsive.inflightMessages == 3)
+        expectEqual(unresponsive.inflightMessages, 3)
         #expect(unresponsive.isPaused)
-        #expect(cluster.node(1).commit == LogIndex(12), "the others are not held up")
+        expectEqual(cluster.node(1).commit, LogIndex(12), "the others are not held up")
         cluster.heal()
         // The window was lost; a heartbeat response reveals that.
         cluster.run(ticks: 3)
-        #expect(cluster.terms(3) == cluster.terms(1))
-        #expect(cluster.node(1).status.peers[2].inflightMessages == 0)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.terms(3), cluster.terms(1))
+        expectEqual(cluster.node(1).status.peers[2].inflightMessages, 0)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `20 proposals without a majority are bounded`() throws {
@@ -250,9 +255,9 @@ import Testing
         }
         cluster.heal()
         cluster.run(ticks: 3)
-        #expect(cluster.node(1).status.uncommittedBytes == 0)
+        expectEqual(cluster.node(1).status.uncommittedBytes, 0)
         #expect(cluster.propose(1) != nil)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `21 a backlog is handed out in bounded pages without a gap`() throws {
@@ -277,8 +282,8 @@ import Testing
             }
             let first = restarts ? UInt64(2) : 3
             let expected = (first...cluster.node(1).lastIndex.rawValue).map(LogIndex.init)
-            #expect(applied == expected)
-            #expect(cluster.invariants.violations == [])
+            expectEqual(applied, expected)
+            expectEqual(cluster.invariants.violations, [])
         }
     }
 
@@ -286,10 +291,10 @@ import Testing
         let cluster = try plain(3)
         cluster.elect(1)
         cluster.with(1) { $0.reportUnreachable(ReplicaID(2)) }
-        #expect(cluster.node(1).status.peers[1].state == .probe)
+        expectEqual(cluster.node(1).status.peers[1].state, .probe)
         cluster.tick(1)
         cluster.stabilize()
-        #expect(cluster.node(1).status.peers[1].state == .replicate)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.node(1).status.peers[1].state, .replicate)
+        expectEqual(cluster.invariants.violations, [])
     }
 }

@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Raft
@@ -51,20 +52,20 @@ import Testing
         cluster.run(ticks: 2)
         // Nobody reported how the snapshot went.
         let peer = cluster.node(1).status.peers[2]
-        #expect(peer.state == .replicate)
-        #expect(peer.match == cluster.node(1).lastIndex)
-        #expect(cluster[3].machine == cluster[1].machine)
+        expectEqual(peer.state, .replicate)
+        expectEqual(peer.match, cluster.node(1).lastIndex)
+        expectEqual(cluster[3].machine, cluster[1].machine)
         cluster.propose(1)
         cluster.stabilize()
-        #expect(cluster[3].machine == cluster[1].machine)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster[3].machine, cluster[1].machine)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `32 a snapshot older than expected still connects to the log`() throws {
         let cluster = try lagging()
-        let message = try #require(heldSnapshot(cluster))
+        let message = try unwrap(heldSnapshot(cluster))
         guard case .snapshot(let snapshot) = message.body else { return }
-        #expect(cluster.node(1).status.peers[2].state == .snapshot(snapshot.metadata.index))
+        expectEqual(cluster.node(1).status.peers[2].state, .snapshot(snapshot.metadata.index))
         // Another replica's older snapshot arrives instead.
         var older = snapshot
         older.metadata.index = snapshot.metadata.index - 1
@@ -75,16 +76,16 @@ import Testing
         cluster.network.append(message2)
         // The log of the leader still begins after the newer one: it does not connect yet.
         cluster.stabilize([1, 3])
-        #expect(cluster.node(1).status.peers[2].match == older.metadata.index)
+        expectEqual(cluster.node(1).status.peers[2].match, older.metadata.index)
         #expect(cluster.node(1).status.peers[2].state != .replicate)
         cluster.network.append(message)
         cluster.stabilize([1, 3])
-        #expect(cluster.node(1).status.peers[2].state == .replicate)
+        expectEqual(cluster.node(1).status.peers[2].state, .replicate)
     }
 
     @Test func `32b a snapshot that the log no longer connects to is followed by another`() throws {
         let cluster = try lagging()
-        let message = try #require(heldSnapshot(cluster))
+        let message = try unwrap(heldSnapshot(cluster))
         for _ in 0..<3 { cluster.propose(1) }
         cluster.stabilize([1, 2])
         cluster[1].compact()
@@ -92,9 +93,9 @@ import Testing
         // Nobody reports the snapshot's status: the follower's response shows that it has all of
         // it.
         cluster.stabilize([1, 3])
-        #expect(cluster.node(1).status.peers[2].state == .replicate)
-        #expect(cluster[3].machine == cluster[1].machine)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.node(1).status.peers[2].state, .replicate)
+        expectEqual(cluster[3].machine, cluster[1].machine)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `33 a snapshot discards a conflicting tail, whole`() throws {
@@ -122,10 +123,10 @@ import Testing
                 }
             }
         }
-        #expect(snapshots == 1, "no livelock")
-        #expect(cluster.node(3).lastIndex == cluster.node(1).lastIndex)
-        #expect(cluster[3].machine == cluster[1].machine)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(snapshots, 1, "no livelock")
+        expectEqual(cluster.node(3).lastIndex, cluster.node(1).lastIndex)
+        expectEqual(cluster[3].machine, cluster[1].machine)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `34 failed snapshots are tried again at growing intervals`() throws {
@@ -150,10 +151,10 @@ import Testing
         }
         let pauses = zip(sent, sent.dropFirst()).map { $1 - $0 }
         #expect(sent.count >= 5 && sent.count <= 12, "\(sent)")
-        #expect(pauses == pauses.sorted(), "\(pauses)")
+        expectEqual(pauses, pauses.sorted(), "\(pauses)")
         cluster.run(ticks: 300)
-        #expect(cluster[3].machine == cluster[1].machine)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster[3].machine, cluster[1].machine)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `34b a snapshot nobody reports on counts as lost in the end`() throws {
@@ -176,9 +177,9 @@ import Testing
                 }
             }
         }
-        #expect(snapshots == 2)
-        #expect(cluster[3].machine == cluster[1].machine)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(snapshots, 2)
+        expectEqual(cluster[3].machine, cluster[1].machine)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `34c a new leader's append ends the wait for a snapshot`() throws {
@@ -189,9 +190,9 @@ import Testing
         cluster.crash(1)
         cluster.elect(2)
         cluster.run(ticks: 3)
-        #expect(cluster.node(2).role == .leader)
-        #expect(cluster[3].machine == cluster[2].machine)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.node(2).role, .leader)
+        expectEqual(cluster[3].machine, cluster[2].machine)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `35 a stale snapshot is not installed`() throws {
@@ -215,9 +216,9 @@ import Testing
         }
         cluster.with(2) { try? $0.step(snapshot(at: 4, term: 2)) }
         #expect(cluster[2].writes.allSatisfy { $0.snapshot == nil })
-        #expect(cluster.node(2).membership == before.membership)
-        #expect(cluster.node(2).lastIndex == before.lastIndex)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.node(2).membership, before.membership)
+        expectEqual(cluster.node(2).lastIndex, before.lastIndex)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `35b a snapshot of what the log holds only commits it`() throws {
@@ -241,8 +242,8 @@ import Testing
             try? node.step(
                 Message(from: ReplicaID(1), to: ReplicaID(2), term: node.term, body: body)
             )
-            #expect(node.commit == node.lastIndex)
-            #expect(node.log.pendingSnapshot == nil)
+            expectEqual(node.commit, node.lastIndex)
+            expectNil(node.log.pendingSnapshot)
         }
     }
 
@@ -255,10 +256,10 @@ import Testing
         cluster[1].compact()
         cluster.heal()
         cluster.run(ticks: 3)
-        #expect(cluster.node(3).membership.learners == [ReplicaID(4)])
+        expectEqual(cluster.node(3).membership.learners, [ReplicaID(4)])
         cluster.crash(3)
         try cluster.restart(3)
-        #expect(cluster.node(3).membership.learners == [ReplicaID(4)])
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.node(3).membership.learners, [ReplicaID(4)])
+        expectEqual(cluster.invariants.violations, [])
     }
 }

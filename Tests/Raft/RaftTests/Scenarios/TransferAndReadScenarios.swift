@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Raft
@@ -15,9 +16,9 @@ import Testing
         cluster.elect(1)
         transfer(cluster, to: 2)
         cluster.stabilize()
-        #expect(cluster.node(2).role == .leader)
-        #expect(cluster.node(1).leader == ReplicaID(2))
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.node(2).role, .leader)
+        expectEqual(cluster.node(1).leader, ReplicaID(2))
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `39b a slow replica catches up first`() throws {
@@ -30,8 +31,8 @@ import Testing
         transfer(cluster, to: 3)
         cluster.stabilize()
         cluster.run(ticks: 2)
-        #expect(cluster.node(3).role == .leader)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.node(3).role, .leader)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `39c a dead replica does not get it, and proposals go on`() throws {
@@ -45,9 +46,9 @@ import Testing
             }
         }
         cluster.run(ticks: cluster[1].configuration.electionTicks)
-        #expect(cluster.node(1).role == .leader)
+        expectEqual(cluster.node(1).role, .leader)
         #expect(cluster.propose(1) != nil)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `39d a removed replica does not get it`() throws {
@@ -58,14 +59,14 @@ import Testing
         cluster.propose(ConfigurationChange([.init(.removeReplica, ReplicaID(3))]), at: 1)
         transfer(cluster, to: 3)
         cluster.stabilize()
-        #expect(cluster.node(1).status.transferee == nil)
+        expectNil(cluster.node(1).status.transferee)
         #expect(cluster.propose(1) != nil)
         cluster.with(1) { node in
             #expect(throws: RaftProposalError.notAVoter(ReplicaID(3))) {
                 try node.transferLeadership(to: ReplicaID(3))
             }
         }
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `39e a follower passes the wish on, and a second one replaces the first`() throws {
@@ -76,8 +77,8 @@ import Testing
         transfer(cluster, to: 3)
         transfer(cluster, to: 2, at: 2)
         cluster.stabilize()
-        #expect(cluster.node(2).role == .leader)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.node(2).role, .leader)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `39f a request to take over that is lost is made again`() throws {
@@ -90,10 +91,10 @@ import Testing
             return false
         }
         cluster.stabilize()
-        #expect(cluster.node(1).role == .leader)
+        expectEqual(cluster.node(1).role, .leader)
         cluster.run(ticks: cluster[1].configuration.heartbeatTicks)
-        #expect(cluster.node(2).role == .leader)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.node(2).role, .leader)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     // MARK: - Reads
@@ -110,7 +111,7 @@ import Testing
             for id in 2...3 where !cluster[id].writes.isEmpty { cluster.persist(id) }
             if !cluster.network.isEmpty { cluster.deliver(at: 0) }
         }
-        #expect(cluster.node(2).role == .leader)
+        expectEqual(cluster.node(2).role, .leader)
         cluster.read(2)
         cluster.tick(2)
         // Heartbeats get responses, but the no-op's write hangs.
@@ -121,10 +122,10 @@ import Testing
             cluster.deliver(at: place)
             if !cluster[3].writes.isEmpty { cluster.persist(3) }
         }
-        #expect(cluster.completedReads == 0)
+        expectEqual(cluster.completedReads, 0)
         cluster.stabilize()
-        #expect(cluster.completedReads == 1)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.completedReads, 1)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `40b a cut-off leader never serves a read`() throws {
@@ -139,8 +140,8 @@ import Testing
         cluster.stabilize()
         cluster.read(1)
         cluster.run(ticks: 5)
-        #expect(cluster.completedReads == 0)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.completedReads, 0)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `40c late and repeated responses never confirm a later read`() throws {
@@ -148,21 +149,21 @@ import Testing
         cluster.elect(1)
         cluster.with(1) { try? $0.readIndex(context: 7) }
         let rounds = cluster.network
-        #expect(rounds.count == 2)
+        expectEqual(rounds.count, 2)
         for _ in 0..<2 { cluster.deliver(at: 0) }
         let responses = cluster.network
-        #expect(responses.count == 2)
+        expectEqual(responses.count, 2)
         cluster.network.removeAll()
         // The same context again, as a client that retries: a round of its own.
         cluster.with(1) { node in
             try? node.readIndex(context: 7)
             for response in responses { try? node.step(response) }
-            #expect(node.readStates.count == 1, "the first read only")
+            expectEqual(node.readStates.count, 1, "the first read only")
             for response in responses + responses { try? node.step(response) }
-            #expect(node.readStates.count == 1)
+            expectEqual(node.readStates.count, 1)
         }
         cluster.stabilize()
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `40d reads of one turn share one round of heartbeats`() throws {
@@ -171,14 +172,14 @@ import Testing
         cluster.with(1) { node in
             for context in 0..<100 as Range<UInt64> { try? node.readIndex(context: context) }
         }
-        #expect(cluster.network.count == 2)
+        expectEqual(cluster.network.count, 2)
         let round = cluster.network
         cluster.network.removeAll()
         cluster.network = round
         for _ in 0..<2 { cluster.deliver(at: 0) }
         cluster.with(1) { node in
             for message in cluster.network { try? node.step(message) }
-            #expect(node.readStates.count == 100)
+            expectEqual(node.readStates.count, 100)
         }
     }
 
@@ -189,8 +190,8 @@ import Testing
         cluster.stabilize()
         cluster.read(3)
         cluster.stabilize()
-        #expect(cluster.completedReads == 1)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.completedReads, 1)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `40f a lease serves reads alone, but not after the clock stood still`() throws {
@@ -200,21 +201,21 @@ import Testing
         cluster.elect(1)
         cluster.run(ticks: 2)
         cluster.read(1)
-        #expect(cluster.completedReads == 1)
+        expectEqual(cluster.completedReads, 1)
         #expect(cluster.network.isEmpty)
         cluster.with(1) { $0.onClockStall() }
         cluster.read(1)
-        #expect(cluster.completedReads == 1)
+        expectEqual(cluster.completedReads, 1)
         cluster.stabilize()
-        #expect(cluster.completedReads == 2)
+        expectEqual(cluster.completedReads, 2)
         // Without responses the lease expires.
         cluster.run(ticks: 2)
         cluster.isolate(1)
         for _ in 0..<cluster[1].configuration.electionTicks - 1 { cluster.tick(1) }
         cluster.read(1)
         cluster.stabilize()
-        #expect(cluster.completedReads == 2)
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.completedReads, 2)
+        expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `40g no lease while or after leadership is handed over`() throws {
@@ -227,9 +228,9 @@ import Testing
         cluster.partition([1], from: [2, 3])
         cluster.with(1) { $0.abortTransfer() }
         cluster.read(1)
-        #expect(cluster.completedReads == 0)
+        expectEqual(cluster.completedReads, 0)
         cluster.heal()
         cluster.stabilize()
-        #expect(cluster.invariants.violations == [])
+        expectEqual(cluster.invariants.violations, [])
     }
 }

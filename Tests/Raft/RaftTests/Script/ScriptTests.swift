@@ -1,4 +1,5 @@
 import RaftScript
+import TestSupport
 import Testing
 
 /// Scripts of our own, for checkouts that have no transcripts to compare with.
@@ -14,7 +15,7 @@ import Testing
             try cluster.run(directive)
             let state = try Transcripts.parse(cluster.state(after: directive, file: "own"))
             guard state["Cmd"] as? String == "raft-state" else { continue }
-            let nodes = try #require(state["Nodes"] as? [Transcripts.State])
+            let nodes = try unwrap(state["Nodes"] as? [Transcripts.State])
             states.append(
                 nodes.map { node in keys.map { "\(node[$0] ?? "none")" }.joined(separator: " ") }
             )
@@ -32,8 +33,9 @@ import Testing
             """,
             ["Role", "Term", "Last", "Commit"]
         )
-        #expect(
-            states == [
+        expectEqual(
+            states,
+            [
                 ["Leader 1 11 11", "Follower 1 11 11", "Follower 1 11 11"],
                 ["Leader 1 12 11", "Follower 1 11 11", "Follower 1 11 11"],
                 ["Leader 1 12 12", "Follower 1 12 12", "Follower 1 11 11"],
@@ -52,8 +54,9 @@ import Testing
             """,
             ["Role", "Term", "Commit"]
         )
-        #expect(
-            states == [
+        expectEqual(
+            states,
+            [
                 ["Follower 2 12", "Follower 2 12", "Follower 2 11"],
                 ["Follower 3 13", "Leader 3 13", "Follower 3 13"],
             ]
@@ -70,8 +73,9 @@ import Testing
             """,
             ["Role", "Term", "Last", "Commit"]
         )
-        #expect(
-            states == [
+        expectEqual(
+            states,
+            [
                 ["Leader 1 13 11", "Leader 2 12 12", "Follower 2 12 12"],
                 ["Follower 2 12 12", "Leader 2 12 12", "Follower 2 12 12"],
             ]
@@ -88,6 +92,6 @@ import Testing
             ["Voters", "Commit"]
         )
         // The leader's empty entry, the change, and the entry that leaves it.
-        #expect(states == [["(1 2 3) 13", "(1 2 3) 13", "(1 2 3) 13"]])
+        expectEqual(states, [["(1 2 3) 13", "(1 2 3) 13", "(1 2 3) 13"]])
     }
 }

@@ -1,5 +1,6 @@
 import Foundation
 import RaftScript
+import TestSupport
 import Testing
 
 /// Transcripts of a trusted implementation: no part of the project, and not needed to build it.
@@ -18,7 +19,7 @@ enum Transcripts {
     }()
 
     static func text(_ path: String) throws -> String {
-        let folder = try #require(folder)
+        let folder = try unwrap(folder)
         return try String(contentsOf: folder.appendingPathComponent(path), encoding: .utf8)
     }
 
@@ -28,14 +29,14 @@ enum Transcripts {
         var byFile: [String: [State]] = [:]
         for line in try text("states.jsonl").split(separator: "\n") {
             let state = try parse(String(line))
-            byFile[try #require(state["File"] as? String), default: []].append(state)
+            byFile[try unwrap(state["File"] as? String), default: []].append(state)
         }
         return byFile
     }
 
     static func parse(_ line: String) throws -> State {
         let value = try JSONSerialization.jsonObject(with: Data(line.utf8))
-        return try #require(value as? State)
+        return try unwrap(value as? State)
     }
 }
 
@@ -158,19 +159,19 @@ struct TranscriptTests {
             B \(total.inFlightEqual)/\(total.inFlight), whole \(total.exact)/\(total.states)
             """
         )
-        #expect(total.differences == [])
+        expectEqual(total.differences, [])
     }
 
     func run(_ file: String, against states: [Transcripts.State]) throws -> Agreement {
         let script = try Script(parsing: Transcripts.text("scripts/\(file)"))
-        #expect(script.directives.count == states.count, "\(file)")
+        expectEqual(script.directives.count, states.count, "\(file)")
         var cluster = ScriptCluster()
         var agreement = Agreement()
         for (directive, theirs) in zip(script.directives, states) {
             try cluster.run(directive)
             let mine = try Transcripts.parse(cluster.state(after: directive, file: file))
-            #expect(mine["Pos"] as? String == theirs["Pos"] as? String)
-            #expect(mine["Cmd"] as? String == theirs["Cmd"] as? String)
+            expectEqual(mine["Pos"] as? String, theirs["Pos"] as? String)
+            expectEqual(mine["Cmd"] as? String, theirs["Cmd"] as? String)
             agreement.compare(mine, theirs)
         }
         return agreement

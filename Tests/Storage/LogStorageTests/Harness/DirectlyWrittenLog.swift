@@ -2,6 +2,7 @@ import Bytes
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -194,7 +195,7 @@ final class DirectlyWrittenLog {
     func restart() throws {
         let found = try reopen()
         try #require(found.damage == nil, "among \(disk.paths)")
-        #expect(found.intactCount == references.count)
+        expectEqual(found.intactCount, references.count)
         log.finishScan(found)
         try log.leftovers.removeExplained(disk)
         if disk.exists(Self.path) { try disk.syncDirectory(Self.path) }
@@ -231,7 +232,7 @@ final class DirectlyWrittenLog {
         try log.replay.forEachBatch { found.append($0) }
         try #require(found == batches.filter { $0.nextOffset > log.logStartOffset })
         log.beginTrim()?()
-        #expect(logFiles == log.segments.map(\.files.logPath).sorted())
+        expectEqual(logFiles, log.segments.map(\.files.logPath).sorted())
         for segment in log.segments {
             let rest = disk.contents(segment.files.logPath).dropFirst(segment.size)
             #expect(rest.allSatisfy { allowsPadding && $0 == 0 }, "\(segment.files.logPath)")
@@ -243,7 +244,7 @@ final class DirectlyWrittenLog {
         for segment in log.segments {
             for batch in batches where segment.offsets.contains(batch.baseOffset) {
                 var reader = try SegmentReader(segment, from: batch.baseOffset, epochs: log.epochs)
-                #expect(try reader.next() == batch)
+                try expectEqual(reader.next(), batch)
             }
             #expect(!segment.files.isIndexDamaged)
         }

@@ -2,6 +2,7 @@ import Bytes
 import Foundation
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -142,7 +143,7 @@ final class LogFixture {
         var copying = read
         copying.copies = true
         let bytes = try contents(of: read.perform().records)
-        #expect(try copying.perform().records.contiguous == bytes)
+        try expectEqual(copying.perform().records.contiguous, bytes)
         return bytes
     }
 
@@ -153,7 +154,7 @@ final class LogFixture {
             switch piece {
             case .bytes(let slice): bytes += slice.array
             case .file(let region):
-                let file = try #require(region.file as? File)
+                let file = try unwrap(region.file as? File)
                 let storage = ByteStorage(capacity: region.count)
                 let n = try file.read(
                     into: UnsafeMutableRawBufferPointer(start: storage.start, count: region.count),
@@ -196,8 +197,8 @@ final class LogFixture {
             }
             found += bytes.array
         }
-        #expect(next == log.logEndOffset.rawValue)
-        #expect(ByteSlice(found) == bytes(from: start))
+        expectEqual(next, log.logEndOffset.rawValue)
+        expectEqual(ByteSlice(found), bytes(from: start))
     }
 
     // MARK: Files

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -82,10 +83,10 @@ final class TieredReplicas {
         let name = ObjectName(incarnation: 1, writer: 1, sequence: UInt64(objects.count))
         var builder = ObjectBuilder(name: name, blockBytes: 256)
         let extent = add(&builder)
-        let (bytes, content) = (builder.finish().bytes, try #require(extent.content))
-        let index = try #require(ExtentIndex(bytes[content.indexRange], of: content))
+        let (bytes, content) = (builder.finish().bytes, try unwrap(extent.content))
+        let index = try unwrap(ExtentIndex(bytes[content.indexRange], of: content))
         objects[name] = try index.blocks.flatMap {
-            try #require(RemoteBlock(bytes[$0.range], as: $0)).batches(in: $0.offsets)
+            try unwrap(RemoteBlock(bytes[$0.range], as: $0)).batches(in: $0.offsets)
         }
         return extent
     }

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Platform
+import TestSupport
 import Testing
 
 @testable import LogStorage
@@ -91,7 +92,7 @@ extension CompactedLog {
             }
             #expect(listed.isEmpty, "transactions are listed that begin after the records")
         }
-        #expect(next == log.lastStableOffset)
+        expectEqual(next, log.lastStableOffset)
         return found
     }
 

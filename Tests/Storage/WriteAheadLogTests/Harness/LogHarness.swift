@@ -1,5 +1,6 @@
 import Bytes
 import Platform
+import TestSupport
 import Testing
 
 @testable import WriteAheadLog
@@ -105,8 +106,8 @@ final class LogHarness: @unchecked Sendable {
             WALBatch(records: numbers.map(TestRecord.record), loop: machine.loop) { [self] in
                 switch $0 {
                 case .success(let places):
-                    #expect(places.count == count)
-                    #expect(acknowledged == end - count, "acknowledged out of order")
+                    expectEqual(places.count, count)
+                    expectEqual(acknowledged, end - count, "acknowledged out of order")
                     acknowledged = end
                     for (number, place) in zip(numbers, places) { positions[number] = place }
                 case .failure(let error): failures.append(error)
@@ -150,7 +151,7 @@ final class LogHarness: @unchecked Sendable {
     func checkRead(_ number: Int) throws {
         guard let log, let position = positions[number] else { return }
         let payload = try log.read(position)
-        #expect(payload == TestRecord.record(number).payload)
+        expectEqual(payload, TestRecord.record(number).payload)
     }
 
     func close() -> WALError? {

@@ -1,0 +1,30 @@
+import TestSupport
+import Testing
+
+/// Most other tests could not fail if these functions recorded nothing.
+@Suite struct ExpectationTests {
+    /// Fails unless `check` records an issue at the caller's line, whose text has all of `words`.
+    private func expectIssue(naming words: [String], line: Int = #line, _ check: () -> Void) {
+        withKnownIssue {
+            check()
+        } matching: { issue in
+            issue.sourceLocation?.fileName == "ExpectationTests.swift"
+                && issue.sourceLocation?.line == line && words.allSatisfy("\(issue)".contains)
+        }
+    }
+
+    @Test func `different values fail the test, and both are shown`() {
+        expectEqual(41, 41)
+        expectIssue(naming: ["41", "42", "seed 7"]) { expectEqual(41, 42, "seed 7") }
+    }
+
+    @Test func `a value in place of nil fails the test, and is shown`() {
+        expectNil(Int?.none)
+        expectIssue(naming: ["41", "seed 7"]) { expectNil(41, "seed 7") }
+    }
+
+    @Test func `unwrapping nil fails the test, even if the error is dropped`() throws {
+        #expect(try unwrap(Int?.some(41)) == 41)
+        expectIssue(naming: ["seed 7"]) { _ = try? unwrap(Int?.none, "seed 7") }
+    }
+}
