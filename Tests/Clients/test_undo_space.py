@@ -8,12 +8,9 @@ from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
 
 from broker import Broker
-from sizes import sized
 from test_limits import MIB, make_topic, produce, read_all, small_disk  # noqa: F401
 
 VALUE = b"x" * (64 << 10)
-# The disk, the WAL, the segments and the topics keep their proportions.
-UNIT = sized(MIB // 2, full=MIB)
 
 
 def metric(broker, name):
@@ -21,21 +18,21 @@ def metric(broker, name):
         return float(re.search(rf"^{name} (\S+)$", response.read().decode(), re.M).group(1))
 
 
-def fill(broker, topic, units):
+def fill(broker, topic, mebibytes):
     """Without retries, so that every refusal is seen."""
     acknowledged, errors = produce(
-        broker, topic, [VALUE] * (units * UNIT // len(VALUE)), retries=0, acks="all"
+        broker, topic, [VALUE] * (mebibytes * MIB // len(VALUE)), retries=0, acks="all"
     )
     assert errors == []
     return acknowledged
 
 
 def test_a_disk_nearly_full_of_kept_data_refuses_no_produce(tmp_path, small_disk):  # noqa: F811
-    disk = small_disk(tmp_path / "data", 512 * UNIT)
+    disk = small_disk(tmp_path / "data", "512M")
     broker = Broker(
         tmp_path / "data",
-        *("--set", f"wal.total.bytes={16 * UNIT}", "--set", f"wal.file.bytes={2 * UNIT}"),
-        *("--set", f"log.segment.bytes={8 * UNIT}", "--set", "log.retention.check.interval.ms=500"),
+        *("--set", "wal.total.bytes=16MiB", "--set", "wal.file.bytes=2MiB"),
+        *("--set", "log.segment.bytes=8MiB", "--set", "log.retention.check.interval.ms=500"),
     ).start()
     try:
         admin = AdminClient({"bootstrap.servers": broker.address})
@@ -52,7 +49,7 @@ def test_a_disk_nearly_full_of_kept_data_refuses_no_produce(tmp_path, small_disk
         admin.incremental_alter_configs([resource])[resource].result(30)
         admin.delete_topics(["newest"])["newest"].result(30)
         assert metric(broker, "chronik_undo_acts") == 4
-        assert shutil.disk_usage(disk.path).used > 330 * UNIT
+        assert shutil.disk_usage(disk.path).used > 330 * MIB
 
         acknowledged = fill(broker, "live", 330)
 
