@@ -246,6 +246,7 @@ package struct MetadataImage: Sendable {
             undo.end(id, ending)
         case .nextID(let id): undo.raiseNextID(to: id)
         case .deferredMarker(let id, let marker): undo.add(marker, to: id)
+        case .positions(let id, let state): undo.set(state, of: id)
         case .topic(let id, let name, let directory): addTopic(id, name, directory: directory)
         case .rename(let id, let name): rename(id, to: name)
         }

@@ -13,10 +13,21 @@ package protocol MetadataWriter: AnyObject, Sendable {
     ) async throws(MetadataError) -> MetadataResult
 }
 
+/// Has the group coordinators save the positions in records that are about to be hidden.
+package protocol PositionSaving: AnyObject, Sendable {
+    func save(
+        in topicID: KafkaUUID,
+        partition: Int32,
+        below offset: Int64,
+        for act: Int64
+    ) async -> Bool
+}
+
 /// Obtains the act under which a node hides records instead of deleting them.
 package final class DeletionActs: Sendable {
     private struct Connection {
         weak var metadata: (any MetadataWriter)?
+        weak var positions: (any PositionSaving)?
     }
 
     private let nodeID: Int32
@@ -30,6 +41,23 @@ package final class DeletionActs: Sendable {
 
     package func connect(_ metadata: any MetadataWriter) {
         connection.withLock { $0.metadata = metadata }
+    }
+
+    package func connect(positions: any PositionSaving) {
+        connection.withLock { $0.positions = positions }
+    }
+
+    /// Must precede the hiding of records, after which a group may jump and commit at once.
+    ///
+    /// - Returns: False if the records must stay visible for now.
+    package func savePositions(
+        in topicID: KafkaUUID,
+        partition: Int32,
+        below offset: Int64,
+        for act: Int64
+    ) async -> Bool {
+        guard act != 0, let positions = connection.withLock({ $0.positions }) else { return true }
+        return await positions.save(in: topicID, partition: partition, below: offset, for: act)
     }
 
     /// Creates an act or joins an existing one; returns 0 if the records need not be kept.

@@ -10,7 +10,11 @@ package enum FeatureManager {
     /// Raises the feature level if a higher one is due; see `MetadataImage.dueFeatureLevel`.
     package static func finalizeLevel(running: [Int32: UInt64], in draft: inout MetadataDraft) {
         guard let level = draft.image.dueFeatureLevel(running: running) else { return }
+        let beginsSaving = draft.image.featureLevel < .level5 && level >= .level5
         draft.add([.featureLevel(level)])
+        guard beginsSaving else { return }
+        let earlier = draft.image.undo.all.filter(\.movesStart)
+        draft.add(earlier.map { .undo(.positions(act: $0.id, .partlySaved)) })
     }
 
     /// Gives the cluster the proposed identity, if it has none and the feature level allows one.

@@ -22,9 +22,18 @@ enum UndoManager {
                 try ActManager.deleteRecords(of: topicID, on: node, isMirror: isMirror, in: &draft)
             )
         case .begin(let id, _) where isRetry && hasEnded(id, as: .undone, in: draft.image),
+            .beginWith(_, let id, _) where isRetry && hasEnded(id, as: .undone, in: draft.image),
             .purge(let id, _) where isRetry && hasEnded(id, as: .purged, in: draft.image):
             break
-        case .begin(let id, let name): try begin(id, as: name, in: &draft)
+        case .begin(let id, let name): try begin(id, as: name, UndoChoices(), in: &draft)
+        case .beginWith(let choices, let id, let name):
+            try draft.image.require(.level5, for: "an undo's options")
+            try begin(id, as: name, choices, in: &draft)
+        case .setPositions(let id, let state):
+            try draft.image.require(.level5, for: "rewinding groups")
+            let old = draft.image.undo.positions(of: id)
+            guard draft.image.undo[id] != nil, !old.isDecided, old != state else { break }
+            draft.add([.undo(.positions(act: id, state))])
         case .purge(let id, let isTiered): try purge(id, isTiered: isTiered, in: &draft)
         case .finish(let id, let markers):
             guard let act = draft.image.undo[id] else { break }
@@ -69,12 +78,21 @@ enum UndoManager {
     private static func begin(
         _ id: Int64,
         as name: String?,
+        _ choices: UndoChoices,
         in draft: inout MetadataDraft
     ) throws(MetadataError) {
         let act = try act(id, in: draft.image)
         guard act.state != .undoing(name: name) else { return }
-        try draft.image.checkUndo(of: act, as: name)
-        for var each in draft.image.undo.undone(with: act).reversed() where each.state == .kept {
+        try draft.image.checkUndo(of: act, as: name, replacing: choices.replaced)
+        if let other = name.flatMap({ draft.image.topic($0) }) {
+            try TopicManager.delete(other, in: &draft)
+        }
+        let acts = draft.image.undo.undone(with: act)
+        if choices.keepsPositions, let first = acts.first(where: \.movesStart), first.state == .kept
+        {
+            draft.add([.undo(.positions(act: first.id, .leftAlone))])
+        }
+        for var each in acts.reversed() where each.state == .kept {
             draft.add(restoredConfigs(of: each, in: draft.image))
             each.state = .undoing(name: each.id == act.id ? name : nil)
             draft.add([.undo(.act(each))])
@@ -170,7 +188,11 @@ extension MetadataImage {
     }
 
     /// Throws an error that names the remedy if the undo cannot begin.
-    package func checkUndo(of act: UndoAct, as name: String?) throws(MetadataError) {
+    package func checkUndo(
+        of act: UndoAct,
+        as name: String?,
+        replacing replaced: KafkaUUID? = nil
+    ) throws(MetadataError) {
         guard act.state == .kept else {
             let state = act.isPurging ? "purged" : "being undone"
             throw .init(.invalidRequest, "act \(act.id) is \(state); see chronik undo list")
@@ -202,7 +224,15 @@ extension MetadataImage {
                 "'\(name)' is the schema registry's; choose another"
             )
         }
-        if let other = topic(name)?.name ?? topicConfusable(with: name) {
+        if let other = topic(name), act.kind == .topicDeletion, featureLevel >= .level5 {
+            guard other.id == replaced else {
+                throw .init(
+                    .topicAlreadyExists,
+                    "topic '\(name)' exists; choose another name with --as, or take its place with --replace"
+                )
+            }
+            try checkReplaceable(other)
+        } else if let other = topic(name)?.name ?? topicConfusable(with: name) {
             throw .init(
                 .topicAlreadyExists,
                 "topic '\(other)' exists; choose another name with --as, or delete that topic first"

@@ -104,6 +104,8 @@ package enum UndoRecord: Sendable, Equatable {
     /// Occurs only in snapshots.
     case nextID(Int64)
     case deferredMarker(act: Int64, DeferredMarker)
+    /// Needs ``FeatureLevel/level5``.
+    case positions(act: Int64, ActPositions)
 }
 
 /// It needs ``FeatureLevel/level4``.
@@ -114,6 +116,10 @@ package enum UndoCommand: Sendable, Equatable {
     /// Begins an undo; `name` is required for a deleted topic, and for restoring an uncompacted
     /// copy.
     case begin(act: Int64, name: String?)
+    /// Like `begin`; needs ``FeatureLevel/level5``, as `setPositions` does.
+    case beginWith(UndoChoices, act: Int64, name: String?)
+    /// Ignored once an undo has decided on the act's positions.
+    case setPositions(act: Int64, ActPositions)
     /// `isTiered`: a replica has objects in the bucket, whatever the metadata leader's defaults say.
     case purge(act: Int64, isTiered: Bool = false)
     /// The rest of the cluster has done its part of an undo or a purge.

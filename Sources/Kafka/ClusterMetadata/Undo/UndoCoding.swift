@@ -17,6 +17,9 @@ extension UndoRecord: BinaryCodable {
         Case(6, Self.deferredMarker) {
             if case .deferredMarker(let id, let marker) = $0 { (id, marker) } else { nil }
         },
+        Case(20, Self.positions) {
+            if case .positions(let id, let state) = $0 { (id, state) } else { nil }
+        },
     ])
 }
 
@@ -41,6 +44,16 @@ extension UndoCommand: BinaryCodable {
         Case(7, Self.keepCopy) { if case .keepCopy(let id) = $0 { id } else { nil } },
         Case(8, Self.deferMarker) {
             if case .deferMarker(let id, let marker) = $0 { (id, marker) } else { nil }
+        },
+        Case(20, Self.beginWith) {
+            if case .beginWith(let choices, let id, let name) = $0 {
+                (choices, id, name)
+            } else {
+                nil
+            }
+        },
+        Case(21, Self.setPositions) {
+            if case .setPositions(let id, let state) = $0 { (id, state) } else { nil }
         },
     ])
 }

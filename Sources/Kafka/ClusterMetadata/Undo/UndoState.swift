@@ -19,6 +19,7 @@ package struct UndoState: Sendable {
     private var topics = PersistentMap<Int64, KafkaUUID>()
     private var reservedNames: [String: Int64] = [:]
     private var markers = PersistentMap<Int64, [DeferredMarker]>()
+    private var positions = PersistentMap<Int64, ActPositions>()
     package private(set) var nextID: Int64 = 1
     /// The last acts that ended, oldest first, for the log; a snapshot has none.
     package private(set) var recentlyEnded: [(act: UndoAct, ending: UndoEnding)] = []
@@ -37,6 +38,8 @@ package struct UndoState: Sendable {
 
     /// Oldest first.
     package func deferredMarkers(of id: Int64) -> [DeferredMarker] { markers[id] ?? [] }
+
+    package func positions(of id: Int64) -> ActPositions { positions[id] ?? .saved }
 
     /// Whether the act's data may be dropped; an outdated image errs only towards keeping it.
     package func isFinal(_ id: Int64) -> Bool { id < nextID && self[id]?.isPurging ?? true }
@@ -96,13 +99,20 @@ package struct UndoState: Sendable {
     var records: [UndoRecord] {
         guard nextID > 1 else { return [] }
         return [.nextID(nextID)]
-            + all.flatMap { act in
-                [.act(act)] + deferredMarkers(of: act.id).map { .deferredMarker(act: act.id, $0) }
+            + all.flatMap { act -> [UndoRecord] in
+                var records: [UndoRecord] = [.act(act)]
+                if let state = positions[act.id] { records.append(.positions(act: act.id, state)) }
+                return records
+                    + deferredMarkers(of: act.id).map { .deferredMarker(act: act.id, $0) }
             }
     }
 
     mutating func add(_ marker: DeferredMarker, to id: Int64) {
         if topics[id] != nil { markers[id] = deferredMarkers(of: id) + [marker] }
+    }
+
+    mutating func set(_ state: ActPositions, of id: Int64) {
+        if topics[id] != nil { positions[id] = state }
     }
 
     mutating func put(_ act: UndoAct) {
@@ -118,6 +128,7 @@ package struct UndoState: Sendable {
     mutating func end(_ id: Int64, _ ending: UndoEnding) {
         guard let act = remove(id) else { return }
         markers.remove(id)
+        positions.remove(id)
         if recentlyEnded.count == Self.rememberedEndings { recentlyEnded.removeFirst() }
         recentlyEnded.append((act, ending))
     }

@@ -351,8 +351,8 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     ) async throws(MetadataError) -> MetadataResult {
         let isForClient = client != nil
         var command = command
-        if image.featureLevel >= .level4 {
-            (command.principal, command.host) = (client?.principal.description, client?.host)
+        if image.featureLevel >= .level4, let client {
+            (command.principal, command.host) = (client.principal.description, client.host)
         }
         let client = client.flatMap { published.forwarded($0, by: nodeID) }
         let deadline = clock.monotonicNanoseconds + Self.timeout

@@ -65,6 +65,14 @@ struct DeleteRecordsHandler: RequestHandler {
         known = act
         switch act {
         case .success(let act):
+            guard
+                await shard.environment.deletionActs.savePositions(
+                    in: topic.id,
+                    partition: id.partition,
+                    below: end,
+                    for: act
+                )
+            else { return (-1, .requestTimedOut) }
             return await shard.deleteRecords(of: id, group: group, before: end, act: act)
         case .failure(let failure):
             let isRefusal = [.unknownTopicOrPartition, .topicAuthorizationFailed].contains(

@@ -69,7 +69,9 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
         if staysFull {
             drop(in: partition, before: configuration.start(of: partition.log, now: now, expires))
         }
-        guard let epoch = partition.leaderEpoch else { return }
+        guard let epoch = partition.leaderEpoch, let acts = shard?.environment.deletionActs else {
+            return
+        }
         // Hidden records are deleted later, so neither this node's settings nor its image may
         // decide.
         Task(executorPreference: loop) { [configurations] in
@@ -78,11 +80,19 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
                 let act = image.undo.acts(of: topic.id).last(where: \.shortensRetention)
             else { return }
             let first = beforeDrop ?? partition.log.visibleStartOffset
-            let end = image.clusterConfiguration(of: topic).start(
-                of: partition.log,
-                now: now,
-                expires
-            )
+            let limits = image.clusterConfiguration(of: topic)
+            let due = limits.start(of: partition.log, now: now, expires)
+            guard due > first,
+                await acts.savePositions(
+                    in: topic.id,
+                    partition: partition.id.partition,
+                    below: due.rawValue,
+                    for: act.id
+                ),
+                partition.leaderEpoch == epoch
+            else { return }
+            // A queue may have begun to hold records meanwhile.
+            let end = min(due, limits.start(of: partition.log, now: now, expires))
             guard end > first else { return }
             CoverageMark.retentionHidden.hit()
             let command = PartitionCommand.hiding(.hide(act: act.id, offsets: first..<end))
