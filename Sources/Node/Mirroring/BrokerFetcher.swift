@@ -280,7 +280,8 @@ final class BrokerFetcher: @unchecked Sendable {
         // The reads of the mirrors' segments overlap.
         let reads = arrivals.map { arrival in
             let own = OwnRecords(partition: arrival.mirror.partition, shard: shard)
-            let offsets = arrival.position.offset..<max(arrival.position.offset, arrival.mirror.end)
+            let end = arrival.mirror.lineage.commonEnd
+            let offsets = arrival.position.offset..<max(arrival.position.offset, end)
             return Task(executorPreference: shard.loop) {
                 await own.compare(offsets, with: arrival.records)?.overlap
             }
@@ -302,7 +303,7 @@ final class BrokerFetcher: @unchecked Sendable {
             mirror.source.compared(at: time)
             // Otherwise the next fetch has the source check the epoch of the log's end.
             guard mirror.uncompared == nil, overlap.endsAlike == true, let rest = overlap.rest,
-                let position = mirror.position, position.offset == mirror.end
+                let position = mirror.position, position.offset == mirror.lineage.commonEnd
             else {
                 advanced.append(nil)
                 continue

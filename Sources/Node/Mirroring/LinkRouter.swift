@@ -117,6 +117,9 @@ final class LinkRouter: @unchecked Sendable {
         activate(mirror)
         mirror.source.suspect(failure, logEnd: mirror.end, at: now)
         guard mirror.source.failure == nil else { return fail(mirror, with: failure) }
+        mirror.source.needsProbe =
+            failure.kind == .truncated
+            && mirror.lineage.mayPassLoss(leaderEpoch: mirror.source.leaderEpoch)
         remove(mirror)
         add(mirror)
     }
@@ -253,7 +256,11 @@ final class LinkRouter: @unchecked Sendable {
             lookingUp.subtract(mirrors.map(\.id))
         }
         do {
-            try await lookUpOffsets(of: mirrors, with: client)
+            for mirror in mirrors where mirror.source.needsProbe && isWaiting(mirror) {
+                try await probe(mirror, with: client)
+            }
+            let unplaced = mirrors.filter { !isPlaced($0) }
+            if !unplaced.isEmpty { try await lookUpOffsets(of: unplaced, with: client) }
             for mirror in mirrors where isWaiting(mirror) && isReady(mirror) {
                 assign(mirror, to: address, client.settings)
             }
@@ -275,7 +282,37 @@ final class LinkRouter: @unchecked Sendable {
         fetcher.add(mirror)
     }
 
+    /// Lets the mirror continue if its source has only lost cached records.
+    private func probe(
+        _ mirror: PartitionMirror,
+        with client: ClusterClient
+    ) async throws(ClientError) {
+        let position = mirror.position(at: mirror.end)
+        do {
+            if mirror.lineage.mayPassLoss(leaderEpoch: position.leaderEpoch),
+                let lost = try await LossProbe(client: client, position: position).lostOffsets()
+            {
+                guard isWaiting(mirror), mirror.position(at: mirror.end) == position else { return }
+                try mirror.lineage.sourceLost(lost, leaderEpoch: position.leaderEpoch)
+                mirror.source.forgetFailure()
+                CoverageMark.mirrorPassedLoss.hit()
+                let reason = "it skips \(lost.count) copied offsets from \(lost.lowerBound) on"
+                warn("the source has lost cached records, which the mirror keeps", mirror, reason)
+            }
+            mirror.source.needsProbe = false
+        } catch let error as ClientError where error.code == nil {
+            // The broker's other partitions would each wait for the same timeout.
+            throw error
+        } catch {
+            postpone(mirror, because: "\(error)")
+        }
+    }
+
     private func isReady(_ mirror: PartitionMirror) -> Bool {
+        isPlaced(mirror) && !mirror.source.needsProbe
+    }
+
+    private func isPlaced(_ mirror: PartitionMirror) -> Bool {
         mirror.nextOffset != nil && !mirror.source.isOutOfRange
     }
 
@@ -291,7 +328,7 @@ final class LinkRouter: @unchecked Sendable {
             return nil
         }
         guard expected == .zero || topic.id == .zero || topic.id == expected else {
-            let reason = "the source's topic was re-created: its ID is \(topic.id), not \(expected)"
+            let reason = "\(MirrorFailure.recreation): its ID is \(topic.id), not \(expected)"
             suspect(mirror, of: MirrorFailure(.recreated, reason))
             return nil
         }

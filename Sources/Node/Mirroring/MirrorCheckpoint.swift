@@ -99,6 +99,8 @@ package struct MirrorHistory: Sendable, Equatable, BinaryCodable {
     /// The log's end when the source was last found not to continue it.
     package var divergedAt: Int64 = 0
     /// The start of the source up to which records were hidden under an act.
+    ///
+    /// Visible records below it stay, since they may be the only copy. A rejoin sets it for that.
     package var hiddenBefore: Int64 = 0
     /// When a leader first saw those records visible again, in milliseconds since 1970; or 0.
     package var undoneAt: Int64 = 0
@@ -109,8 +111,23 @@ package struct MirrorHistory: Sendable, Equatable, BinaryCodable {
     package var doubtBefore: Int64 = 0
     /// The latest offsets that the source deleted before they were copied.
     package var gap: Range<Int64>?
+    /// The offsets whose records the source lost from its cache after they were copied; ascending,
+    /// and empty below feature level 5.
+    package var lostAtSource: [Range<Int64>] = []
+
+    /// Beyond this many losses, the oldest two count as one.
+    private static let maxLosses = 64
 
     package init() {}
+
+    /// Also forgets the losses below the log's start.
+    mutating func addLoss(_ offsets: Range<Int64>, logStart: Int64) {
+        let earlier = lostAtSource.map { $0.clamped(to: 0..<offsets.lowerBound) }
+        lostAtSource = (earlier + [offsets]).filter { !$0.isEmpty && $0.upperBound > logStart }
+        guard lostAtSource.count > Self.maxLosses else { return }
+        let (oldest, next) = (lostAtSource.removeFirst(), lostAtSource[0])
+        lostAtSource[0] = min(oldest.lowerBound, next.lowerBound)..<next.upperBound
+    }
 
     package static let layout = Layout.constant(Self())
         .then(\.leaderEpoch)
@@ -120,6 +137,13 @@ package struct MirrorHistory: Sendable, Equatable, BinaryCodable {
         .then(\.mustCompare, as: .nonZero)
         .then(\.doubtBefore)
         .then(\.gap, as: range)
+        .then(\.lostAtSource, as: rangesUnlessEmpty)
+
+    static let ranges: Layout<[Range<Int64>]> = Layout.list(range)
+        .map({ $0.compactMap { $0 } }, encoding: { $0 })
+
+    private static let rangesUnlessEmpty: Layout<[Range<Int64>]> = Layout.trailing(ranges)
+        .map({ $0 ?? [] }, encoding: { $0.isEmpty ? nil : $0 })
 
     /// An empty range stands for `nil`.
     private static let range: Layout<Range<Int64>?> = Layout.pair(Int64.layout, Int64.layout)

@@ -17,6 +17,9 @@ package struct MirrorFailure: Error, Sendable, Equatable, CustomStringConvertibl
         case replaced
     }
 
+    /// The metadata stores a failure as text, in which a link recognizes this finding.
+    package static let recreation = "the source's topic was re-created"
+
     package let kind: Kind
     /// The finding and, after a semicolon, the remedy.
     package let description: String

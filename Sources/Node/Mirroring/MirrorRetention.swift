@@ -5,11 +5,25 @@ import NodeCore
 import Partitions
 import Platform
 
-/// Computes what a mirror's retention would delete, if it applied; used on the partition's loop.
-struct MirrorRetention {
-    /// The source measures other segments by another clock, so it may delete a little more.
+/// The source measures other segments by another clock, so its retention may delete a little more.
+package enum SourceRetention {
     private static let tolerance = 0.1
     private static let longestSkew: Int64 = 60_000
+
+    /// Older records may have expired at the source.
+    package static func oldestTimestamp(retainedFor milliseconds: Int64, now: Int64) -> Int64 {
+        let skew = min(Int64(Double(milliseconds) * tolerance), longestSkew)
+        return max(0, max(0, now) - milliseconds + skew)
+    }
+
+    /// Whether `retention.bytes` may have deleted the records before so many bytes.
+    package static func isReached(_ limit: Int64, by bytes: Int64) -> Bool {
+        limit >= 0 && Double(bytes) >= Double(limit) * (1 - tolerance)
+    }
+}
+
+/// Computes what a mirror's retention would delete, if it applied; used on the partition's loop.
+struct MirrorRetention {
     private static let lookupTimeout = Int64.seconds(10)
 
     /// -1 for no limit.
@@ -42,30 +56,35 @@ struct MirrorRetention {
     /// Whether a log with other segments could have expired all below `start`; `nil` if ours cannot
     /// be read now.
     func explains(_ start: Int64, sourceEnd: Int64) async -> Bool? {
-        if keepsEnoughBytes(from: start, sourceEnd: sourceEnd) { return true }
+        if let kept = log.projectedBytes(from: start, to: sourceEnd),
+            SourceRetention.isReached(bytes, by: kept)
+        {
+            return true
+        }
         // Records without a timestamp show no age.
         guard maxAge >= 0, log.maxTimestamp != nil else { return false }
-        let skew = min(Int64(Double(milliseconds) * Self.tolerance), Self.longestSkew)
         let firstRetained = await shard.offset(
             of: partition.id,
             group: partition.groupID,
-            .time(max(0, max(0, clock.now) - milliseconds + skew)),
+            .time(SourceRetention.oldestTimestamp(retainedFor: milliseconds, now: clock.now)),
             clientEpoch: -1,
             until: shard.loop.clock.monotonicNanoseconds + Self.lookupTimeout
         )
         guard firstRetained.error == .none else { return nil }
         return firstRetained.offset < 0 || firstRetained.offset >= start
     }
+}
 
-    /// Records that are not copied yet count with the average size of the copied ones.
-    private func keepsEnoughBytes(from start: Int64, sourceEnd: Int64) -> Bool {
-        let (first, end) = (log.visibleStartOffset, log.logEndOffset)
-        guard bytes >= 0, first < end else { return false }
+extension PartitionLog {
+    /// Records that are not copied yet count with the average size of the copied ones, if any.
+    func projectedBytes(from start: Int64, to sourceEnd: Int64) -> Int64? {
+        let (first, end) = (visibleStartOffset, logEndOffset)
+        guard first < end else { return nil }
         let average =
-            Double(log.estimatedBytes(of: first..<end)) / Double(end.rawValue - first.rawValue)
+            Double(estimatedBytes(of: first..<end)) / Double(end.rawValue - first.rawValue)
         let kept =
-            Double(log.estimatedBytes(of: min(Offset(start), end)..<end))
+            Double(estimatedBytes(of: min(Offset(start), end)..<end))
             + average * Double(max(sourceEnd, end.rawValue) - end.rawValue)
-        return kept >= Double(bytes) * (1 - Self.tolerance)
+        return Int64(min(kept, 1e18))
     }
 }

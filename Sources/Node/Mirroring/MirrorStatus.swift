@@ -41,6 +41,7 @@ package struct MirrorStatus: Sendable, Equatable {
     package var gap: Range<Int64>?
     /// A comparison with the source's records has yet to show that the copy is right.
     package var isBeingVerified = false
+    package var contents = MirrorContents()
     /// Why copying is delayed at the moment; it is retried.
     package var delay: String?
     package var failure: MirrorFailure?

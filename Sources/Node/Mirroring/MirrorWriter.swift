@@ -181,10 +181,16 @@ package final class MirrorWriter: @unchecked Sendable {
     /// Makes a log that was written here the beginning of the link's copy, if it ends at `offset`.
     ///
     /// - Returns: Where its own records end.
-    func follow(from offset: Int64, promotedAt time: Int64) async throws(RaftError) -> Int64 {
+    func follow(
+        from offset: Int64,
+        promotedAt time: Int64,
+        history: MirrorHistory
+    ) async throws(RaftError) -> Int64 {
         try await settle()
         if !hasBegun, end == offset {
-            try save(MirrorCheckpoint(linkID: linkID, origin: offset, completeAt: time))
+            var first = MirrorCheckpoint(linkID: linkID, origin: offset, completeAt: time)
+            first.history = history
+            try save(first)
             CoverageMark.mirrorRejoined.hit()
             try await settle()
         }

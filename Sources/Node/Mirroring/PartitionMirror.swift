@@ -22,6 +22,8 @@ final class PartitionMirror: @unchecked Sendable {
     private(set) var topic: MirrorConfiguration
     private(set) var source = SourceView()
     private let clock: any Clock
+    /// By the monotonic clock, when this leader last appended a batch, or began to lead.
+    private var appendedAt: Int64
     private let retentionCheckMilliseconds: Int64
     private var meter: CopyMeter
 
@@ -30,6 +32,7 @@ final class PartitionMirror: @unchecked Sendable {
         id = partition.id
         self.topic = topic
         clock = shard.loop.clock
+        appendedAt = clock.monotonicNanoseconds
         retentionCheckMilliseconds = shard.environment.retentionNanoseconds / 1_000_000
         writer = MirrorWriter(partition, linkID: topic.linkID, epoch: epoch, clock: clock)
         lineage = SourceLineage(writer, published: shard.environment.published)
@@ -77,13 +80,16 @@ final class PartitionMirror: @unchecked Sendable {
     var uncompared: Range<Int64>? { lineage.uncompared(sourceStart: source.start) }
 
     var position: SourcePosition? {
-        guard let next = nextOffset else { return nil }
+        nextOffset.map { position(at: uncompared?.lowerBound ?? $0) }
+    }
+
+    func position(at offset: Int64) -> SourcePosition {
         // The epoch of our last record need not last until beyond a gap.
-        let hasEpoch = next == end && source.leaderEpoch >= 0
+        let hasEpoch = nextOffset == end && source.leaderEpoch >= 0
         return SourcePosition(
             partition: id,
             topicID: topic.sourceTopicID,
-            offset: uncompared?.lowerBound ?? next,
+            offset: offset,
             lastEpoch: hasEpoch ? checkpoint?.sourceEpoch ?? -1 : -1,
             leaderEpoch: source.leaderEpoch
         )
@@ -95,6 +101,12 @@ final class PartitionMirror: @unchecked Sendable {
     }
 
     private var hasRecords: Bool { max(writer.start, checkpoint?.start ?? end) < end }
+
+    /// The source has diverged, and has yet to show the records that it should have.
+    private var isUnconfirmed: Bool {
+        lineage.history.mustCompare
+            && max(writer.start, checkpoint?.start ?? end) < lineage.commonEnd
+    }
 
     var needsAudit: Bool { lineage.history.doubtBefore > 0 && end >= source.end }
 
@@ -138,7 +150,40 @@ final class PartitionMirror: @unchecked Sendable {
         source.report(to: &status, isHeldBack: isHeldBack, at: clock.monotonicNanoseconds)
         if !wantsRecords { status.delay = nil }
         meter.report(to: &status, at: clock.monotonicNanoseconds)
+        status.contents = contents(with: status)
         return status
+    }
+
+    private func contents(with status: MirrorStatus) -> MirrorContents {
+        var contents = MirrorContents()
+        contents.revealsBefore = start.revealable?.upperBound ?? 0
+        contents.lostAtSource = lineage.history.lostAtSource
+            .map { $0.clamped(to: status.logStart..<Int64.max) }.filter { !$0.isEmpty }
+        if partition.configuration.retentionBytes >= 0 {
+            contents.retainedBytes = log.projectedBytes(from: status.logStart, to: source.end) ?? 0
+        }
+        if start.hasOwnRecords || !contents.lostAtSource.isEmpty {
+            contents.redundancy = .hasOwnRecords
+        } else if status.isSourceEndCurrent, status.delay == nil, !status.isBeingVerified,
+            uncompared == nil, log.trimmed == nil
+        {
+            contents.redundancy = .redundant
+        }
+        return contents
+    }
+
+    /// Makes a log that was written here a mirror; returns where its own records end.
+    func follow(from offset: Int64, promotedAt time: Int64) async throws(RaftError) -> Int64 {
+        if !hasBegun {
+            // The source may have been promoted without the first records.
+            lineage.history.hiddenBefore = offset
+            #if CHRONIK_PLANT
+            if PlantedMistake.inForce == .sourceUndoNotFollowed { lineage.history.hiddenBefore = 0 }
+            #endif
+            lineage.history.lostAtSource = log.mirror?.history.lostAtSource ?? []
+        }
+        let history = lineage.isStored ? lineage.history : MirrorHistory()
+        return try await writer.follow(from: offset, promotedAt: time, history: history)
     }
 
     // MARK: Copying
@@ -155,7 +200,7 @@ final class PartitionMirror: @unchecked Sendable {
                     + " \(end - 1), so this may be their only copy"
             )
         }
-        if lineage.history.mustCompare, hasRecords { return .incomparable }
+        if isUnconfirmed { return .incomparable }
         let open = log.producers.transactions.open.count
         if open > TransactionState.maxOpen {
             return MirrorFailure(
@@ -163,7 +208,7 @@ final class PartitionMirror: @unchecked Sendable {
                 "\(open) transactions are open; the limit is \(TransactionState.maxOpen)"
             )
         }
-        guard let (removed, limit) = lateHole(in: intake) else { return nil }
+        guard let (removed, limit) = hole(in: intake), wasBehind(for: limit) else { return nil }
         let finding =
             "the source has compacted records from offset \(removed) on, and the link was behind"
             + " for longer than delete.retention.ms (\(limit))"
@@ -178,7 +223,8 @@ final class PartitionMirror: @unchecked Sendable {
         let ended = intake.batches.prefix { $0.baseOffset.rawValue < removed }
             .filter { $0.isControl && !$0.isGap }.map(\.producerID)
         let doubtful = log.producers.transactions.open.first {
-            $0.since < clock.wallMilliseconds - limit && !ended.contains($0.producerID)
+            hasPassed(limit, since: $0.since, monotonic: appendedAt)
+                && !ended.contains($0.producerID)
         }
         return doubtful.map {
             MirrorFailure(
@@ -189,14 +235,33 @@ final class PartitionMirror: @unchecked Sendable {
         }
     }
 
-    /// Returns the intake's first offset without a record, if a tombstone there may have expired.
-    private func lateHole(in intake: MirrorIntake) -> (offset: Int64, limit: Int64)? {
-        guard let removed = intake.firstRemoved, let checkpoint, hasRecords, !isOvertaken,
-            let limit = partition.configuration.compaction?.deleteRetentionMilliseconds,
-            // After the clock was set back, the elapsed time is unknown.
-            abs(clock.wallMilliseconds - max(checkpoint.completeAt, source.completeAt)) > limit
+    /// Returns the intake's first offset without a record, if a tombstone there would matter.
+    private func hole(in intake: MirrorIntake) -> (offset: Int64, limit: Int64)? {
+        guard let removed = intake.firstRemoved, hasRecords, !isOvertaken,
+            let limit = partition.configuration.compaction?.deleteRetentionMilliseconds
         else { return nil }
         return (removed, limit)
+    }
+
+    private func wasBehind(for limit: Int64) -> Bool {
+        let time = max(checkpoint?.completeAt ?? 0, source.completeAt)
+        return hasPassed(limit, since: time, monotonic: source.completeSince ?? appendedAt)
+            // After the clock was set back, the elapsed time is unknown.
+            || time - clock.wallMilliseconds > limit
+    }
+
+    /// Whether any clock shows more than `limit` milliseconds since a moment.
+    ///
+    /// The system clock can be set back, and the monotonic one stops while a machine is suspended.
+    private func hasPassed(_ limit: Int64, since time: Int64, monotonic: Int64) -> Bool {
+        time < clock.wallMilliseconds - limit
+            || monotonic / 1_000_000 < clock.monotonicNanoseconds / 1_000_000 - limit
+    }
+
+    /// No clock measures the time since an earlier term reliably, so the audit decides then.
+    private func mayLackTombstone(after intake: MirrorIntake) -> Bool {
+        guard let limit = hole(in: intake)?.limit else { return false }
+        return wasBehind(for: limit) || source.completeSince == nil && lineage.isStored
     }
 
     /// The end of the offsets that an overtaken copy skips; the source's start may lie in a batch.
@@ -274,18 +339,21 @@ final class PartitionMirror: @unchecked Sendable {
             checkpoint
             ?? MirrorCheckpoint(linkID: topic.linkID, origin: first, start: first, completeAt: time)
         var batches = intake.batches
-        if lateHole(in: intake) != nil { lineage.history.doubtBefore = intake.end }
+        if !hasBegun { source.completeSince = clock.monotonicNanoseconds }
+        if mayLackTombstone(after: intake) { lineage.history.doubtBefore = intake.end }
         var gap: Range<Int64>?
         if let resumed = endOfGap(in: intake) {
             batches = skip(to: resumed, in: intake)
             gap = startOfGap..<resumed
             (current.sourceEpoch, current.completeAt) = (-1, max(0, time))
+            source.completeSince = clock.monotonicNanoseconds
         }
         if lineage.isStored { current.history = lineage.history }
         // Before the batches: if only some are committed, this epoch still covers the log's end.
         current.sourceEpoch = intake.lastEpoch ?? current.sourceEpoch
         try writer.save(current)
         guard !batches.isEmpty else { return done() }
+        appendedAt = clock.monotonicNanoseconds
         var bytes = 0
         defer {
             meter.add(bytes: bytes, offsets: max(0, end - first), at: clock.monotonicNanoseconds)
@@ -341,7 +409,7 @@ final class PartitionMirror: @unchecked Sendable {
     /// Follows the source's start; call it after a fetch has shown that the source continues the
     /// log.
     func followStart() {
-        guard !lineage.history.mustCompare || !hasRecords else { return }
+        guard !isUnconfirmed else { return }
         if hasBegun { lineage.accept(leaderEpoch: source.leaderEpoch) }
         let sourceStart = source.fetchedStart >= 0 ? source.fetchedStart : source.resumeAt ?? -1
         start.follow(sourceStart, sourceEnd: source.end)

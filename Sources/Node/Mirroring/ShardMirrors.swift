@@ -145,7 +145,7 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
         do {
             let now = loop.clock.wallMilliseconds
             let since = max(0, min(time ?? now, now))
-            let end = try await mirror.writer.follow(from: offset, promotedAt: since)
+            let end = try await mirror.follow(from: offset, promotedAt: since)
             if named[id] === mirror { route(mirror) }
             return end == offset ? .success(()) : .failure(.endsElsewhere(end))
         } catch {

@@ -14,11 +14,14 @@ extension CoverageMark {
     package static let mirrorPromotionProposed = Self("mirror-promotion-proposed")
     package static let mirrorTransactionAborted = Self("mirror-transaction-aborted")
     package static let mirrorRejoined = Self("mirror-rejoined")
+    package static let mirrorUndoFollowed = Self("mirror-undo-followed")
+    package static let mirrorPassedLoss = Self("mirror-passed-loss")
 
     package static let mirroringMarks: [Self] = [
         mirrorResumed, mirrorBeganLate, mirrorCopiedCompacted, mirrorStartFollowed,
         mirrorPostponed, mirrorFailed, mirrorPromotionProposed, mirrorTransactionAborted,
-        mirrorRejoined, mirrorOvertaken, mirrorComparedInFull, mirrorAudited,
+        mirrorRejoined, mirrorOvertaken, mirrorComparedInFull, mirrorAudited, mirrorUndoFollowed,
+        mirrorPassedLoss,
     ]
 }
 
@@ -34,5 +37,9 @@ extension PlantedMistake {
     package static let openTransactionsKept = Self()
     /// A mirror trusts the source's epochs, and compares no record.
     package static let overlapNotCompared = Self()
+    /// Records that return at the source are neither mirrored nor named as a difference.
+    package static let sourceUndoNotFollowed = Self()
+    /// A source's loss of cached records fails the mirror, like a divergence.
+    package static let cachedLossStopsMirror = Self()
 }
 #endif

@@ -1,7 +1,11 @@
 import ClusterMetadata
+import KafkaProtocol
+import LogStorage
 import NodeCore
 import Partitions
 import Platform
+import Raft
+import RaftRuntime
 
 /// Tracks whether the source's log is the one that was copied, during one term; confined to the
 /// partition's loop.
@@ -81,7 +85,35 @@ final class SourceLineage {
         save()
     }
 
+    /// Whether a ``LossProbe`` may explain a divergence of the source in this epoch.
+    func mayPassLoss(leaderEpoch: Int32) -> Bool {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .cachedLossStopsMirror { return false }
+        #endif
+        return published.read { $0.featureLevel >= .level5 } && leaderEpoch >= 0
+            && !isRestored(leaderEpoch: leaderEpoch)
+    }
+
+    /// Records that the source has skipped the log's last offsets; those before are compared next.
+    func sourceLost(_ offsets: Range<Int64>, leaderEpoch: Int32) throws(RaftError) {
+        guard var checkpoint = writer.checkpoint else { return }
+        (checkpoint.history, checkpoint.sourceEpoch) = (history, -1)
+        checkpoint.history.addLoss(offsets, logStart: writer.partition.log.logStartOffset.rawValue)
+        // Without the last record's epoch, this one keeps a restore detectable.
+        checkpoint.history.leaderEpoch = max(history.leaderEpoch, leaderEpoch)
+        try writer.save(checkpoint)
+        (history, progress) = (checkpoint.history, .comparing(next: 0, endsAlike: false))
+    }
+
     // MARK: Comparing
+
+    /// The log's end, without last records that the source has lost.
+    var commonEnd: Int64 {
+        guard let lost = history.lostAtSource.last, lost.upperBound == writer.end else {
+            return writer.end
+        }
+        return lost.lowerBound
+    }
 
     /// Starts a new comparison; a full comparison in progress continues where it is.
     func reconnected() {
@@ -99,7 +131,7 @@ final class SourceLineage {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .overlapNotCompared { return nil }
         #endif
-        let (end, first) = (writer.end, max(firstCopied, sourceStart))
+        let (end, first) = (commonEnd, max(firstCopied, sourceStart))
         let from = max(first, history.mustCompare ? next : end - 1)
         return from < end ? from..<end : nil
     }
@@ -109,7 +141,7 @@ final class SourceLineage {
         guard case .comparing(_, let wasAlike) = progress else { return nil }
         if let offset = overlap.conflict { return .otherRecords(at: offset) }
         let endsAlike = overlap.endsAlike ?? wasAlike
-        guard overlap.offsets.upperBound >= writer.end else {
+        guard overlap.offsets.upperBound >= commonEnd else {
             progress = .comparing(next: overlap.offsets.upperBound, endsAlike: endsAlike)
             return nil
         }

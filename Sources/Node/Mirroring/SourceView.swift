@@ -30,6 +30,8 @@ final class SourceView {
     var outdatedSince: Int64?
     /// A fetch was out of range, and the source's start and end must say why.
     var isOutOfRange = false
+    /// The source's log seems truncated, and a ``LossProbe`` must say why.
+    var needsProbe = false
     private(set) var start: Int64 = -1
     /// Only a fetch has the source check ``leaderEpoch`` and the epoch of our last record.
     private(set) var fetchedStart: Int64 = -1
@@ -45,8 +47,10 @@ final class SourceView {
     private var emptiness: (offset: Int64, since: Int64)?
     /// Milliseconds since 1970 at which the source had nothing that the log lacks now.
     private(set) var completeAt: Int64 = 0
-    /// An end offset that the source had at `time`, and that the log has not reached.
-    private var target: (end: Int64, time: Int64)?
+    /// The same by the monotonic clock; `nil` if that time precedes this leader's term.
+    var completeSince: Int64?
+    /// An end offset that the source had at a time by both clocks, and that the log has not reached.
+    private var target: (end: Int64, time: Int64, since: Int64)?
 
     private var delay: String?
     /// By the monotonic clock.
@@ -109,9 +113,10 @@ final class SourceView {
         // A response without new records, as after a comparison, refutes no finding.
         if logEnd >= end || logEnd > suspected?.logEnd ?? .min { suspected = nil }
         if logEnd >= end {
-            (completeAt, caughtUpAt, target) = (time, now, nil)
+            (completeAt, completeSince, caughtUpAt, target) = (time, now, now, nil)
         } else if target.map({ logEnd >= $0.end }) ?? true {
-            (completeAt, target) = (target?.time ?? completeAt, (end, time))
+            if let target { (completeAt, completeSince) = (target.time, target.since) }
+            target = (end, time, now)
         }
     }
 

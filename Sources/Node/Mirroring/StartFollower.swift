@@ -13,7 +13,9 @@ import RaftRuntime
 /// |---|---|
 /// | those that the topic's retention explains | deleted, once the ``RecordHold`` needs none |
 /// | any others | hidden under an act, once the link's positions have passed them |
-/// | back by an undo, or from before a divergence | left to the topic's retention |
+/// | back by an undo, or from before a divergence or a rejoin | left to the topic's retention |
+///
+/// If the source's start goes back, as by an undo there, the hidden records from it on return.
 final class StartFollower: @unchecked Sendable {
     // Unchecked: confined to the partition's loop.
 
@@ -61,6 +63,9 @@ final class StartFollower: @unchecked Sendable {
         #endif
         guard moving == nil, sourceStart >= 0 else { return }
         observeUndo(sourceStart: sourceStart)
+        if let hidden = revealable, sourceStart < hidden.upperBound {
+            return reveal(from: max(sourceStart, hidden.lowerBound))
+        }
         let target = min(sourceStart, log.logEndOffset.rawValue)
         guard target > writer.start, loop.clock.monotonicNanoseconds >= retryAt, let shard
         else { return }
@@ -80,9 +85,43 @@ final class StartFollower: @unchecked Sendable {
         }
     }
 
-    /// Whether the log starts no earlier than the source's, and than the copy.
+    /// The hidden offsets that an undo at the source brings back.
+    ///
+    /// Those before a gap stay hidden, or a consumer would pass the gap without an error.
+    var revealable: Range<Int64>? {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .sourceUndoNotFollowed { return nil }
+        #endif
+        let copied = max(writer.checkpoint?.start ?? 0, history.gap?.upperBound ?? 0)
+        let (first, end) = (max(copied, log.hidden.deletedBefore.rawValue), log.hidden.end.rawValue)
+        guard first < end, shard?.environment.published.read({ $0.featureLevel >= .level5 }) == true
+        else { return nil }
+        return first..<end
+    }
+
+    /// A refused proposal is repeated after the next fetch.
+    private func reveal(from offset: Int64) {
+        // The groups go back too, so the next deletion waits for them again.
+        allowedStart = min(allowedStart, offset)
+        // Saved first, or the next leader could take this for a local undo.
+        lineage.save()
+        guard (try? writer.propose(.hiding(.revealFrom(Offset(offset))))) != nil else { return }
+        CoverageMark.mirrorUndoFollowed.hit()
+        moving = Task(executorPreference: loop) { [self] in
+            try? await writer.settle()
+            moving = nil
+        }
+    }
+
+    /// Whether records below the source's start stay because they may be the only copy.
+    var hasOwnRecords: Bool {
+        writer.start < min(seen.start, max(history.hiddenBefore, history.divergedAt))
+    }
+
+    /// Whether the log's start has followed the source's as far as it can.
     var isSettled: Bool {
         moving == nil && writer.start >= max(seen.start, writer.checkpoint?.start ?? 0)
+            && !(0..<(revealable?.upperBound ?? 0)).contains(seen.start)
     }
 
     func finishMove() async { await moving?.value }

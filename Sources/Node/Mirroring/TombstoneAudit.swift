@@ -110,13 +110,7 @@ final class TombstoneAudit: @unchecked Sendable {
     private func fetch() async throws(ClientError) -> ByteSlice {
         let rate = environment.sources.bytesPerSecond(of: link)
         let bytes = Int32(max(16 << 10, min(Self.stepBytes, (rate ?? .max) / 4)))
-        var partition = FetchRequest.FetchPartition()
-        (partition.partition, partition.fetchOffset) = (mirror.id.partition, cursor)
-        partition.partitionMaxBytes = bytes
-        var topic = FetchRequest.FetchTopic()
-        (topic.topic, topic.partitions) = (mirror.id.topic, [partition])
-        var request = FetchRequest()
-        (request.sessionEpoch, request.maxBytes, request.topics) = (-1, bytes, [topic])
+        var request = FetchRequest(mirror.id, from: cursor, bytes: bytes)
         (request.minBytes, request.maxWaitMs) = (1, 500)
         // Up to version 12 a fetch names its topics; the copying has compared their IDs.
         let response = try await client.send(
@@ -148,7 +142,9 @@ final class TombstoneAudit: @unchecked Sendable {
         cursor = offsets.upperBound
         guard !suspects.isEmpty || !missing.isEmpty else { return }
         var missing = missing[...]
+        let lost = mirror.lineage.history.lostAtSource
         for record in await keyed(ours) where offsets.contains(record.offset) {
+            guard !lost.contains(where: { $0.contains(record.offset) }) else { continue }
             missing = missing.drop { $0 < record.offset }
             let isSuspect = record.hasValue && missing.first == record.offset
             suspects[record.key] = isSuspect ? record.offset : nil

@@ -92,6 +92,31 @@ struct StartTests {
         expectEqual(cluster.acts.count, 1)
     }
 
+    @Test func `an undo at the source is followed as far as it goes, and so is the next deletion`()
+        throws
+    {
+        let cluster = try start(level: .level5)
+        for start: Int64 in [4, 10, 7, 2, 8, 0, 5] {
+            cluster.source["a"].start = start
+            try cluster.waitFor(start..<10)
+            if start == 2 { try cluster.changeLeader() }
+            cluster.run(seconds: 2)
+            expectEqual(cluster.status()?.contents.revealsBefore, start)
+        }
+        expectEqual(physicalStarts(cluster), [0, 0, 0])
+        expectEqual(cluster.status()?.contents.redundancy, .redundant)
+    }
+
+    @Test func `an undo at the source reveals nothing before a gap`() throws {
+        let cluster = try start(level: .level5)
+        cluster.source["a"].batches += RecordBatch.singles(10..<20)
+        for start: Int64 in [12, 15, 0] {
+            cluster.source["a"].start = start
+            try cluster.waitFor(max(12, start)..<20)
+        }
+        expectEqual(cluster.status()?.contents.revealsBefore, 0)
+    }
+
     @Test func `after an undo on both sides the next deletion is followed`() throws {
         let cluster = try start()
         for act: Int64 in [1, 2] {

@@ -66,9 +66,15 @@ struct TombstoneTests {
         try expectVerified(cluster)
     }
 
-    @Test func `a missed tombstone is found although the clocks were set back`() throws {
+    /// Ten seconds make it seem that no time has passed.
+    @Test(arguments: [10_000, 3_000_000] as [Int64], [false, true])
+    func `a missed tombstone is found although the clocks were set back`(
+        by milliseconds: Int64,
+        hasNewLeader: Bool
+    ) throws {
         let cluster = try behind(copied, then: [copied[0], copied[2], .records(at: 5)])
-        for node in cluster.nodes { node.platform?.wallOffsetMilliseconds = -3_000_000 }
+        if hasNewLeader { try cluster.leader().kill() }
+        for node in cluster.nodes { node.platform?.wallOffsetMilliseconds = -milliseconds }
         try expectEqual(cluster.waitForFailure().kind, .compacted)
     }
 

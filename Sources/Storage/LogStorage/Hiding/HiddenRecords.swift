@@ -9,6 +9,8 @@ package enum HidingCommand: Sendable, Equatable, BinaryCodable {
     case reveal(acts: [Int64])
     /// The acts are final: the records that they hide when this is applied are deleted.
     case finalize(acts: [Int64])
+    /// No act hides this offset or a later one any more, but each may again; from feature level 5 on.
+    case revealFrom(Offset)
 
     package static let layout = Layout<Self>(cases: [
         Case(1, Self.hide, as: .standard, .hidden) {
@@ -17,6 +19,9 @@ package enum HidingCommand: Sendable, Equatable, BinaryCodable {
         Case(2, Self.reveal, as: .acts) { if case .reveal(let acts) = $0 { acts } else { nil } },
         Case(3, Self.finalize, as: .acts) {
             if case .finalize(let acts) = $0 { acts } else { nil }
+        },
+        Case(4, Self.revealFrom, as: .hidden) {
+            if case .revealFrom(let offset) = $0 { offset } else { nil }
         },
     ])
 }
@@ -71,6 +76,10 @@ package struct HiddenRecords: Sendable, Equatable {
             entries.removeAll { acts.contains($0.act) }
             revealed = Set(revealed + acts).sorted().suffix(Self.maxActs)
         case .finalize(let acts): finalize(acts)
+        case .revealFrom(let offset):
+            entries = entries.filter { $0.offsets.lowerBound < offset }.map {
+                Entry(act: $0.act, offsets: $0.offsets.clamped(to: .zero..<offset))
+            }
         }
         end = end(without: [])
     }

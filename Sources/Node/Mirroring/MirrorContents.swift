@@ -1,0 +1,29 @@
+import Bytes
+
+/// What a mirrored partition holds, beyond its offsets; the defaults claim nothing.
+package struct MirrorContents: Sendable, Equatable, BinaryCodable {
+    /// The raw values are on the wire.
+    package enum Redundancy: UInt8, Sendable, BinaryCodable {
+        case unknown
+        /// The source continues the log now, and no record is known to be only here.
+        case redundant
+        case hasOwnRecords
+    }
+
+    package var redundancy = Redundancy.unknown
+    /// The mirror reveals hidden records if the source's start goes back below this offset.
+    package var revealsBefore: Int64 = 0
+    /// An estimate of the bytes from the log's start to the source's end; 0 without
+    /// `retention.bytes`.
+    package var retainedBytes: Int64 = 0
+    /// The visible part of ``MirrorHistory/lostAtSource``.
+    package var lostAtSource: [Range<Int64>] = []
+
+    package init() {}
+
+    package static let layout = Layout.constant(Self())
+        .then(\.redundancy)
+        .then(\.revealsBefore)
+        .then(\.retainedBytes)
+        .then(\.lostAtSource, as: MirrorHistory.ranges)
+}
