@@ -9,10 +9,12 @@ extension CoverageMark {
     /// Every partition of a promotion has committed it, and the metadata has not.
     package static let partitionsPromoted = Self("partitions-promoted")
     package static let topicMovedAside = Self("topic-moved-aside")
+    package static let mirrorCopiedAnew = Self("mirror-copied-anew")
+    package static let mirrorSourceReturned = Self("mirror-source-returned")
 
     package static let linksMarks: [Self] = [
         positionClamped, mirrorGrown, drainAwaited, drainFinished, partitionsPromoted,
-        topicMovedAside,
+        topicMovedAside, mirrorCopiedAnew, mirrorSourceReturned,
     ]
 }
 

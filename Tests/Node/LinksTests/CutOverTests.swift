@@ -4,6 +4,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaProtocol
 import KafkaWire
+import Mirroring
 import NodeCore
 import Platform
 import TestSupport
@@ -22,8 +23,38 @@ import Testing
     @Test func `an idle source that we have all of is no difference`() {
         let (ends, reports) = (mirrors.ends(at: 10), mirrors.reports(endingAt: 10))
         #expect(records.stopped.isEmpty && records.openTransactions(at: ends).isEmpty)
-        #expect(records.writes(from: ends, to: ends).isEmpty && records.gaps(reports).isEmpty)
+        #expect(
+            records.writes(from: ends, to: ends).isEmpty && records.lostAtSource(reports).isEmpty
+        )
         #expect(records.behind(reports, source: ends).isEmpty)
+    }
+
+    @Test(arguments: [FeatureLevel.level4, .level5])
+    func `a source start below the mirror's is a loss`(level: FeatureLevel) throws {
+        var reports = mirrors.reports(endingAt: 10)
+        reports[a1] = MirrorReport(id: a1, start: 7, mirroredEnd: 10, sourceStart: 2)
+        let (topic, missing) = (
+            mirrors.topics[0], MissingRecords(lastSeenBy: reports, of: mirrors.link)
+        )
+        expectEqual(missing.difference(of: topic)?.effect, .loses)
+        let result = CutOverRules.result(
+            of: topic,
+            reports: reports,
+            source: mirrors.ends(at: 10),
+            missing: missing.count(in: topic),
+            time: 1,
+            isForced: true,
+            level: level
+        )
+        expectEqual(result.lost, level == .level5 ? 5 : nil)
+        let state = TopicMirror.State.promoted(result)
+        try expectEqual(TopicMirror.State(decoding: state.encoded()), state)
+    }
+
+    @Test func `the health names a queue that a stopped mirror holds back`() {
+        let held = DeliveryRules(group: "q", use: ShareGroupUse(), carriesWholeState: true)
+            .heldBack(.init(detail: "topic 'b' has failed", remedy: "resume it"))
+        expectEqual(Comparison.Findings(differences: [held]).issues, [held.sentence])
     }
 
     @Test func `a write or an open transaction on the source is named, and cannot be accepted`() {
@@ -170,15 +201,19 @@ import Testing
         )
         report.aborted = [.init(partition: 1, producerID: 7, firstOffset: 8)]
         (report.lastContact, report.sourceStart, report.gap) = (4, 6, 5..<9)
-        expectEqual(report.missing, 6..<9)
+        expectEqual(report.missing(from: 6), [6..<9])
+        expectEqual(report.missing(from: 0), [0..<1, 5..<9])
+        (report.contents.redundancy, report.contents.lostAtSource) = (.hasOwnRecords, [1..<2])
         let node = NodeMirrorReport(
             partitions: [report, MirrorReport(id: a1)],
             issues: ["p"],
             followedAt: 5
         )
         try expectEqual(NodeMirrorReport(decoding: node.encoded()), node)
-        // As release 0.3.0 sends it.
-        let old = try NodeMirrorReport(decoding: node.encoded().prefix(node.encoded().count - 66))
+        // As releases 0.4.0 and 0.3.0 send it.
+        let bytes = node.encoded().prefix(node.encoded().count - 58)
+        try expectEqual(NodeMirrorReport(decoding: bytes).partitions[0].contents, MirrorContents())
+        let old = try NodeMirrorReport(decoding: bytes.prefix(bytes.count - 66))
         #expect(old.partitions.map(\.lag) == [1, nil] && old.partitions[0].lastContact == nil)
         let offset = ImportedOffset(
             a1,

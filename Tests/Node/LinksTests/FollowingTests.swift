@@ -39,6 +39,18 @@ import Testing
         #expect(plan.growths.isEmpty)
     }
 
+    @Test
+    mutating func `only a mirror that failed for another topic continues when its own is back`() {
+        let standIn = [topic("a", 99)]
+        mirrors.set(2, to: .failed(reason: "b-0: the source's log was truncated"))
+        let reasons = rules.plan(for: standIn).failures.map(\.reason)
+        for reason in reasons + ["a-0: the source's topic was re-created: its ID is x, not y"] {
+            mirrors.set(1, to: .failed(reason: reason))
+            #expect(rules.plan(for: standIn).returned.isEmpty)
+            expectEqual(rules.plan(for: Mirrors.source).returned.map(\.topic.name), ["a"])
+        }
+    }
+
     @Test mutating func `a promoted topic follows no more`() {
         mirrors.set(1, to: .promoted(PromotionResult(time: 0, isForced: false, partitions: [])))
         let plan = rules.plan(for: [topic("a", 99, partitions: 9), topic("b", 52)])

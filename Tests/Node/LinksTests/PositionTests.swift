@@ -221,6 +221,13 @@ private func positions(_ offset: Int64?) -> GroupPositions {
         expectEqual(holdUps(.end(8)).map(\.detail), ["topic 'b' has failed"])
     }
 
+    @Test mutating func `an excluded mirror holds a cut up only until it fails`() {
+        mirrors.link.topics.exclude = ["b"]
+        expectEqual(holdUps(.end(11)).count, 1)
+        mirrors.set(2, to: .failed(reason: "r"))
+        #expect(holdUps(.end(11)).isEmpty)
+    }
+
     @Test(arguments: [(2, 9, 8, true), (6, 9, 8, false), (2, 2, 8, false), (2, 9, 4, false)])
     func `a gap in what was unprocessed at a cut spoils it`(
         then: Int,

@@ -7,8 +7,12 @@ import Testing
 
 struct LinkRecordTests {
     /// Each side is a word per offset: `key=value`, `key=` for a tombstone, or `-` for no record.
-    private func compare(here: String, source: String, isCompacted: Bool) throws -> RecordComparison
-    {
+    private func compare(
+        here: String,
+        source: String,
+        isCompacted: Bool,
+        lost: [ClosedRange<Int64>] = []
+    ) throws -> RecordComparison {
         func record(_ word: Substring, at offset: Int) throws -> Record? {
             guard word != "-" else { return nil }
             let parts = word.split(separator: "=").map { ByteSlice(String($0)) }
@@ -18,7 +22,7 @@ struct LinkRecordTests {
             record.offset = Offset(Int64(offset))
             return record
         }
-        var comparison = RecordComparison(isCompacted: isCompacted)
+        var comparison = RecordComparison(isCompacted: isCompacted, lostAtSource: lost)
         for (offset, words) in zip(here.split(separator: " "), source.split(separator: " "))
             .enumerated()
         {
@@ -29,6 +33,17 @@ struct LinkRecordTests {
         }
         comparison.requireLatestValues()
         return comparison
+    }
+
+    @Test func `only the records that the source has lost may be extra`() throws {
+        let found = try compare(
+            here: "a=1 b=2 c=3",
+            source: "a=1 - -",
+            isCompacted: false,
+            lost: [1...1]
+        )
+        expectEqual(found.extra, 1)
+        expectEqual(found.difference, "offset 2 is only here")
     }
 
     @Test(arguments: [

@@ -125,6 +125,9 @@ enum LinkManager {
         switch saved {
         case .terms, .released(_, _, .failedOver), .released(_, _, .promoted):
             try image.require(.level4, for: "the record of a promotion")
+        case .mirror(_, let mirror):
+            guard case .promoted(let result) = mirror.state, result.missing > 0 else { break }
+            try image.require(.level5, for: "the record of a promotion")
         case .link(let link): try checkFeatureLevel(for: link, in: image)
         case .copied(_, .removeCredential): try image.require(.level4, for: "copying users")
         default: break

@@ -24,7 +24,16 @@ enum MirrorManager {
             )
         }
         var fork = draft.fork()
-        if let replaced = new.replacing { try moveAside(replaced, in: &fork) }
+        let outdated = new.replacing.flatMap(draft.image.mirrored)
+            .flatMap { $0.mirror.state == .mirroring && $0.link.id == linkID ? $0 : nil }
+        if let outdated {
+            if let obstacle = draft.image.obstacle(toReplacing: outdated) {
+                throw .init(.policyViolation, obstacle)
+            }
+            try TopicManager.delete(outdated.topic, in: &fork)
+        } else if let replaced = new.replacing {
+            try moveAside(replaced, in: &fork)
+        }
         let topic = NewTopic(
             name: asked.name,
             partitions: asked.partitions,
@@ -32,11 +41,15 @@ enum MirrorManager {
             configs: asked.configs.map { ($0.key, $0.value) }
         )
         let made = try TopicManager.create(topic, id: asked.id, in: &fork)
+        // The limit of partitions makes deletions final.
+        if let outdated, fork.image.storedTopic(outdated.topic.id) == nil {
+            throw .init(.policyViolation, "its old copy could not be kept beside a new one")
+        }
         let floor = min(max(0, new.sourceEpoch), 1 << 30) + sourceEpochGap
         let mirror = TopicMirror(
             linkID: linkID,
             sourceTopicID: new.sourceTopicID,
-            wasPrimary: new.replacing != nil
+            wasPrimary: outdated?.mirror.wasPrimary ?? (new.replacing != nil)
         )
         fork.add([
             .epochFloor(topic: asked.name, max(floor, made.epochFloor)),
@@ -188,6 +201,16 @@ enum MirrorManager {
         }
         mirror.state = .failed(reason: kept)
         draft.add([.link(.mirror(topicID: id, mirror))])
+    }
+}
+
+extension MetadataImage {
+    /// Why a link may not delete this mirror in order to copy it anew.
+    package func obstacle(toReplacing old: MirroredTopic) -> String? {
+        if featureLevel < .level5 { return "that needs feature level 5" }
+        if old.topic.holdsSchemas { return "the schema registry reads it" }
+        if policies.cluster.has(.noTopicDeletion) { return "topic deletion is disabled" }
+        return undoRetention > 0 ? nil : "that deletion could not be undone"
     }
 }
 

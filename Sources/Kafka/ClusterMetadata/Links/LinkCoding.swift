@@ -165,7 +165,12 @@ extension TopicMirror.State: BinaryCodable {
             }
         },
         Case(5, Self.promoting) { if case .promoting(let step) = $0 { step } else { nil } },
-        Case(6, Self.promoted) { if case .promoted(let result) = $0 { result } else { nil } },
+        Case(6, Self.promoted) {
+            if case .promoted(let result) = $0, result.missing == 0 { result } else { nil }
+        },
+        Case(7, Self.promoted, as: PromotionResult.layoutWithMissing) {
+            if case .promoted(let result) = $0 { result } else { nil }
+        },
     ])
 }
 
@@ -176,6 +181,7 @@ extension Promotion: BinaryCodable {
 extension PromotionResult: BinaryCodable {
     package static let layout = Layout(Self.init, \.time, \.isForced, \.partitions, \.aborted)
         .then(\.abortedCount)
+    fileprivate static let layoutWithMissing = layout.then(\.missing, as: .standard.nonNegative)
 }
 
 extension PromotionResult.Partition: BinaryCodable {

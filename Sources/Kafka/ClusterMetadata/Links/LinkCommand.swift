@@ -8,7 +8,7 @@ package enum LinkCommand: Sendable, Equatable {
         package var sourceTopicID: KafkaUUID
         /// The highest leader epoch of the source's partitions; the mirror's epochs begin above it.
         package var sourceEpoch: Int32
-        /// A rejoining topic of the same name, which is quarantined.
+        /// A topic of the same name: a rejoining one is quarantined, and a mirror is deleted.
         package var replacing: KafkaUUID?
 
         package init(

@@ -115,6 +115,9 @@ package struct PromotionResult: Sendable, Equatable {
     /// The first ``maxListedTransactions`` of ``abortedCount``.
     package var aborted: [AbortedTransaction]
     package var abortedCount: Int32
+    /// The number of earlier offsets that the source had and the mirror lacked; 0 below
+    /// ``FeatureLevel/level5``.
+    package var missing: Int64 = 0
 
     package init(
         time: Int64,
@@ -132,7 +135,7 @@ package struct PromotionResult: Sendable, Equatable {
     /// The number of offsets that were seen on the source but not mirrored; the source may have
     /// more.
     package var lostAtLeast: Int64 {
-        partitions.reduce(0) { sum, partition in
+        partitions.reduce(missing) { sum, partition in
             let copied = max(0, partition.offset)
             return sum + min(max(copied, partition.lastSeenEnd) - copied, .max - sum)
         }

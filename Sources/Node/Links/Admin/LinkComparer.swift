@@ -61,7 +61,7 @@ struct LinkComparer {
         let rules = RecordDifferences(
             topics: context.image.topics(of: link).filter(\.mirror.isReadOnly)
         )
-        let here = rules.stopped + rules.gaps(reports.partitions)
+        let here = rules.stopped + rules.lostAtSource(reports.partitions)
         let followed = link.state == .promoted ? [] : await context.findings.differences(of: link)
         let known = followed == nil && here.isEmpty ? nil : here + (followed ?? [])
         let promotions = context.image.links.promotions(of: link).map { terms in
@@ -88,7 +88,8 @@ struct LinkComparer {
         let rules = RecordDifferences(topics: topics.filter { !$0.mirror.isCommitted })
         let others = Set(all.map(\.topic.name)).subtracting(rules.topics.map(\.topic.name))
         let remembered = (await context.findings.differences(of: link) ?? []).filter { one in
-            one.kind != .topic || !others.contains(String(one.name.prefix { $0 != "/" }))
+            ![.topic, .records].contains(one.kind)
+                || !others.contains(String(one.name.prefix { $0 != "/" }))
         }
         let since =
             reports.followedAt.map {
@@ -103,8 +104,13 @@ struct LinkComparer {
             "\(cause)the changes on the source \(since) are not known",
             remedy: error == nil ? "" : "until it responds, the topics can only fail over"
         )
-        let here =
-            rules.stopped + rules.gaps(reports.partitions) + rules.atFailover(reports.partitions)
+        let missing = MissingRecords(lastSeenBy: reports.partitions, of: link)
+        let named = Set(remembered.map(\.id))
+        var here = rules.stopped + rules.atFailover(reports.partitions)
+        here += rules.topics.compactMap { missing.difference(of: $0) }.filter {
+            !named.contains($0.id)
+        }
+        here += rules.lostAtSource(reports.partitions)
         // With an error, a planned cut-over is refused, and nothing is left behind.
         var behind = error == nil ? leftBehind(since) : []
         if error == nil,
@@ -112,7 +118,6 @@ struct LinkComparer {
         {
             behind.append(Self.partialFailover)
         }
-        let named = Set(remembered.map(\.id))
         let groups = await FollowedPositions.withoutSource(on: rules.topics, of: link, in: context)
             .filter { !named.contains($0.id) }
         return Result(differences: [unknown] + here + remembered + behind + groups)

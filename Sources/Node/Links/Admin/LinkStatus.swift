@@ -2,6 +2,7 @@ import Admin
 import ClusterMetadata
 import KafkaProtocol
 import KafkaWire
+import Mirroring
 import Platform
 
 /// A link with its lag, as the admin API shows it.
@@ -85,7 +86,8 @@ struct LinkStatus {
         ]
         if withPartitions {
             let partitions =
-                result?.partitions.enumerated().map(Self.json)
+                result.map { zip(known.partitions, $0.partitions) }?
+                .map { Self.json($0.partition, promoted: $1, reports.partitions[$0]) }
                 ?? known.partitions.map { Self.json($0.partition, reports.partitions[$0]) }
             members.append(("partitions", .array(partitions)))
         }
@@ -94,24 +96,36 @@ struct LinkStatus {
 
     /// `source_end` is as last seen, so the lag is not derived from it.
     private static func json(_ partition: Int32, _ report: MirrorReport?) -> JSONValue {
-        let gap: JSONValue? = report?.gap.map {
-            .object([
-                "first_offset": .integer($0.lowerBound), "last_offset": .integer($0.upperBound - 1),
-            ])
-        }
-        return .object([
+        .object([
             "partition": .integer(partition), "end": .optional(report?.mirroredEnd),
             "source_end": .offset(report?.sourceEnd ?? -1), "lag": .optional(report?.lag),
-            "promotion_offset": .null, "gap": gap ?? .null,
+            "promotion_offset": .null, "gap": report?.gap.map(json) ?? .null,
+            "lost_at_source": lostAtSource(by: report),
         ])
     }
 
-    private static func json(_ partition: Int, _ promoted: PromotionResult.Partition) -> JSONValue {
+    private static func json(_ offsets: Range<Int64>) -> JSONValue {
+        .object([
+            "first_offset": .integer(offsets.lowerBound),
+            "last_offset": .integer(offsets.upperBound - 1),
+        ])
+    }
+
+    private static func lostAtSource(by report: MirrorReport?) -> JSONValue {
+        report.map { .array($0.contents.lostAtSource.map(json)) } ?? .null
+    }
+
+    private static func json(
+        _ partition: Int32,
+        promoted: PromotionResult.Partition,
+        _ report: MirrorReport?
+    ) -> JSONValue {
         .object([
             "partition": .integer(partition), "end": .integer(promoted.offset),
             "source_end": .offset(max(promoted.sourceEnd, promoted.lastSeenEnd)),
             "lag": .integer(0),
             "promotion_offset": .integer(promoted.offset), "gap": .null,
+            "lost_at_source": lostAtSource(by: report),
         ])
     }
 }
@@ -135,13 +149,14 @@ extension PromotionResult {
     /// Offsets that are only on the source; `nil` unless it reported all its ends at the promotion.
     var lost: Int64? {
         guard partitions.allSatisfy({ $0.sourceEnd >= 0 }) else { return nil }
-        return partitions.map { max(0, $0.sourceEnd - $0.offset) }.saturatedSum
+        return (partitions.map { max(0, $0.sourceEnd - $0.offset) } + [missing]).saturatedSum
     }
 
     fileprivate var json: JSONValue {
         .object([
             "time_ms": .integer(time), "forced": .bool(isForced), "lost": .optional(lost),
             "lost_at_least": .integer(lostAtLeast), "aborted_count": .integer(abortedCount),
+            "missing": .integer(missing),
             "aborted": .array(
                 aborted.map {
                     .object([

@@ -25,6 +25,7 @@ struct Comparison: Sendable {
                     // Such a group falls further behind until the operator acts.
                     || ($0.kind == .positions && $0.effect == .repeats
                         && $0.resolution == .decision)
+                    || ($0.resolution == .decision && DeliveryRules.isHeldBack($0))
             }
             .map(\.sentence)
         }
@@ -38,7 +39,9 @@ struct Comparison: Sendable {
             // A denial is copied before the topic that it protects, and a user's ACLs before the
             // user.
             FollowedAcls(), FollowedUsers(), FollowedQuotas(), FollowedSubscriptions(),
-            TopicFollowing(), TopicConfigs(), RecordFollowing(), ProducerListing(), LinkListing(),
+            // An undo restores a retention before its records, so the records are compared first.
+            TopicFollowing(), FollowedStarts(), TopicConfigs(), RecordFollowing(),
+            ProducerListing(), LinkListing(),
             // A group's configuration is copied before its first job.
             FollowedSchemas(), FollowedGroupConfigs(on: context.loop),
             FollowedPositions(on: context.loop), FollowedDeliveries(on: context.loop),
@@ -77,7 +80,7 @@ struct Comparison: Sendable {
                 found.unknown.append(unknown)
             }
             // The other state of a new mirror follows in the same round.
-            if scope.occasion == .round, part is TopicFollowing {
+            if scope.occasion == .round, part is TopicFollowing || part is FollowedStarts {
                 scope.topics = scope.context.image.topics(of: scope.link)
             }
         }

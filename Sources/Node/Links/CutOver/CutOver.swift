@@ -3,6 +3,7 @@ import ControlPlane
 import KafkaClient
 import KafkaProtocol
 import NodeCore
+import Partitions
 import Platform
 import Synchronization
 
@@ -56,7 +57,8 @@ struct CutOver: Sendable {
         let (reports, pending) = await promotePartitions()
         guard pending.isEmpty else { return pending }
         CoverageMark.partitionsPromoted.hit()
-        let ends = if let early { await early.value } else { await lastLook() }
+        let look = if let early { await early.value } else { await lastLook(by: reports) }
+        let lastSeen = MissingRecords(lastSeenBy: reports, of: link)
         try await follower.comparison.finish(promotion, of: topics, in: context)
         // One id that is out of range must not hide the others.
         let limit: Int64 = 1 << 60
@@ -68,9 +70,11 @@ struct CutOver: Sendable {
                 CutOverRules.result(
                     of: $0,
                     reports: reports,
-                    source: ends,
+                    source: look.ends,
+                    missing: missingCount(in: $0, by: look.missing, or: lastSeen),
                     time: time,
-                    isForced: promotion.isForced
+                    isForced: promotion.isForced,
+                    level: context.image.featureLevel
                 )
             )
         }
@@ -99,8 +103,25 @@ struct CutOver: Sendable {
         }
     }
 
-    /// Reads the source's ends, to report what was left behind; empty unless it responds in time.
-    private func lastLook() async -> [TopicPartition: SourceEnd] {
+    private func missingCount(
+        in topic: MirroredTopic,
+        by current: MissingRecords?,
+        or lastSeen: MissingRecords
+    ) -> Int64 {
+        if let current, current.unknown.isDisjoint(with: topic.partitions) {
+            return current.count(in: topic)
+        }
+        // A planned promotion has come this far only if nothing was missing, or that was accepted.
+        let terms = context.image.links.promotions(of: link).last {
+            $0.startedAt == promotion.startedAt
+        }
+        let id = "\(StateKind.records.rawValue):\(topic.topic.name)"
+        let mayLack = promotion.isForced || terms?.accepted.contains(id) == true
+        return mayLack ? lastSeen.count(in: topic) : 0
+    }
+
+    /// Reads the source's offsets, to report what was left behind; empty unless it responds in time.
+    private func lastLook(by known: [TopicPartition: MirrorReport]? = nil) async -> Look {
         let (found, done) = (Finding(), Signal())
         let timer = context.loop.schedule(after: Self.lastLookTime) { done.fire() }
         _ = Task(executorPreference: context.loop) {
@@ -115,15 +136,36 @@ struct CutOver: Sendable {
                 theirs[ours.topic.name].map { TopicRules.divergence(of: ours, from: $0) == nil }
                     ?? false
             }
-            let ends = try? await source.knownEnds(of: same.flatMap(\.partitions))
-            found.ends.withLock { $0 = ends ?? [:] }
+            let partitions = same.flatMap(\.partitions)
+            let reports =
+                if let known { known } else {
+                    await context.mirrors.ask(.status, of: link).partitions
+                }
+            var ends = (try? await source.knownEnds(of: partitions)) ?? [:]
+            let missing = try? await MissingRecords(
+                in: partitions,
+                by: reports,
+                of: link,
+                at: source,
+                now: context.cluster.environment.clusterClock.now
+            )
+            // Without a partition's start, the loss of a failover is unknown.
+            if promotion.isForced {
+                ends = ends.filter { missing?.unknown.contains($0.key) == false }
+            }
+            found.look.withLock { [ends] in $0 = Look(ends: ends, missing: missing) }
         }
         await done.wait()
         timer.cancel()
-        return found.ends.withLock { $0 }
+        return found.look.withLock { $0 }
+    }
+
+    private struct Look: Sendable {
+        var ends: [TopicPartition: SourceEnd] = [:]
+        var missing: MissingRecords?
     }
 
     private final class Finding: Sendable {
-        let ends = Mutex<[TopicPartition: SourceEnd]>([:])
+        let look = Mutex(Look())
     }
 }

@@ -29,8 +29,10 @@ struct CutOverRules {
         of topic: MirroredTopic,
         reports: [TopicPartition: MirrorReport],
         source: [TopicPartition: SourceEnd],
+        missing: Int64 = 0,
         time: Int64,
-        isForced: Bool
+        isForced: Bool,
+        level: FeatureLevel = .level5
     ) -> PromotionResult {
         let own = topic.partitions.compactMap { reports[$0] }
         // The result is indexed by partition.
@@ -38,6 +40,8 @@ struct CutOverRules {
             own.count == topic.topic.partitions.count,
             "\(own.count) of \(topic.topic.partitions.count) partitions of \(topic.topic.name) are promoted"
         )
+        // A count that cannot be stored makes the loss unknown.
+        let isStored = missing == 0 || level >= .level5
         var result = PromotionResult(
             time: time,
             isForced: isForced,
@@ -46,11 +50,16 @@ struct CutOverRules {
                 let seen = max($0.sourceEnd, now ?? -1)
                 // A source that does not respond may have taken records since the last fetch.
                 let end = isForced ? now == nil ? -1 : seen : max(seen, $0.mirroredEnd)
-                return .init(offset: $0.mirroredEnd, sourceEnd: end, lastSeenEnd: seen)
+                return .init(
+                    offset: $0.mirroredEnd,
+                    sourceEnd: isStored ? end : -1,
+                    lastSeenEnd: seen
+                )
             },
             aborted: own.flatMap(\.aborted)
         )
         result.abortedCount = Int32(clamping: own.reduce(0) { $0 + Int($1.abortedCount) })
+        if isStored { result.missing = missing }
         return result
     }
 }

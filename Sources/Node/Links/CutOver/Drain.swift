@@ -53,8 +53,7 @@ struct Drain: Sendable {
         let isSpared = isFenced && !hasOwnWriter(reports)
         if !isSpared { await context.loop.sleep(until: quietAt) }
         return try await follower.exclusively {
-            let found =
-                await follower.comparison.follow(in: scope).differences + rules.gaps(reports)
+            let found = await follower.comparison.follow(in: scope).differences
             let blocking = found.filter { $0.blocks(accepting: scope.accepted) }
             let (pending, differing) = CutOverRules(topics: rules.topics)
                 .unfinished(await lastBatches.value)

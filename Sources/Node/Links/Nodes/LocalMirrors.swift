@@ -139,7 +139,8 @@ extension MirrorReport {
             lastContact: status.lastContact,
             sourceStart: status.sourceStart,
             gap: status.gap,
-            isBeingVerified: status.isBeingVerified
+            isBeingVerified: status.isBeingVerified,
+            contents: status.contents
         )
     }
 

@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import KafkaProtocol
 import KafkaWire
+import Mirroring
 
 /// Asks a node for a step on the partitions of a link that it leads.
 package struct MirrorCall: Sendable, Equatable, BinaryCodable {
@@ -84,11 +85,14 @@ struct MirrorReport: Sendable, Equatable, BinaryCodable {
     var gap: Range<Int64>?
     /// No planned promotion passes until a comparison with the source's records has ended.
     var isBeingVerified = false
+    var contents = MirrorContents()
 
-    /// The part of the gap that the source has again, after an undo there.
-    var missing: Range<Int64>? {
-        guard let gap, (0..<gap.upperBound).contains(sourceStart) else { return nil }
-        return max(gap.lowerBound, sourceStart)..<gap.upperBound
+    /// The offsets that the copy has passed and lacks, if the source has them from `first` on.
+    func missing(from first: Int64) -> [Range<Int64>] {
+        let start = max(0, start)
+        var ranges = [0..<start]
+        if let gap { ranges.append(gap.clamped(to: start..<Int64.max)) }
+        return ranges.map { $0.clamped(to: first..<Int64.max) }.filter { !$0.isEmpty }
     }
 
     /// The fields that release 0.3.0 knows.
@@ -148,14 +152,21 @@ package struct NodeMirrorReport: Sendable, Equatable, BinaryCodable {
     )
 
     /// The additions of all partitions come last, where release 0.3.0 neither writes nor reads.
+    ///
+    /// Their contents follow, which release 0.4.0 does not know.
     package static let layout = Layout<Self>(minimumSize: base.minimumSize) { report, writer in
         base.write(report, &writer)
         for partition in report.partitions { partition.additions.write(partition, &writer) }
+        for partition in report.partitions { partition.contents.write(to: &writer) }
     } read: { (reader) throws(MalformedBytes) in
         var report = try base.read(&reader)
         guard reader.remaining > 0 else { return report }
         for index in report.partitions.indices {
             report.partitions[index] = try report.partitions[index].additions.read(&reader)
+        }
+        guard reader.remaining > 0 else { return report }
+        for index in report.partitions.indices {
+            report.partitions[index].contents = try MirrorContents(from: &reader)
         }
         return report
     }.ignoringTrailingBytes

@@ -46,6 +46,7 @@ enum LinkSwitch: Command {
         context.output.note(
             "Link \(client.name) is now on the other cluster, and mirrors this one."
         )
+        try promotion.requireNothingMissing(in: topics)
     }
 
     private static func sequel(_ reverse: ReverseLink, of link: LinkView) -> Promotion.Sequel {

@@ -27,6 +27,7 @@ enum LinkVerify: Command {
         let id: TopicPartition
         let range: Range<Int64>
         let isCompacted: Bool
+        let lostAtSource: [ClosedRange<Int64>]
     }
 
     static func run(_ context: CommandContext) async throws {
@@ -67,8 +68,13 @@ enum LinkVerify: Command {
                 else { throw error }
                 missing.append(topic.name)
             }
+            if result.extra > 0 {
+                context.output.warn(
+                    "\(topic.name) has \(counted(result.extra, "record")) here that the source has lost"
+                )
+            }
             table.append([
-                .text(topic.name), result.difference == nil ? "equal" : "different",
+                .text(topic.name), .text(result.status),
                 .integer(result.equal), .integer(result.compacted), .integer(result.unchecked),
                 .text(result.difference),
             ])
@@ -111,7 +117,10 @@ enum LinkVerify: Command {
         var compacted: Int64 = 0
         /// The source's offsets after the compared ones: lag, or behind an open transaction.
         var unchecked: Int64 = 0
+        var extra: Int64 = 0
         var difference: String?
+
+        var status: String { difference != nil ? "different" : extra > 0 ? "superset" : "equal" }
 
         mutating func note(_ text: String?, in id: TopicPartition) {
             difference = difference ?? text.map { "partition \(id.partition): \($0)" }
@@ -152,7 +161,14 @@ enum LinkVerify: Command {
             let end = max(0, min(copied, own.lastStable, other.lastStable))
             outcome.unchecked &+= max(0, other.end - max(end, other.start))
             let start = min(end, max(own.start, other.start, end - last))
-            checks.append(Check(id: partition.id, range: start..<end, isCompacted: isCompacted))
+            checks.append(
+                Check(
+                    id: partition.id,
+                    range: start..<end,
+                    isCompacted: isCompacted,
+                    lostAtSource: partition.lostAtSource
+                )
+            )
         }
         let results = await here.concurrently(checks) { check async throws(ClientError) in
             try await compare(check, here: here, source: source)
@@ -162,6 +178,7 @@ enum LinkVerify: Command {
             var comparison = try result.get()
             if after[check.id] == check.range.upperBound { comparison.requireLatestValues() }
             outcome.equal += comparison.equal
+            outcome.extra += comparison.extra
             outcome.compacted += comparison.compacted
             outcome.note(comparison.difference, in: check.id)
         }
@@ -173,7 +190,10 @@ enum LinkVerify: Command {
         here: ClusterClient,
         source: ClusterClient
     ) async throws(ClientError) -> RecordComparison {
-        var comparison = RecordComparison(isCompacted: check.isCompacted)
+        var comparison = RecordComparison(
+            isCompacted: check.isCompacted,
+            lostAtSource: check.lostAtSource
+        )
         var (ours, theirs) = (
             RecordCursor(check.id, check.range, in: here),
             RecordCursor(check.id, check.range, in: source)

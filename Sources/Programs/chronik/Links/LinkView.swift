@@ -13,6 +13,8 @@ struct LinkView {
 
         var isPromoted: Bool { state == "promoted" }
         var promotion: JSONValue? { document.json["promotion"] }
+        /// The part of the promotion's loss that precedes the copied records.
+        var missing: Int64 { promotion?["missing"]?.integerValue ?? 0 }
 
         var partitionCount: Int64? { document.json["partition_count"]?.integerValue }
 
@@ -25,7 +27,13 @@ struct LinkView {
                     end: json["end"]?.integerValue,
                     sourceEnd: json["source_end"]?.integerValue,
                     lag: json["lag"]?.integerValue,
-                    promotionOffset: json["promotion_offset"]?.integerValue
+                    promotionOffset: json["promotion_offset"]?.integerValue,
+                    lostAtSource: (json["lost_at_source"]?.arrayValue ?? []).compactMap {
+                        guard let first = $0["first_offset"]?.integerValue,
+                            let last = $0["last_offset"]?.integerValue, first <= last
+                        else { return nil }
+                        return first...last
+                    }
                 )
             }
         }
@@ -38,6 +46,8 @@ struct LinkView {
         let sourceEnd: Int64?
         let lag: Int64?
         let promotionOffset: Int64?
+        /// The offsets that the source lost from its write cache after they were copied.
+        var lostAtSource: [ClosedRange<Int64>] = []
     }
 
     let name: String

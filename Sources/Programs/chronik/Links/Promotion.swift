@@ -1,4 +1,5 @@
 import Arguments
+import ClusterMetadata
 import KafkaClient
 import KafkaMessages
 import KafkaProtocol
@@ -387,11 +388,25 @@ final class Promotion {
         context.output.print(left.added(to: Self.report(of: topics)))
     }
 
-    /// Fails if an unfenced writer has reached the source during the last step.
+    /// Fails if an undo at the source has brought records back during the last step.
+    func requireNothingMissing(in topics: [LinkView.Topic]) throws {
+        let (promotedNow, accepted) = (Set(pending), context.arguments.all(Differences.accept))
+        let names = topics.filter { $0.missing > 0 }.map(\.name).filter {
+            promotedNow.contains($0) && !accepted.contains("\(StateKind.records.rawValue):\($0)")
+        }
+        guard !names.isEmpty else { return }
+        throw CommandError(
+            "the topics are promoted, but the source has earlier records in \(abridged(names))",
+            remedy: "read those records there, or see whether `chronik undo list` has them here"
+        )
+    }
+
+    /// Also fails if an unfenced writer has reached the source during the last step.
     func requireNothingLost(in topics: [LinkView.Topic]) throws {
+        try requireNothingMissing(in: topics)
         let promotedNow = Set(pending)
         let names = topics.filter {
-            promotedNow.contains($0.name) && $0.promotion?["lost"]?.integerValue ?? 0 > 0
+            promotedNow.contains($0.name) && $0.promotion?["lost"]?.integerValue ?? 0 > $0.missing
         }
         guard !names.isEmpty else { return }
         throw CommandError(

@@ -10,12 +10,18 @@ struct RecordComparison {
 
     private(set) var equal: Int64 = 0
     private(set) var compacted: Int64 = 0
+    /// The records here that the source is known to have lost.
+    private(set) var extra: Int64 = 0
     private(set) var difference: String?
     private let isCompacted: Bool
+    private let lostAtSource: [ClosedRange<Int64>]
     /// By the key's hash, the offset of a record that is missing here and not yet superseded.
     private var missing: [Int: Int64] = [:]
 
-    init(isCompacted: Bool) { self.isCompacted = isCompacted }
+    init(isCompacted: Bool, lostAtSource: [ClosedRange<Int64>] = []) {
+        self.isCompacted = isCompacted
+        self.lostAtSource = lostAtSource
+    }
 
     /// Takes the records of one offset, of which one may be absent.
     mutating func add(here: Record?, source: Record?) {
@@ -26,6 +32,8 @@ struct RecordComparison {
             equal += 1
         } else if here != nil, source != nil {
             difference = "the records at offset \(offset) differ"
+        } else if source == nil, lostAtSource.contains(where: { $0.contains(offset) }) {
+            extra += 1
         } else if isCompacted {
             compacted += 1
             let needsSuccessor = here == nil && record.value != nil

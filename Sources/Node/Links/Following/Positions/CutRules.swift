@@ -26,6 +26,8 @@ struct CutRules {
     /// Longer than an election: a partition whose replicas are lost must not stop all positions.
     static let leaderlessTime = Int64.seconds(10)
 
+    private static let exclusion = "if no consumer writes to it, exclude it from the link"
+
     let link: ClusterLink
     let image: MetadataImage
 
@@ -33,8 +35,12 @@ struct CutRules {
     /// promotion.
     ///
     /// A topic whose name is taken here is never copied, and a difference of its own reports that.
+    /// Only an operator can know that a failed mirror holds no outputs, and excludes it then.
     func covers(_ topic: SourceTopic) -> Bool {
-        if let known = mirror(named: topic.name) { return known.mirror.isReadOnly }
+        if let known = mirror(named: topic.name) {
+            guard case .failed = known.mirror.state else { return known.mirror.isReadOnly }
+            return link.topics.selects(topic: topic.name)
+        }
         return image.topic(topic.name) == nil && link.topics.selects(topic: topic.name)
             && !image.links.hasReleased(topic.name, from: link)
     }
@@ -93,13 +99,13 @@ struct CutRules {
         case nil:
             return .init(
                 detail: "\(subject) was created again on the source",
-                remedy: "fail it over, or delete it here"
+                remedy: "fail it over, or delete it here; \(Self.exclusion)"
             )
         case .paused: return .init(detail: "\(subject) is paused", remedy: "resume it")
         case .failed:
             return .init(
                 detail: "\(subject) has failed",
-                remedy: "resume it, fail it over, or delete it here"
+                remedy: "resume it, fail it over, or delete it here; \(Self.exclusion)"
             )
         default: return nil
         }

@@ -150,11 +150,17 @@ struct DeliveryRules {
         )
     }
 
+    private static let heldBackClause = "is held back until its outputs are mirrored"
+
+    static func isHeldBack(_ difference: Difference) -> Bool {
+        difference.kind == .deliveryState && difference.detail.firstRange(of: heldBackClause) != nil
+    }
+
     func heldBack(_ holdUp: SourceCut.HoldUp) -> Difference {
         difference(
             .repeats,
             holdUp.remedy.isEmpty ? .waiting : .decision,
-            "\(subject) is held back until its outputs are mirrored: \(holdUp.detail)",
+            "\(subject) \(Self.heldBackClause): \(holdUp.detail)",
             remedy: holdUp.remedy
         )
     }

@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaProtocol
+import Mirroring
 import Platform
 
 /// Names where the records of some topics are not the source's, or may not stay so.
@@ -41,13 +42,12 @@ struct RecordDifferences {
         }
     }
 
-    /// Where the source has brought back records that it had deleted before they were copied.
-    func gaps(_ reports: [TopicPartition: MirrorReport]) -> [Difference] {
-        perTopic(.records, .decision, remedy: "delete the topic here to have it copied anew") {
-            id in
-            reports[id]?.missing.map {
-                "\(id) lacks offsets \($0.lowerBound) to \($0.upperBound - 1), which the source has again"
-            }
+    /// Where a mirror has records that the source has lost from its cache.
+    func lostAtSource(_ reports: [TopicPartition: MirrorReport]) -> [Difference] {
+        perTopic(.records, .decision, effect: .differs) { id in
+            guard let lost = reports[id]?.contents.lostAtSource, !lost.isEmpty else { return nil }
+            return "\(id) keeps \(lost.text), which the source has lost from its write cache and"
+                + " does not get back in a switch"
         }
     }
 
@@ -110,13 +110,14 @@ struct RecordDifferences {
     private func perTopic(
         _ kind: StateKind,
         _ resolution: Difference.Resolution,
+        effect: Difference.Effect = .loses,
         remedy: String = "",
         reason: (TopicPartition) -> String?
     ) -> [Difference] {
         topics.compactMap { known in
             for id in known.partitions {
                 guard let detail = reason(id) else { continue }
-                return Difference(kind, id.topic, .loses, resolution, detail, remedy: remedy)
+                return Difference(kind, id.topic, effect, resolution, detail, remedy: remedy)
             }
             return nil
         }

@@ -23,7 +23,7 @@ struct RecordFollowing: FollowedState {
             let rules = RecordDifferences(topics: scope.continuedTopics)
             let ends = try await scope.source.knownEnds(of: rules.partitions)
             let reports = await scope.reports()
-            found += rules.gaps(reports) + rules.behind(reports, source: ends)
+            found += rules.behind(reports, source: ends) + rules.lostAtSource(reports)
             found += rules.openTransactions(at: ends)
             found += try await unreadable(
                 rules.topics.map(\.topic.name),

@@ -5,12 +5,13 @@ import KafkaProtocol
 import KafkaWire
 import Platform
 
-/// Which topics exist, and with how many partitions; a link never deletes one.
+/// Which topics exist, and with how many partitions; a deletion is never copied.
 struct TopicFollowing: FollowedState {
     struct Changes: Sendable {
         var new: [(topic: SourceTopic, configs: [SourceConfig])] = []
         var growths: [MetadataCommand.PartitionGrowth] = []
         var failures: [(topic: MirroredTopic, reason: String)] = []
+        var returned: [MirroredTopic] = []
         /// The `waiting` differences that no change here resolves.
         var remaining: [Difference] = []
     }
@@ -36,6 +37,7 @@ struct TopicFollowing: FollowedState {
             growths: plan.growths.filter { names.contains($0.topic) },
             failures: plan.failures.filter { names.contains($0.topic.topic.name) }
         )
+        if scope.occasion == .round { changes.returned = plan.returned }
         var found = gaps.ofMirrors(scope.topics)
         changes.remaining = found.filter { one in
             one.resolution == .waiting && !changes.growths.contains { $0.topic == one.name }
@@ -70,6 +72,14 @@ struct TopicFollowing: FollowedState {
     func apply(_ changes: Changes, in scope: ComparisonScope) async throws -> [Difference] {
         let context = scope.context
         for (topic, reason) in changes.failures { try await context.fail(topic, because: reason) }
+        try await context.transition(changes.returned) { _ in .mirroring }
+        for known in changes.returned {
+            CoverageMark.mirrorSourceReturned.hit()
+            context.log.info(
+                "a failed mirror continues, because its topic is back at the source",
+                ["link": scope.link.name, "topic": known.topic.name]
+            )
+        }
         var found = changes.remaining
         for batch in changes.new.batches(of: TopicConfigs.batch) {
             found += try await Self.add(batch, to: scope.link, in: context)
@@ -85,7 +95,7 @@ struct TopicFollowing: FollowedState {
         return found
     }
 
-    /// `replacing` is a rejoining topic, which the single new topic replaces.
+    /// `replacing` is the topic whose place the single new topic takes.
     static func add(
         _ topics: [(topic: SourceTopic, configs: [SourceConfig])],
         to link: ClusterLink,

@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaWire
+import Mirroring
 
 /// Decides what a link makes of its source's topics and their configurations.
 struct TopicRules {
@@ -8,6 +9,8 @@ struct TopicRules {
         var new: [SourceTopic] = []
         var growths: [MetadataCommand.PartitionGrowth] = []
         var failures: [(topic: MirroredTopic, reason: String)] = []
+        /// Mirrors that failed when another topic took the name, which their source has again.
+        var returned: [MirroredTopic] = []
         /// Names that another topic has here.
         var conflicts: [String] = []
     }
@@ -31,6 +34,9 @@ struct TopicRules {
         "delete.retention.ms", "max.compaction.lag.ms", "segment.ms",
     ]
 
+    /// Stored in the reasons of failed mirrors.
+    private static let recreation = "the source's topic was deleted and created again"
+
     let link: ClusterLink
     let image: MetadataImage
     let nodeID: Int32
@@ -49,6 +55,14 @@ struct TopicRules {
             }
             if theirs.partitionCount > known.topic.partitions.count {
                 plan.growths.append(.init(topic: name, count: Int32(theirs.partitionCount)))
+            }
+        }
+        plan.returned = own.filter { known in
+            guard case .failed(let reason) = known.mirror.state,
+                listed[known.topic.name]?.id == known.mirror.sourceTopicID
+            else { return false }
+            return [Self.recreation, MirrorFailure.recreation].contains {
+                reason.firstRange(of: $0) != nil
             }
         }
         let names = Set(own.map(\.topic.name))
@@ -70,7 +84,7 @@ struct TopicRules {
     static func divergence(of ours: MirroredTopic, from theirs: SourceTopic) -> String? {
         let id = ours.mirror.sourceTopicID
         guard id != .zero, theirs.id != .zero, id != theirs.id else { return nil }
-        return "the source's topic was deleted and created again: its id is \(theirs.id), not \(id)"
+        return "\(recreation): its id is \(theirs.id), not \(id)"
     }
 
     /// The values to set on a topic that has these overrides, and the source's that are not copied.
