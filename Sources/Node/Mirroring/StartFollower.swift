@@ -220,6 +220,16 @@ final class StartFollower: @unchecked Sendable {
             act = try? await shard.environment.deletionActs
                 .act(for: partition.topicID, isMirror: true)
         }
+        if let id = act, id != 0 {
+            let (acts, index) = (shard.environment.deletionActs, partition.id.partition)
+            let isSaved = await acts.savePositions(
+                in: partition.topicID,
+                partition: index,
+                below: limit,
+                for: id
+            )
+            if !isSaved { act = nil }
+        }
         if let act, mayMove(on: shard), writer.start < limit {
             if act == 0 { return delete(before: limit) }
             let offsets = Offset(writer.start)..<Offset(limit)
