@@ -49,7 +49,7 @@ struct PortExposure: ExposureCheck {
 
     var warnings: [String] {
         [openPortsWarning, passwordsWarning, registryWarning].compactMap(\.self) + localBypass
-            + configuration.registryLoginWarnings
+            + configuration.registryLoginWarnings + configuration.registryReachWarnings
     }
 
     /// A warning if other users of this machine can bypass client authentication on the Raft port.
@@ -143,6 +143,19 @@ struct PortExposure: ExposureCheck {
 }
 
 extension ListenerSettings {
+    /// Whether it has SASL, and requires no certificate beside it.
+    var takesPasswordAlone: Bool {
+        securityProtocol.usesSASL && tls?.clientAuthentication != .required
+    }
+
+    /// With its own list of users, PLAIN does not accept the stored users.
+    var takesStoredPasswords: Bool {
+        takesPasswordAlone
+            && !Set(sasl.mechanisms).isDisjoint(
+                with: [.scramSHA256, .scramSHA512] + (sasl.plainUsers == nil ? [.plain] : [])
+            )
+    }
+
     /// Whether every machine that reaches a port bound on `host` also reaches this listener's host.
     func isReached(likeHost host: String) -> Bool {
         ServerConfiguration.isWildcard(address.host) || address.host == host
@@ -166,12 +179,7 @@ extension ServerConfiguration {
     /// By default, users may write only if their password allows the same on a Kafka listener.
     package var consoleWriters: String {
         let takesPasswords = listeners.contains {
-            $0.securityProtocol.usesSASL && $0.tls?.clientAuthentication != .required
-                && !Set($0.sasl.mechanisms).isDisjoint(
-                    // With its own list of users, PLAIN does not accept the stored users.
-                    with: [.scramSHA256, .scramSHA512] + ($0.sasl.plainUsers == nil ? [.plain] : [])
-                )
-                && adminAddress.isNoMoreExposed(than: $0)
+            $0.takesStoredPasswords && adminAddress.isNoMoreExposed(than: $0)
         }
         return consoleWritersChoice ?? (takesPasswords ? "users" : "unset")
     }

@@ -61,6 +61,44 @@ extension ServerConfiguration {
         }
     }
 
+    /// Warns where the registry admits callers who may not reach the listener that is meant for them.
+    var registryReachWarnings: [String] {
+        guard case .at(let address) = registry.address, !address.isLoopback else { return [] }
+        func warning(
+            _ effect: String,
+            like lenders: [ListenerSettings],
+            or remedy: String
+        ) -> String? {
+            guard let lender = lenders.first(where: { !$0.address.isLoopback }) ?? lenders.first,
+                !lenders.contains(where: { $0.isReached(likeHost: address.host) })
+            else { return nil }
+            return "the schema registry \(effect), as listener \(lender.name) does, but \(address) "
+                + "may be reachable where \(lender.address) is not; bind schema.registry.addr to "
+                + "\(lender.address.host), or \(remedy)"
+        }
+        var found: [String?] = []
+        if registryAdmitsAnonymous {
+            let open = listeners.filter(\.admitsAnonymousClients)
+            found.append(
+                warning("admits anonymous callers", like: open, or: "require a login there")
+            )
+        }
+        if adminPasswordLogin == nil, forRegistryPort.adminTakesPasswords {
+            // A listener's own list of users is valid on no other listener.
+            let lists = listeners.filter { forRegistryPort.lendsPlainUsers($0) }.map { lender in
+                listeners.filter {
+                    $0.takesPasswordAlone && $0.sasl.plainUsers == lender.sasl.plainUsers
+                }
+            }
+            let remedy =
+                "set admin.password.login.enable: false to refuse them, true to accept this"
+            let all = ([listeners.filter(\.takesStoredPasswords)] + lists)
+                .compactMap { warning("takes passwords", like: $0, or: remedy) }
+            found.append(all.first)
+        }
+        return found.compactMap(\.self)
+    }
+
     var registryLoginWarnings: [String] {
         guard case .at = registry.address, registry.loginListeners == nil else { return [] }
         return listenersWithApplicationLogins.compactMap { listener in
@@ -91,7 +129,7 @@ extension ServerConfiguration {
             return nil
         }
         let override = "name the listener in schema.registry.login.listeners"
-        guard Self.isWildcard(listener.address.host) || listener.address.host == address.host else {
+        guard listener.isReached(likeHost: address.host) else {
             return "\(address) may be reachable from more networks than \(listener.address); "
                 + "to accept that, \(override)"
         }
@@ -106,7 +144,7 @@ extension ServerConfiguration {
         return copy
     }
 
-    /// Whether a listener admits clients without a login from wherever the registry can be reached.
+    /// Whether a listener admits clients without a login, from other machines if the registry does.
     package var registryAdmitsAnonymous: Bool {
         listeners.contains {
             $0.admitsAnonymousClients && registry.address.isNoMoreExposed(than: $0)

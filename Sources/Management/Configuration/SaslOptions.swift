@@ -159,10 +159,12 @@ extension ServerConfiguration {
     /// That port must not let a user bypass the certificate or local access that a listener requires.
     package var adminPlainUsers: [PlainUsers] {
         guard adminTakesPasswords else { return [] }
-        return listeners.filter {
-            $0.securityProtocol.usesSASL && $0.tls?.clientAuthentication != .required
-                && adminAddress.isNoMoreExposed(than: $0)
-        }.compactMap(\.sasl.plainUsers)
+        return listeners.filter(lendsPlainUsers).compactMap(\.sasl.plainUsers)
+    }
+
+    func lendsPlainUsers(_ listener: ListenerSettings) -> Bool {
+        listener.sasl.plainUsers != nil && listener.takesPasswordAlone
+            && adminAddress.isNoMoreExposed(than: listener)
     }
 
     var saslWarnings: [String] { unusedSaslWarnings + exposedCredentialWarnings + jaasWarnings }

@@ -49,6 +49,28 @@ import Testing
         expectEqual(parsed.warnings.count { $0.contains("from more networks") }, (lends ? 0 : 3))
     }
 
+    @Test(arguments: [
+        ("PLAINTEXT", "admits anonymous callers"), ("SASL_PLAINTEXT", "takes passwords"),
+    ])
+    func `are named if it may be reached where they are not`(
+        _ name: String,
+        _ effect: String
+    ) throws {
+        func warns(_ host: String, _ registry: String, _ more: String = "") throws -> Bool {
+            let lines = "listeners=\(name)://\(host):1\nschema.registry.addr=\(registry):2\n\(more)"
+            return try Parsed(properties: lines).warnings.contains {
+                $0.contains("the schema registry \(effect), as listener \(name) does")
+            }
+        }
+        try expectEqual(warns("10.0.0.5", "0.0.0.0"), true)
+        try expectEqual(warns("10.0.0.5", "192.0.2.1"), true)
+        try expectEqual(warns("10.0.0.5", "10.0.0.5"), false)
+        try expectEqual(warns("10.0.0.5", "127.0.0.1"), false)
+        try expectEqual(warns("0.0.0.0", "0.0.0.0"), false)
+        let accepted = "admin.password.login.enable=true"
+        try expectEqual(warns("10.0.0.5", "0.0.0.0", accepted), name == "PLAINTEXT")
+    }
+
     @Test func `have no TLS that it lacks`() throws {
         let open = try parse(listeners: "0.0.0.0", registry: "0.0.0.0")
         expectEqual(open.server.registryLoginListeners, ["CLEAR"])
