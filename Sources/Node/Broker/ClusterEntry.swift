@@ -16,9 +16,6 @@ import WriteAheadLog
 
 /// The part of a start that ends when the cluster has registered the node and it may serve.
 struct ClusterEntry {
-    /// How long a node whose metadata has forked stays up: other partitions may need its votes.
-    private static let votingTime = Int64.seconds(3)
-
     let gate: ProduceGate
     let follower: TopologyFollower
     private let boot: NodeBoot
@@ -81,20 +78,20 @@ struct ClusterEntry {
             try await checkMetadataReplica()
             throw error
         }
+        if let owner = settings.cluster?.observer {
+            await OfflineMetadataWatch.attach(to: metadata.shard, of: metadata, owner: owner)
+        }
         try await checkMetadataReplica()
     }
 
     /// An offline replica follows nothing, so the node would never have the current users and ACLs.
     private func checkMetadataReplica() async throws(NodeError) {
         guard let fault = await metadata.fault else { return }
-        if fault is UnreadableMetadata || fault is WrittenByLaterVersion {
-            throw .unreadableMetadata("\(fault)")
+        let error = NodeError(offlineMetadataOf: boot.nodeID, fault)
+        if case .forkedMetadata = error {
+            await boot.loop.sleep(nanoseconds: OfflineMetadataWatch.votingTime)
         }
-        guard case .logConflict = fault as? RaftError else {
-            throw .offlineMetadata(boot.nodeID, fault)
-        }
-        await boot.loop.sleep(nanoseconds: Self.votingTime)
-        throw .forkedMetadata(boot.nodeID)
+        throw error
     }
 
     private func enter(listeners: [ListenerSettings]) async throws {

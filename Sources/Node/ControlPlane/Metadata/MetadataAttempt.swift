@@ -36,3 +36,13 @@ package enum MetadataAttempt: Sendable, BinaryCodable {
         Field(\.message, as: .shortText)
     ).ignoringTrailingBytes
 }
+
+extension MetadataCommand {
+    /// Whether its result is of use to a node that has not applied it.
+    var onlyAsksForNumber: Bool {
+        switch request {
+        case .registerBroker, .allocateProducerIDs: true
+        default: false
+        }
+    }
+}

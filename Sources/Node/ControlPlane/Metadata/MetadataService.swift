@@ -344,12 +344,11 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
 
     /// A leader on another node authorizes the command again, by `client`.
     ///
-    /// A client gets success only for a change that is in force on this node.
+    /// Success means that the change is in force on this node, unless it only asks for a number.
     package func write(
         _ command: MetadataCommand,
         for client: ClientIdentity?
     ) async throws(MetadataError) -> MetadataResult {
-        let isForClient = client != nil
         var command = command
         if image.featureLevel >= .level4, let client {
             (command.principal, command.host) = (client.principal.description, client.host)
@@ -361,7 +360,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
             switch attempt {
             case .responded(let response, let position):
                 let isApplied = await waitForPosition(position, until: deadline)
-                guard isApplied || !isForClient else {
+                guard isApplied || command.onlyAsksForNumber else {
                     throw .init(
                         .requestTimedOut,
                         "the metadata leader has processed the request, but node \(nodeID) has not"

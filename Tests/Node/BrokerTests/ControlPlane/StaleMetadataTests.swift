@@ -1,9 +1,11 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import NodeCore
 import Platform
 import Security
 import Simulator
+import Synchronization
 import TestSupport
 import Testing
 
@@ -12,12 +14,23 @@ import Testing
 
 /// Clients' changes through a node that cannot apply them.
 @Suite struct StaleMetadataTests {
+    private final class Supervisor: MembershipObserver {
+        let reasons = Mutex<[String]>([])
+
+        func nodeWasRefused(_ failure: NodeError) { reasons.withLock { $0.append("\(failure)") } }
+        func nodeWasRemoved() {}
+        func nodeMustRestart() {}
+    }
+
+    private let supervisor = Supervisor()
     private let cluster: NodeCluster
     private let leader: Machine
     private let follower: Machine
 
     init() throws {
-        let cluster = try AuthorizedCluster(3, seed: 1).cluster
+        let cluster = try AuthorizedCluster(3, seed: 1) { [supervisor] in
+            $0.cluster?.observer = supervisor
+        }.cluster
         let controller = try cluster.metadata(of: [], by: cluster.machine(1)).controllerId
         self.cluster = cluster
         leader = cluster.machine(controller)
@@ -29,10 +42,27 @@ import Testing
         return try cluster.ask(request, version: 3, of: follower).errors
     }
 
-    @Test func `a node that fails before it applies a change does not report success`() throws {
+    private func failSyncs() {
         follower.disk.failure = { operation, path in
             operation == .sync && path.hasPrefix("/data/wal/") ? .inputOutput : nil
         }
+    }
+
+    @Test func `a change without a client fails too, and the node ends`() throws {
+        failSyncs()
+        let metadata = try unwrap(follower.node).admin.metadata
+        let command = MetadataCommand(.security(.createAcls([.alice(may: .read, .topic, "first")])))
+        let isDone = try cluster.perform { _ in (try? await metadata.write(command)) != nil }
+        #expect(!isDone && leader.image.acls.all.count == 1)
+        try cluster.eventually("it ends") { supervisor.reasons.withLock { $0.count == 1 } }
+        let reason = supervisor.reasons.withLock { $0[0] }
+        #expect(
+            reason.hasPrefix("node \(follower.id) cannot read or write its log of the metadata")
+        )
+    }
+
+    @Test func `a node that fails before it applies a change does not report success`() throws {
+        failSyncs()
         try expectEqual(grant("first"), [.requestTimedOut])
         #expect(leader.image.acls.all.count == 1 && follower.image.acls.isEmpty)
 
