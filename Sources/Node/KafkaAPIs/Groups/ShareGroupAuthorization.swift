@@ -8,11 +8,14 @@ import Security
 // The permissions that requests to the coordinator of a share group need.
 
 /// Read on the group, and Describe on each topic that it names.
+///
+/// A subscription starts the group in its topics. If that can delay their retention, it needs Read.
 extension ShareGroupHeartbeatRequest: AuthorizedRequest {
     package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         var denial = access.denial(of: .read, on: .group(groupId))
+        let holds = subscribedTopicNames != nil && access.mayHoldRetention(through: groupId)
         for topic in subscribedTopicNames ?? [] where denial == nil {
-            denial = access.denial(of: .describe, on: .topic(topic))
+            denial = access.denial(of: holds ? .read : .describe, on: .topic(topic))
         }
         return require(denial, ShareGroupHeartbeatResponse()) {
             ($0.errorCode, $0.errorMessage) = ($1.code, $1.message)

@@ -174,6 +174,13 @@ package struct Access: Sendable {
         subject?.control.authorizer.published.read { $0.topicNames[id] }
     }
 
+    /// Whether retention waits for the share group, or the client may configure it so.
+    package func mayHoldRetention(through group: String) -> Bool {
+        allows(.alterConfigs, on: .group(group))
+            || subject?.control.authorizer.published.current
+                .shareGroupConfiguration(group, staticBroker: [:]).usesQueueSettings == true
+    }
+
     private func operations(on resource: AclResource) -> AclOperations {
         subject?.operations(on: resource) ?? .every
     }

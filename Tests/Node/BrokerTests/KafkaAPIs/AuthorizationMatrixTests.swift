@@ -21,6 +21,13 @@ import Testing
         }
     }
 
+    @Test func `who may make a share group a queue needs Read to subscribe`() throws {
+        let secured = try AuthorizedCluster(seed: 57)
+        try secured.setAcls([.alice(may: .all, .group, "g"), .alice(may: .describe, .topic, "t")])
+        let join = ShareGroupHeartbeatRequest(joining: "g", for: "t")
+        try expectEqual(secured.ask(join, version: 1).errors, [.topicAuthorizationFailed])
+    }
+
     // CVE-2023-50976, CVE-2018-17196, CVE-2018-1288; scenario 49: KAFKA-19234.
     @Test func `every API needs exactly its ACLs, and a refused request has no effect`() throws {
         let secured = try AuthorizedCluster(seed: 57) {

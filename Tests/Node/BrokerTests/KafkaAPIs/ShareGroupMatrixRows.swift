@@ -23,6 +23,25 @@ extension MatrixRow {
         ) { request, scene, _ in
             request = ShareGroupHeartbeatRequest(joining: scene.group, for: scene.topic)
         },
+        // Retention waits for this group.
+        MatrixRow(
+            1...1,
+            needs: [.group(.read), .topic(.read)],
+            effect: .write,
+            prepare: { scene in
+                try startShareGroup(scene)
+                var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
+                (resource.resourceType, resource.resourceName) = (32, scene.group)
+                resource.configs = [.init()]
+                (resource.configs[0].name, resource.configs[0].value) = ("share.ordering", "key")
+                var request = IncrementalAlterConfigsRequest()
+                request.resources = [resource]
+                try #require(scene.secured.cluster.ask(request, version: 1).errors == [])
+            },
+            ShareGroupHeartbeatRequest()
+        ) { request, scene, _ in
+            request = ShareGroupHeartbeatRequest(joining: scene.group, for: scene.topic)
+        },
         MatrixRow(
             1...1,
             needs: [.group(.describe), .topic(.describe)],
