@@ -358,6 +358,20 @@ def test_a_full_disk_ends_the_hold_of_a_group_whose_letters_fail(cluster_factory
     eventually(lambda: site.refusal("plain") is None, "produces are accepted")
 
 
+def test_low_space_ends_a_hold_on_compaction_unless_it_takes_letters(
+    cluster_factory, needs_namespace
+):
+    site, queues, node = start_cramped(cluster_factory, 1, {}, {}, JOBS)
+    compacted = {"cleanup.policy": "compact", "max.compaction.lag.ms": 100}
+    for name, config in {"lettered": LETTERS, "ordered": ORDERED}.items():
+        queues.create(name, compacted, config)
+        queues.add(name, key="k")
+    leave_free(node, 15 * MIB)
+    eventually(lambda: values(site.read("ordered")) == JOBS[-1:], "compaction goes on")
+    queues.wait_warning("low space does not end this hold")
+    assert values(site.read("lettered")) == JOBS and site.read("dlq.jobs") == []
+
+
 def test_no_letters_are_written_that_would_fill_the_disk(cluster_factory, needs_namespace):
     site, queues, node = start_cramped(cluster_factory, 1, {}, jobs=[b"small"] * 60_000)
     leave_free(node, 15 * MIB)

@@ -100,8 +100,8 @@ struct HeldJobs {
     private(set) var groups: [HeldGroup] = []
     /// The end of the records that would be removed.
     let end: Int64
-    /// The end of those that the partition's retention removes on every replica.
-    private let sharedEnd: Int64
+    /// The end of those that low space releases on every replica.
+    private var sharedEnd: Int64
     /// A follower is short of space for the records below this offset.
     private(set) var requestedBefore: Int64 = 0
     /// Space is short, here or on a follower, and the records below this offset must be removed.
@@ -146,6 +146,10 @@ struct HeldJobs {
             }
             groups.append(group)
         }
+        let needsLetters = groups.contains {
+            if case .untilLetter = $0.policy { true } else { false }
+        }
+        if !needsLetters { sharedEnd = max(sharedEnd, compaction) }
     }
 
     var partition: Partition { hold.partition }
@@ -155,6 +159,9 @@ struct HeldJobs {
 
     /// From the oldest job of a queue to the end of what would be removed.
     var offsets: Range<Offset> { Offset(queues.map(\.first).min() ?? end)..<Offset(end) }
+
+    /// Whether low space can end the hold on the oldest job.
+    var yieldsToLowSpace: Bool { sharedEnd > offsets.lowerBound.rawValue }
 
     var byteCount: Int { offsets.isEmpty ? 0 : partition.log.estimatedBytes(of: offsets) }
 
@@ -173,8 +180,8 @@ struct HeldJobs {
     /// Advances the queues' bounds if their letters fit into `freeBytes`, and deducts the letters
     /// from it.
     ///
-    /// Neither compaction nor a node's own retention ends a job here: its letter would free
-    /// nothing.
+    /// A node's own retention ends no job here, and compaction none that needs a letter: the
+    /// letters could take more space than is freed.
     mutating func yield(before offset: Int64, freeBytes: inout Int) {
         let offset = min(offset, sharedEnd)
         // The segments are removed only if all groups release them.

@@ -75,6 +75,11 @@ final class HoldReport {
                 ? "jobs that cannot be kept become dead letters, or are lost if the disk fills first"
                 : "the jobs stay until the disk is full, as their dead letters need feature level 4"
         }
+        if space != nil, partition.isCompacted, !held.yieldsToLowSpace {
+            fate =
+                "low space does not end this hold, as dead letters could take more space than"
+                + " compaction frees, so the disk can fill up"
+        }
         let name = group.name.wireText.prefix(255).debugDescription
         return "share group \(name) keeps \(held.byteCount) bytes of \(partition.id) from retention"
             + " or compaction, and \(cause); \(fate). Run its workers, \(remedy), or delete the group"
