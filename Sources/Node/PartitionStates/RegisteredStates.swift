@@ -9,6 +9,6 @@ import WriteCaching
 /// drop its commands.
 package enum RegisteredStates {
     package static var all: [any PartitionState.Type] {
-        [ShareTable.self, MirrorSection.self, CachingSection.self]
+        [ShareTable.self, MirrorSection.self, CachingSection.self, JobLosses.self]
     }
 }

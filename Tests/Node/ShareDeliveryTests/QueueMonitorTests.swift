@@ -1,4 +1,5 @@
 import ClusterMetadata
+import LogStorage
 import NodeCore
 import Platform
 import TestSupport
@@ -47,9 +48,40 @@ import Testing
         expectEqual(report(["g": 7], hour: 44), [])
     }
 
-    @Test func `a new leader shows an earlier loss for an hour`() {
+    @Test func `a new leader shows a loss of unknown age for an hour`() {
         expectEqual(report(["g": 5], hour: 0), lost(5))
         expectEqual(report(["g": 5], hour: 1), [])
+    }
+
+    @Test(arguments: [23, 24] as [Int64])
+    func `a new leader shows a recorded loss only for the rest of its day`(hours: Int64) {
+        let queue = QueueMonitor.Queue(group: "g", topic: "jobs")
+        let reading = QueueMonitor.Reading(
+            queue: queue,
+            raftGroup: 0,
+            expired: 5,
+            age: hours * 3_600_000
+        )
+        monitor.update([reading], of: 0, now: 0)
+        expectEqual(conditions.all.count, hours < 24 ? 1 : 0)
+    }
+
+    @Test func `a loss is dated when its count grows, and forgotten with its group`() throws {
+        var (losses, producers) = (JobLosses(), ProducerTable())
+        func time(after counts: [String: Int64], at now: Int64) throws -> Int64? {
+            for change in losses.changes(to: counts, now: now) {
+                losses.apply(change, producers: &producers)
+            }
+            if let stored = losses.encoded() { losses = try JobLosses(decoding: stored) }
+            expectEqual(losses.changes(to: counts, now: now + 1), [])
+            return losses.time(of: "g", count: counts["g"] ?? 0, now: now)
+        }
+        try expectEqual(time(after: ["g": 5], at: 1 << 50), 1 << 50)
+        try expectEqual(time(after: ["g": 5], at: 10), 10, "the clock was ahead")
+        try expectEqual(time(after: ["g": 3], at: 20), 10, "an undo has brought jobs back")
+        try expectEqual(time(after: ["g": 4], at: 30), 30)
+        try expectNil(time(after: ["other": 0], at: 40))
+        expectNil(losses.encoded())
     }
 
     @Test func `partitions add up, and count no longer once they are led elsewhere`() {

@@ -172,13 +172,17 @@ package actor ShareShard: LoopActor {
     private func sample() async {
         var samples: [ShareMetrics.Sample] = []
         var readings: [QueueMonitor.Reading] = []
+        let now = context.environment.clusterClock.now
         for led in sorted {
+            var expired: [String: Int64] = [:]
             for group in led.partition.log.shares.groups.keys.sorted() {
                 let (summary, ready) = await led.figures(of: group)
-                readings.append(.init(group, in: led.partition, summary))
+                readings.append(.init(group, in: led.partition, summary, now: now))
+                expired[group] = summary.expired
                 guard samples.count < metrics.maxSamples else { continue }
                 samples.append(.init(group, led.partition.id, summary, ready: ready))
             }
+            JobLosses.record(expired, in: led.partition, context.environment)
         }
         metrics.set(samples, of: loop.index)
         monitor.update(readings, of: loop.index, now: loop.clock.monotonicNanoseconds)

@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaProtocol
+import LogStorage
 import NodeCore
 import Partitions
 import Platform
@@ -20,6 +21,8 @@ final class QueueMonitor: Sendable {
         let raftGroup: UInt64
         /// ``SharePartitionSummary/expired``; `nil` on a mirror, whose jobs are its source's.
         let expired: Int64?
+        /// The milliseconds since that count last grew, if ``JobLosses`` has them.
+        var age: Int64?
     }
 
     private struct Key: Hashable {
@@ -47,7 +50,7 @@ final class QueueMonitor: Sendable {
 
     private static let maxListed = 10
     private static let lossShownFor = Int64.seconds(86_400)
-    /// The count is committed but its time is not, so a new leader does not know how old a loss is.
+    /// Below feature level 5, a new leader does not know how old a loss is.
     private static let earlierLossShownFor = Int64.seconds(3_600)
 
     private let inspector: QueueInspector
@@ -90,7 +93,11 @@ final class QueueMonitor: Sendable {
             guard let count = reading.expired else { continue }
             let key = Key(queue: reading.queue, raftGroup: reading.raftGroup)
             let last = known[key] ?? Loss(count: count, shownUntil: now + earlierLossShownFor)
-            let until = count > last.count ? now + lossShownFor : last.shownUntil
+            var until = count > last.count ? now + lossShownFor : last.shownUntil
+            if let age = reading.age {
+                until =
+                    now + lossShownFor - .milliseconds(min(age, lossShownFor / .milliseconds(1)))
+            }
             losses[key] = Loss(count: count, shownUntil: until)
         }
         return losses
@@ -151,11 +158,13 @@ final class QueueMonitor: Sendable {
 }
 
 extension QueueMonitor.Reading {
-    init(_ group: String, in partition: Partition, _ summary: SharePartitionSummary) {
+    init(_ group: String, in partition: Partition, _ summary: SharePartitionSummary, now: Int64) {
+        let losses = partition.log.features[JobLosses.self]
         self.init(
             queue: .init(group: group, topic: partition.id.topic),
             raftGroup: partition.groupID,
-            expired: partition.configuration.mirror.isUnpromoted ? nil : summary.expired
+            expired: partition.configuration.mirror.isUnpromoted ? nil : summary.expired,
+            age: losses.time(of: group, count: summary.expired, now: now).map { now - $0 }
         )
     }
 }
