@@ -16,7 +16,7 @@ struct ListOffsetsHandler: RequestHandler {
 
     /// How long searches wait for the object store, unless the request says; Kafka's default.
     private static let defaultTimeoutMilliseconds: Int32 = 30_000
-    /// Searches overlap on a node with an object store, where each may take several round trips.
+    /// Lookups overlap if they may wait for the object store or for other replicas.
     private static let concurrentSearches = 64
 
     /// An entry of the request, and its place in the response.
@@ -91,9 +91,7 @@ struct ListOffsetsHandler: RequestHandler {
         await withTaskGroup(of: (Lookup, OffsetLookup).self) { group in
             var started = 0
             for lookup in lookups {
-                guard hasObjectStore,
-                    OffsetQuery(timestamp: lookup.asked.timestamp, version: version)?.isSearch
-                        == true
+                guard mayWait(OffsetQuery(timestamp: lookup.asked.timestamp, version: version))
                 else {
                     take(await result(of: lookup))
                     continue
@@ -104,6 +102,11 @@ struct ListOffsetsHandler: RequestHandler {
             }
             for await done in group { take(done) }
         }
+    }
+
+    private func mayWait(_ query: OffsetQuery?) -> Bool {
+        if case .earliest = query { return true }
+        return hasObjectStore && query?.isSearch == true
     }
 
     private func look(

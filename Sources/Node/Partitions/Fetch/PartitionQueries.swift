@@ -1,6 +1,7 @@
 import KafkaProtocol
 import LogStorage
 import Platform
+import RaftRuntime
 
 extension PartitionShard {
     /// Looks up an offset; `deadline`, on the monotonic clock, bounds the wait for the object
@@ -18,6 +19,13 @@ extension PartitionShard {
         }
         if let error = partition.checkLeadership(clientEpoch: clientEpoch) {
             return OffsetLookup(error: error)
+        }
+        // A newer leader may have deleted records. A quiesced group is not woken for this, since
+        // monitors ask for every partition; it wakes once its node misses the others' heartbeats.
+        if case .earliest = query, !partition.replica.info.isQuiescent {
+            guard await partition.confirmsLead(), partition.leaderEpoch != nil else {
+                return OffsetLookup(error: .notLeaderOrFollower)
+            }
         }
         if let error = partition.startRefusal {
             guard case .latest = query else { return OffsetLookup(error: error) }

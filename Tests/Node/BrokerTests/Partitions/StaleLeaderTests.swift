@@ -38,6 +38,26 @@ import Testing
         #expect(found.currentLeader.leaderId == -1 && response.nodeEndpoints.isEmpty)
     }
 
+    @Test func `one that is cut off does not name a log start that another may have moved`() throws
+    {
+        let cluster = try PartitionCluster(seed: 1)
+        let leader = try cluster.leader()
+        func earliest() throws -> ErrorCode {
+            try leader.on { shard in
+                await shard.offset(
+                    of: PartitionCluster.topic,
+                    group: PartitionCluster.group,
+                    .earliest,
+                    clientEpoch: -1
+                ).error
+            }
+        }
+        try expectEqual(leader.produce(.of("0")).baseOffset, 0)
+        try expectEqual(earliest(), .none)
+        cluster.wire.isolate(leader.replicaID, from: cluster.ids)
+        try expectEqual(earliest(), .notLeaderOrFollower)
+    }
+
     @Test(arguments: 1...sized(3, full: 8) as ClosedRange<UInt64>)
     func `one that is cut off does not call an offset out of range`(seed: UInt64) throws {
         let cluster = try PartitionCluster(seed: seed)
