@@ -43,7 +43,7 @@ def removed_records(broker):
 
 @pytest.fixture(scope="module")
 def cleaned(broker):
-    """The surviving records and the end offset of a topic with gaps at its start, within, and end.
+    """The surviving records and the end offset of a topic with gaps at its start and within.
 
     It has thinned batches of every codec, and segments that lose all their records.
     """
@@ -66,7 +66,8 @@ def cleaned(broker):
             last[key] = (end, key.encode(), value and value.encode())
             end += 1
         assert producer.flush(SECONDS) == 0
-    survivors = sorted(record for record in last.values() if record[2] is not None)
+    # The last record stays, although it is a tombstone.
+    survivors = sorted(one for one in last.values() if one[2] is not None or one[0] == end - 1)
     deadline = time.monotonic() + SECONDS
     while removed_records(broker) != end - len(survivors):
         assert time.monotonic() < deadline, "the topic is not cleaned"
@@ -77,7 +78,8 @@ def cleaned(broker):
 def through_kcat(address, _):
     command = ["kcat", "-b", address, "-t", TOPIC, "-C", "-e", "-q", "-f", "%o %k %s\n"]
     lines = subprocess.check_output(command, timeout=SECONDS).splitlines()
-    return [(int(offset), key, value) for offset, key, value in map(bytes.split, lines)]
+    fields = [line.split(b" ") for line in lines]
+    return [(int(offset), key, value or None) for offset, key, value in fields]
 
 
 def through_confluent_kafka(address, end):
@@ -91,6 +93,7 @@ def through_confluent_kafka(address, end):
     records = []
     while not (message := consumer.poll(SECONDS)).error():
         records.append((message.offset(), message.key(), message.value()))
+    assert consumer.position([TopicPartition(TOPIC, 0)])[0].offset == end
     consumer.close()
     assert (message.error().code(), message.offset()) == (KafkaError._PARTITION_EOF, end)
     return records

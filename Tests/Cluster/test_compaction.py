@@ -91,7 +91,11 @@ def test_a_changelog_written_under_kills_reads_back_from_every_replica(
         eventually(lambda node=survivor, count=before: passes(node) > count,
                    "the others clean while a node is away", SECONDS)
         victim.start().wait_ready()
-    assert failures == []
+    # A partition's last record would stay even as a tombstone.
+    for partition in range(PARTITIONS):
+        table[b"last-%d" % partition] = b"value"
+        producer.produce(topic, b"value", b"last-%d" % partition, partition)
+    assert producer.flush(SECONDS) == 0 and failures == []
 
     expected = {key: value for key, value in table.items() if value is not None}
     assert 0 < len(expected) < len(table)

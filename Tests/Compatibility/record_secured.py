@@ -28,7 +28,8 @@ def write_round(nodes, number):
     for batch in range(8):
         lines = "".join(f"{number} {batch} {line:0200}\n" for line in range(25))
         nodes.run("produce history", input=lines)
-    updates = "".join(f"key-{n % 5}={number} {n}\n" for n in range(50)) + "key-0=\n"
+    values = [f"key-{n % 5}={number} {n}\n" for n in range(50)]
+    updates = "".join([*values[:-1], "key-0=\n", values[-1]])
     nodes.run("produce changelog --key-separator = --tombstones", input=updates)
     with Consumer({"bootstrap.servers": nodes.addresses[0], "group.id": "billing"}) as consumer:
         group = consumer.consumer_group_metadata()

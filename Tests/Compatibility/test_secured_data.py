@@ -5,6 +5,7 @@ import shutil
 import tarfile
 
 import pytest
+from confluent_kafka import Consumer, TopicPartition
 
 from cluster import eventually
 from releases import FOLDER
@@ -17,8 +18,25 @@ pytestmark = pytest.mark.parametrize(
 )
 
 
+def assert_position_reaches_the_end(nodes):
+    """Up to 0.4.0, compaction removed the changelog's last record."""
+    partition = TopicPartition("changelog", 0, 0)
+    settings = {"group.id": "unused", "enable.auto.commit": False, "check.crcs": True}
+    with Consumer({"bootstrap.servers": nodes.cluster.bootstrap, **settings}) as consumer:
+        end = consumer.get_watermark_offsets(partition, SECONDS)[1]
+        consumer.assign([partition])
+        assert len(consumer.consume(4, SECONDS)) == 4
+
+        def is_at_end():
+            assert consumer.poll(0) is None
+            return consumer.position([partition])[0].offset == end
+
+        eventually(is_at_end, "the position is the high watermark")
+
+
 def assert_whole_and_working(nodes, recorded):
     assert nodes.content() == json.loads((recorded / "content.json").read_text())
+    assert_position_reaches_the_end(nodes)
     assert nodes.user("alice").run("consume", "changelog").stdout.count("\n") == 4
     assert "AUTHORIZATION" in nodes.user("alice").run("consume", "payments", code=77).stderr
     nodes.user("alice", "wrong").run("topic", "list", code=77)

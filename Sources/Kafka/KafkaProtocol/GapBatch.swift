@@ -10,6 +10,20 @@ extension RecordBatch {
 
     package var isGap: Bool { recordCount == 0 }
 
+    /// Whether a fetch has made it up, to stand for an offset without a record (decision 119).
+    package var isGapMarker: Bool { isControl && !hasProducer }
+
+    /// A copy without the offsets after `last`, which must have no records.
+    package func ending(at last: Offset) -> RecordBatch {
+        let copy = RecordBatch(committed: bytes.copied())
+        copy.bytes.patchBigEndian(Int32(last.rawValue - baseOffset.rawValue), at: 23)
+        copy.updateChecksum()
+        return copy
+    }
+
+    /// Its size if it is thinned or a gap, and otherwise 0.
+    package var thinnedBytes: Int { recordCount <= lastOffsetDelta ? bytes.count : 0 }
+
     /// `leaderEpoch` is that of the last offset.
     package static func gap(_ offsets: Range<Offset>, leaderEpoch: LeaderEpoch) -> RecordBatch {
         let count = offsets.upperBound.rawValue - offsets.lowerBound.rawValue

@@ -17,6 +17,7 @@ struct BatchWindow {
         let bytes: ByteSlice
         /// Only a mirror appends gap batches.
         var isGap = false
+        var isThinned = false
 
         var memory: Int { bytes.count + BatchWindow.overhead }
     }
@@ -46,7 +47,8 @@ struct BatchWindow {
             maxTimestamp: batch.maxTimestamp,
             end: end,
             bytes: batch.bytes,
-            isGap: batch.isGap
+            isGap: batch.isGap,
+            isThinned: batch.thinnedBytes > 0
         )
         slots.append(slot)
         untaken.append(batch)
@@ -75,18 +77,24 @@ struct BatchWindow {
         }
         guard after > index else { return ReadBatches(ByteRope(), end: offsets.lowerBound) }
         let end = Offset(slots[after - 1].nextOffset)
+        let tail = slots[after - 1].isThinned ? slots[after - 1].bytes.count : 0
         guard after - index > 1 else {
-            return ReadBatches(ByteRope(slots[index].bytes), end: end, isGap: slots[index].isGap)
+            return ReadBatches(
+                ByteRope(slots[index].bytes),
+                end: end,
+                isGap: slots[index].isGap,
+                thinnedTailBytes: tail
+            )
         }
         guard copied > 0 else {
             var rope = ByteRope()
             for slot in slots[index..<after] where !slot.isGap { rope.append(slot.bytes) }
-            return ReadBatches(rope, end: end)
+            return ReadBatches(rope, end: end, thinnedTailBytes: tail)
         }
         // Small batches are copied into one piece, and large ones are passed without a copy.
         var out = ByteWriter(capacity: copied)
         for slot in slots[index..<after] where !slot.isGap { out.write(slot.bytes) }
-        return ReadBatches(out.finish(), end: end)
+        return ReadBatches(out.finish(), end: end, thinnedTailBytes: tail)
     }
 
     /// Bytes from the batch that holds an offset to the end.

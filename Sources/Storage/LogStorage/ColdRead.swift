@@ -94,6 +94,10 @@ package struct ColdRead: Sendable {
             isAdjacent = follows
             return follows
         }
+        // A fetch may have to change a thinned batch at the log's end.
+        if found.thinnedTailBytes > 0, found.nextOffset >= min(segment.nextOffset, end) {
+            return nil
+        }
         // A rewrite or retention may have removed the file since the batches were read.
         guard isAdjacent, isFitForRegion(found.start..<found.end),
             let file = try? segment.files.leaseLog()
@@ -124,6 +128,7 @@ package struct ColdRead: Sendable {
                         return found
                     }
                     found.append(header, at: position)
+                    found.thinnedTailBytes = batch.thinnedBytes
                 }
                 if isLast { break }
             }
@@ -152,6 +157,7 @@ private struct ServedBatches {
     private(set) var end = 0
     private(set) var nextOffset: Offset
     private var isGap = false
+    var thinnedTailBytes = 0
 
     init(from offset: Offset) { nextOffset = offset }
 
@@ -163,7 +169,7 @@ private struct ServedBatches {
     }
 
     func result(_ records: ByteRope) -> ReadBatches {
-        ReadBatches(records, end: nextOffset, isGap: isGap)
+        ReadBatches(records, end: nextOffset, isGap: isGap, thinnedTailBytes: thinnedTailBytes)
     }
 }
 

@@ -11,10 +11,13 @@ package struct ReadBatches: Sendable {
     package let end: Offset
     /// Whether no offset before ``end`` has a record; then ``records`` is one gap batch.
     package let isGap: Bool
+    /// The size of the last batch if some of its offsets have no record, and otherwise 0.
+    package let thinnedTailBytes: Int
 
-    package init(_ records: ByteRope, end: Offset, isGap: Bool = false) {
+    package init(_ records: ByteRope, end: Offset, isGap: Bool = false, thinnedTailBytes: Int = 0) {
         self.records = records
         self.end = end
         self.isGap = isGap
+        self.thinnedTailBytes = isGap ? records.count : thinnedTailBytes
     }
 }

@@ -81,6 +81,8 @@ extension PlantedMistake {
     package static let fetchSkips = Self()
     /// Tombstones are dropped without waiting for `delete.retention.ms`.
     package static let tombstoneDroppedEarly = Self()
+    /// Compaction removes a log's last record, and no fetch marks the gap.
+    package static let lastBatchRemoved = Self()
     /// A record beyond the end of a pass is mistaken for an older record with its key.
     package static let newestRecordRemoved = Self()
     /// A pass skips the segments that earlier passes have cleaned.

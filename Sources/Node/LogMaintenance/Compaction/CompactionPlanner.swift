@@ -14,7 +14,7 @@ import RaftRuntime
 /// |---|---|
 /// | `upTo` | the closed segments are dirty enough, or hold a record past `max.compaction.lag.ms` |
 /// | `cleanEverywhere` | every live replica reports that it is clean further than before, and the bucket is too |
-/// | `dropBefore` | such a report is `delete.retention.ms` old |
+/// | `dropBefore` | such a report is `delete.retention.ms` old; never beyond the last stable record |
 ///
 /// An absent replica holds nothing up: it gets a snapshot, or cleans before it serves. While turning
 /// compaction on can be undone, no decision removes a record that the topic's copy lacks. None
@@ -87,8 +87,7 @@ final class CompactionPlanner {
             let state = partition.log.compactionState
             return !partition.configuration.undo.copies.isEmpty
                 || upTo(of: partition, policy) > state.upTo
-                || policy.dropBefore(state: state, now: clock.now)
-                    > state.dropBefore
+                || dropBefore(in: partition, policy) > state.dropBefore
         }
         return isDue ? await configurations.image() : nil
     }
@@ -126,12 +125,22 @@ final class CompactionPlanner {
                 min(clean, log.remote.cleanedThrough)
             )
         }
-        let dropBefore = policy.dropBefore(state: state, now: now)
+        let dropBefore = dropBefore(in: partition, policy)
         if copied >= state.upTo, needed >= dropBefore { command.dropBefore = dropBefore }
         guard command != current else { return command.upTo < wanted }
         let payload = RaftPayload(PartitionCommand.compact(command).encoded())
         // The next check, by this leader or the next, repeats a proposal that is refused or lost.
         return (try? partition.replica.propose(payload)) != nil
+    }
+
+    /// The last record stays until another follows, since readers wait for it (decision 119).
+    private func dropBefore(in partition: Partition, _ policy: CompactionPolicy) -> Offset {
+        let state = partition.log.compactionState
+        let expired = policy.dropBefore(state: state, now: clock.now)
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .lastBatchRemoved { return expired }
+        #endif
+        return max(state.dropBefore, min(expired, partition.log.lastStableOffset - 1))
     }
 
     private func upTo(

@@ -68,6 +68,8 @@ package struct ReadOutcome: Sendable {
     /// Whether the records are a single gap batch, because the log has no record from the offset on
     /// yet.
     package private(set) var isGap = false
+    /// The size of the last batch if it is a gap, or is thinned and ends what can be read; else 0.
+    package private(set) var thinnedTailBytes = 0
     /// The current leader, if the client asked the wrong node.
     package var leader: KnownLeader?
     /// The replica from which the client should read instead; then there are no records.
@@ -102,6 +104,8 @@ package struct ReadOutcome: Sendable {
         isFinal: Bool
     ) {
         (records, isGap) = (found.records, found.isGap)
+        let isLast = isGap || found.end.rawValue >= readableEnd(for: item)
+        thinnedTailBytes = isLast ? found.thinnedTailBytes : 0
         self.isFinal = isFinal && !isGap
         source = (partition.traffic, records.isEmpty ? 0 : found.end.rawValue - item.offset)
     }

@@ -82,6 +82,11 @@ package struct FetchHandler: CallbackHandler {
                 begin(request, context, in: plan.session)
                 reader.begin(request, in: plan.session)
                 await reader.read()
+                if reader.mayEndInGap,
+                    GapMarker.isSent(toClient: context.clientID, version: context.apiVersion)
+                {
+                    await reader.markGaps()
+                }
                 reader.countRecords(in: fetch.response.pending)
                 let response = respond(to: request, context, plan, &reader)
                 fetch.response.send(response)

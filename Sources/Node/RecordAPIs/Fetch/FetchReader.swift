@@ -4,6 +4,7 @@ import ControlPlane
 import KafkaMessages
 import KafkaProtocol
 import KafkaServer
+import LogStorage
 import NodeCore
 import ObjectStorage
 import Partitions
@@ -21,6 +22,7 @@ struct FetchReader {
         var mustBeReported = false
         var isFinal = false
         var hasGap = false
+        var hasThinnedTail = false
         var hasDownload = false
         var lacksMemory = false
         var lacksWatch = false
@@ -37,6 +39,7 @@ struct FetchReader {
             if isUrgent { mustBeReported = true }
             if result.outcome.isFinal { isFinal = true }
             if result.outcome.isGap { hasGap = true }
+            if result.outcome.thinnedTailBytes > 0 { hasThinnedTail = true }
             if result.outcome.download != nil { hasDownload = true }
             if case .noMemory = result.outcome.omission { lacksMemory = true }
             if entry.watch == 0 { lacksWatch = true }
@@ -149,6 +152,36 @@ struct FetchReader {
         guard bytes != resultBytes else { return }
         budget.add(bytes - resultBytes)
         resultBytes = bytes
+    }
+
+    /// Whether some partition's records may end with an offset that has no record.
+    var mayEndInGap: Bool {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .lastBatchRemoved { return false }
+        #endif
+        return round.hasThinnedTail
+    }
+
+    /// Ends such records with a ``GapMarker``.
+    mutating func markGaps() async {
+        let worker = cache.shards[client.loop.index].environment.coldReader
+        for index in reading {
+            let outcome = results.found[index].outcome
+            guard outcome.thinnedTailBytes > 0, !outcome.records.isEmpty,
+                let records = outcome.records.joined()
+            else { continue }
+            let start = session[results.found[index].slot].fetchOffset
+            let end =
+                session.terms.isReadCommitted ? outcome.lastStableOffset : outcome.highWatermark
+            let mark: @Sendable () -> ByteRope = {
+                GapMarker.ending(
+                    records,
+                    tailBytes: outcome.thinnedTailBytes,
+                    of: Offset(start)..<Offset(end)
+                )
+            }
+            results.found[index].outcome.records = outcome.isGap ? mark() : await worker.run(mark)
+        }
     }
 
     /// Counts the records of the response as fetched.

@@ -56,6 +56,7 @@ struct FetchedBatches {
     private(set) var hasMetRecord = false
     /// The offset at which the read continues; beyond `endOfRecords` after gaps.
     private(set) var next: Offset
+    private var thinnedTailBytes = 0
 
     init(for fetch: RemoteFetch) {
         self.fetch = fetch
@@ -94,6 +95,7 @@ struct FetchedBatches {
                 runs.append(bytes)
             }
             count += bytes.count
+            thinnedTailBytes = batch.thinnedBytes
             mayShare = mayShare && isLent
             (next, endOfRecords) = (batch.nextOffset, batch.nextOffset)
         }
@@ -114,10 +116,14 @@ struct FetchedBatches {
         guard mayShare, count >= Self.copiedBytes * runs.count else {
             var writer = ByteWriter(capacity: count)
             for run in runs { run.withUnsafeBytes { writer.write(contentsOf: $0) } }
-            return ReadBatches(ByteRope(writer.finishContiguous()), end: endOfRecords)
+            return ReadBatches(
+                ByteRope(writer.finishContiguous()),
+                end: endOfRecords,
+                thinnedTailBytes: thinnedTailBytes
+            )
         }
         var rope = ByteRope()
         for run in runs { rope.append(run) }
-        return ReadBatches(rope, end: endOfRecords)
+        return ReadBatches(rope, end: endOfRecords, thinnedTailBytes: thinnedTailBytes)
     }
 }

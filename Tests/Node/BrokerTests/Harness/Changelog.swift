@@ -4,6 +4,8 @@ import KafkaMessages
 import KafkaProtocol
 import LogStorage
 import Platform
+import Raft
+import RaftRuntime
 import Simulator
 import TestSupport
 import Testing
@@ -145,7 +147,8 @@ struct Changelog {
             try #require(!rest.isEmpty, "a consumer is stuck at offset \(next)")
             while !rest.isEmpty {
                 let batch = try RecordBatch.framed(rest)
-                for record in try batch.records() where record.offset.rawValue >= next {
+                for record in try batch.records()
+                where record.offset.rawValue >= next && !batch.isGapMarker {
                     let value = record.value.map { "=" + text($0) } ?? ""
                     found.append((record.key.map(text) ?? "") + value)
                 }
@@ -165,6 +168,48 @@ struct Changelog {
         try wait("all replicas hold \(records)", at: location) {
             try cluster.up.allSatisfy { try read(from: $0) == records }
         }
+    }
+
+    /// Drops the last tombstone or marker once it has expired, as a leader of release 0.4.0 does.
+    func dropLastRecord() throws {
+        try wait("the last record is dropped") {
+            try inspect(leader()) { partition in
+                let (state, end) = (partition.log.compactionState, partition.log.logEndOffset)
+                guard state.dropBefore == end - 1 else { return state.dropBefore == end }
+                let clean = state.cleanEverywhere
+                let decision = CompactionCommand(
+                    upTo: state.upTo,
+                    dropBefore: end,
+                    cleanEverywhere: clean,
+                    time: 0
+                )
+                _ = try? partition.replica.propose(
+                    RaftPayload(PartitionCommand.compact(decision).encoded())
+                )
+                return false
+            } == true
+        }
+    }
+
+    /// The position of librdkafka, which only records advance, after it has fetched to the end.
+    func position(from start: Int64 = 0) throws -> Int64? {
+        var (next, position): (Int64, Int64?) = (start, nil)
+        try wait("the end is fetched") {
+            let request = FetchRequest(Self.topic, 0, from: next)
+            let part = try cluster.ask(request, version: 11, of: leader()).responses[0].partitions[
+                0
+            ]
+            var rest = part.records?.joined() ?? ByteSlice()
+            while let batch = try? RecordBatch.framed(rest) {
+                #expect(batch.isIntact && batch.nextOffset.rawValue > next)
+                for record in try batch.records() where record.offset.rawValue >= next {
+                    position = record.offset.rawValue + 1
+                }
+                (rest, next) = (rest.dropFirst(batch.bytes.count), batch.nextOffset.rawValue)
+            }
+            return part.errorCode == 0 && next == part.highWatermark
+        }
+        return position
     }
 
     func deleteRecords(before offset: Int64) throws -> ErrorCode? {

@@ -153,9 +153,12 @@ import Testing
         log.run(5_000)
         try log.expectCommitted(["key=committed"])
         try log.end(1, .abort)
-        // The log ends in a marker, which goes too (Redpanda #13609).
-        try log.expectEverywhere(["key=committed"])
-        try log.expectCommitted(["key=committed"])
+        // The log ends in a marker, which goes once a record follows (Redpanda #13609).
+        log.run(8_000)
+        try expectEqual(log.read(from: log.leader())?.count, 2)
+        try log.put("next", "1")
+        try log.expectEverywhere(["key=committed", "next=1"])
+        try log.expectCommitted(["key=committed", "next=1"])
         let metrics = try unwrap(log.leader().node).metrics
         try log.wait("the pass is counted") {
             let text = metrics.prometheusText()
@@ -185,6 +188,7 @@ import Testing
             try log.put("filler", String(repeating: "x", count: 100_000))
         }
         try log.put("filler", nil)
+        try log.dropLastRecord()
         let expected = ["a=committed", "b=committed", "c=committed"]
         try log.expectCommitted(expected)
         try expectEqual(
@@ -218,6 +222,7 @@ import Testing
         try log.expectCommitted(["a=committed"])
         try stale.stop()
         try log.alter(Changelog.compacted)
+        try log.dropLastRecord()
         try log.expectEverywhere(["a=committed"])
         stale.failRewrites(true)
         stale.start()

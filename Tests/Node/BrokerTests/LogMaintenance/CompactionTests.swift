@@ -18,20 +18,40 @@ import Testing
 @testable import Partitions
 
 @Suite struct CompactionTests {
-    @Test func `an idle topic is compacted, and still loses its tombstones`() throws {
+    @Test func `an idle topic is compacted, and loses its tombstones but for its last record`()
+        throws
+    {
         let log = try Changelog(seed: 1)
-        try log.produce([("a", "1"), ("b", "1"), ("a", "2"), ("b", nil)])
-        try log.expectEverywhere(["a=2", "b"])
+        try log.produce([("a", "1"), ("b", "1"), ("a", "2"), ("b", nil), ("c", nil)])
+        try log.expectEverywhere(["a=2", "b", "c"])
         log.run(2_500)
-        for machine in log.cluster.up { try expectEqual(log.read(from: machine), ["a=2", "b"]) }
+        for machine in log.cluster.up {
+            try expectEqual(log.read(from: machine), ["a=2", "b", "c"])
+        }
         // The tombstone's time is replicated: the next leader knows it.
         try log.leader().kill()
-        try log.expectEverywhere(["a=2"])
+        try log.expectEverywhere(["a=2", "c"])
         // Then nothing more is proposed.
         let leader = try log.leader()
         let last = try log.inspect(leader) { $0.replica.info.lastIndex }
         log.run(5_000)
         try expectEqual(log.inspect(leader) { $0.replica.info.lastIndex }, last)
+        try log.expectEverywhere(["a=2", "c"])
+        try log.put("d", "1")
+        try log.expectEverywhere(["a=2", "d=1"])
+    }
+
+    /// Large batches are otherwise sent as regions of their file.
+    @Test(arguments: [1, 100_000])
+    func `a reader passes the removed end of the last batch`(valueBytes: Int) throws {
+        let log = try Changelog(seed: 1, isStandalone: true)
+        let value = String(repeating: "x", count: valueBytes)
+        try log.produce([("b", "1"), ("a", value), ("b", nil), ("c", nil)])
+        try log.expectEverywhere(["a=" + value, "c"])
+        try expectEqual(log.position(), 4)
+        try log.dropLastRecord()
+        try log.expectEverywhere(["a=" + value])
+        for start: Int64 in 0..<4 { try expectEqual(log.position(from: start), 4) }
     }
 
     @Test(arguments: [false, true])
@@ -50,13 +70,13 @@ import Testing
             try log.put("filler", String(repeating: "x", count: 100_000))
         }
         try log.put("filler", nil)
-        try log.expectEverywhere(["kept=new"])
+        try log.expectEverywhere(["kept=new", "filler"])
         away.start()
         try away.waitReady()
         try log.wait("it serves") {
             let served = try log.read(from: away)
             #expect(served?.contains("deleted=old") != true)
-            return served == ["kept=new"]
+            return served == ["kept=new", "filler"]
         }
         expectEqual(away.disk.paths.contains { $0.contains("snapshot-") }, needsSnapshot)
         try Self.transfer(log, to: away)
@@ -121,15 +141,15 @@ import Testing
         let log = try Changelog(seed: 4)
         let slow = log.cluster.machine(2)
         slow.failRewrites(true)
-        try log.produce([("key", "old"), ("key", nil)])
+        try log.produce([("key", "old"), ("key", nil), ("last", "1")])
         log.run(8_000)
-        try expectEqual(log.read(from: slow), ["key=old", "key"])
-        try expectEqual(log.read(from: log.cluster.machine(1)), ["key"])
+        try expectEqual(log.read(from: slow), ["key=old", "key", "last=1"])
+        try expectEqual(log.read(from: log.cluster.machine(1)), ["key", "last=1"])
         let metrics = try unwrap(slow.node).metrics.prometheusText()
         #expect(metrics.contains("chronik_cleaner_pending_partitions 1\n"))
         #expect(!metrics.contains("chronik_cleaner_failures_total 0\n"))
         slow.failRewrites(false)
-        try log.expectEverywhere([])
+        try log.expectEverywhere(["last=1"])
     }
 
     @Test func `records stay in the active segment, and for the shortest lag`() throws {
@@ -182,7 +202,7 @@ import Testing
             try log.produce([("key", "\(sequence)")], sequence: sequence)
         }
         try log.put("key", nil)
-        try log.expectEverywhere([])
+        try log.expectEverywhere(["key"])
         for machine in log.cluster.machines { machine.kill() }
         for machine in log.cluster.machines { machine.start() }
         for machine in log.cluster.machines { try machine.waitReady() }

@@ -10,6 +10,7 @@ import Testing
 @testable import Broker
 @testable import NodeCore
 @testable import Partitions
+@testable import RecordAPIs
 
 /// Consumers that go on after the last record that they got, and cannot pass a gap batch alone.
 @Suite struct GapFetchTests {
@@ -26,6 +27,7 @@ import Testing
         log = Changelog(on: cluster.nodes)
         for offset in 0..<29 { try log.put(offset % 4 == 0 ? "\(offset)" : "gone", Self.long) }
         try #require(log.produce([("gone", nil)], sequence: 0).errorCode == 0)
+        try log.dropLastRecord()
         try log.expectEverywhere(stride(from: 0, to: 29, by: 4).map { "\($0)=" + Self.long })
     }
 
@@ -67,10 +69,20 @@ import Testing
         try expectRecords(at: Array(kept.dropLast()) + Array(30...34))
     }
 
-    @Test func `a gap at the end is sent only after the wait for a record`() throws {
+    @Test func `a gap at the end is sent as a marker, and only after the wait for a record`() throws
+    {
         let (parts, time) = try cluster.timedFetch(request(from: 29))
-        try expectEqual(parts[0].batches().map { $0.isGap ? $0.nextOffset : .zero }, [Offset(30)])
+        try expectEqual(
+            parts[0].batches().map { $0.isGapMarker ? $0.nextOffset : .zero },
+            [Offset(30)]
+        )
         #expect(time > .milliseconds(3_001))
+    }
+
+    @Test func `old clients and links get the gap as it is stored`() throws {
+        let response = try cluster.nodes.ask(request(from: 29), version: 10)
+        try expectEqual(response.responses[0].partitions[0].batches().map(\.isGap), [true])
+        expectEqual(GapMarker.isSent(toClient: "chronik-link-standby", version: 12), false)
     }
 
     @Test func `a gap at the end leaves the next partition its first batch`() throws {
@@ -80,7 +92,7 @@ import Testing
         both.topics += FetchRequest("other", 0, from: 0).topics
         both.maxBytes = 1
         let (parts, time) = try cluster.timedFetch(both)
-        try expectEqual(parts.map { try $0.batches().map(\.recordCount) }, [[0], [1]])
+        try expectEqual(parts.map { try $0.batches().map(\.isGapMarker) }, [[true], [false]])
         #expect(time < .seconds(1))
     }
 

@@ -40,6 +40,7 @@ import Testing
             for key in 0..<12 { try log.put("key \(key)", "\(round)" + long) }
         }
         try log.put("key 0", nil)
+        try log.dropLastRecord()
         try log.expectEverywhere((1..<12).map { "key \($0)=1" + long })
         try expectEqual(stored(cluster), (1..<12).map { _ in "1" + long })
         let puts = cluster.store.requests.puts
@@ -55,8 +56,8 @@ import Testing
         cluster.run(seconds: 8)
         try log.expectEverywhere(["a=1", "a=2", "b=1", "b"])
         cluster.store.condition = .flaky(percent: 30)
-        try log.expectEverywhere(["a=2"])
-        try expectEqual(stored(cluster), ["2"])
+        try log.expectEverywhere(["a=2", "b"])
+        try log.wait("the bucket is clean") { try stored(cluster) == ["2"] }
     }
 
     @Test func `a topic that has stopped uploading is compacted, and keeps its tombstones`() throws
@@ -67,12 +68,13 @@ import Testing
         let stopped = Changelog.compacted.merging(["remote.log.copy.disable": "true"]) { $1 }
         try expectEqual(log.alter(stopped), ErrorCode.none)
         try log.put("deleted", nil)
-        try log.expectEverywhere(["deleted"])
+        try log.put("last", nil)
+        try log.expectEverywhere(["deleted", "last"])
         cluster.run(seconds: 8)
-        try log.expectEverywhere(["deleted"])
+        try log.expectEverywhere(["deleted", "last"])
         try expectEqual(stored(cluster), ["old"])
         try expectEqual(log.alter(["remote.log.copy.disable": "false"]), ErrorCode.none)
-        try log.expectEverywhere([])
+        try log.expectEverywhere(["last"])
         try expectEqual(stored(cluster), [])
     }
 
@@ -107,6 +109,7 @@ import Testing
         try expectEqual(log.alter(Changelog.compacted), ErrorCode.none)
         try log.wait("all replicas are whole") { try everyReplica(lacksPrefix: false) }
         let expected = (17..<20).map { "key \($0 % 4)=\($0)" + long }
+        try log.dropLastRecord()
         try log.expectEverywhere(expected)
         cluster.store.condition = .healthy
         try expectEqual(log.alter(["cleanup.policy": "delete"]), ErrorCode.none)
@@ -133,7 +136,7 @@ import Testing
             ].partitions[0]
             var rest = found.records?.joined() ?? ByteSlice()
             while let batch = try? RecordBatch.framed(rest) {
-                for record in try batch.records() {
+                for record in try batch.records() where !batch.isControl {
                     table[TieredCluster.text(try unwrap(record.key))] = record.value.map(
                         TieredCluster.text
                     )
@@ -156,6 +159,7 @@ import Testing
         try log.produce([("deleted", "1"), ("kept", "1"), ("replaced", "1")])
         try old.waitUploaded(Self.topic)
         try log.put("deleted", nil)
+        try log.dropLastRecord()
         try log.expectEverywhere(["kept=1", "replaced=1"])
         try old.nextPoint()
 
@@ -163,6 +167,7 @@ import Testing
         try new.restore()
         let restored = Changelog(on: new.nodes)
         try expectEqual(table(of: new), ["kept": "1", "replaced": "1"])
+        try expectEqual(restored.position(), 4)
         // It was served from the bucket: the cleaner's first check comes 15 s after the start.
         try expectEqual(restored.inspect(restored.leader(), \.log.lacksPrefix), true)
         try restored.put("replaced", "2")

@@ -104,6 +104,7 @@ import Testing
         try log.produce([("gone", "0"), ("a", "1"), ("a", "2"), ("b", "1"), ("b", nil)])
         try expectEqual(log.deleteRecords(before: 1), ErrorCode.none)
         try log.alter(Changelog.compacted)
+        try log.dropLastRecord()
         try log.expectEverywhere(["a=2"])
         try expectEqual(plan(log, as: nil).missing.count, 1)
         try log.put("a", "3")

@@ -217,7 +217,9 @@ struct CompactionChecks {
         }
     }
 
-    /// Cleaned replicas hold each key once, no tombstone, nothing aborted, and the same records.
+    /// Cleaned replicas hold each key once, nothing aborted, and the same records.
+    ///
+    /// Only the log's last record may be a tombstone.
     private func checkCleaned(_ all: [ReplicaContent], below offset: Int64, _ violate: Violate) {
         var cleaned: [(node: Int32, entries: [HistoryEvent.Entry])] = []
         let low = all.map(\.low).max() ?? 0
@@ -229,8 +231,9 @@ struct CompactionChecks {
             }
             let entries = replica.sortedRecords.filter { $0.offset < offset }
             var keys: Set<String?> = []
-            if let left = entries.first(where: { $0.value == nil || !keys.insert($0.key).inserted })
-            {
+            if let left = entries.first(where: {
+                $0.value == nil && $0.offset < replica.high - 1 || !keys.insert($0.key).inserted
+            }) {
                 let what = left.value == nil ? "a tombstone" : "a second record"
                 violate(
                     .notCompacted,
