@@ -51,7 +51,8 @@ import Testing
     @Test func `a change without a client fails too, and the node ends`() throws {
         failSyncs()
         let metadata = try unwrap(follower.node).admin.metadata
-        let command = MetadataCommand(.security(.createAcls([.alice(may: .read, .topic, "first")])))
+        let acl = SecurityRecord.acl(.alice(may: .read, .topic, "first"))
+        let command = MetadataCommand(.security(.alter(changes: [[acl]], validateOnly: false)))
         let isDone = try cluster.perform { _ in (try? await metadata.write(command)) != nil }
         #expect(!isDone && leader.image.acls.all.count == 1)
         try cluster.eventually("it ends") { supervisor.reasons.withLock { $0.count == 1 } }
