@@ -178,7 +178,7 @@ package final class TopicReader {
             request.topics[request.topics.count - 1].partitions.append(partition)
         }
         // While records come, an idle leader must not hold up the others.
-        request.maxWaitMs = lastAdvance.round == round && round > 0 ? 0 : Self.idleWaitMilliseconds
+        request.maxWaitMs = lastAdvance.round == round ? 0 : Self.idleWaitMilliseconds
         request.minBytes = 1
         request.maxBytes = Self.responseBytes
         request.isolationLevel = isReadCommitted ? 1 : 0

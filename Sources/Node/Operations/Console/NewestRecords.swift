@@ -5,7 +5,12 @@ import Platform
 /// A log can only be read forwards, so each round scans a window below the scanned offsets, and the
 /// windows grow. A partition is read only while it may hold a record newer than the oldest of the
 /// page. Partitions are merged by time, and each keeps the order of its offsets.
+///
+/// A window that has grown over a gap may reach far into the records below it. So the records of a
+/// wide window are counted first, and it is halved while they are too many.
 struct NewestRecords: Sendable {
+    private enum Search { case growing, halving, counted }
+
     private struct Partition {
         let index: Int32
         let start: Int64
@@ -15,11 +20,41 @@ struct NewestRecords: Sendable {
         /// The time of the lowest record scanned, whether it matches or not.
         var floorTime = Int64.max
         var window: Int64 = 1
+        var search = Search.growing
+        var scanned = 0
         var isReadable: Bool
         /// In ascending order of offsets.
         var matches: [RecordScan.Match] = []
 
         var hasMore: Bool { isReadable && floor > start }
+        var windowStart: Int64 { floor - min(window, floor - start) }
+
+        /// The most records that the window may have; `nil` if it cannot have more.
+        var countLimit: Int? {
+            let limit = min(max(8 * scanned, 64), 4_096)
+            return search != .counted && floor - windowStart > limit ? limit : nil
+        }
+
+        mutating func addCount(_ count: Int, isComplete: Bool, limit: Int) {
+            if count > limit {
+                (window, search) = ((floor - windowStart) / 2, .halving)
+            } else if isComplete, count > 0 {
+                search = .counted
+            } else if isComplete {
+                floor = windowStart
+                if search == .halving { window /= 2 } else { grow() }
+            }
+        }
+
+        mutating func addScan(_ found: RecordScan.Partition) {
+            (floor, search) = (windowStart, .growing)
+            floorTime = found.firstTimestamp ?? floorTime
+            matches = found.matches + matches
+            scanned += found.scanned
+            if found.scanned < NewestRecords.fullWindow { grow() }
+        }
+
+        private mutating func grow() { if window < 1 << 59 { window *= 8 } }
     }
 
     struct Page {
@@ -60,8 +95,13 @@ struct NewestRecords: Sendable {
         return zip(partitions, left).compactMap { partition, left in
             guard partition.hasMore, left == 0, oldest.map({ partition.floorTime > $0 }) ?? true
             else { return nil }
-            let from = partition.floor - min(partition.window, partition.floor - partition.start)
-            return RecordScan.Partition(partition.index, from: from, to: partition.floor)
+            var window = RecordScan.Partition(
+                partition.index,
+                from: partition.windowStart,
+                to: partition.floor
+            )
+            window.countLimit = partition.countLimit
+            return window
         }
     }
 
@@ -72,13 +112,11 @@ struct NewestRecords: Sendable {
             var partition = partitions[index]
             guard let window = byIndex[partition.index] else { continue }
             partition.isReadable = window.end != nil
-            if let end = window.end, window.position >= end {
-                partition.floor -= min(partition.window, partition.floor - partition.start)
-                partition.floorTime = window.firstTimestamp ?? partition.floorTime
-                partition.matches = window.matches + partition.matches
-                if window.scanned < Self.fullWindow, partition.window < 1 << 59 {
-                    partition.window *= 8
-                }
+            let isComplete = window.end.map { window.position >= $0 } ?? false
+            if let limit = window.countLimit {
+                partition.addCount(window.scanned, isComplete: isComplete, limit: limit)
+            } else if isComplete {
+                partition.addScan(window)
             }
             partitions[index] = partition
         }

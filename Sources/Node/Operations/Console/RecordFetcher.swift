@@ -22,8 +22,12 @@ struct RecordFetcher {
     func complete(_ begun: RecordScan, until deadline: Int64) async -> RecordScan {
         var scan = begun
         scan.deadline = (client.cluster.loop.clock, deadline)
+        var previous: [Int64] = []
         while !scan.unfinished.isEmpty, now < deadline {
-            let fetched = await fetch(scan.unfinished)
+            // A fetch in a gap at the log's end would wait for records, so only a retry waits.
+            let positions = scan.partitions.map(\.position)
+            let fetched = await fetch(scan.unfinished, waits: positions == previous)
+            previous = positions
             repeat {
                 let found = await client.concurrently(scan.payloads.wanted) { [client, topic] in
                     try await ConsoleRegistry(client)
@@ -36,7 +40,7 @@ struct RecordFetcher {
         return scan
     }
 
-    func fetch(_ wanted: [RecordScan.Partition]) async -> Fetched {
+    func fetch(_ wanted: [RecordScan.Partition], waits: Bool = true) async -> Fetched {
         let positions = Dictionary(wanted.map { ($0.index, $0.position) }) { first, _ in first }
         let share = min(max(Self.fetchBytes / wanted.count, 64 << 10), 1 << 20)
         return await client.askLeaders(of: wanted.map(\.index), in: topic) { leader, indexes in
@@ -52,7 +56,7 @@ struct RecordFetcher {
             (request.topics, request.isolationLevel) = ([asked], isReadCommitted ? 1 : 0)
             // The records exist, so the fetch waits only for memory or the object store.
             (request.minBytes, request.maxWaitMs, request.maxBytes) = (
-                1, 500, Int32(Self.fetchBytes)
+                1, waits ? 500 : 0, Int32(Self.fetchBytes)
             )
             let response = try await client.send(request, version: 12, to: leader)
             try ConsoleError.check(response.errorCode)

@@ -38,6 +38,9 @@ struct RecordScan: Sendable {
         /// The timestamp of the first scanned record.
         fileprivate(set) var firstTimestamp: Int64?
 
+        /// If set, the records are only counted, by their batches' headers, until they exceed it.
+        var countLimit: Int?
+
         /// Unless empty, the only offsets that are wanted; ascending.
         private var stops: [Int64] = []
 
@@ -85,7 +88,7 @@ struct RecordScan: Sendable {
 
     private func wantsMore(_ partition: Partition) -> Bool {
         !isExhausted && partition.position < partition.end ?? .min
-            && partition.matches.count < limit
+            && partition.matches.count < limit && partition.scanned <= partition.countLimit ?? .max
     }
 
     var unfinished: [Partition] { partitions.filter(wantsMore) }
@@ -100,6 +103,10 @@ struct RecordScan: Sendable {
         var abortedProducers: Set<Int64> = []
         while wantsMore(partitions[index]), let batch = try? RecordBatch.framed(rest) {
             rest = rest.dropFirst(batch.bytes.count)
+            if let end = partitions[index].end, batch.baseOffset.rawValue >= end {
+                partitions[index].position = end
+                return
+            }
             while let next = aborted.last, next.firstOffset <= batch.lastOffset.rawValue {
                 abortedProducers.insert(aborted.removeLast().producerId)
             }
@@ -111,7 +118,11 @@ struct RecordScan: Sendable {
                 !batch.isTransactional || !abortedProducers.contains(batch.producerID)
             {
                 do {
-                    guard try walk(batch, at: index, decoder) else { return }
+                    if partitions[index].countLimit != nil {
+                        partitions[index].scanned += Int(max(0, batch.recordCount))
+                    } else if try !walk(batch, at: index, decoder) {
+                        return
+                    }
                 } catch {
                     let offset = batch.baseOffset.rawValue
                     report("the batch at offset \(offset) is skipped: \(error)", at: index)

@@ -160,7 +160,8 @@ enum LinkVerify: Command {
             }
             let end = max(0, min(copied, own.lastStable, other.lastStable))
             outcome.unchecked &+= max(0, other.end - max(end, other.start))
-            let start = min(end, max(own.start, other.start, end - last))
+            let start = try await LastOffsets(partition: partition.id, cluster: here)
+                .start(ofLast: last, from: min(end, max(own.start, other.start)), to: end)
             checks.append(
                 Check(
                     id: partition.id,

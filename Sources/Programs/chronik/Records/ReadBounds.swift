@@ -33,11 +33,21 @@ struct ReadBounds {
         {
             throw CommandError("offset \(wanted) is beyond the end, which is \(end)")
         }
+        let wanted =
+            arguments[ConsumeCommand.last].map(StartOffset.beforeEnd)
+            ?? arguments[ConsumeCommand.offset]
         var ranges: [TopicPartition: Range<Int64>] = [:]
         for partition in chosen {
             let (first, end) = (max(0, earliest[partition] ?? 0), max(0, latest[partition] ?? 0))
-            var start = arguments[ConsumeCommand.offset]?.offset(from: first, to: end) ?? first
-            if let count = arguments[ConsumeCommand.last] { start = max(first, end - count) }
+            let last = LastOffsets(partition: partition, cluster: cluster)
+            var start =
+                switch wanted ?? .beginning {
+                case .beginning: first
+                // An offset below `first` stays, so that the reader reports what was deleted.
+                case .at(let offset): min(offset, end)
+                case .beforeEnd(let count):
+                    try await last.start(ofLast: count, from: first, to: end)
+                }
             if let starts { start = starts[partition] ?? end }
             let stop = follows ? .max : min(end, stops?[partition] ?? end)
             ranges[partition] = start..<max(start, stop)

@@ -17,13 +17,4 @@ enum StartOffset: Equatable {
         default: Int64(text).map { $0 < 0 ? .beforeEnd(Int64(clamping: $0.magnitude)) : .at($0) }
         }
     }
-
-    /// An offset below `first` stays, so that the reader reports what was deleted.
-    func offset(from first: Int64, to end: Int64) -> Int64 {
-        switch self {
-        case .beginning: first
-        case .at(let offset): min(offset, end)
-        case .beforeEnd(let count): max(first, end - count)
-        }
-    }
 }
