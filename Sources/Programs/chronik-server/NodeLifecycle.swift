@@ -51,7 +51,7 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
 
     nonisolated func nodeMustRestart() { Task(executorPreference: loop) { await self.restart() } }
 
-    /// Restarts as abruptly as a crash: everything that the node has acknowledged is durable.
+    /// Restarts as abruptly as a crash: the kernel has all that the node has acknowledged.
     private func restart() {
         guard !isStopping else { return }
         ProcessRestart.run(platform.files)
@@ -174,9 +174,9 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
         isStopping = true
         ServiceManager.notify(.stopping)
         guard let node else {
-            // The start may wait for other nodes indefinitely. The node's votes and
-            // acknowledgements are durable, as at any time, and no client was served yet.
-            Self.log.info("stopped before it was ready")
+            // The start may wait for other nodes indefinitely. This is as safe as a kill, but its
+            // followers may already have cached entries.
+            Self.log.info("stopped before it was ready; the next start recovers as after a crash")
             end(0)
         }
         admin?.routes.withdraw()
@@ -186,7 +186,7 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
             try await node.stop()
         } catch {
             Self.log.error(
-                "the stop was not clean; nothing acknowledged is lost",
+                "the stop was not clean; the next start checks and replays the write-ahead log",
                 ["error": "\(error)"]
             )
             end(1)

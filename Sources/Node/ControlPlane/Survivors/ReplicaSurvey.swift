@@ -94,9 +94,13 @@ struct ReplicaSurvey: Sendable {
             (plan.survivor, plan.endOffset) = (node, replica.endOffset)
             plan.verdict = replica.state == .complete ? .complete : .mayLoseRecords
             let damage = replica.isDamaged ? ", and its damaged ones cannot be repaired" : ""
+            let complete =
+                replica.isDamaged
+                ? "it has all committed offsets, but its damaged records cannot be repaired"
+                : "nothing is lost"
             plan.message =
                 replica.state == .complete
-                ? "nothing is lost"
+                ? complete
                 : "records from offset \(replica.endOffset) on may be lost\(damage)"
         } else {
             plan.message = "no replica that is up has its records; start one, or delete the topic"

@@ -13,6 +13,19 @@ struct CachedWritesReport: Sendable {
     /// The Raft groups whose replica has not caught up since the crash.
     private(set) var lacking: Set<UInt64> = []
     private(set) var losses: [UInt64: CachedWrites.Losses] = [:]
+    /// The cached partitions whose replica lacks old records, because it was trimmed before.
+    private var trimmed: [TopicPartition] = []
+
+    /// After a power cut the longest log refills the others, even if it is trimmed.
+    var conditions: [NodeCondition] {
+        guard let first = trimmed.min() else { return [] }
+        let others = trimmed.count > 1 ? " and \(trimmed.count - 1) more partitions" : ""
+        let message =
+            "its own retention has trimmed its replica of \(first)\(others). With write.caching, a"
+            + " power cut can make that replica the only source, and the others then lose their older"
+            + " records. Move the replica to another node and back, or turn write.caching off"
+        return [NodeCondition(severity: .warning, kind: "trimmed_cached_replica", message: message)]
+    }
 
     init(of shards: [PartitionShard]) async {
         for shard in shards { self = await adding(shard) }
@@ -23,6 +36,9 @@ struct CachedWritesReport: Sendable {
         for partition in shard.partitions.values {
             if partition.replica.storage.abstention?.reason == .cachedEntries {
                 report.lacking.insert(partition.groupID)
+            }
+            if partition.configuration.cachesWrites, partition.log.trimmed != nil {
+                report.trimmed.append(partition.id)
             }
             let section = partition.log.writeCaching
             guard let last = section.loss else { continue }

@@ -68,6 +68,23 @@ extension Partition {
 }
 
 extension PartitionShard {
+    /// Warns for a day, because nothing shows the loss once all replicas have the same start.
+    private func warnOfTrimmedSource(_ partition: Partition) {
+        let (kind, conditions) = ("trimmed_source", environment.conditions)
+        let warning = NodeCondition(
+            severity: .warning,
+            kind: kind,
+            message:
+                "its trimmed replica of \(partition.id) had to refill the others, which may have lost"
+                + " the records before offset \(partition.log.logStartOffset). Give all nodes the same"
+                + " retention. The node's log names any other such partitions"
+        )
+        conditions.set(kind, to: warning)
+        _ = loop.schedule(after: .seconds(86_400)) {
+            if conditions.all.contains(warning) { conditions.set(kind, to: nil) }
+        }
+    }
+
     /// Compares the leader's log start with its peers', and hands over if one has more.
     ///
     /// - Returns: Whether to try again.
@@ -111,6 +128,7 @@ extension PartitionShard {
                     + " loses the records that this replica lacks",
                 ["partition": "\(partition.id)", "before": "\(own)"]
             )
+            warnOfTrimmedSource(partition)
         }
         partition.sharesTrimmedLog = isHarmless || isOverdue
         for (peer, _) in fuller.sorted(by: {
