@@ -152,6 +152,13 @@ class Node:
         self.process.wait()
         self.is_paused = False
 
+    def cut_power(self):
+        """Kills it, and drops its cache journals, of which not even the names were synced."""
+        if self.is_running:
+            self.kill()
+        for path in (self.data_dir / "wal").glob("cache-*"):
+            path.unlink()
+
     def terminate(self, seconds=SECONDS):
         """As an operator would; returns the exit code."""
         with steady_loads():
@@ -327,7 +334,7 @@ class Cluster:
         return self
 
     def kill_all(self):
-        """As a power cut would: nobody hears of the others' end."""
+        """At once: nobody hears of the others' end."""
         resume_loads()
         for node in self.nodes:
             if node.is_running:
@@ -336,6 +343,11 @@ class Cluster:
             if node.process:
                 node.process.wait()
                 node.is_paused = False
+
+    def cut_power(self):
+        self.kill_all()
+        for node in self.nodes:
+            node.cut_power()
 
     def close(self):
         """Ends every process, by force where asking does not help; whether asking did."""

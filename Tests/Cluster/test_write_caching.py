@@ -1,4 +1,4 @@
-"""Topics with write.caching, beside default ones, while nodes are killed."""
+"""Topics with write.caching, beside default ones, while nodes are killed or lose power."""
 
 import random
 import subprocess
@@ -105,7 +105,7 @@ def terminate_all(cluster):
         node.terminate()
 
 
-def test_only_a_majoritys_crash_loses_cached_batches_and_is_reported(cluster_factory, history):
+def test_only_a_majoritys_power_cut_loses_cached_batches_and_says_so(cluster_factory, history):
     seed = setting("CHRONIK_SEED", random.randrange(2**32))
     say(f"CHRONIK_SEED={seed}")
     rng = random.Random(seed)
@@ -121,10 +121,11 @@ def test_only_a_majoritys_crash_loses_cached_batches_and_is_reported(cluster_fac
             writers = stop_under_load(
                 cluster, topics, lambda: terminate_all(cluster), cluster.nodes, rng
             )
+            writers += stop_under_load(cluster, topics, cluster.kill_all, cluster.nodes, rng)
         for number in range(first, min(KILLS, first + KILLS_PER_TOPIC)):
             cluster.wait_healthy()
             victims = choose_victims(number, cluster, cached, rng)
-            stop = cluster.kill_all if len(victims) > 1 else victims[0].kill
+            stop = cluster.cut_power if len(victims) > 1 else victims[0].cut_power
             ended = stop_under_load(cluster, topics, stop, victims, rng)
             writers += ended
             crashes += len(victims) > 1
@@ -137,7 +138,7 @@ def test_only_a_majoritys_crash_loses_cached_batches_and_is_reported(cluster_fac
         for topic in topics:
             assert_replicas_hold(cluster, topic, [w for w in writers if w.topic == topic], 0)
             admin.delete_topics([topic], operation_timeout=SECONDS)[topic].result(SECONDS)
-    say(f"{KILLS} kills: {batches} acknowledged batches are on all replicas")
+    say(f"{KILLS} power cuts: {batches} acknowledged batches are on all replicas")
     say(f"{lost} cached batches were lost with all nodes, within the reported offsets")
 
 
@@ -206,7 +207,7 @@ def test_clients_go_on_after_a_loss_and_operators_learn_of_it(cluster_factory):
     stream.start()
     stream.wait_read(30)
     assert ask(cluster, "topic describe t")["possible_losses"] == 0
-    cluster.kill_all()
+    cluster.cut_power()
     first, second, last = cluster.nodes
     inspect = [first.server, "inspect", "--data-dir", str(first.data_dir)]
     report = subprocess.run(inspect, env=ENVIRONMENT, capture_output=True, text=True, check=True)
@@ -265,7 +266,7 @@ def test_plans_name_the_risk_and_an_unclean_election_ends_the_wait(cluster_facto
     stream = Stream(cluster, "t")
     stream.start()
     stream.wait_read(30)
-    cluster.kill_all()
+    cluster.cut_power()
     stream.is_consuming = False
     for node in cluster.nodes[:2]:
         node.start()

@@ -130,9 +130,9 @@ def cache_writes(nodes, name):
 
 
 def crash(nodes, name):
-    """Kills the nodes while a record is only in their memory."""
+    """Cuts the power while a record is not synced."""
     nodes.run(f"produce cached-{name}", input="lost\n")
-    nodes.kill()
+    nodes.cluster.cut_power()
 
 
 def overlap_commits(nodes):

@@ -57,7 +57,7 @@ package struct EffectiveTopicConfiguration: Sendable, Equatable {
     /// Not set by a configuration key.
     package var undo = UndoConfiguration()
 
-    /// Whether records are acknowledged from memory; a mirror's are not, since positions rely on them.
+    /// Whether records are acknowledged unsynced; a mirror's are not, since positions rely on them.
     package var cachesWrites: Bool { writeCaching == .on && !mirror.isUnpromoted }
 
     package init(_ lookup: (TopicConfigurationKey) -> String) {

@@ -3,7 +3,7 @@ import KafkaProtocol
 /// What `write.caching` means for a topic.
 package enum TopicWriteCaching: Sendable, Equatable {
     case off
-    /// Records are acknowledged from memory.
+    /// Records are acknowledged before they are synced.
     case on
     /// Caching is set, but this key requires earlier syncs than caching provides.
     case overridden(key: String, value: Int64)
@@ -45,14 +45,15 @@ package enum TopicWriteCaching: Sendable, Equatable {
         case .on:
             let cause =
                 replicas == 1
-                ? "it has one replica, so any crash or power cut of that node"
-                : "a crash or power cut of a majority of a partition's replicas"
+                ? "it has one replica, so any crash or power cut of that machine"
+                : "a crash or power cut of a majority of a partition's machines"
             let wait = replicas == 1 ? "" : ", and the partition then waits for all its replicas"
             let letters =
                 acceptsDeadLetters
                 ? " Dead letters are synced nevertheless." : ""
             return "\(Self.key) acknowledges records before they are synced: \(cause) can lose"
-                + " those of the last \(Self.syncMilliseconds / 1000) seconds\(wait).\(letters)"
+                + " those of the last \(Self.syncMilliseconds / 1000) seconds\(wait)."
+                + " A killed process loses none.\(letters)"
         }
     }
 

@@ -319,7 +319,7 @@ struct PartitionInspection {
         if log?.mayLackCachedEntries == true {
             let message =
                 "the node stopped uncleanly with write.caching; acknowledged records from offset"
-                + " \(endOffset) on may be missing here"
+                + " \(endOffset) on are at most in the cache journal, which only a start reads"
             all.append(Finding(.note, directory.path, message, partition: id))
         }
         let reason =

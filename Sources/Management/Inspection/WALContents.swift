@@ -49,7 +49,7 @@ struct GroupLog {
     private(set) var members: [ReplicaID] = []
     /// Whether an earlier start went on without entries that it may have acknowledged.
     private(set) var abstains = false
-    /// Whether the replica stopped uncleanly while it acknowledged entries from memory, and has not
+    /// Whether the replica stopped uncleanly while it had cached entries, and has not
     /// caught up.
     private(set) var mayLackCachedEntries = false
     /// How many damaged places precede the group's last record.

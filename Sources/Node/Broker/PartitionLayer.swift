@@ -84,7 +84,7 @@ struct PartitionLayer: Sendable {
                     )
                 }
             }
-            maintenance.append(await addFeatures(to: shard))
+            maintenance.append(await addFeatures(to: shard, on: platform))
             shardMirrors.append(await ShardMirrors(of: shard))
         }
         ShardMaintenance.registerCalls(
@@ -96,12 +96,15 @@ struct PartitionLayer: Sendable {
     }
 
     /// Must be called before any partition starts.
-    private func addFeatures(to shard: isolated PartitionShard) -> ShardMaintenance {
+    private func addFeatures(
+        to shard: isolated PartitionShard,
+        on platform: any HostPlatform
+    ) -> ShardMaintenance {
         shard.features.states = RegisteredStates.all
         shard.features.transactionVerifier = verifier
         shard.features.schemaValidator = schemas
         shard.features.leadershipGates.append(restorer)
-        ShardCaching.register(with: shard)
+        ShardCaching.register(with: shard, on: platform)
         if let elections { shard.features.add(elections) }
         let maintenance = ShardMaintenance(of: shard, in: features)
         shard.startSweeping()

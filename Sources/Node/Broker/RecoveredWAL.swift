@@ -28,7 +28,7 @@ struct RecoveredWAL: Sendable {
         let preparer = platform.makeWorker(name: "wal-preparer")
         let read: @Sendable () -> Result<GroupCommitWAL, any Error> = {
             Result {
-                try GroupCommitWAL.open(
+                let wal = try GroupCommitWAL.open(
                     settings.wal,
                     files: platform.files,
                     worker: writer,
@@ -40,6 +40,13 @@ struct RecoveredWAL: Sendable {
                 ) { record, payload, position in
                     try groups.take(record, payload, at: position)
                 }
+                for doubt in try groups.readJournals(of: wal) {
+                    Logger("broker").warning(
+                        "this node may have lost the last records of topics with write.caching",
+                        ["reason": "\(doubt)"]
+                    )
+                }
+                return wal
             }
         }
         let worker = settings.startup.recoveryWorker

@@ -26,7 +26,7 @@ package struct PartitionRules {
     /// For a log that began in another cluster: returns the end offset of that cluster's epoch, if
     /// it is before the log end.
     package var endOfForeignEpoch: ((Int32) -> Int64?)?
-    /// Whether this replica may acknowledge batches from memory.
+    /// Whether this replica may acknowledge batches without a sync.
     package var cachesWrites = false
     /// An estimate of the state's memory.
     package var stateBytes = 0

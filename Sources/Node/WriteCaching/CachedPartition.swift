@@ -7,7 +7,7 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// Limits, in time and in offsets, the records that one replica has acknowledged from memory.
+/// Limits, in time and in offsets, the records that one replica has acknowledged without a sync.
 ///
 /// Confined to the partition's loop.
 final class CachedPartition: EntryCachePolicy {
@@ -21,6 +21,8 @@ final class CachedPartition: EntryCachePolicy {
     private static let flushAge = Int64.milliseconds(2 * TopicWriteCaching.syncMilliseconds / 5)
     /// Fewer bytes cost less in the WAL's shared sync than in a flush of their own.
     private static let leastFlushBytes = 64 << 10
+    /// A start writes a replica's cached entries to the WAL in one batch, whose size is limited.
+    private static let maxBytes = 512 << 20
 
     /// The entries through `index` were cached at `time` or later.
     private struct Sample {
@@ -48,9 +50,21 @@ final class CachedPartition: EntryCachePolicy {
         else { return false }
         let unflushed = batch.nextOffset.rawValue - partition.log.flushedOffset.rawValue
         if unflushed > Self.maxOffsets / 2 { owner.requestFlush(partition) }
-        guard unflushed <= Self.maxOffsets else { return false }
+        guard unflushed <= Self.maxOffsets, partition.log.unflushedBytes < Self.maxBytes else {
+            return false
+        }
         if unsampledSince == nil { unsampledSince = owner.startTiming(self) }
         return true
+    }
+
+    var flushedIndex: LogIndex { LogIndex(partition.log.flushedRaftIndex) }
+
+    func makeEntriesDurable() {
+        if partition.log.unflushedBytes < Self.leastFlushBytes {
+            partition.replica.syncCachedEntries()
+        } else {
+            owner.requestFlush(partition)
+        }
     }
 
     /// A transaction's commit is synced at its coordinator, so its records must be synced too.

@@ -5,7 +5,7 @@ import LogStorage
 import NodeCore
 import Partitions
 
-/// A majority of a partition's voters stopped while they had acknowledged records only in memory.
+/// A majority of a partition's voters may have lost records that they had not yet synced.
 package struct CachedWriteLoss: Sendable, Equatable {
     /// When a leader recorded it, in milliseconds since 1970.
     package let time: Int64

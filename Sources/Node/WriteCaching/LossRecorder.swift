@@ -78,7 +78,7 @@ final class LossRecorder: LeadershipGate {
         guard let skipped = partition.log.writeCaching.loss?.offsets else { return }
         logger.error(
             "a partition with write.caching may have lost its last records, because most of its"
-                + " replicas stopped uncleanly; it skips their offsets",
+                + " replicas had not synced them; it skips their offsets",
             [
                 "partition": "\(partition.id)", "from": "\(skipped.lowerBound)",
                 "next": "\(skipped.upperBound)",

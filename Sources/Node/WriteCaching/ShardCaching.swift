@@ -1,12 +1,13 @@
 import ClusterMetadata
 import KafkaProtocol
 import LogStorage
+import NodeCore
 import Partitions
 import Platform
 import Raft
 import RaftRuntime
 
-/// Lets the partitions of one loop whose topics have `write.caching` acknowledge from memory.
+/// Lets the partitions of one loop whose topics have `write.caching` acknowledge without a sync.
 ///
 /// A leader commits an entry that turns caching on or off, and each replica switches when it
 /// applies that entry (docs/decisions/0104-write-caching.md).
@@ -16,6 +17,7 @@ package final class ShardCaching: PartitionObserver, @unchecked Sendable {
 
     private let loop: EventLoop
     private weak var shard: PartitionShard?
+    private let platform: any HostPlatform
     private let lossNotice = RaftPayload(CachingCommand.suspectLoss.entry)
     private var cached: [UInt64: CachedPartition] = [:]
     /// The cached partitions whose replica is marked.
@@ -25,14 +27,16 @@ package final class ShardCaching: PartitionObserver, @unchecked Sendable {
     private var proposed: [UInt64: Bool] = [:]
     private var isStopped = false
 
-    private init(of shard: PartitionShard) {
+    private init(of shard: PartitionShard, on platform: any HostPlatform) {
+        self.platform = platform
         self.shard = shard
         loop = shard.loop
     }
 
     /// Call it before any partition starts.
-    package static func register(with shard: isolated PartitionShard) {
-        shard.features.add(ShardCaching(of: shard))
+    package static func register(with shard: isolated PartitionShard, on platform: any HostPlatform)
+    {
+        shard.features.add(ShardCaching(of: shard, on: platform))
         shard.features.leadershipGates.append(LossRecorder(in: shard.environment))
     }
 
@@ -69,7 +73,29 @@ package final class ShardCaching: PartitionObserver, @unchecked Sendable {
         let policy = isOn && !isStopped ? CachedPartition(partition, owner: self) : nil
         if let old = cached[partition.groupID] { timed.removeAll { $0 === old } }
         cached[partition.groupID] = policy
+        if policy != nil { beginJournal(of: partition.replica.manager) }
         partition.replica.cacheEntries(by: policy)
+    }
+
+    private func beginJournal(of manager: RaftReplicaManager) {
+        guard manager.journal == nil, let environment = shard?.environment else { return }
+        let limiter = LogLimiter(every: .seconds(60), clock: loop.clock)
+        var generator = platform.makeGenerator()
+        // A file stays until all its entries are flushed, so the journal holds more than memory does.
+        manager.journal = CacheJournal(
+            of: manager,
+            id: generator.next(),
+            worker: platform.makeWorker(name: "cache-journal"),
+            maxBytes: 2 * environment.budget.limit / platform.loops.count
+        ) { [log = environment.log] error in
+            limiter.limited { _ in
+                log.warning(
+                    "write.caching is suspended, and its topics are synced; check the WAL's disk"
+                        + " and its free space",
+                    ["error": "\(error)"]
+                )
+            }
+        }
     }
 
     package func removed(_ partition: Partition) {

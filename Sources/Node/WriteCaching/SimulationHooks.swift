@@ -10,7 +10,7 @@ extension CoverageMark {
 extension PlantedMistake {
     /// A leader that may lack cached records serves as if nothing had happened.
     package static let cacheLossUnreported = Self()
-    /// Transactional batches and markers are acknowledged from memory.
+    /// Transactional batches and markers are acknowledged without a sync.
     package static let transactionCached = Self()
     /// New records get the offsets of the cached records that were lost.
     package static let cachedOffsetsReused = Self()

@@ -8,6 +8,8 @@ extension CoverageMark {
     package static let logEndLost = Self("log-end-lost")
     package static let abstentionEnded = Self("abstention-ended")
     package static let entriesCached = Self("entries-cached")
+    package static let cacheRecovered = Self("cache-recovered")
+    package static let journalSuspended = Self("journal-suspended")
     package static let cacheAbstention = Self("cache-abstention")
     package static let snapshotSent = Self("snapshot-sent")
     package static let snapshotNotTaken = Self("snapshot-not-taken")
@@ -20,7 +22,7 @@ extension CoverageMark {
         voteGranted, electionWon, logTruncated, entriesMoved, logEndLost, abstentionEnded,
         snapshotSent, snapshotNotTaken, snapshotInstalled, snapshotNotWanted,
         snapshotWaitsForFreeSpace,
-        leadershipHandedOver, entriesCached, cacheAbstention,
+        leadershipHandedOver, entriesCached, cacheAbstention, cacheRecovered, journalSuspended,
     ]
 }
 
@@ -32,8 +34,10 @@ extension PlantedMistake {
     package static let voteForgotten = Self()
     /// A direct write overwrites replaced entries before their replacement is durable.
     package static let overwriteBeforeReplacement = Self()
-    /// Entries are acknowledged from memory without a mark in the WAL.
+    /// Entries are cached without a mark in the WAL.
     package static let cacheUnmarked = Self()
+    /// Cached entries are acknowledged without their write to the journal.
+    package static let cachedOnlyInMemory = Self()
     /// A replica that lost its cached entries votes like any other.
     package static let cachedReplicaVotes = Self()
 }

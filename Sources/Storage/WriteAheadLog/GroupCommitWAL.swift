@@ -41,6 +41,7 @@ package final class GroupCommitWAL: Sendable {
     package let metrics: WALMetrics
     private let maker: FileMaker
     let inventory: FileInventory
+    package let journals: JournalDirectory
     private let writer: GroupWriter
     /// Whether the log did not exist before it was opened.
     package let isNew: Bool
@@ -91,6 +92,12 @@ package final class GroupCommitWAL: Sendable {
             found: resumed.files,
             bounds: resumed.bounds,
             generator: generator.fork()
+        )
+        journals = JournalDirectory(
+            configuration,
+            maker: maker,
+            worker: workers.preparing,
+            clock: clock
         )
         writer = GroupWriter(
             configuration,
@@ -438,7 +445,7 @@ package final class GroupCommitWAL: Sendable {
 
     // MARK: Erasing
 
-    /// Begins to remove every byte that was written so far from the log's files.
+    /// Begins to remove every byte that was written so far from the log's files and the journals.
     ///
     /// The log continues in a zeroed file, asks its owner to release the earlier files as it does
     /// under pressure, and overwrites them. Records that the owner still needs are rewritten, so
@@ -446,6 +453,7 @@ package final class GroupCommitWAL: Sendable {
     ///
     /// - Returns: The sequence for ``continueErasure(below:)``.
     package func beginErasure() async throws(WALError) -> UInt64 {
+        journals.beginErasure()
         let result: Result<UInt64, WALError> = await withUnsafeContinuation { continuation in
             inventory.beginErasure { continuation.resume(returning: $0) }
         }
@@ -456,7 +464,7 @@ package final class GroupCommitWAL: Sendable {
     package func continueErasure(below file: UInt64) -> WALErasure {
         let progress = inventory.continueErasure(below: file)
         if progress == .releasing { worker.execute { [self] in askForSpace() } }
-        return progress
+        return progress == .done && !journals.isErased ? .releasing : progress
     }
 
     // MARK: Closing

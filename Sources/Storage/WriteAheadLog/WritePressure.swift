@@ -37,7 +37,7 @@ package enum WritePressure: Comparable, CaseIterable, Sendable {
     case segmentDiskFull
     /// Like `flushFailing`, and the replica holds a whole flush in memory.
     case flushBlocked
-    /// Only the reserve is left on the WAL's disk.
+    /// Only the reserve is left on the WAL's disk, or would be once it took the cached entries.
     case diskLow
     /// The WAL cannot write until its disk has space.
     case diskFull
@@ -101,6 +101,7 @@ extension GroupCommitWAL: WritePressureSource {
         case .full: return .diskFull
         case .short: return .diskLow
         case .writing, .closed:
+            if journals.isShortOfSpace { return .diskLow }
             let excess = inventory.excessBytes
             if excess > 0 { return excess > totalBytes / 4 ? .walOverLimit : .walAtLimit }
             return liveBytes > totalBytes - totalBytes / 3 ? .walNearLimit : .normal

@@ -48,6 +48,12 @@ open class File: @unchecked Sendable {
     /// Whether it is certain that nothing else has the file open, in any process.
     open func isOnlyHandle() -> Bool { false }
 
+    /// Names the boot, the disk and the file; `nil` if one of them is unknown.
+    ///
+    /// While it stays the same, any process reads the writes that were not synced, or gets an error
+    /// from ``sync()``.
+    open func cacheIdentity() -> String? { nil }
+
     /// Makes all earlier writes durable (`fdatasync`).
     ///
     /// After an error, any earlier write may be lost, so never retry it.

@@ -72,7 +72,7 @@ package struct ControlGroupLimits: Sendable, Equatable {
 
     private static func lines(_ text: String?) -> [Substring] { text?.split(separator: "\n") ?? [] }
 
-    private static func readKernelFile(_ path: String) -> String? {
+    static func readKernelFile(_ path: String) -> String? {
         guard let file = fopen(path, "re") else { return nil }
         defer { fclose(file) }
         var bytes: [UInt8] = []

@@ -227,6 +227,28 @@ final class RealFile: File, @unchecked Sendable {
 
     override func isOnlyHandle() -> Bool { clinux_is_only_descriptor(handle) == 1 }
 
+    override func cacheIdentity() -> String? {
+        func read(_ path: String) -> String? { ControlGroupLimits.readKernelFile(path)?.trimmed }
+        var status = stat()
+        guard let boot = read("/proc/sys/kernel/random/boot_id"), !boot.isEmpty,
+            fstat(handle, &status) == 0
+        else { return nil }
+        let major = (status.st_dev >> 8) & 0xfff
+        let minor = (status.st_dev & 0xff) | ((status.st_dev >> 12) & 0xfff00)
+        // A disk that is attached again may get its old device number, but not its old `diskseq`.
+        let device = "/sys/dev/block/\(major):\(minor)"
+        let attachment = read(device + "/diskseq") ?? read(device + "/../diskseq") ?? "-"
+        // ext4 and XFS get a new directory in sysfs each time they are mounted. A mount id would
+        // also change with each start of a container, which keeps the page cache.
+        var mount = stat()
+        if let resolved = realpath(device, nil) {
+            defer { free(resolved) }
+            let name = String(cString: resolved).split(separator: "/").last ?? ""
+            _ = ["ext4", "xfs"].contains { stat("/sys/fs/\($0)/\(name)", &mount) == 0 }
+        }
+        return "\(boot) \(status.st_dev) \(attachment) \(mount.st_ino) \(status.st_ino)"
+    }
+
     override func sync() throws(FileError) {
         // Never retried: after an error the kernel may have dropped the dirty pages.
         guard fdatasync(handle) == 0 else { throw failure("fdatasync") }

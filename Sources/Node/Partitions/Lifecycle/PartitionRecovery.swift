@@ -56,7 +56,10 @@ struct PartitionRecovery: Sendable {
         let storage = takeStorage(for: start, log)
         let (wasInDoubt, firstIndex) = (storage.isInDoubt, storage.firstIndex)
         if try continues(storage, from: log) {
-            let hasUnflushed = storage.lastIndex.rawValue > log.appliedRaftIndex
+            if isJournalOutdated(in: storage, by: log) { storage.discardJournalRecords() }
+            let hasUnflushed =
+                max(storage.lastIndex.rawValue, storage.journalRecords.last?.index ?? 0)
+                > log.appliedRaftIndex
             // After WAL damage, a replica may start from a checkpoint that its entries do not
             // continue.
             let mayBeOld = wasInDoubt || firstIndex.rawValue > log.appliedRaftIndex + 1
@@ -88,6 +91,17 @@ struct PartitionRecovery: Sendable {
         storage.startOverWithoutState()
         try storage.finishRecovery(applied: .zero, term: .zero)
         return (empty, storage)
+    }
+
+    /// Whether a repair has given the offsets of the cached batches up.
+    private func isJournalOutdated(in storage: WALRaftStorage, by log: PartitionLog) -> Bool {
+        guard
+            let next = storage.journalRecords.first(where: { $0.index > storage.lastIndex.rawValue }
+            ),
+            LeaderEpoch(Term(next.previousTerm)) == log.appliedTerm,
+            let batch = RecordBatch(entry: next.payload)
+        else { return false }
+        return batch.baseOffset < log.logEndOffset
     }
 
     private func takeLoss(_ loss: ReferenceRecovery.Loss, _ found: ReferenceRecovery) async throws {

@@ -5,11 +5,14 @@ import WriteAheadLog
 /// Stages the writes of a replica's Readies in its storage, and tracks them until they are durable.
 ///
 /// An entry takes one of three paths: into the WAL, into the ``EntryStore`` with a reference in the
-/// WAL, or only into memory if the ``EntryCache`` accepts it. Readies become durable in order.
+/// WAL, or into the ``CacheJournal`` if the ``EntryCache`` accepts it. Readies complete in order.
 package final class LogWriter {
     /// A Ready whose write is under way.
     struct Write {
+        /// The last Ready that must be durable in the storage first; 0 if there is none.
         let number: UInt64
+        /// The ``CacheLedger/count`` that must be safe first; 0 if the Ready cached nothing.
+        let cachedCount: UInt64
         /// The number of the last following Ready that has no write of its own.
         var covers: UInt64
         /// The messages to send once it is durable.
@@ -23,11 +26,14 @@ package final class LogWriter {
     private let group: UInt64
     private let storage: any ReplicaStorage
     private let walStorage: WALRaftStorage?
-    /// Set while entries may be acknowledged from memory.
+    /// Whether the ``CacheJournal`` lists the replica among those that need its files.
+    var pinsJournal = false
+    /// Set while entries may be acknowledged without a sync.
     private var entryCache: EntryCache?
     /// Oldest first.
     private var inFlight: [Write] = []
     private var stagedNumber: UInt64 = 0
+    private var durableNumber: UInt64 = 0
     /// The Ready that must be durable before the ``entryStore`` may write again.
     ///
     /// Until then a restart may find references to replaced entries, whose bytes the store would
@@ -47,19 +53,31 @@ package final class LogWriter {
     /// Stages a Ready's entries and hard state; true if the Ready counts as durable already.
     ///
     /// `hasOnlyVoters` is false for a group with learners or a joint configuration.
-    func stage(_ ready: Ready, applied: LogIndex, hasOnlyVoters: @autoclosure () -> Bool) -> Bool {
+    func stage(
+        _ ready: Ready,
+        of replica: PartitionReplica,
+        applied: LogIndex,
+        hasOnlyVoters: @autoclosure () -> Bool
+    ) -> Bool {
         guard ready.needsWrite else { return skipWrite(of: ready) }
         // An election after a crash involves only the voters, so no other replica may be ahead of
         // them.
         if let entryCache, let walStorage, entryCache.takes(ready.entries, applied: applied),
-            hasOnlyVoters(), !supersedesEarlierWrites(ready)
+            hasOnlyVoters(), !supersedesEarlierWrites(ready), let journal = replica.manager.journal,
+            journal.acceptsEntries
         {
             CoverageMark.entriesCached.hit(group)
-            let wasMarked = walStorage.hasCacheMark
-            walStorage.cache(ready.entries, commit: applied)
-            if wasMarked { return skipWrite(of: ready) }
-            // This Ready and later ones wait for the write of the mark.
-            track(ready)
+            let needsMark = walStorage.cache.mark == nil
+            if needsMark { walStorage.cache.setMark(in: journal) }
+            let flushed = entryCache.policy?.flushedIndex ?? .zero
+            journal.add(ready.entries, to: walStorage, of: replica, flushed: flushed)
+            walStorage.appendCached(ready.entries, commit: applied)
+            if needsMark {
+                // This Ready and later ones wait for the write of the mark.
+                walStorage.stageState()
+                stagedNumber = ready.number
+            }
+            track(ready, cachedCount: walStorage.cache.count)
             return false
         }
         if supersedesEarlierWrites(ready) { raiseStoreBarrier(ready) }
@@ -82,14 +100,15 @@ package final class LogWriter {
     private func append(_ ready: Ready) {
         storage.append(ready.entries)
         if let hardState = ready.hardState { storage.setHardState(hardState) }
-        track(ready)
+        stagedNumber = ready.number
+        track(ready, cachedCount: 0)
     }
 
-    private func track(_ ready: Ready) {
-        stagedNumber = ready.number
+    private func track(_ ready: Ready, cachedCount: UInt64) {
         inFlight.append(
             Write(
-                number: ready.number,
+                number: stagedNumber,
+                cachedCount: cachedCount,
                 covers: ready.number,
                 messages: ready.persistedMessages,
                 lastEntry: ready.entries.last?.index
@@ -102,7 +121,6 @@ package final class LogWriter {
         guard !inFlight.isEmpty else { return true }
         let last = inFlight.count - 1
         inFlight[last].covers = ready.number
-        if let lastEntry = ready.entries.last?.index { inFlight[last].lastEntry = lastEntry }
         if !ready.persistedMessages.isEmpty { inFlight[last].messages.add(ready.persistedMessages) }
         return false
     }
@@ -134,10 +152,18 @@ package final class LogWriter {
         return staged > 0 ? (staged, stagedNumber) : nil
     }
 
-    /// Removes the oldest write, if the write through Ready `number` has made it durable.
-    func takeDurable(through number: UInt64) -> Write? {
+    /// The records that were staged through Ready `number` are durable.
+    func persisted(_ number: UInt64) {
         if let barrier = storeBarrier, barrier <= number { storeBarrier = nil }
-        return !inFlight.isEmpty && inFlight[0].number <= number ? inFlight.remove(at: 0) : nil
+        durableNumber = max(durableNumber, number)
+    }
+
+    /// Removes the oldest write, if it is complete.
+    func takeWritten() -> Write? {
+        guard !inFlight.isEmpty, inFlight[0].number <= durableNumber,
+            walStorage?.cache.isSafe(through: inFlight[0].cachedCount) ?? true
+        else { return nil }
+        return inFlight.remove(at: 0)
     }
 
     // MARK: The entry store
@@ -163,6 +189,7 @@ package final class LogWriter {
     // MARK: The entry cache
 
     var cachesEntries: Bool { entryCache != nil }
+    var cachePolicy: (any EntryCachePolicy)? { entryCache?.policy }
 
     func cacheEntries(by policy: (any EntryCachePolicy)?, after lastIndex: LogIndex) {
         entryCache = policy.map { EntryCache($0, barrier: lastIndex) }

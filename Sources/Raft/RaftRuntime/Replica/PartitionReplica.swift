@@ -342,6 +342,7 @@ public final class PartitionReplica: @unchecked Sendable {
         if ready.needsWrite && !isAlone { ticker.noteActivity() }
         let isDurable = writer.stage(
             ready,
+            of: self,
             applied: node.applied,
             hasOnlyVoters: !members.hasLearners && !node.membership.isJoint
         )
@@ -351,8 +352,14 @@ public final class PartitionReplica: @unchecked Sendable {
 
     /// The records that were staged through Ready `number` are durable.
     func persisted(_ number: UInt64) {
+        writer.persisted(number)
+        acknowledgeWritten()
+    }
+
+    /// Acknowledges the Readies whose writes are complete, in the storage and in the journal.
+    func acknowledgeWritten() {
         guard isRunning else { return }
-        while let write = writer.takeDurable(through: number) {
+        while let write = writer.takeWritten() {
             acknowledge(write.covers, write.messages, through: write.lastEntry)
         }
         writer.completeWaitIfRemembered()
@@ -491,7 +498,7 @@ public final class PartitionReplica: @unchecked Sendable {
         markDirty()
     }
 
-    /// Acknowledges entries from memory as `policy` allows; with `nil`, syncs all and clears the mark.
+    /// Caches entries as `policy` allows; with `nil`, syncs all and clears the mark.
     package func cacheEntries(by policy: (any EntryCachePolicy)?) {
         writer.cacheEntries(by: policy, after: node.lastIndex)
         if policy == nil { clearCacheMark() }
@@ -503,7 +510,7 @@ public final class PartitionReplica: @unchecked Sendable {
     /// Writes the cached entries to the WAL.
     package func syncCachedEntries() { changeStorage { $0.stageCachedEntries() } }
 
-    /// Syncs the cached entries, and records that a crash loses nothing until the next is cached.
+    /// Syncs the cached entries, and records that a power cut loses nothing until the next is cached.
     package func clearCacheMark() { changeStorage { $0.clearCacheMark() } }
 
     private func changeStorage(_ change: (WALRaftStorage) -> Void) {

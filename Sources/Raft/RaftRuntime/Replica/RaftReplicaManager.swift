@@ -25,6 +25,8 @@ package final class RaftReplicaManager: @unchecked Sendable {
     /// The dirty replicas that the turn works on; it swaps with `dirty`, so both keep their capacity.
     private var processing: [PartitionReplica] = []
     private var batches = TurnBatchPool()
+    /// Set once, on the loop; without one no replica caches entries.
+    package var journal: CacheJournal?
     private var active: [PartitionReplica] = []
     private var holders: [PartitionReplica] = []
     private(set) lazy var reclaimBacklog = ReclaimBacklog(self)
@@ -188,6 +190,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
 
     func remove(_ replica: PartitionReplica) {
         replicas[replica.group] = nil
+        replica.walStorage?.cache.releaseRecovered()
         if replica.scheduling.election != .outside { electionEnded(replica) }
         sending.drop(group: replica.group)
         reclaimBacklog.scheduleAdvance()
@@ -256,6 +259,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
     private static let maxBatchBytes = 4 << 20
 
     private func turn() {
+        defer { journal?.submit() }
         if dirty.replicas.isEmpty && elections.isIdle {
             outbox.flush()
             return

@@ -16,8 +16,7 @@ package struct Abstention: Equatable, Sendable {
         case missingLog = 2
         /// The state machine's data for the group is lost, although the WAL is not.
         case lostState = 3
-        /// The replica stopped uncleanly while it acknowledged from memory; synced entries are
-        /// intact.
+        /// Entries that were acknowledged without a sync may be lost; synced entries are intact.
         case cachedEntries = 4
     }
 

@@ -19,7 +19,7 @@ package enum DetachedPayload: Sendable {
 extension WALRaftStorage {
     /// The payloads of all normal entries, committed or not, except those only in an entry store.
     package var detachedPayloads: [DetachedPayload] {
-        window.indices.compactMap { index -> DetachedPayload? in
+        let logged = window.indices.compactMap { index -> DetachedPayload? in
             let slot = window[index]
             guard slot.kind == .normal else { return nil }
             switch slot.residence {
@@ -28,5 +28,7 @@ extension WALRaftStorage {
             case .store: return nil
             }
         }
+        let cached = journalRecords.filter { $0.index > lastIndex.rawValue }
+        return logged + cached.map { .memory($0.payload) }
     }
 }

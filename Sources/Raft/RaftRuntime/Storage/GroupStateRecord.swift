@@ -13,6 +13,7 @@ import Raft
 ///     the end of the log in an earlier incarnation: term u64 | index u64
 ///     voters | outgoing voters | learners | learners next: each a u16 count and u64 ids
 ///     leaves the joint configuration automatically: u8
+///     with a cache mark: journal u64 | run u64; release 0.4.0 omits and ignores them
 ///
 /// The term is in the record's header. A group's last state record supersedes the earlier ones.
 struct GroupStateRecord: Equatable {
@@ -27,8 +28,8 @@ struct GroupStateRecord: Equatable {
     var lastTerm: Term
     var abstention: Abstention?
     var earlierEnd: LogPosition
-    /// Entries after `last` may have been acknowledged from memory.
-    var hasCacheMark = false
+    /// Entries after `last` may have been acknowledged without a sync.
+    var cacheMark: CacheMark?
 
     func encoded() -> ByteSlice {
         var block: ByteStorage?
@@ -43,7 +44,7 @@ struct GroupStateRecord: Equatable {
         let idCount =
             membership.voters.count + membership.outgoingVoters.count + membership.learners.count
             + membership.learnersNext.count
-        let size = Self.fixedBytes + 8 * idCount
+        let size = Self.fixedBytes + 8 * idCount + (cacheMark == nil ? 0 : 16)
         if !isKnownUniquelyReferenced(&block) || block?.capacity ?? 0 < size { block = nil }
         let storage = block ?? ByteStorage(capacity: size)
         block = storage
@@ -57,7 +58,7 @@ struct GroupStateRecord: Equatable {
             write(UInt16(ids.count))
             for id in ids { write(id.rawValue) }
         }
-        write(hasCacheMark ? Self.markedVersion : Self.version)
+        write(cacheMark == nil ? Self.version : Self.markedVersion)
         write(hardState.vote?.rawValue ?? 0)
         write(hardState.commit.rawValue)
         write(base.index.rawValue)
@@ -74,6 +75,10 @@ struct GroupStateRecord: Equatable {
         write(ids: membership.learners)
         write(ids: membership.learnersNext)
         write(UInt8(membership.autoLeave ? 1 : 0))
+        if case .journal(let id, let run) = cacheMark {
+            write(id)
+            write(run)
+        }
         return storage.slice(0..<end)
     }
 
@@ -84,7 +89,7 @@ struct GroupStateRecord: Equatable {
         lastTerm: Term,
         abstention: Abstention? = nil,
         earlierEnd: LogPosition = .zero,
-        hasCacheMark: Bool = false
+        cacheMark: CacheMark? = nil
     ) {
         self.hardState = hardState
         self.base = base
@@ -92,7 +97,7 @@ struct GroupStateRecord: Equatable {
         self.lastTerm = lastTerm
         self.abstention = abstention
         self.earlierEnd = earlierEnd
-        self.hasCacheMark = hasCacheMark
+        self.cacheMark = cacheMark
     }
 
     init(decoding slice: ByteSlice, term: UInt64) throws(MalformedBytes) {
@@ -101,7 +106,6 @@ struct GroupStateRecord: Equatable {
         guard (2...Self.markedVersion).contains(version) else {
             throw .unsupportedVersion(Int16(version))
         }
-        hasCacheMark = version == Self.markedVersion
         let vote: UInt64 = try reader.read()
         let commit = try LogIndex(stored: reader.read())
         let baseIndex = try LogIndex(stored: reader.read())
@@ -127,6 +131,11 @@ struct GroupStateRecord: Equatable {
         let learners = try Self.readIDs(&reader)
         let learnersNext = try Self.readIDs(&reader)
         let autoLeave: UInt8 = try reader.read()
+        if version == Self.markedVersion {
+            cacheMark =
+                reader.remaining == 0
+                ? .memory : .journal(id: try reader.read(), run: try reader.read())
+        }
         hardState = HardState(
             term: Term(term),
             vote: vote == 0 ? nil : ReplicaID(vote),

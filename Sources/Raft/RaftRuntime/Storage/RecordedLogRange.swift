@@ -10,7 +10,7 @@ package struct RecordedLogRange: Sendable {
     package let members: [ReplicaID]
     /// Whether the log may lack entries that the replica has synced and acknowledged.
     package let abstains: Bool
-    /// Whether it may lack entries that the replica acknowledged from memory.
+    /// Whether it may lack entries that the replica acknowledged without a sync.
     package let mayLackCachedEntries: Bool
 
     package init(decoding payload: ByteSlice, term: UInt64) throws(MalformedBytes) {
@@ -20,6 +20,7 @@ package struct RecordedLogRange: Sendable {
         lastTerm = record.lastTerm.rawValue
         members = record.base.membership.members
         abstains = record.abstention?.mayLackSyncedEntries == true
-        mayLackCachedEntries = record.hasCacheMark || record.abstention?.reason == .cachedEntries
+        mayLackCachedEntries =
+            record.cacheMark != nil || record.abstention?.reason == .cachedEntries
     }
 }

@@ -1,4 +1,5 @@
 package import Bytes
+package import Platform
 package import Raft
 package import WriteAheadLog
 
@@ -91,6 +92,24 @@ package final class RecoveredGroups: @unchecked Sendable {
         unseenEnds = [:]
     }
 
+    /// Reads the cache journals that the groups' marks name, and removes the others; blocks.
+    ///
+    /// - Returns: The doubts about those that may be incomplete.
+    package func readJournals(
+        of wal: GroupCommitWAL
+    ) throws(FileError) -> [RecoveredJournal.Doubt] {
+        var wanted: [UInt64: [UInt64]] = [:]
+        for case .journal(let id, let run) in storages.values.compactMap(\.cache.mark) {
+            wanted[id, default: []].append(run)
+        }
+        let journals = try RecoveredJournal.recover(in: wal.journals, wanted: wanted)
+        for storage in storages.values {
+            guard case .journal(let id, let run) = storage.cache.mark else { continue }
+            storage.cache.recovered = journals[id].map { ($0, run) }
+        }
+        return journals.sorted { $0.key < $1.key }.compactMap(\.value.doubt)
+    }
+
     // MARK: Handing over
 
     /// Groups that were found and not taken over yet.
@@ -146,7 +165,9 @@ package final class RecoveredGroups: @unchecked Sendable {
     }
 
     /// Forgets a group that is permanently deleted.
-    package func forget(_ group: UInt64) { storages[group] = nil }
+    package func forget(_ group: UInt64) {
+        storages.removeValue(forKey: group)?.cache.releaseRecovered()
+    }
 
     /// Takes back a storage that was handed over and not modified.
     func putBack(_ storage: WALRaftStorage) { storages[storage.group] = storage }

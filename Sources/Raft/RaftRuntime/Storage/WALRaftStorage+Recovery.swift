@@ -81,7 +81,7 @@ extension WALRaftStorage {
         hardState = record.hardState
         abstention = record.abstention
         earlierEnd = record.earlierEnd
-        hasCacheMark = record.hasCacheMark
+        cache.mark = record.cacheMark
         stateFile = position.file
     }
 
@@ -306,21 +306,47 @@ extension WALRaftStorage {
             && abstention?.mayLackSyncedEntries != true
     }
 
-    /// Continues after an unclean stop that may have lost entries acknowledged from memory.
+    /// The cached entries that an earlier process has left, until the WAL has them.
+    package var journalRecords: [JournalRecord] {
+        cache.recovered.map { $0.journal.records(of: $0.run) } ?? []
+    }
+
+    /// Gives those entries up, so that the replica starts as after a power cut.
+    package func discardJournalRecords() { cache.releaseRecovered() }
+
+    /// Continues after a stop with cached entries: moves them from their journal to the WAL.
     ///
-    /// As after damage, the replica moves to the fence and abstains. An existing, more serious
-    /// reason for the abstention is kept.
+    /// If any may be lost, the replica moves to the fence and abstains, as after damage. An
+    /// existing, more serious reason for the abstention is kept.
     func settleCacheMark() {
-        guard hasCacheMark else { return }
+        guard cache.mark != nil else { return }
+        cache.clearRecoveredMark()
+        defer { stageState() }
+        if appendJournalRecords(), let journal = cache.recovered?.journal, journal.doubt == nil {
+            return CoverageMark.cacheRecovered.hit(group)
+        }
         #if CHRONIK_PLANT
-        if PlantedMistake.inForce == .cachedReplicaVotes { return clearCacheMark() }
+        if PlantedMistake.inForce == .cachedReplicaVotes { return }
         #endif
         CoverageMark.cacheAbstention.hit(group)
         let fence = max(hardState.term, lastTerm).fence
         let other = otherOfTwo(than: replica, from: hardState.commit)
         let reason = abstention?.reason ?? .cachedEntries
         goToFence(fence, reason, votingFor: other, commit: hardState.commit)
-        clearCacheMark()
+    }
+
+    /// Appends the journal's entries as far as they continue the log; false if some are cut off.
+    private func appendJournalRecords() -> Bool {
+        for record in journalRecords where record.index > lastIndex.rawValue {
+            guard record.index == lastIndex.rawValue + 1 else { return false }
+            // Unless the log is damaged, a snapshot has replaced these entries.
+            guard record.previousTerm == lastTerm.rawValue else { return abstention == nil }
+            let payload = RaftPayload(record.payload)
+            append([RaftEntry(index: lastIndex + 1, term: Term(record.term), payload: payload)])
+            // The entry can be written before the state record with its term.
+            if hardState.term < lastTerm { (hardState.term, hardState.vote) = (lastTerm, nil) }
+        }
+        return true
     }
 
     /// Starts over safely with an empty log, for a leader to fill, after the state machine's data

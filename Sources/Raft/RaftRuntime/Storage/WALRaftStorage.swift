@@ -55,9 +55,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
     package internal(set) var earlierEnd = LogPosition.zero
     /// The first entry that counts as written although it skipped the WAL, as do all later ones.
     package private(set) var firstCached: LogIndex?
-    /// Whether the state record says that entries may be cached; a replica that starts with it
-    /// abstains.
-    package internal(set) var hasCacheMark = false
+    var cache = CacheLedger()
     var window: LogWindow<Slot>
     /// The indexes of the membership changes in the log, in ascending order.
     var changes: [LogIndex] = []
@@ -177,9 +175,10 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
             extend(by: entry)
             stage(entry)
         }
-        guard hasCacheMark else { return }
+        guard cache.mark != nil else { return }
+        cache.renewMark()
         // The next mark then records that the change is committed, before anything is cached.
-        if entries.contains(where: { $0.kind == .configuration }) { hasCacheMark = false }
+        if entries.contains(where: { $0.kind == .configuration }) { cache.mark = nil }
         // An entry after damage can resolve the doubt about the log, and must not hide a lost mark.
         stageState()
     }
@@ -201,14 +200,11 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         if entry.kind == .configuration { changes.append(entry.index) }
     }
 
-    /// Appends entries that the WAL gets only if a later one needs it; stages the mark if it is missing.
-    func cache(_ entries: [RaftEntry], commit: LogIndex) {
+    /// Appends entries that the WAL gets only if a later one needs it.
+    func appendCached(_ entries: [RaftEntry], commit: LogIndex) {
         firstCached = firstCached ?? entries.first?.index
         for entry in entries { extend(by: entry) }
         hardState.commit = max(hardState.commit, commit)
-        guard !hasCacheMark else { return }
-        hasCacheMark = true
-        stageState()
     }
 
     func stageCachedEntries() {
@@ -218,9 +214,9 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
     }
 
     func clearCacheMark() {
-        guard hasCacheMark else { return }
+        guard cache.mark != nil else { return }
         stageEntries(from: firstCached)
-        hasCacheMark = false
+        cache.mark = nil
         stageState()
     }
 
@@ -304,26 +300,28 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
             lastTerm: lastTerm,
             abstention: abstention,
             earlierEnd: earlierEnd,
-            hasCacheMark: hasCacheMark
+            cacheMark: cache.mark
         )
-        // The record describes only the entries that would survive a crash.
+        var coveredCount = cache.count
+        // The record describes only the entries that would survive a power cut.
         if let firstCached {
             record.last = firstCached - 1
+            coveredCount -= UInt64(record.last.distance(to: lastIndex))
             record.lastTerm = firstCached == firstIndex ? window.baseTerm : window[record.last].term
             record.hardState.commit = min(hardState.commit, record.last)
         }
         #if CHRONIK_PLANT
-        if PlantedMistake.inForce == .cacheUnmarked { record.hasCacheMark = false }
+        if PlantedMistake.inForce == .cacheUnmarked { record.cacheMark = nil }
         #endif
-        staged.append(
-            WALRecord(
-                group: group,
-                kind: kind,
-                term: hardState.term.rawValue,
-                index: base.index.rawValue,
-                payload: record.encoded(reusing: &stateBlock)
-            )
+        var state = WALRecord(
+            group: group,
+            kind: kind,
+            term: hardState.term.rawValue,
+            index: base.index.rawValue,
+            payload: record.encoded(reusing: &stateBlock)
         )
+        state.tag = coveredCount
+        staged.append(state)
     }
 
     var lastTerm: Term { window.isEmpty ? window.baseTerm : window[lastIndex].term }
@@ -381,6 +379,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         startOver(at: snapshot)
         hold(file)
         hardState.commit = max(hardState.commit, snapshot.index)
+        cache.renewMark()
         stage(.snapshotMetadata)
     }
 
@@ -403,7 +402,8 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         startOver(at: SnapshotMetadata(index: .zero, term: .zero, membership: Membership()))
         hardState.commit = .zero
         isRemoved = true
-        hasCacheMark = false
+        cache.mark = nil
+        cache.releaseRecovered()
         // The tombstone supersedes all staged records.
         staged = StagedRecords()
         stageState()
@@ -457,6 +457,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         switch record.kind {
         case .hardState, .snapshotMetadata, .groupRemoved:
             stateFile = max(stateFile, position.file)
+            cache.madeDurable(through: record.tag)
             let isRemoval = record.kind == .groupRemoved
             if let held, isRemoval || record.index >= held.until.rawValue { self.held = nil }
         default:

@@ -7,6 +7,8 @@
 /// | `<number>.new` | being filled with zeros; garbage after a crash |
 /// | `clean-shutdown` | where the log ended when it was closed |
 /// | `bounds.new` | the oldest and the newest file in use; see ``LogBounds`` |
+/// | `cache-<id>-head` | the ``JournalHead`` of a cache journal |
+/// | `cache-<id>-<number>` | its records |
 enum FileName {
     static let cleanShutdown = "clean-shutdown"
     static let bounds = "bounds.new"
@@ -14,6 +16,11 @@ enum FileName {
     static func log(_ sequence: UInt64) -> String { hexadecimal(sequence) + ".wal" }
     static func free(_ sequence: UInt64) -> String { hexadecimal(sequence) + ".free" }
     static func new(_ number: UInt64) -> String { hexadecimal(number) + ".new" }
+
+    static func journalPrefix(_ id: UInt64) -> String { "cache-\(hexadecimal(id))-" }
+    static func journalHead(_ id: UInt64) -> String { journalPrefix(id) + "head" }
+    static func journal(_ id: UInt64, number: UInt64) -> String { journalPrefix(id) + "\(number)" }
+    static func isOfJournal(_ name: String) -> Bool { name.hasPrefix("cache-") }
 
     static func isFree(_ name: String) -> Bool { name.hasSuffix(".free") }
 

@@ -22,6 +22,8 @@ package struct WALRecord: Sendable {
     package var term: UInt64
     package var index: UInt64
     package var payload: ByteSlice
+    /// A note of the submitter to itself, which is not written.
+    package var tag: UInt64 = 0
 
     package init(
         group: UInt64,

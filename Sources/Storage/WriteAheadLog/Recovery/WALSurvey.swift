@@ -22,7 +22,7 @@ package final class WALSurvey {
     /// Whether the log creates files with that name.
     package static func isOwnFile(_ name: String) -> Bool {
         FileName.sequence(of: name) != nil || name == FileName.cleanShutdown
-            || name.hasSuffix(".free") || name.hasSuffix(".new")
+            || name.hasSuffix(".free") || name.hasSuffix(".new") || FileName.isOfJournal(name)
     }
 
     /// Reports every intact record and every position where records are lost, in log order.

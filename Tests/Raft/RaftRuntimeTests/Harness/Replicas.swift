@@ -102,6 +102,9 @@ final class BreakableFiles: FileSystem, @unchecked Sendable {
     // Unchecked: a test runs on one thread.
     private static let real = RealPlatform(loopCount: 1).files
     var syncFails = false
+    var bootID: String? = "first"
+    /// The error of an operation on a cache journal's file.
+    var journalErrors: [String: FileError.Reason] = [:]
 
     override func open(_ path: String, _ mode: Mode, direct: Bool) throws(FileError) -> File {
         BreakableFile(try Self.real.open(path, mode, direct: direct), of: self)
@@ -142,12 +145,19 @@ private final class BreakableFile: File, @unchecked Sendable {
         at offset: Int
     ) throws(FileError) -> Int { try file.read(into: buffer, at: offset) }
     override func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(FileError) {
+        try check("write")
         try file.write(bytes, at: offset)
     }
     override func sync() throws(FileError) {
         if files.syncFails { throw FileError(.inputOutput, operation: "fdatasync", path: path) }
+        try check("fdatasync")
         try file.sync()
     }
+    private func check(_ operation: String) throws(FileError) {
+        guard let reason = files.journalErrors[operation], path.contains("/cache-") else { return }
+        throw FileError(reason, operation: operation, path: path)
+    }
+    override func cacheIdentity() -> String? { files.bootID }
     override func size() throws(FileError) -> Int { try file.size() }
     override func truncate(to size: Int) throws(FileError) { try file.truncate(to: size) }
     override func allocate(_ length: Int, at offset: Int) throws(FileError) {

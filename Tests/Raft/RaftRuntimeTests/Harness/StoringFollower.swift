@@ -92,6 +92,7 @@ final class StoringFollower: @unchecked Sendable {
                 }
             }
             groups.opened(isNew: wal.isNew)
+            _ = try groups.readJournals(of: wal)
             self.found = found
             storage = try groups.storage(of: 5, membership: membership, isNew: wal.isNew)
             try storage.finishRecovery(applied: .zero, term: .zero)
@@ -99,8 +100,8 @@ final class StoringFollower: @unchecked Sendable {
     }
 
     let store = MemoryEntryStore()
-    private let directory = "/var/tmp/chronik-store-\(getpid())-\(UInt64.random(in: 0 ... .max))"
-    private let files = BreakableFiles()
+    let directory = "/var/tmp/chronik-store-\(getpid())-\(UInt64.random(in: 0 ... .max))"
+    let files = BreakableFiles()
     private let membership: Membership
     private let transport = Acknowledgements()
     private var manager: RaftReplicaManager?

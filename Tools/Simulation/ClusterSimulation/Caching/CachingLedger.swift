@@ -9,12 +9,15 @@ import WriteCaching
 
 /// Knows which replicas have crashed with cached writes, and so whether a partition may record a loss.
 ///
-/// Invariant: it may only after a majority of its voters has stopped uncleanly, with none of them
-/// having caught up in between. The history excuses the records of such a loss, and no others.
+/// Invariant: it may only after a majority of its voters has lost power, with none of them having
+/// caught up in between. The history excuses the records of such a loss, and no others.
 final class CachingLedger {
     private enum Replica {
-        case caching
-        /// The replica crashed at this time, and has not caught up since.
+        /// With `hasAbstained`, the end of an abstention may not be durable yet.
+        case caching(hasAbstained: Bool)
+        /// Only the process ended, so the page cache of this boot has its entries.
+        case killed(at: Int64, boot: Int, hasAbstained: Bool)
+        /// The machine crashed at this time, and has not caught up since.
         case crashed(at: Int64, isAbstaining: Bool)
     }
 
@@ -63,17 +66,21 @@ final class CachingLedger {
     }
 
     private func ended(_ node: SimulatedNode, isClean: Bool) {
-        // A node that cannot write cannot clear its marks.
-        let isClean =
-            isClean && !world.filledDisks.contains(node.id) && !world.faults.contains(.syncErrors)
-        let crash = Replica.crashed(
-            at: world.simulation.clock.monotonicNanoseconds,
-            isAbstaining: false
-        )
+        let now = world.simulation.clock.monotonicNanoseconds
         for group in replicas.keys {
-            guard case .caching = replicas[group]?[node.id] else { continue }
-            replicas[group]?[node.id] = isClean ? nil : crash
+            guard case .caching(let hasAbstained) = replicas[group]?[node.id] else { continue }
+            let ended: Replica =
+                node.disk.isOn
+                ? .killed(at: now, boot: node.disk.boots, hasAbstained: hasAbstained)
+                : .crashed(at: now, isAbstaining: false)
+            replicas[group]?[node.id] = isClean && !hasAbstained ? nil : ended
         }
+    }
+
+    /// Whether a fault may have damaged or exchanged the node's files.
+    private func hasWrongFiles(_ node: SimulatedNode) -> Bool {
+        node.isRolledBack || node.isMisplaced
+            || node === world.victim && !world.faults.isDisjoint(with: .needingPeers)
     }
 
     /// The currently executing node has reached a coverage mark.
@@ -81,22 +88,25 @@ final class CachingLedger {
         switch (mark, replicas[group]?[node.id]) {
         case (.entriesCached, .crashed(_, isAbstaining: true)), (.entriesCached, .caching): break
         case (.entriesCached, _):
-            replicas[group, default: [:]][node.id] = .caching
+            replicas[group, default: [:]][node.id] = .caching(hasAbstained: false)
             guard let partition = topicPartition(of: group), !topics.contains(partition.topic)
             else { return }
             world.report(
                 .acknowledgedBeforeDurable,
                 "node \(node.id) caches writes of \(partition)"
             )
-        case (.abstentionEnded, .crashed):
+        case (.abstentionEnded, .crashed), (.abstentionEnded, .killed):
             countCrashes(in: group)
-            replicas[group]?[node.id] = .caching
+            replicas[group]?[node.id] = .caching(hasAbstained: true)
         case (.cacheAbstention, .crashed(let time, _)):
+            replicas[group]?[node.id] = .crashed(at: time, isAbstaining: true)
+        case (.cacheAbstention, .killed(let time, let boot, _))
+        where node.disk.boots != boot || hasWrongFiles(node):
             replicas[group]?[node.id] = .crashed(at: time, isAbstaining: true)
         case (.cacheAbstention, _):
             world.report(
                 .wrongResponse,
-                "node \(node.id) stopped cleanly, and group \(group) abstains"
+                "node \(node.id) kept its page cache or stopped cleanly, and group \(group) abstains"
             )
         case (.electionWon, _): countCrashes(in: group)
         case (.cacheLoss, _):
@@ -116,7 +126,10 @@ final class CachingLedger {
 
     private func countCrashes(in group: UInt64) {
         let times: [Int64] = (replicas[group] ?? [:]).values.compactMap {
-            if case .crashed(let time, _) = $0 { time } else { nil }
+            switch $0 {
+            case .crashed(let time, _), .killed(let time, _, hasAbstained: true): time
+            case .caching, .killed: nil
+            }
         }
         guard !times.isEmpty, let partition = topicPartition(of: group) else { return }
         let topic = world.topics.first { $0.name == partition.topic }

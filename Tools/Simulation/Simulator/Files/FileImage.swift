@@ -21,6 +21,9 @@ final class FileImage {
     /// By process, how often the file is open.
     var handles: [Int: Int] = [:]
 
+    /// Distinguishes the file from its copies; assigned when it is first needed.
+    var inode: Int?
+
     var count: Int { bytes.count }
 
     func write(_ source: UnsafeRawBufferPointer, at offset: Int) {

@@ -40,6 +40,9 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
     /// Shortens the result of a read of `count` bytes.
     package var shortRead: ((_ path: String, _ offset: Int, _ count: Int) -> Int)?
     package private(set) var isOn = true
+    /// The machine's boot id, which changes with each power cut.
+    package private(set) var boots = 0
+    fileprivate var inodes = 0
     package private(set) var syncs = 0
     package private(set) var directorySyncs = 0
     package fileprivate(set) var writtenBytes = 0
@@ -71,6 +74,7 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
     package func cutPower() {
         guard isOn else { return }
         isOn = false
+        boots += 1
         simulation.note(0xdead)
         onEnd?()
     }
@@ -470,6 +474,13 @@ private final class SimulatedFile: File, @unchecked Sendable {
     deinit { image.handles[process, default: 0] -= 1 }
 
     override func linkCount() -> Int? { system.tree.linkCount(of: image) }
+
+    override func cacheIdentity() -> String? {
+        system.inodes += 1
+        let inode = image.inode ?? system.inodes
+        image.inode = inode
+        return "\(system.boots) \(inode)"
+    }
 
     override func isOnlyHandle() -> Bool { image.handles[process] == 1 }
 
