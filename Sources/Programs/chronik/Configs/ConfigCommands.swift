@@ -116,6 +116,14 @@ enum ConfigUpdate {
         key.split(separator: ".").contains { ["retention", "cleanup", "remote"].contains($0) }
     }
 
+    /// Whether a limit of retention is known not to fall; -1 is no limit, and -2 defers to another key.
+    static func keepsAsMuch(_ key: String, from old: String?, to new: String?) -> Bool {
+        guard key.split(separator: ".").contains("retention"),
+            let old = old.flatMap({ Int64($0) }), let new = new.flatMap({ Int64($0) })
+        else { return false }
+        return new == -1 || old >= 0 && new >= old
+    }
+
     static func run(_ changes: [ConfigChange], _ context: CommandContext) async throws {
         let resource = try ConfigResource(context.arguments)
         let cluster = try await context.connect()
@@ -132,6 +140,11 @@ enum ConfigUpdate {
             )
         }
         let isRisky = changes.contains { canDeleteRecords($0.key) }
+        let canDelete = changes.contains {
+            let new = resource.value(after: $0, in: entries)
+            return canDeleteRecords($0.key)
+                && !keepsAsMuch($0.key, from: old[$0.key] ?? nil, to: new)
+        }
         var undo: UndoHint?
         let client = BatchClient(context, cluster)
         let caching = await CachingRisk(after: changes, to: resource, entries, client)
@@ -140,7 +153,8 @@ enum ConfigUpdate {
             let effect = await ConfigEffect(of: changes, to: resource, entries, client)
             undo = effect.undo
             let plan = Plan(
-                "Change \(resource)" + (isRisky ? "; this can delete records." : ".") + effect.text
+                "Change \(resource)" + (canDelete ? "; this can delete records." : ".")
+                    + effect.text
                     + (caching.map { " " + $0.text } ?? ""),
                 steps: table {
                     guard let value = $0.value else { return Cell(text: "(default)", json: .null) }
