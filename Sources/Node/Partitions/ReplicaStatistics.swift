@@ -7,10 +7,10 @@ package struct ReplicaStatistics: Sendable, Equatable {
     package var leaderEpoch: Int32?
     package var startOffset: Int64
     package var endOffset: Int64
-    /// The bytes of batches on the node's disk, in segments or still in the WAL, excluding hidden
-    /// segments.
+    /// The bytes of batches on the node's disk, in segments or still in the WAL, including those
+    /// that are kept for undo.
     package var localBytes: Int64
-    /// The bytes of batches in the object store, excluding hidden extents.
+    /// The bytes of batches in the object store, likewise.
     package var remoteBytes: Int64
     /// An estimate of the bytes that wait for their upload.
     package var pendingBytes: Int64 = 0
@@ -45,8 +45,8 @@ extension ReplicaStatistics {
         leaderEpoch = partition.hasFailed ? nil : partition.leaderEpoch
         startOffset = partition.log.visibleStartOffset.rawValue
         endOffset = partition.log.logEndOffset.rawValue
-        localBytes = Int64(partition.log.visibleByteCount)
-        remoteBytes = Int64(partition.log.visibleRemoteByteCount)
+        localBytes = Int64(partition.log.byteCount)
+        remoteBytes = Int64(partition.log.remote.byteCount)
         if partition.isUploading {
             pendingBytes = Int64(
                 partition.log.estimatedBytes(from: partition.log.uploadedEndOffset)

@@ -52,7 +52,8 @@ struct DescribeLogDirsHandler: RequestHandler {
         var sizes: [TopicPartition: Int] = [:]
         for shard in cache.shards {
             // Batches that are not in a segment yet count: they are on disk in the write-ahead log.
-            sizes.merge(await shard.readEach { $0.log.visibleByteCount }) { first, _ in first }
+            // So do the deleted records that are kept for undo.
+            sizes.merge(await shard.readEach { $0.log.byteCount }) { first, _ in first }
         }
         var wanted: Set<TopicPartition> = []
         for topic in asked ?? [] {
