@@ -12,10 +12,9 @@ struct EpochFloors: Sendable {
 
     private var named: [String: Int32] = [:]
     private var ofOthers: Int32 = 0
+    private(set) var highest: Int32 = 0
 
     subscript(name: String) -> Int32 { max(named[name] ?? 0, ofOthers) }
-
-    var highest: Int32 { named.values.reduce(ofOthers, max) }
 
     /// The floor that a topic leaves behind.
     static func floor(after topic: MetadataImage.Topic) -> Int32 {
@@ -25,6 +24,7 @@ struct EpochFloors: Sendable {
 
     /// `nil` stands for every name.
     mutating func raise(_ name: String?, to epoch: Int32) {
+        defer { highest = max(highest, epoch) }
         guard let name else { return ofOthers = max(ofOthers, epoch) }
         if named.count == Self.capacity, named[name] == nil { (ofOthers, named) = (highest, [:]) }
         named[name] = max(named[name] ?? 0, epoch)
