@@ -5,6 +5,7 @@ CHRONIK_SERVER and run this file with `-s`.
 """
 
 import pathlib
+import statistics
 import struct
 import subprocess
 
@@ -175,6 +176,25 @@ def test_a_steady_request_makes_at_most_half_the_allocations_of_the_release(coun
     print(f"\n{load}: {counts[load]:.1f} allocations, {RELEASED[load]} in the release")
     # Every request allocates its frame: less means that the counter sees nothing.
     assert 1 <= counts[load] <= RELEASED[load] / 2
+
+
+def test_deleting_a_topic_costs_the_same_however_many_are_kept(tmp_path):
+    server = CountedServer(tmp_path)
+    costs = []
+    try:
+        with RawClient(server.broker) as client:
+            for name in map(str, range(120)):
+                before = server.count()
+                create_topic(client, name)
+                response = client.ask(frame(20, 1, array([string(name)]) + pack("i", 60_000)))
+                assert (response.take("ii")[1], response.text(), response.take("h")) == (1, name, 0)
+                costs.append(server.count() - before)
+    finally:
+        assert server.broker.stop() == 0, server.broker.log
+    first, last = statistics.median(costs[20:40]), statistics.median(costs[-20:])
+    print(f"\ncreate and delete: {first} allocations at first, {last} at last")
+    # The metadata's trees deepen a little.
+    assert last <= 1.15 * first
 
 
 def test_a_produce_to_many_partitions_allocates_only_the_copy_of_each_batch(counts):

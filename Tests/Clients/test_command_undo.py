@@ -186,6 +186,7 @@ def test_a_reset_and_a_deleted_group_print_their_undo(chronik):
     done = chronik.run("group", "seek", group, "-t", "jobs", "--to-offset", 1, "--yes")
     assert hints(done) == []
     done = chronik.run("group", "seek", group, "--to-end", "--yes")
+    assert "It can be undone for 1 day." in done.stderr
     assert positions(chronik, group) == [3]
     act = chronik.json("undo", "list", "--group", group)[0]
     assert (act["kind"], act["positions"], act["records"]) == ("reset_offsets", 1, None)
@@ -212,6 +213,30 @@ def test_a_purge_takes_one_act_or_all_of_a_name(node, chronik):
     assert [row["act"] for row in purged] == rest
     assert "no such act" in chronik.run("undo", "purge", "--act", first, "--yes", code=1).stderr
     assert chronik.json("undo", "list", "--topic", "private") == []
+
+
+def test_a_topic_that_opts_out_is_promised_nothing_and_can_be_erased(chronik):
+    for topic in ["fleeting", "lasting"]:
+        fill(chronik, topic)
+    chronik.run("config", "set", "--topic", "fleeting", "undo.enable=false")
+    final = "The topic has undo.enable=false."
+    for words in [("topic", "truncate", "fleeting", "--all"),
+                  ("config", "set", "--topic", "fleeting", "retention.ms=7")]:
+        assert chronik.json(*words, "--dry-run")["plan"].endswith(f"cannot be undone. {final}")
+    done = chronik.run("topic", "delete", "fleeting", "lasting", "--yes")
+    assert f"undone for fleeting. {final} The rest can be undone for 1 day." in done.stderr
+    assert [words[2] for words in hints(done)] == ["lasting"]
+    purge = ["undo", "purge", "--topic", "fleeting", "--yes"]
+    assert [row["status"] for row in chronik.json(*purge)] == ["purged"]
+    assert "no such act" in chronik.run(*purge, code=1).stderr
+    plan = chronik.json("config", "set", "--cluster", "undo.retention.ms=1h", "--dry-run")["plan"]
+    assert plan.endswith("final early.")
+
+
+def test_only_a_lower_limit_is_said_to_delete_records(chronik):
+    for days, deletes in [(91, False), (89, True)]:
+        words = ["config", "set", "--group", "queue", f"share.retention.extension.ms={days}d"]
+        assert ("can delete records" in chronik.json(*words, "--dry-run")["plan"]) == deletes
 
 
 def test_a_plan_that_is_out_of_date_changes_nothing(node, chronik):

@@ -106,6 +106,7 @@ def test_the_page_of_topic_keys_has_every_key_and_says_which_have_no_effect():
         "minInSyncReplicas": "min.insync.replicas",
         "SchemasTopic.key": "schema.registry.enable",
         "TopicWriteCaching.key": "write.caching",
+        "UndoState.enableKey": "undo.enable",
         "uncleanElections": "unclean.leader.election.enable",
     }
     validation = [

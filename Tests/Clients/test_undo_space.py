@@ -8,6 +8,7 @@ from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
 
 from broker import Broker
+from command import Chronik
 from test_limits import MIB, make_topic, produce, read_all, small_disk  # noqa: F401
 
 VALUE = b"x" * (64 << 10)
@@ -49,6 +50,8 @@ def test_a_disk_nearly_full_of_kept_data_refuses_no_produce(tmp_path, small_disk
         admin.incremental_alter_configs([resource])[resource].result(30)
         admin.delete_topics(["newest"])["newest"].result(30)
         assert metric(broker, "chronik_undo_acts") == 4
+        listed = Chronik(CHRONIK_BROKERS=broker.address).json("topic", "list", "truncated")
+        assert listed[0]["size"] >= 110 * MIB
         assert shutil.disk_usage(disk.path).used > 330 * MIB
 
         acknowledged = fill(broker, "live", 330)
@@ -59,4 +62,4 @@ def test_a_disk_nearly_full_of_kept_data_refuses_no_produce(tmp_path, small_disk
     finally:
         broker.stop()
     yielded = re.findall(r"low on free space.* topic=(\w+)", broker.log)
-    assert yielded == ["deleted", "truncated", "shortened"]
+    assert yielded == ["truncated", "shortened", "deleted"]

@@ -92,6 +92,7 @@ export function openReset({ group, offsets }, changed) {
             now.is === "failed" && notice("bad", now.message),
             now.is === "previewed" && [
                 changes(now.plan),
+                now.plan.forecast && notice("warning", now.plan.forecast),
                 h("footer", {}, h("button.danger", {
                     type: "button", onclick: () => send({ ...now.reset, dry_run: false }),
                 }, `Reset ${format.plural(now.plan.partitions.length, "partition")}`)),

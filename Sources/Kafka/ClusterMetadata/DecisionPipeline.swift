@@ -60,6 +60,8 @@ package struct DecisionPipeline: Sendable {
     }
 
     package var decided: MetadataImage { controller.decided }
+
+    package var settings: MetadataController.Settings { controller.settings }
     package var isLeading: Bool { term != nil }
     package var recordsUnderWay: Int { Int(decidedPosition - appliedPosition) }
 

@@ -27,6 +27,8 @@ package struct MetadataDelta: Sendable {
     package private(set) var renamedTopics: [(old: MetadataImage.Topic, new: MetadataImage.Topic)] =
         []
     package private(set) var actsChanged = false
+    /// The acts that were kept, and are now gone or being purged; in no particular order.
+    package private(set) var finalActs: [Int64] = []
     /// Topics whose configuration differs, and new topics that have overrides.
     package private(set) var reconfiguredTopics: [MetadataImage.Topic] = []
     package private(set) var partitions: [PartitionChange] = []
@@ -118,7 +120,10 @@ package struct MetadataDelta: Sendable {
     private mutating func compareActs(_ old: MetadataImage, _ new: MetadataImage) {
         var ids: Set<KafkaUUID> = []
         new.undo.byTopic.forEachDifference(from: old.undo.byTopic) { id, before, after in
-            if before != after { ids.insert(id) }
+            guard before != after else { return }
+            ids.insert(id)
+            finalActs += (before ?? []).filter { $0.state == .kept }.map(\.id)
+                .filter(new.undo.isFinal)
         }
         guard !ids.isEmpty else { return }
         actsChanged = true

@@ -244,6 +244,8 @@ package struct MetadataImage: Sendable {
         case .end(let id, let ending):
             if let old = undo[id] { index(old, isPresent: false) }
             undo.end(id, ending)
+        case .remains(let remains): undo.remains[remains.topicID] = remains
+        case .endedEarly(let act, let ending): undo.noteEarlyEnd(of: act, ending)
         case .nextID(let id): undo.raiseNextID(to: id)
         case .deferredMarker(let id, let marker): undo.add(marker, to: id)
         case .positions(let id, let state): undo.set(state, of: id)
@@ -255,9 +257,12 @@ package struct MetadataImage: Sendable {
     private mutating func index(_ act: UndoAct, isPresent: Bool) {
         switch act.kind {
         case .topicDeletion:
-            let ids =
-                (keptByName[act.topic] ?? []).filter { $0 != act.topicID }
-                + (isPresent ? [act.topicID] : [])
+            var ids = keptByName[act.topic] ?? []
+            if isPresent {
+                ids.append(act.topicID)
+            } else if let index = ids.firstIndex(of: act.topicID) {
+                ids.remove(at: index)
+            }
             keptByName[act.topic] = ids.isEmpty ? nil : ids
         case .compaction(_, let copy): copySources[copy] = isPresent ? act.topicID : nil
         case .recordDeletion, .mirrorStart, .retention: return
@@ -348,7 +353,9 @@ package struct MetadataImage: Sendable {
     }
 
     private mutating func remember(removed id: KafkaUUID) {
-        if removedTopics.count == Self.rememberedRemovals { removedTopics.removeFirst() }
+        if removedTopics.count == Self.rememberedRemovals {
+            undo.remains.remove(removedTopics.removeFirst())
+        }
         removedTopics.append(id)
     }
 

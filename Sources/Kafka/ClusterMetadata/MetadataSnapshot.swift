@@ -165,6 +165,11 @@ package struct MetadataSnapshotWriter: Sendable {
         records += image.policies.records.map { .policy($0) }
         records += image.links.records.map { .link($0) }
         records += image.undo.records.map { .undo($0) }
+        if image.featureLevel >= .level5 {
+            let remains = image.removedTopics.compactMap { image.undo.remains[$0] }
+            records += remains.map { .undo(.remains($0)) }
+            records += image.undo.endedEarly.map { .undo(.endedEarly($0.act, $0.ending)) }
+        }
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .snapshotOmitsDenies {
             records.removeAll {

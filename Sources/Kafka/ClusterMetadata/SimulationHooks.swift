@@ -17,5 +17,7 @@ extension PlantedMistake {
     package static let removedWithReplicas = Self()
     /// A leader compacts all replicas by its own node's setting.
     package static let ownPolicyCompacts = Self()
+    /// On a low disk even the smallest act ends at once, and a plan does not ask the disks.
+    package static let smallActsYield = Self()
 }
 #endif

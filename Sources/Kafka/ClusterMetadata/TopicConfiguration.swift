@@ -68,7 +68,7 @@ package struct ConfigurationKey: Sendable {
         all.filter {
             !($0.name.hasPrefix("internal.") || $0.name.hasPrefix("confluent.")
                 || $0.name == acceptsDeadLetters || $0.name == SchemasTopic.key
-                || $0.name == TopicWriteCaching.key)
+                || $0.name == TopicWriteCaching.key || $0.name == UndoState.enableKey)
                 || overrides[$0.name] != nil
         }
     }
@@ -396,6 +396,13 @@ extension ConfigurationKey {
             broker: uncleanElections,
             support: .noEffect(reason: "elections stay clean, unless an operator requests another"),
             "Whether a replica that may lack acknowledged records is elected automatically."
+        ),
+        .init(
+            UndoState.enableKey,
+            .boolean,
+            "true",
+            support: .since(.level5),
+            "Whether deleting the topic or its records can be undone for undo.retention.ms."
         ),
         .init(
             TopicWriteCaching.key,

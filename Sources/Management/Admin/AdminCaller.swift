@@ -41,7 +41,7 @@ struct AdminCaller: Sendable {
             case .leaderless(let topic, _), .underReplicated(let topic, _, _),
                 .offline(_, let topic, _), .twoReplicas(let topic), .awaitsReplicas(let topic, _),
                 .cachedWriteLoss(let topic, _, _), .oneReplica(let topic, _),
-                .keptTopic(let topic, _):
+                .keptTopic(let topic, _), .endedEarly(let topic, _, _):
                 mayDescribe(topic: topic)
             case .damaged(_, let records): mayDescribe(topic: records.topic)
             case .condition(_, let kind, _)

@@ -256,6 +256,8 @@ package struct ClusterHealth: Sendable, Equatable {
         /// The topic's data that is kept for undo has replicas that are not in sync, offline or
         /// damaged.
         case keptTopic(topic: String, description: String)
+        /// An act on the topic became final before its time was over.
+        case endedEarly(topic: String, act: Int64, reason: String)
         /// The write-ahead log of the responding node has failed, or is full.
         case logFailed(node: Int32), logFull(node: Int32)
         /// A node of release 0.1.0 has offline replicas, which it does not name.
@@ -264,6 +266,7 @@ package struct ClusterHealth: Sendable, Equatable {
         case other(String)
     }
 
+    package static let endedEarlyKind = "undo_ended_early"
     package static let failedLog =
         "the write-ahead log could not be written; nothing is acknowledged until a restart"
 

@@ -81,7 +81,7 @@ extension ClusterHealth.Issue {
         case .condition: 2
         case .offline: 3
         case .diskFull: 4
-        case .logFailed, .logFull, .hasOffline, .keptTopic, .other: 5
+        case .logFailed, .logFull, .hasOffline, .keptTopic, .endedEarly, .other: 5
         case .nodeDown: 6
         case .objectStore: 7
         case .underReplicated: 8
@@ -95,7 +95,7 @@ extension ClusterHealth.Issue {
         case .leaderless(let topic, _), .underReplicated(let topic, _, _),
             .offline(_, let topic, _), .oneReplica(let topic, _), .twoReplicas(let topic),
             .awaitsReplicas(let topic, _), .cachedWriteLoss(let topic, _, _),
-            .keptTopic(let topic, _):
+            .keptTopic(let topic, _), .endedEarly(let topic, _, _):
             topic
         case .damaged(_, let records): records.topic
         case .nodeDown, .diskFull, .objectStore, .condition, .logFailed, .logFull, .hasOffline,
@@ -113,7 +113,7 @@ extension ClusterHealth.Issue {
             node
         case .objectStore(let node, _): node
         case .leaderless, .underReplicated, .oneReplica, .twoReplicas, .awaitsReplicas,
-            .cachedWriteLoss, .logFailed, .logFull, .hasOffline, .keptTopic, .other:
+            .cachedWriteLoss, .logFailed, .logFull, .hasOffline, .keptTopic, .endedEarly, .other:
             nil
         }
     }
@@ -134,6 +134,8 @@ extension ClusterHealth.Issue {
             let name = "\(records.topic)-\(records.partition) at \(records.offsets.lowerBound)"
             return ("ranges of records are damaged on node \(node)", name)
         case .oneReplica(let topic, _): return ("topics have \(HealthCause.oneReplica)", topic)
+        case .endedEarly(let topic, let act, let reason):
+            return ("acts became final early (\(reason))", "\(topic) (act \(act))")
         case .twoReplicas(let topic): return ("topics have \(HealthCause.twoReplicas)", topic)
         case .awaitsReplicas(let topic, let partition):
             return ("partitions wait for \(HealthCause.awaitedReplicas)", "\(topic)-\(partition)")

@@ -67,7 +67,7 @@ struct HealthGroup {
                     }
                 case .condition(_, let kind, _): issue.link.map { [.link($0, kind: kind)] } ?? []
                 case .other: outages(of: issue)
-                case .oneReplica, .twoReplicas, .cachedWriteLoss, .keptTopic: []
+                case .oneReplica, .twoReplicas, .cachedWriteLoss, .keptTopic, .endedEarly: []
                 }
             return found.isEmpty ? [Self.unexplained(issue)] : found
         }
@@ -76,6 +76,7 @@ struct HealthGroup {
             switch issue {
             case .awaitsReplicas: .unexplained(kind: "leaderless", text: nil)
             case .condition(_, let kind, let text): .unexplained(kind: kind, text: text)
+            case .endedEarly(_, _, let reason): .unexplained(kind: issue.kind, text: reason)
             case .other, .logFull: .unexplained(kind: issue.kind, text: issue.message)
             default: .unexplained(kind: issue.kind, text: nil)
             }
@@ -316,6 +317,11 @@ extension ClusterHealth.Issue {
             (
                 "partition may have lost cached records", "partitions may have lost cached records",
                 false
+            )
+        case .endedEarly(_, _, let reason):
+            (
+                "act became final early (\(reason)), and cannot be undone",
+                "acts became final early (\(reason)), and cannot be undone", true
             )
         case .keptTopic:
             (

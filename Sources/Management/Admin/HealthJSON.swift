@@ -53,6 +53,7 @@ extension ClusterHealth.Issue {
         case .objectStore: "object_store"
         case .condition(_, let kind, _): kind
         case .oneReplica: "one_replica"
+        case .endedEarly: ClusterHealth.endedEarlyKind
         case .twoReplicas: "two_replicas"
         case .awaitsReplicas: "awaits_replicas"
         case .cachedWriteLoss: "cached_write_loss"
@@ -87,7 +88,7 @@ extension ClusterHealth.Issue {
                 ("last_offset", .optional(last)),
             ]
         case .objectStore(let node, _): members += [("node", .optional(node))]
-        case .oneReplica(let topic, _), .twoReplicas(let topic):
+        case .oneReplica(let topic, _), .twoReplicas(let topic), .endedEarly(let topic, _, _):
             members += [("topic", .string(topic))]
         case .logFailed, .logFull, .hasOffline, .keptTopic, .other: break
         }
@@ -118,6 +119,8 @@ extension ClusterHealth.Issue {
             "\(topic)-\(partition) waits for \(HealthCause.awaitedReplicas)"
         case .cachedWriteLoss(let topic, let partition, let losses):
             "\(topic)-\(partition) may have lost cached records \(losses.place)"
+        case .endedEarly(let topic, let act, let reason):
+            "act \(act) on topic \(topic) became final early (\(reason)), and cannot be undone"
         case .keptTopic(_, let description):
             "the \(description) has replicas that are not in sync or damaged, so its undo may lack"
                 + " records"

@@ -4,10 +4,12 @@ import Security
 /// The routes of undo.
 ///
 /// `/admin` and the console's `/api/v1` serve the same ones, and differ only in who may call them.
+/// The console lacks `forecast`, because its plans include it.
 package enum UndoRoute: String, CaseIterable, Sendable {
     case list = "undo"
     case restore = "undo/restore"
     case purge = "undo/purge"
+    case forecast = "undo/forecast"
 
     var adminPath: String { "/admin/" + rawValue }
 
@@ -17,7 +19,8 @@ package enum UndoRoute: String, CaseIterable, Sendable {
         return switch self {
         case .list: ["topic", "group", "brief", "search", "skip", "limit"]
         case .restore: change + ["as", "accept_missing"]
-        case .purge: change
+        case .purge: change + ["search_bucket"]
+        case .forecast: ["change", "names", "configuration"]
         }
     }
 }

@@ -14,6 +14,7 @@ struct CoordinationLayer: Sendable {
     let transactions: TransactionService
     /// The transaction coordinators hold it weakly.
     let markers: MarkerWriter
+    let droppedPositions = DroppedPositions()
 
     init(_ boot: NodeBoot, _ partitions: PartitionLayer, _ cluster: ClusterState) async {
         let (settings, platform) = (boot.settings, boot.platform)
@@ -31,6 +32,7 @@ struct CoordinationLayer: Sendable {
         groupSettings.brokerConfigs = settings.broker.brokerConfigs
         let saved = MemoryShare()
         groupSettings.savedShare = saved
+        groupSettings.droppedPositions = droppedPositions
         boot.metrics.sampled(
             "chronik_undo_saved_position_bytes",
             "Memory of the groups' positions that this node keeps only for an undo.",

@@ -64,6 +64,8 @@ package final class Node: Sendable {
     package let registry: RegistryService
     package let console: ConsoleSources
     package var undo: UndoService { undoLayer.service }
+    package var forecasts: ForecastService { undoLayer.forecasts }
+    package var remains: RemainsPurge { undoLayer.remains }
     package var audit: AuditLog { clients.audit }
     package var authorizer: Authorizer { control.metadata.authorizer }
     let partitions: PartitionLayer
@@ -165,7 +167,12 @@ package final class Node: Sendable {
             ),
             admin: admin,
             links: links,
-            undo: UndoAPI(undoLayer.service, audit: clients.audit),
+            undo: UndoAPI(
+                undoLayer.service,
+                forecasts: undoLayer.forecasts,
+                remains: undoLayer.remains,
+                audit: clients.audit
+            ),
             connections: ClusterConnections(
                 control.cluster,
                 server: clients.server,

@@ -9,6 +9,8 @@ import Undo
 /// The services that list, undo and purge acts, and keep them within their time and space limits.
 struct UndoLayer: Sendable {
     let service: UndoService
+    let forecasts: ForecastService
+    let remains: RemainsPurge
     private let keeper: UndoKeeper
     private let monitor: KeptSpaceMonitor
 
@@ -47,12 +49,20 @@ struct UndoLayer: Sendable {
             )
         )
         service = UndoService(cluster: cluster, parts: parts)
+        let worker = boot.platform.makeWorker(name: "free-space")
+        forecasts = ForecastService(
+            cluster: cluster,
+            groups: coordination.groups,
+            worker: worker,
+            calls: calls
+        )
+        remains = RemainsPurge(cluster: cluster, parts: parts)
         keeper = UndoKeeper(cluster: cluster, parts: parts)
         monitor = KeptSpaceMonitor(
             cluster: cluster,
-            parts: parts,
+            droppedPositions: coordination.droppedPositions,
             gate: gate,
-            worker: boot.platform.makeWorker(name: "free-space"),
+            worker: worker,
             metrics: boot.metrics
         )
         for shard in cluster.shards {

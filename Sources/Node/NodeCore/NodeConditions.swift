@@ -24,6 +24,7 @@ package struct NodeCondition: Sendable, Equatable {
 /// The conditions that hold on this node now.
 package final class NodeConditions: Sendable {
     private let byKey = Mutex<[String: NodeCondition]>([:])
+    private let sources = Mutex<[@Sendable () -> NodeCondition?]>([])
 
     package init() {}
 
@@ -32,8 +33,14 @@ package final class NodeConditions: Sendable {
         byKey.withLock { $0[key] = condition }
     }
 
-    /// In the order of their keys.
+    /// Adds a condition that is evaluated for each report, such as one that ends with time.
+    package func sample(_ source: @escaping @Sendable () -> NodeCondition?) {
+        sources.withLock { $0.append(source) }
+    }
+
+    /// In the order of their keys, and then the sampled ones.
     package var all: [NodeCondition] {
-        byKey.withLock { $0.sorted { $0.key < $1.key }.map(\.value) }
+        let sampled = sources.withLock { $0 }.compactMap { $0() }
+        return byKey.withLock { $0.sorted { $0.key < $1.key }.map(\.value) } + sampled
     }
 }

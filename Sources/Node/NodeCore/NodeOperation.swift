@@ -112,4 +112,9 @@ package enum NodeOperation: UInt8, Sendable {
     case groupHistory = 231
     /// The node's Kafka connections.
     case connections = 235
+
+    // MARK: Since feature level 5
+
+    /// Whether the node has the disk space or memory to keep a planned act.
+    case capacityForActs = 240
 }

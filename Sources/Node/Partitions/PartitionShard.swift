@@ -164,7 +164,8 @@ package actor PartitionShard: LoopActor {
         )
     }
 
-    private func applyRetention() {
+    /// Runs the periodic check of retention now.
+    package func applyRetention() {
         if environment.clusterClock.isStarting {
             retentionDue = min(retentionDue, loop.clock.monotonicNanoseconds + Self.restingInterval)
         }

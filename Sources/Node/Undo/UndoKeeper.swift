@@ -64,21 +64,15 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
         let clock = cluster.environment.clusterClock
         let (mayExpire, now) = (clock.mayExpire(after: image.undoRetention), clock.now)
         var delay = Self.maxInterval
-        for act in image.undo.all {
-            switch act.state {
-            case .undoing: start(.undo(topicID: act.topicID))
-            case .purging: start(.erase)
-            case .kept:
-                let left = image.undoRetention == 0 ? 0 : image.expiry(of: act) &- now
-                guard mayExpire || image.undoRetention == 0 else {
-                    delay = min(delay, .seconds(1))
-                    continue
-                }
-                guard left > 0 else {
-                    start(.expire)
-                    continue
-                }
-                delay = min(delay, .milliseconds(min(left, 3_600_000)))
+        for act in image.undo.inProgress {
+            start(act.isPurging ? .erase : .undo(topicID: act.topicID))
+        }
+        if let next = image.undo.nextToExpire {
+            let left = image.expiry(of: next) &- now
+            if image.undoRetention == 0 || mayExpire && left <= 0 {
+                start(.expire)
+            } else {
+                delay = min(delay, mayExpire ? .milliseconds(min(left, 3_600_000)) : .seconds(1))
             }
         }
         timer = loop.schedule(after: delay) { [weak self] in self?.onLoop { $0.check() } }
@@ -108,7 +102,7 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
     }
 
     private func erase() async -> Bool {
-        let acts = cluster.image.undo.all.filter(\.isPurging)
+        let acts = cluster.image.undo.inProgress.filter(\.isPurging)
         let awaited = await parts.eraser.eraseEach(acts)
         return await finish(acts.filter { awaited[$0.id] == nil }) && awaited.isEmpty
     }

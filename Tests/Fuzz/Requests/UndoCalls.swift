@@ -19,6 +19,8 @@ enum UndoCalls {
         roundTrip(payload, CopyCall.init(decoding:)) { $0.encoded() }
         roundTrip(payload, CopyReport.init(decoding:)) { $0.encoded() }
         roundTrip(payload, EraseRequest.init(decoding:)) { $0.encoded() }
+        roundTrip(payload, CapacitySurvey.Request.init(decoding:)) { $0.encoded() }
+        roundTrip(payload, CapacitySurvey.Capacity.init(decoding:)) { $0.encoded() }
         roundTrip(payload, Remarks.init(decoding:)) { $0.encoded() }
         roundTrip(payload, ReplicaStart.init(decoding:)) { $0.encoded() }
         roundTrip(payload, ClockReading.init(decoding:)) { $0.encoded() }

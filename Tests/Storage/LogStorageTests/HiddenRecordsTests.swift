@@ -36,7 +36,8 @@ import Testing
         try fixture.flush()
         try fixture.reopen()
         expectEqual(fixture.log.visibleStartOffset, Offset(12))
-        expectEqual(fixture.log.visibleByteCount, 10 * Self.batchBytes)
+        let freed = fixture.log.freedByteCount(before: fixture.log.visibleStartOffset)
+        expectEqual(fixture.log.byteCount - freed, 10 * Self.batchBytes)
         expectEqual(fixture.log.localByteCount(before: Offset(10)), 10 * Self.batchBytes)
         try fixture.checkAll(from: 0)
 

@@ -30,11 +30,14 @@ enum ActManager {
 
     // MARK: Topics and records
 
-    /// Hides a deleted topic from clients, or removes it at once if undo is off.
+    /// Hides a deleted topic from clients, or removes it at once if nothing of it is kept.
     static func remove(_ topic: MetadataImage.Topic, in draft: inout MetadataDraft) {
-        guard draft.image.undoRetention > 0, !topic.isInternal else {
-            for act in draft.image.undo.acts(of: topic.id) { finalize(act, .expired, in: &draft) }
-            return draft.add([.removeTopic(id: topic.id)])
+        guard draft.image.reasonToKeepNothing(of: topic) == nil else {
+            let hasOptedOut = draft.image.undoRetention > 0 && !topic.isInternal
+            for act in draft.image.undo.acts(of: topic.id) {
+                finalize(act, hasOptedOut ? .optedOut : .expired, in: &draft)
+            }
+            return removeForGood(topic.id, named: topic.name, isPurged: false, in: &draft)
         }
         add(.topicDeletion, on: topic, in: &draft)
         draft.add([.undo(.rename(topicID: topic.id, to: MetadataImage.keptName(of: topic.id)))])
@@ -50,7 +53,7 @@ enum ActManager {
         guard let topic = draft.image.topic(topicID) else {
             throw .init(.unknownTopicOrPartition, "there is no topic with the id \(topicID)")
         }
-        guard draft.image.undoRetention > 0, !topic.isInternal else { return 0 }
+        guard draft.image.reasonToKeepNothing(of: topic) == nil else { return 0 }
         guard var act = mergeableAct(of: topicID, on: node, isMirror: isMirror, in: draft) else {
             let id = draft.image.undo.nextID
             add(isMirror ? .mirrorStart : .recordDeletion(nodes: [node]), on: topic, in: &draft)
@@ -86,12 +89,38 @@ enum ActManager {
 
     // MARK: Configurations
 
+    /// A change of a topic's configuration that deletes records.
+    struct Reduction {
+        let old: MetadataImage.Topic
+        let new: MetadataImage.Topic
+        let lowersRetention: Bool
+        let beginsCompaction: Bool
+    }
+
     /// Adds an act for each topic whose retention the draft lowers, or whose compaction it enables.
     static func recordReducedRetention(since before: MetadataImage, in draft: inout MetadataDraft) {
         guard draft.image.undoRetention > 0, before.featureLevel >= .level4 else { return }
+        for reduction in reductions(by: draft.records, from: before, to: draft.image) {
+            guard draft.image.reasonToKeepNothing(of: reduction.new) != nil else {
+                record(reduction, since: before, in: &draft)
+                continue
+            }
+            // The new values delete what earlier acts hide, too.
+            for act in draft.image.undo.acts(of: reduction.new.id)
+            where act.movesStart && act.state == .kept {
+                finalize(act, .optedOut, in: &draft)
+            }
+        }
+    }
+
+    static func reductions(
+        by records: [MetadataRecord],
+        from before: MetadataImage,
+        to after: MetadataImage
+    ) -> [Reduction] {
         var ids: [KafkaUUID] = []
         var concernsAll = false
-        for record in draft.records {
+        for record in records {
             switch record {
             case .topicConfig(let id, let key, _) where retentionKeys.contains(key):
                 if !ids.contains(id), before.topic(id) != nil { ids.append(id) }
@@ -100,10 +129,27 @@ enum ActManager {
             default: break
             }
         }
-        if concernsAll, values([:], in: before) != values([:], in: draft.image) {
-            ids = before.storedTopics.map(\.id)
+        if concernsAll, values([:], in: before) != values([:], in: after) {
+            ids = before.storedTopics.filter { !$0.isInternal }.map(\.id)
         }
-        for id in ids { recordReducedRetention(of: id, since: before, in: &draft) }
+        func isLower(_ limit: Int64, than earlier: Int64) -> Bool {
+            limit >= 0 && (earlier < 0 || limit < earlier)
+        }
+        return ids.compactMap { id in
+            guard let old = before.storedTopic(id), let new = after.storedTopic(id) else {
+                return nil
+            }
+            let was = before.clusterConfiguration(of: old)
+            let now = after.clusterConfiguration(of: new)
+            let found = Reduction(
+                old: old,
+                new: new,
+                lowersRetention: isLower(now.retentionMilliseconds, than: was.retentionMilliseconds)
+                    || isLower(now.retentionBytes, than: was.retentionBytes),
+                beginsCompaction: was.compaction == nil && now.compaction != nil
+            )
+            return found.lowersRetention || found.beginsCompaction ? found : nil
+        }
     }
 
     private static func values(_ configs: [String: String], in image: MetadataImage) -> [String] {
@@ -111,33 +157,23 @@ enum ActManager {
         return retentionKeys.map { lookup.value(of: .known($0)) }
     }
 
-    private static func recordReducedRetention(
-        of id: KafkaUUID,
+    private static func record(
+        _ reduction: Reduction,
         since before: MetadataImage,
         in draft: inout MetadataDraft
     ) {
-        guard let old = before.storedTopic(id), let new = draft.image.storedTopic(id),
-            !new.isInternal
-        else { return }
-        let was = before.clusterConfiguration(of: old)
-        let now = draft.image.clusterConfiguration(of: new)
+        let (old, new, id) = (reduction.old, reduction.new, reduction.new.id)
         let all = zip(retentionKeys, values(old.configs, in: before)).map {
             UndoAct.PreviousValue(key: $0, value: $1, wasSet: old.configs[$0] != nil)
         }
         let changed = zip(all, values(new.configs, in: draft.image)).filter { $0.value != $1 }.map(
             \.0
         )
-        func isLower(_ limit: Int64, than earlier: Int64) -> Bool {
-            limit >= 0 && (earlier < 0 || limit < earlier)
-        }
-        let beginsCompaction = was.compaction == nil && now.compaction != nil
-        if isLower(now.retentionMilliseconds, than: was.retentionMilliseconds)
-            || isLower(now.retentionBytes, than: was.retentionBytes)
-        {
-            let previous = changed.filter { !beginsCompaction || $0.isLimit }
+        if reduction.lowersRetention {
+            let previous = changed.filter { !reduction.beginsCompaction || $0.isLimit }
             add(.retention(previous: previous), on: new, in: &draft)
         }
-        guard beginsCompaction else { return }
+        guard reduction.beginsCompaction else { return }
         let copy = KafkaUUID(high: id.high, low: id.low &+ UInt64(draft.image.undo.nextID))
         // The limits are saved too: they may change while compaction suspends them, and the undo makes
         // them apply again.
@@ -185,16 +221,52 @@ enum ActManager {
 
     static func removeKeptTopic(of act: UndoAct, in draft: inout MetadataDraft) {
         guard let id = act.keptTopicID, draft.image.storedTopic(id)?.isKept == true else { return }
-        draft.add([.removeTopic(id: id)])
+        removeForGood(id, named: act.topic, isPurged: act.isPurging, in: &draft)
     }
 
-    /// Removes the oldest kept topics until `more` partitions fit; throws if they cannot fit.
+    private static func removeForGood(
+        _ id: KafkaUUID,
+        named name: String,
+        isPurged: Bool,
+        in draft: inout MetadataDraft
+    ) {
+        let isTiered = draft.image.mayHaveObjects(id, staticBroker: draft.settings.brokerConfigs)
+        draft.add([.removeTopic(id: id)])
+        guard draft.image.featureLevel >= .level5 else { return }
+        let place: TopicRemains.Place = isPurged ? .purged : isTiered ? .disksAndBucket : .disks
+        draft.add([.undo(.remains(TopicRemains(topicID: id, name: name, place: place)))])
+    }
+
+    /// Begins the purge of records that are deleted for good; returns the id of its first act.
+    static func erase(
+        _ targets: [ErasureTarget],
+        named name: String,
+        in draft: inout MetadataDraft
+    ) throws(MetadataError) -> Int64 {
+        try draft.image.require(.level5, for: "purging final deletions")
+        try TopicName.check(name)
+        guard draft.image.undo.inProgress.count + targets.count <= UndoState.maxActs else {
+            throw .init(.policyViolation, "too many purges are waiting; see chronik undo list")
+        }
+        let first = draft.image.undo.nextID
+        for act in draft.image.acts(erasing: targets, named: name, at: draft.origin.time) {
+            draft.add([.undo(.act(act))])
+            guard var remains = draft.image.undo.remains[act.topicID] else { continue }
+            remains.place = .purged
+            draft.add([.undo(.remains(remains))])
+        }
+        return first
+    }
+
+    /// Removes kept topics, copies first, until `more` partitions fit; throws if they cannot fit.
     static func freePartitions(_ more: Int, in draft: inout MetadataDraft) throws(MetadataError) {
         var excess = draft.image.partitionCount + more - draft.settings.maxPartitions
         guard excess > 0 else { return }
         var oldest: [UndoAct] = []
-        for act in draft.image.undo.all where excess > 0 && act.state == .kept {
-            guard let kept = act.keptTopicID.flatMap({ draft.image.storedTopic($0) }),
+        for entry in draft.image.undo.byPriority.entries(from: UndoAct.Priority.copy.rawValue) {
+            guard excess > 0 else { break }
+            guard let act = draft.image.undo[entry.id],
+                let kept = act.keptTopicID.flatMap({ draft.image.storedTopic($0) }),
                 !draft.image.undo.awaitsUndo(act)
             else { continue }
             excess -= kept.partitions.count
@@ -211,11 +283,9 @@ enum ActManager {
 
     /// Keeps the number of acts within its limit; deletions of records become final first.
     static func enforceActLimit(in draft: inout MetadataDraft) {
-        guard draft.image.undo.count > UndoState.maxActs else { return }
-        let kept = draft.image.undo.all.filter { $0.state == .kept }
-        for act in kept.filter(\.movesStart) + kept.filter({ !$0.movesStart })
-        where draft.image.undo.count > UndoState.maxActs {
-            finalize(act, .actLimit, in: &draft)
+        for entry in draft.image.undo.byPriority.entries {
+            guard draft.image.undo.byPriority.entries.count > UndoState.maxActs else { return }
+            if let act = draft.image.undo[entry.id] { finalize(act, .actLimit, in: &draft) }
         }
     }
 }

@@ -49,8 +49,10 @@ enum UndoManager {
             guard var act = draft.image.undo[id], act.state == .undoing(name: nil) else { break }
             act.state = .kept
             draft.add([.undo(.act(act))])
+        case .erase(let name, let targets):
+            return .act(try ActManager.erase(targets, named: name, in: &draft))
         case .expire:
-            for act in draft.image.expiredActs(at: draft.origin.time).prefix(maxExpiries) {
+            for act in draft.image.expiredActs(at: draft.origin.time, limit: maxExpiries) {
                 ActManager.finalize(act, .expired, in: &draft)
             }
         case .yield(let id):
@@ -170,11 +172,10 @@ extension MetadataImage {
     }
 
     /// The expired acts, oldest first; with undo turned off, no clock is needed for that.
-    package func expiredActs(at time: Int64) -> [UndoAct] {
+    fileprivate func expiredActs(at time: Int64, limit: Int) -> [UndoAct] {
         let retention = undoRetention
-        return undo.all.filter {
-            $0.state == .kept && (retention == 0 || $0.lastTime <= time &- retention)
-        }
+        return undo.byTime.entries.prefix(limit)
+            .prefix { retention == 0 || $0.key <= time &- retention }.compactMap { undo[$0.id] }
     }
 
     /// Whether the topic uploads, or its configuration shows that it once did.

@@ -89,9 +89,19 @@ package enum UndoEnding: UInt8, Sendable, BinaryCodable {
     case freeSpace = 4
     case partitionLimit = 5
     case actLimit = 6
+    /// A later deletion in the topic was final, because of `undo.enable`; from feature level 5 on.
+    case optedOut = 7
 
-    /// Whether the act became final early, without a request.
-    package var isYield: Bool { [.freeSpace, .partitionLimit, .actLimit].contains(self) }
+    /// Why the act became final before its time; `nil` if it did not, or on request.
+    package var earlyCause: String? {
+        switch self {
+        case .undone, .purged, .expired: nil
+        case .freeSpace: "a disk is low on free space"
+        case .partitionLimit: "the cluster is at its limit of partitions"
+        case .actLimit: "the cluster is at its limit of acts"
+        case .optedOut: "the topic has \(UndoState.enableKey)=false"
+        }
+    }
 }
 
 /// One change of the ``UndoState`` or of a kept topic; it needs ``FeatureLevel/level4``.
@@ -106,6 +116,10 @@ package enum UndoRecord: Sendable, Equatable {
     case deferredMarker(act: Int64, DeferredMarker)
     /// Needs ``FeatureLevel/level5``.
     case positions(act: Int64, ActPositions)
+    /// Follows the topic's removal; needs ``FeatureLevel/level5``.
+    case remains(TopicRemains)
+    /// Occurs only in snapshots, from ``FeatureLevel/level5`` on.
+    case endedEarly(UndoAct, UndoEnding)
 }
 
 /// It needs ``FeatureLevel/level4``.
@@ -133,4 +147,7 @@ package enum UndoCommand: Sendable, Equatable {
     /// Ends an undo that was to drop a compaction's copy, because the copy is still needed.
     case keepCopy(act: Int64)
     case deferMarker(act: Int64, DeferredMarker)
+    /// Adds a purging act per target; ``MetadataResult/act(_:)`` has the first of their consecutive
+    /// ids. Needs ``FeatureLevel/level5``.
+    case erase(topic: String, [ErasureTarget])
 }

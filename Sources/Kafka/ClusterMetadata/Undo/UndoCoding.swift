@@ -20,6 +20,10 @@ extension UndoRecord: BinaryCodable {
         Case(20, Self.positions) {
             if case .positions(let id, let state) = $0 { (id, state) } else { nil }
         },
+        Case(30, Self.remains) { if case .remains(let remains) = $0 { remains } else { nil } },
+        Case(31, Self.endedEarly) {
+            if case .endedEarly(let act, let ending) = $0 { (act, ending) } else { nil }
+        },
     ])
 }
 
@@ -54,6 +58,9 @@ extension UndoCommand: BinaryCodable {
         },
         Case(21, Self.setPositions) {
             if case .setPositions(let id, let state) = $0 { (id, state) } else { nil }
+        },
+        Case(30, Self.erase) {
+            if case .erase(let topic, let targets) = $0 { (topic, targets) } else { nil }
         },
     ])
 }

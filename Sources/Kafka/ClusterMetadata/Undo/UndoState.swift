@@ -2,7 +2,7 @@ import KafkaWire
 
 /// The acts that are not final yet, or are being purged.
 package struct UndoState: Sendable {
-    /// Beyond this number of acts, the oldest become final.
+    /// Beyond this number of kept acts, some become final.
     package static let maxActs = 10_000
     package static let retentionKey = ConfigurationKey(
         RetentionDefault.undo.brokerKey,
@@ -12,6 +12,8 @@ package struct UndoState: Sendable {
         support: .since(.level4),
         "How long a deletion can be undone; 0 makes every deletion final at once."
     )
+    /// The key by which a topic opts out.
+    package static let enableKey = "undo.enable"
     private static let rememberedEndings = 256
 
     /// Oldest first; no list is empty.
@@ -23,6 +25,15 @@ package struct UndoState: Sendable {
     package private(set) var nextID: Int64 = 1
     /// The last acts that ended, oldest first, for the log; a snapshot has none.
     package private(set) var recentlyEnded: [(act: UndoAct, ending: UndoEnding)] = []
+    /// The last acts that became final before their time, for the health.
+    package private(set) var endedEarly: [(act: UndoAct, ending: UndoEnding)] = []
+    /// The kept acts, by ``UndoAct/Priority``.
+    private(set) var byPriority = ActQueue()
+    /// The kept acts, by ``UndoAct/lastTime``.
+    private(set) var byTime = ActQueue()
+    private var busy = ActQueue()
+    /// By topic id.
+    var remains = PersistentMap<KafkaUUID, TopicRemains>()
 
     package subscript(id: Int64) -> UndoAct? {
         topics[id].flatMap { acts(of: $0).first { $0.id == id } }
@@ -30,7 +41,12 @@ package struct UndoState: Sendable {
 
     package var count: Int { topics.count }
 
-    /// Oldest first.
+    /// The acts that are being undone or purged, oldest first.
+    package var inProgress: [UndoAct] { busy.entries.compactMap { self[$0.id] } }
+
+    package var nextToExpire: UndoAct? { byTime.entries.first.flatMap { self[$0.id] } }
+
+    /// Oldest first; too slow to call for each change of the metadata.
     package var all: [UndoAct] { byTopic.values.joined().sorted { $0.id < $1.id } }
 
     /// Oldest first.
@@ -119,6 +135,7 @@ package struct UndoState: Sendable {
         _ = remove(act.id)
         byTopic[act.topicID] = (acts(of: act.topicID) + [act]).sorted { $0.id < $1.id }
         topics[act.id] = act.topicID
+        queue(act, isPresent: true)
         if case .undoing(let name?) = act.state { reservedNames[name] = act.id }
         raiseNextID(to: min(act.id, .max - 1) + 1)
     }
@@ -131,6 +148,22 @@ package struct UndoState: Sendable {
         positions.remove(id)
         if recentlyEnded.count == Self.rememberedEndings { recentlyEnded.removeFirst() }
         recentlyEnded.append((act, ending))
+        if ending.earlyCause != nil { noteEarlyEnd(of: act, ending) }
+    }
+
+    /// Deleted topics and the other acts have half of the list each, so routine acts displace no topic.
+    mutating func noteEarlyEnd(of act: UndoAct, _ ending: UndoEnding) {
+        endedEarly.append((act, ending))
+        guard endedEarly.count > Self.rememberedEndings else { return }
+        let areTopics = endedEarly.map { $0.act.priority == .topic }
+        let dropsTopic = 2 * areTopics.count { $0 } > areTopics.count
+        endedEarly.remove(at: areTopics.firstIndex(of: dropsTopic) ?? 0)
+    }
+
+    private mutating func queue(_ act: UndoAct, isPresent: Bool) {
+        guard act.state == .kept else { return busy.set((0, act.id), isPresent: isPresent) }
+        byPriority.set((act.priority.rawValue, act.id), isPresent: isPresent)
+        byTime.set((act.lastTime, act.id), isPresent: isPresent)
     }
 
     private mutating func remove(_ id: Int64) -> UndoAct? {
@@ -138,6 +171,7 @@ package struct UndoState: Sendable {
         let rest = acts(of: act.topicID).filter { $0.id != id }
         byTopic[act.topicID] = rest.isEmpty ? nil : rest
         topics.remove(id)
+        queue(act, isPresent: false)
         if case .undoing(let name?) = act.state { reservedNames[name] = nil }
         return act
     }
@@ -177,6 +211,14 @@ extension MetadataImage {
         guard featureLevel >= .level4 else { return 0 }
         let text = brokerConfigs[RetentionDefault.undo.brokerKey] ?? clusterValue(of: .undo)
         return min(max(0, text.flatMap { Int64($0) } ?? 0), .max / 4)
+    }
+
+    /// Why a deletion is final at once, in a topic or else in a group; `nil` if it makes an act.
+    package func reasonToKeepNothing(of topic: Topic?) -> String? {
+        guard featureLevel >= .level4 else { return "undo needs feature level 4" }
+        guard undoRetention > 0 else { return "the cluster has undo.retention.ms=0" }
+        guard topic?.isInternal != true else { return "the topic is internal" }
+        return topic?.configs[UndoState.enableKey] == "false" ? UndoEnding.optedOut.earlyCause : nil
     }
 
     /// When the act becomes final, in milliseconds since 1970.

@@ -11,6 +11,7 @@ package struct GroupSettings: Sendable {
     package var memberShare = MemoryShare()
     /// Counts the positions that the node has saved for undo; they yield to ``groupShare``.
     package var savedShare = MemoryShare()
+    package var droppedPositions = DroppedPositions()
     /// The node's settings as given, which are the defaults of share and streams groups.
     package var brokerConfigs: [String: String] = [:]
     package var consumer = ConsumerGroupSettings()

@@ -128,7 +128,7 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
     case undo = "undo/restore"
     case purge = "undo/purge"
 
-    /// The size limit of a body that holds a record or a schema.
+    /// The size limit of a body that holds a record, a schema, or the names in a plan.
     package static let maxDocumentBytes = 1 << 20
 
     /// `nil` where the admin port's own limit holds.
@@ -136,7 +136,7 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
         let hasDocument = [Self.produce, .registerSchema].contains {
             path == "/api/v1/\($0.rawValue)"
         }
-        return hasDocument ? maxDocumentBytes : nil
+        return hasDocument || path == UndoRoute.forecast.adminPath ? maxDocumentBytes : nil
     }
 
     var mayTakeLong: Bool { [.recoveryPoints, .acts, .undo, .purge, .requeue].contains(self) }

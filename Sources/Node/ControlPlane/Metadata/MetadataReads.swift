@@ -8,6 +8,9 @@ import RaftRuntime
 
 /// Linearizable reads of the metadata on any node: the leader supplies the position to wait for.
 extension MetadataService {
+    /// The settings by which this node decides while it leads.
+    package var controllerSettings: MetadataController.Settings { pipeline.settings }
+
     package func linearizableImage() async throws(MetadataError) -> MetadataImage {
         let deadline = clock.monotonicNanoseconds + Self.timeout
         if let network, !pipeline.isLeading, let leader, leader != nodeID {

@@ -8,6 +8,7 @@ import NodeCore
 import Partitions
 import Platform
 import Synchronization
+import Undo
 import WriteAheadLog
 
 /// This node's readiness, and the cluster's health from the status of every node.
@@ -96,7 +97,8 @@ final class HealthCheck: NodeCallHandler {
             let cached = view.cachedWrites
             let others = view.conditions(.warning) + view.oneReplica + view.twoReplicas
             let warnings = cached.compactMap { $0.warning(at: now) } + others
-            return (warnings + view.keptTopicWarnings, cached, view.dependencies(of: issues))
+            let ofUndo = view.keptTopicWarnings + view.image.earlyEndWarnings(at: now)
+            return (warnings + ofUndo, cached, view.dependencies(of: issues))
         }
         let unlisted = view.reports.values.reduce(0) { $0 + $1.unlistedDamage }
         var health = ClusterHealth(issues, warnings: warnings, unlistedDamage: unlisted)

@@ -10,10 +10,19 @@ import Undo
 /// Serves the routes of undo, for the command and the console alike.
 package struct UndoAPI: UndoBackend {
     let service: UndoService
+    let forecasts: ForecastService
+    private let remains: RemainsPurge
     private let audit: AuditLog
 
-    package init(_ service: UndoService, audit: AuditLog) {
+    package init(
+        _ service: UndoService,
+        forecasts: ForecastService,
+        remains: RemainsPurge,
+        audit: AuditLog
+    ) {
         self.service = service
+        self.forecasts = forecasts
+        self.remains = remains
         self.audit = audit
     }
 
@@ -24,14 +33,20 @@ package struct UndoAPI: UndoBackend {
     ) async throws(ConsoleError) -> JSONValue {
         let rights = UndoRights(caller: caller, audit: audit)
         guard route != .list else { return try await list(parameters, rights) }
+        guard route != .forecast else {
+            return await forecasts.forecast(for: try PlannedAct(parameters, rights)).json(
+                for: rights
+            )
+        }
         if let reason = caller.readOnlyReason { throw ConsoleError(403, reason) }
         let isDryRun = try parameters.flag("dry_run")
-        let change =
+        var change =
             route == .restore
             ? try await UndoChange(undoing: parameters, service, rights)
-            : try await UndoChange(purging: parameters, service, rights)
+            : try await UndoChange(purging: parameters, service, remains, rights)
         if isDryRun { return change.response(nil) }
-        let progress = try await change.plan.carryOut(
+        let plan = change.plan
+        let progress = try await plan.carryOut(
             confirmedBy: parameters,
             for: caller.identity,
             request: caller.request,

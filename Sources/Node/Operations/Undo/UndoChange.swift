@@ -11,7 +11,8 @@ import Undo
 struct UndoChange: Sendable {
     private enum Kind: Sendable {
         case undo(acceptsMissing: Bool)
-        case purge
+        /// With the plan for what no act keeps, which is then the last of the plans.
+        case purge(RemainsPurge, RemainsPurge.Plan?)
     }
 
     /// After this time the response lists what is still pending, and the cluster continues by
@@ -21,6 +22,8 @@ struct UndoChange: Sendable {
     private let kind: Kind
     /// Never empty, and all for one topic or group; an undo has exactly one plan.
     private let plans: [UndoPlan]
+    /// The acts that a purge has added for what no act kept.
+    private var added: [Int64] = []
 
     init(
         undoing parameters: ConsoleParameters,
@@ -47,6 +50,7 @@ struct UndoChange: Sendable {
     init(
         purging parameters: ConsoleParameters,
         _ service: UndoService,
+        _ remains: RemainsPurge,
         _ rights: UndoRights
     ) async throws(ConsoleError) {
         var plans: [UndoPlan] = []
@@ -64,10 +68,37 @@ struct UndoChange: Sendable {
             plans.append(plan)
             covered.formUnion(plan.acts)
         }
-        (kind, self.plans) = (.purge, plans)
+        var rest: RemainsPurge.Plan?
+        var absence = "there is no such act to purge; see chronik undo list"
+        let searchesBucket = try parameters.flag("search_bucket", default: false)
+        if case .topic(let name) = try parameters.subject(), !parameters.has("act") {
+            do {
+                rest = try await remains.plan(of: name, searchingBucket: searchesBucket)
+            } catch {
+                throw ConsoleError(error)
+            }
+            let limit = "only from feature level 5 on; upgrade every node"
+            absence =
+                remains.isAvailable
+                ? "there is no such act to purge, and no deleted topic or record of that name"
+                : "there is no such act to purge, and final deletions are erased \(limit)"
+            if !remains.isAvailable, !plans.isEmpty {
+                plans[0].warnings.append("Deletions that are final already are erased \(limit).")
+            }
+        } else if searchesBucket {
+            throw ConsoleError(400, "searching the bucket needs a topic, and no act")
+        } else if !parameters.has("group") {
+            absence += ", or purge by topic to erase what is final already"
+        }
+        if let rest {
+            try rights.require(rest.shown)
+            plans.append(rest.shown)
+        }
+        guard !plans.isEmpty else { throw ConsoleError(404, absence) }
+        (kind, self.plans) = (.purge(remains, rest), plans)
     }
 
-    /// The ids of one or more acts that the caller may see, oldest first.
+    /// The ids of the acts that the caller may see, oldest first.
     private static func acts(
         named parameters: ConsoleParameters,
         _ service: UndoService,
@@ -89,9 +120,6 @@ struct UndoChange: Sendable {
                 "the metadata's leader or a group coordinator does not respond; retry"
             )
         }
-        guard !acts.isEmpty else {
-            throw ConsoleError(404, "there is no such act to purge; see chronik undo list")
-        }
         return acts.map(\.id)
     }
 
@@ -107,6 +135,9 @@ struct UndoChange: Sendable {
             summary = "Undo \(summary)" + (plans[0].name.map { " as topic \($0)" } ?? "")
             if !plans[0].missing.isEmpty { summary += ", accepting what is missing" }
             if resource.type == .group { basis += plans[0].details }
+        } else if case .purge(_, let rest?) = kind {
+            summary = "Purge " + (acts.isEmpty ? "" : "\(summary) and ") + "the final deletions"
+            basis.append(rest.basis)
         } else {
             summary = "Purge \(summary)"
         }
@@ -117,18 +148,21 @@ struct UndoChange: Sendable {
         )
     }
 
-    func apply(
+    mutating func apply(
         with service: UndoService,
         by principal: Principal
     ) async throws(ConsoleError) -> UndoProgress {
         do {
             switch kind {
-            case .purge:
-                return try await service.purge(
-                    plans[0],
-                    and: Array(plans.dropFirst()),
-                    within: Self.wait
-                )
+            case .purge(let remains, let rest):
+                if let rest { added = try await remains.begin(rest) }
+                let ofActs = plans.dropLast(rest == nil ? 0 : 1)
+                if let first = ofActs.first {
+                    let others = Array(ofActs.dropFirst())
+                    let progress = try await service.purge(first, and: others, within: Self.wait)
+                    guard progress == .done else { return progress }
+                }
+                return await remains.wait(for: added, within: Self.wait)
             case .undo(let acceptsMissing):
                 return try await service.undo(
                     plans[0],
@@ -152,6 +186,8 @@ struct UndoChange: Sendable {
         let summary =
             switch progress {
             case nil where plans.count == 1: plans[0].summary
+            case nil where plans.contains(where: \.acts.isEmpty):
+                "Erase all that was deleted under this name; this is final."
             case nil: "Erase what \(acts.count) acts keep; this is final."
             case .done: "The \(noun) is done."
             case .pending(let awaited):
@@ -160,10 +196,10 @@ struct UndoChange: Sendable {
         let details = plans.flatMap { plans.count == 1 ? $0.details : [$0.summary] + $0.details }
         return .object([
             "dry_run": .bool(progress == nil), "summary": .wire(summary), "details": lines(details),
-            "warnings": lines(plans.flatMap(\.warnings)),
+            "warnings": lines(plans.flatMap(\.warnings).distinct { $0 }),
             "missing": lines(plans.flatMap(\.missing)),
             "differences": .array(plans.flatMap(\.differences).map(\.json)),
-            "acts": lines(acts), "finished": .bool(progress == .done),
+            "acts": lines(acts + added.map { "\($0)" }), "finished": .bool(progress == .done),
             "plan_id": .optional(plan.id),
         ])
     }

@@ -199,14 +199,17 @@ actor BucketEraser: LoopActor {
 
     // MARK: Plans
 
-    /// Describes the effect of a purge of the act on the bucket.
-    func consequences(of act: UndoAct, isTiered: Bool) async -> [String] {
+    /// Describes the effect of a purge of the acts on the bucket.
+    func consequences(of acts: [UndoAct], isTiered: Bool) async -> [String] {
         do throws(ObjectStoreError) {
             let roots = try await bucket.intactPoints()
-            guard isTiered || roots.haveRecords(of: act.holdingTopicID) else { return [] }
+            let tiered = acts.filter {
+                isTiered || $0.wasTiered || roots.haveRecords(of: $0.holdingTopicID)
+            }
+            guard !tiered.isEmpty else { return [] }
             let older = try await SuspectObjects.points(
                 roots,
-                olderThan: [PurgedTopic(act)],
+                olderThan: Set(tiered.map(PurgedTopic.init)),
                 in: bucket
             )
             var sentences = [
@@ -222,14 +225,17 @@ actor BucketEraser: LoopActor {
             }
             return sentences
         } catch {
-            guard isTiered else { return [] }
+            guard isTiered || acts.contains(where: \.wasTiered) else { return [] }
             return ["It deletes recovery points, which cannot be counted now: \(error)"]
         }
     }
 }
 
 extension PurgedTopic {
-    fileprivate init(_ act: UndoAct) { self.init(id: act.holdingTopicID, act: act.id) }
+    /// No recovery point is known to be older than a topic whose id is forgotten.
+    fileprivate init(_ act: UndoAct) {
+        self.init(id: act.holdingTopicID, act: act.erasesByName ? 0 : act.id)
+    }
 }
 
 extension [RecoveryPoint] {

@@ -56,10 +56,10 @@ actor DiskEraser: LoopActor {
     }
 
     /// Reports what a purge of the acts would find in the quarantine.
-    func survey(_ ids: [Int64]) async -> Remarks {
+    func survey(_ acts: [UndoAct]) async -> Remarks {
         let image = node.cluster.image
         var remarks = Remarks()
-        for act in ids.compactMap({ image.undo[$0] }) {
+        for act in acts {
             let subject = StrayFiles.Subject([act], in: image, ends: act.movesStart ? [:] : nil)
             guard let found = try? await node.withFiles({ try $0.quarantined(of: subject) }) else {
                 continue
@@ -102,6 +102,7 @@ extension StrayFiles.Subject {
         // A compaction's copy has a directory of its own.
         let names = acts.filter { $0.topicID == id }.map(\.topic)
         self.init(topicID: id, names: Set(directory.map { [$0] } ?? names), ends: ends)
+        if acts[0].erasesByName { knownTopics = image }
     }
 }
 
@@ -133,8 +134,11 @@ private actor TopicErasure: LoopActor {
         self.acts = acts
         self.purged = purged
         self.node = node
+        // An earlier act may have just expired, and still hide its records.
+        let (undo, last) = (node.cluster.image.undo, acts.max() ?? 0)
+        let isPurged: @Sendable (Int64) -> Bool = { $0 <= last && undo.isFinal($0) }
         shards = node.cluster.shards.map {
-            ShardErasure(of: purged[0].holdingTopicID, acts: acts, on: $0)
+            ShardErasure(of: purged[0].holdingTopicID, isPurged: isPurged, on: $0)
         }
     }
 
@@ -236,13 +240,18 @@ private final class ShardErasure: @unchecked Sendable {
 
     let shard: PartitionShard
     private let topicID: KafkaUUID
-    private let acts: Set<Int64>
+    private let isPurged: @Sendable (_ act: Int64) -> Bool
     /// By Raft group.
     private var erasers: [UInt64: ReplicaEraser] = [:]
+    private var hasAppliedRetention = false
 
-    init(of topicID: KafkaUUID, acts: Set<Int64>, on shard: PartitionShard) {
+    init(
+        of topicID: KafkaUUID,
+        isPurged: @escaping @Sendable (Int64) -> Bool,
+        on shard: PartitionShard
+    ) {
         self.topicID = topicID
-        self.acts = acts
+        self.isPurged = isPurged
         self.shard = shard
     }
 
@@ -250,7 +259,7 @@ private final class ShardErasure: @unchecked Sendable {
         let partitions = shard.partitions.values.filter { $0.topicID == topicID }
         return partitions.sorted { $0.groupID < $1.groupID }.map { partition in
             let known = erasers[partition.groupID].flatMap { $0.partition === partition ? $0 : nil }
-            let eraser = known ?? ReplicaEraser(partition, acts: acts)
+            let eraser = known ?? ReplicaEraser(partition, isPurged: isPurged)
             erasers[partition.groupID] = eraser
             return (partition, eraser)
         }
@@ -267,6 +276,11 @@ private final class ShardErasure: @unchecked Sendable {
             return Report(awaited: ["replicas are being removed"])
         }
         let due = all.map(\.1).filter { !$0.isErased }
+        // Each replica applies retention by itself, and may still have what its leader has dropped.
+        if !due.isEmpty, !hasAppliedRetention {
+            hasAppliedRetention = true
+            shard.applyRetention()
+        }
         _ = await shard.loop.mapInTasks(due) { await $0.dropSegments(on: shard) }
         for eraser in due { await eraser.trimFirstSegment(on: shard) }
         _ = await shard.loop.mapInTasks(due) { await $0.removeFiles(on: shard) }

@@ -13,12 +13,15 @@ enum EraseRequest: Sendable, BinaryCodable {
     case cluster(acts: [Int64])
     /// The response has ``Remarks`` on what a purge would find in the node's quarantine.
     case survey(acts: [Int64])
+    /// Like `survey`, for acts that the metadata does not have yet; from feature level 5 on.
+    case surveyPlanned([UndoAct])
 
     static let layout = Layout<Self>(cases: [
         Case(1, Self.disk) { if case .disk(let acts) = $0 { acts } else { nil } },
         Case(2, Self.evacuate) { if case .evacuate(let objects) = $0 { objects } else { nil } },
         Case(3, Self.cluster) { if case .cluster(let acts) = $0 { acts } else { nil } },
         Case(4, Self.survey) { if case .survey(let acts) = $0 { acts } else { nil } },
+        Case(5, Self.surveyPlanned) { if case .surveyPlanned(let acts) = $0 { acts } else { nil } },
     ]).ignoringTrailingBytes
 }
 

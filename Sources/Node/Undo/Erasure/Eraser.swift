@@ -2,6 +2,7 @@ import Backup
 import Bytes
 import ClusterMetadata
 import ControlPlane
+import KafkaWire
 import LogMaintenance
 import LogStorage
 import NodeCore
@@ -57,18 +58,31 @@ package struct Eraser: NodeCallHandler {
                     + " compacted, and so have its recovery points."
             )
         }
-        sentences += await bucket?.consequences(of: act, isTiered: isTiered) ?? []
-        for (node, response) in await askAll(.survey(acts: [act.id])) {
-            let remarks = response.flatMap { try? Remarks(decoding: $0) }
-            sentences +=
-                remarks.map { $0.byAct[act.id] ?? [] }
-                ?? ["Node \(node) does not respond; the purge ends once it is back, or removed."]
-        }
-        return sentences
+        sentences += await bucket?.consequences(of: [act], isTiered: isTiered) ?? []
+        return sentences + (await survey(.survey(acts: [act.id])))
     }
 
-    func isTiered(_ act: UndoAct) -> Bool {
-        cluster.image.mayHaveObjects(act.holdingTopicID, staticBroker: staticConfigs)
+    /// The same for acts that the purge itself would add.
+    func consequences(ofPlanned acts: [UndoAct]) async -> [String] {
+        let ofBucket = await bucket?.consequences(of: acts, isTiered: false) ?? []
+        return ofBucket + (await survey(.surveyPlanned(acts)))
+    }
+
+    private func survey(_ request: EraseRequest) async -> [String] {
+        await askAll(request).flatMap { node, response -> [String] in
+            guard let remarks = response.flatMap({ try? Remarks(decoding: $0) }) else {
+                return [
+                    "Node \(node) does not respond; the purge ends once it is back, or removed."
+                ]
+            }
+            return remarks.byAct.sorted { $0.key < $1.key }.flatMap(\.value).distinct { $0 }
+        }
+    }
+
+    func isTiered(_ act: UndoAct) -> Bool { isTiered(act.holdingTopicID) }
+
+    func isTiered(_ topicID: KafkaUUID) -> Bool {
+        cluster.image.mayHaveObjects(topicID, staticBroker: staticConfigs)
     }
 
     /// Advances the erasure of acts that are being purged; any node may call it, at any time.
@@ -137,7 +151,9 @@ package struct Eraser: NodeCallHandler {
     private func respond(to request: EraseRequest) async -> ByteSlice? {
         switch request {
         case .disk(let acts): return await disk.erase(acts).encoded()
-        case .survey(let acts): return await disk.survey(acts).encoded()
+        case .survey(let ids):
+            return await disk.survey(ids.compactMap { cluster.image.undo[$0] }).encoded()
+        case .surveyPlanned(let acts): return await disk.survey(acts).encoded()
         case .cluster(let acts):
             guard await cluster.metadataLeader() == cluster.nodeID else { return nil }
             return await eraseEverywhere(acts).encoded()

@@ -19,16 +19,16 @@ final class ReplicaEraser: @unchecked Sendable {
     // Unchecked: confined to the loop of its partition.
     private(set) weak var partition: Partition?
     private(set) var awaited: String?
-    private let acts: Set<Int64>
+    private let isPurged: @Sendable (_ act: Int64) -> Bool
     /// The end of the purged records, and an entry by which the replica has deleted them.
     private(set) var deletion: (end: Offset, index: LogIndex)?
     /// The segment that begins below that end, and was found to have no record there.
     private var checkedPath: String?
     private var hasFinished = false
 
-    init(_ partition: Partition, acts: Set<Int64>) {
+    init(_ partition: Partition, isPurged: @escaping @Sendable (Int64) -> Bool) {
         self.partition = partition
-        self.acts = acts
+        self.isPurged = isPurged
     }
 
     /// False again if a snapshot, a repair or a download has brought another first segment.
@@ -41,7 +41,7 @@ final class ReplicaEraser: @unchecked Sendable {
     }
 
     private func isHiding(_ log: PartitionLog) -> Bool {
-        log.hidden.entries.contains { acts.contains($0.act) }
+        log.hidden.entries.contains { isPurged($0.act) }
     }
 
     private func firstSegment(of log: PartitionLog, below end: Offset) -> Segment? {
@@ -61,7 +61,9 @@ final class ReplicaEraser: @unchecked Sendable {
                 return wait(for: "has no leader, or this replica lags")
             }
             guard !isHiding(log) else { return wait(for: "has not deleted the records yet") }
-            deletion = (log.hidden.deletedBefore, max(index, LogIndex(log.appliedRaftIndex)))
+            // The start also covers what was deleted without an act.
+            let end = max(log.hidden.deletedBefore, log.logStartOffset)
+            deletion = (end, max(index, LogIndex(log.appliedRaftIndex)))
         }
         guard let deletion, deletion.end > .zero else { return }
         // Entries that stayed in the Raft log could be written into the WAL's next file.
@@ -82,7 +84,7 @@ final class ReplicaEraser: @unchecked Sendable {
         else { return }
         let log = partition.log
         // Later deletions are final too, and one may have passed a batch that cannot be split.
-        let start = max(end, log.hidden.deletedBefore)
+        let start = max(end, log.hidden.deletedBefore, log.logStartOffset)
         guard start < segment.nextOffset else { return wait(for: "is being flushed") }
         guard log.damage(of: segment).isEmpty else { return wait(for: "awaits a repair") }
         do {

@@ -1,3 +1,4 @@
+import ClusterMetadata
 import KafkaProtocol
 import KafkaWire
 import LogStorage
@@ -14,6 +15,8 @@ struct StrayFiles: Sendable {
         let names: Set<String>
         /// By partition, where the purged records end, if that is known; `nil`: the whole topic goes.
         let ends: [Int32: Offset]?
+        /// Set if the topic's id is forgotten: any topic of its name that this image lacks may be it.
+        var knownTopics: MetadataImage?
     }
 
     struct Findings: Sendable {
@@ -104,11 +107,21 @@ struct StrayFiles: Sendable {
             guard let id = TopicPartition(directory: name), !running.contains(id) else { continue }
             let path = "\(parent)/\(name)"
             var isOwn = id.topic.hasSuffix("~\(subject.topicID)")
+            var isNamed = subject.names.contains(id.topic)
             if case .topic(let owner) = try PartitionDirectory(path: path, files: files).owner() {
-                guard owner == "\(subject.topicID)" else { continue }
-                isOwn = true
+                if let image = subject.knownTopics, let ownerID = KafkaUUID(owner) {
+                    guard image.storedTopic(ownerID) == nil else { continue }
+                    isNamed =
+                        isNamed
+                        || subject.names.contains { id.topic == "\($0.prefix(200))~\(owner)" }
+                    // Without a recorded deletion, the directory may be the last copy of a topic.
+                    isOwn = isNamed && image.removedTopics.contains(ownerID)
+                } else {
+                    guard owner == "\(subject.topicID)" else { continue }
+                    isOwn = true
+                }
             }
-            guard isOwn || subject.names.contains(id.topic) else { continue }
+            guard isOwn || isNamed else { continue }
             let end = subject.ends?[id.partition] ?? Offset(.max)
             if isOwn, subject.ends == nil {
                 found.own.append(path)

@@ -62,37 +62,6 @@ package struct KeptRecords: NodeCallHandler {
         return true
     }
 
-    /// Per topic, the bytes that this node's disk holds only for acts: whole kept topics, and
-    /// hidden records.
-    func localBytes() async -> [KafkaUUID: Int] {
-        var all: [KafkaUUID: Int] = [:]
-        for shard in cluster.shards {
-            all.merge(await Self.localBytes(on: shard), uniquingKeysWith: +)
-        }
-        return all
-    }
-
-    private static func localBytes(on shard: isolated PartitionShard) -> [KafkaUUID: Int] {
-        var all: [KafkaUUID: Int] = [:]
-        let now = shard.loop.clock.wallMilliseconds
-        for partition in shard.partitions.values {
-            let (log, configuration) = (partition.log, partition.configuration)
-            guard configuration.undo.isKept || !configuration.undo.acts.isEmpty else { continue }
-            var start = log.visibleStartOffset
-            // Includes the records that the next retention check will hide instead of deleting.
-            if configuration.undo.retention != nil, configuration.hasOwnRetention {
-                start = log.visibleStart(
-                    retainingBytes: configuration.retentionBytes,
-                    milliseconds: configuration.retentionMilliseconds,
-                    now: now
-                )
-            }
-            all[partition.topicID, default: 0] +=
-                configuration.undo.isKept ? log.byteCount : log.localByteCount(before: start)
-        }
-        return all
-    }
-
     /// Returns the reports of the leaders that respond, by Raft group.
     private func ask(
         _ partitions: [MetadataImage.Partition],

@@ -28,21 +28,39 @@ struct ConfigEffect {
                 topicValues.updateValue(new, forKey: name)
             }
         }
-        guard !topicValues.isEmpty else { return }
         let topic: String? = if case .topic(let name) = resource { name } else { nil }
+        let deletes = topicValues.isEmpty ? false : await addLoss(topicValues, in: topic, client)
+        guard deletes || changes.contains(where: { $0.key == UndoState.retentionKey.name }) else {
+            return
+        }
+        // Other values may be passwords, which the admin port does not need.
+        let edits = changes.filter {
+            ConfigUpdate.canDeleteRecords($0.key) || $0.key == UndoState.enableKey
+        }
+        let node: Int32? = if case .broker(let id) = resource { id } else { nil }
+        let hint = await UndoHint(
+            for: topic.map { .topicConfiguration($0, edits) } ?? .brokerConfiguration(node, edits),
+            client.context
+        )
+        if deletes { undo = hint }
+        text += hint.sentence
+    }
+
+    /// Returns whether the values of topic keys may delete records.
+    private mutating func addLoss(
+        _ values: [String: String?],
+        in topic: String?,
+        _ client: BatchClient
+    ) async -> Bool {
         do {
-            let known = topicValues.compactMapValues(\.self)
+            let known = values.compactMapValues(\.self)
             let loss = try await LossQueries(client: client).ofSetting(known, in: topic)
-            guard loss != nil || known.count < topicValues.count else { return }
+            guard loss != nil || known.count < values.count else { return false }
             differences = loss?.differences ?? []
             text += loss?.records.text ?? " How many records would go is unknown."
         } catch {
             text += " How many records would go is unknown."
         }
-        let hint = await UndoHint(for: topic.map { [.topic($0)] } ?? [], client.context)
-        undo = hint
-        // Records that one of several brokers deletes are not a cluster act, so no undo is offered.
-        if case .broker = resource { return }
-        text += hint.sentence
+        return true
     }
 }

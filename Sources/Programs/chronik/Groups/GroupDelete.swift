@@ -17,7 +17,7 @@ enum GroupDelete: Command {
             let (idle, steps) = try await idleGroups(context.arguments.all(ids).distinct, client)
             guard !idle.isEmpty else { return context.output.print(changes: Table([])) }
             let summary = "Delete \(counted(idle.count, "group")) with all committed offsets."
-            let undo = await UndoHint(for: idle.map { .group($0.wireText) }, context)
+            let undo = await UndoHint(for: .offsets(groups: idle.map(\.wireText)), context)
             guard try await Plan(summary + undo.sentence, steps: steps).confirm(context) else {
                 return
             }

@@ -47,7 +47,7 @@ enum GroupDeleteOffsets: Command {
                 ]
             }
             let columns = ["topic", "partition", "offset"]
-            let undo = await UndoHint(for: [.group(id.wireText)], context)
+            let undo = await UndoHint(for: .offsets(groups: [id.wireText]), context)
             let plan = Plan(
                 summary(partitions.count, of: group) + undo.sentence,
                 steps: Table(columns, rows: partitions.map(row))

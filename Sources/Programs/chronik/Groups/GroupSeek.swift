@@ -68,8 +68,13 @@ enum GroupSeek: Command {
             let summary =
                 "Set \(counted(logs.count, "offset")) of \(isNew ? "the new " : "")"
                 + "\(isShare ? "share " : "")group \(id.wireText)."
-            let undo = committed.isEmpty ? nil : await UndoHint(for: [.group(id.wireText)], context)
-            let plan = Plan(summary + target.dateSentence, steps: seek.table)
+            let undo =
+                committed.isEmpty
+                ? nil : await UndoHint(for: .offsets(groups: [id.wireText]), context)
+            let plan = Plan(
+                summary + target.dateSentence + (undo?.sentence ?? ""),
+                steps: seek.table
+            )
             guard try await plan.confirm(context) else { return }
             let done = try await apply(seek, to: id, isShare: isShare, with: client)
             let rows = seek.steps.filter { done.contains($0.partition) }.map { step -> [Cell] in

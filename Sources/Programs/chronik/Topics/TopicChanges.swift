@@ -128,7 +128,7 @@ enum TopicDelete: Command {
                 ]
             }
             let loss = await LossQueries(client: client).ofDeleting(topics)
-            let undo = await UndoHint(for: topics.map { .topic($0.name) }, context)
+            let undo = await UndoHint(for: .topics(topics.map(\.name)), context)
             let plan = Plan(
                 "Delete \(counted(topics.count, "topic")) with all records." + loss.records.text
                     + undo.sentence,

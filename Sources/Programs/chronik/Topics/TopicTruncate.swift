@@ -42,7 +42,7 @@ enum TopicTruncate: Command {
             let chosen = try topic.partitions(numbered: numbers.isEmpty ? nil : numbers)
             let logs = try await queries.bounds(of: chosen, for: target)
             let truncation = try Truncation(logs, before: target)
-            let undo = await UndoHint(for: [.topic(topic.name)], context)
+            let undo = await UndoHint(for: .records(topic: topic.name), context)
             let plan = Plan(
                 truncation.plan.summary + undo.sentence,
                 steps: truncation.plan.steps,

@@ -25,8 +25,18 @@ struct UndoChange {
         if let newName { body.append(("as", .string(newName))) }
         let acceptsMissing = kind == .restore && context.arguments[UndoCommands.acceptMissing]
         if acceptsMissing { body.append(("accept_missing", .bool(true))) }
+        if kind == .purge, context.arguments[UndoPurge.searchBucket] {
+            body.append(("search_bucket", .bool(true)))
+        }
         let path = "admin/undo/\(kind)"
-        let planned = try await admin.post(path, body: .object(body + [("dry_run", .bool(true))]))
+        let planned: AdminDocument
+        do {
+            planned = try await admin.post(path, body: .object(body + [("dry_run", .bool(true))]))
+        } catch let refusal as AdminClient.Refusal where refusal.status == 404 {
+            // Throws if it is the route that is missing, rather than the act.
+            _ = try await UndoListing(of: subject, isBrief: true, from: admin)
+            throw refusal
+        }
         let plan = try Self.plan(planned)
         if try !planned.list("missing").isEmpty, !acceptsMissing, !context.arguments[Plan.dryRun] {
             context.output.writeError(plan.text)

@@ -108,14 +108,19 @@ enum UndoGroup: Command {
 
 enum UndoPurge: Command {
     static let act = Option("--act", .name("ID"), "Only this act.")
+    static let searchBucket = Flag(
+        "--search-bucket",
+        "Also erase a tiered topic that the cluster has no record of."
+    )
     static let spec = CommandSpec(
         "purge",
         "Makes acts final, and erases what they have kept.",
         details: """
+            With --topic, it also erases what was deleted for good under that name. \
             Returns once no disk and no object has the records. If that takes longer than --wait, \
             it says what is awaited and exits with 1; the cluster goes on by itself.
             """,
-        parameters: [act, UndoCommands.topic, UndoCommands.group, UndoCommands.wait]
+        parameters: [act, UndoCommands.topic, UndoCommands.group, searchBucket, UndoCommands.wait]
             + Plan.parameters
     )
 

@@ -1,7 +1,7 @@
 import KafkaClient
 import Platform
 
-/// Says in a destructive command's plan whether it can be undone, and afterwards how.
+/// Prints the cluster's forecast in a destructive command's plan, and afterwards how to undo it.
 ///
 /// Kafka's responses do not mention acts, so this compares the admin port's lists from before and
 /// after the change. It never fails the command, and writes only to standard error.
@@ -19,34 +19,33 @@ struct UndoHint {
 
     private let subjects: [UndoSubject]
     private let context: CommandContext
-    private let state: State
+    private var state = State.off
+    /// The text that a plan appends to its summary.
+    private(set) var sentence = " This cannot be undone."
 
-    /// Needs a connected command; empty `subjects` mean all topics.
-    init(for subjects: [UndoSubject], _ context: CommandContext) async {
-        (self.subjects, self.context) = (subjects, context)
-        guard context.target.isChronik else {
-            state = .off
-            return
-        }
+    /// Needs a connected command.
+    init(for planned: PlannedDeletion, _ context: CommandContext) async {
+        (subjects, self.context) = (planned.subjects, context)
+        guard context.target.isChronik else { return }
         do {
             let admin = try AdminClient(context, probeMilliseconds: Self.probeMilliseconds)
             let before = try await Self.list(subjects, admin)
-            state = before.retention == 0 ? .off : .on(admin, before: before)
+            if before.retention > 0 { state = .on(admin, before: before) }
+            let forecast = try await admin.post("admin/undo/forecast", body: planned.request)
+            let text = try forecast.text("sentence")
+            sentence = text.isEmpty ? "" : " " + text
+        } catch is UndoListing.Unsupported {
+            return
         } catch let refusal as AdminClient.Refusal where refusal.status == 404 {
-            state = .off
+            if case .on = state { sentence = Self.unknown("the node's release does not say") }
         } catch {
-            state = .unknown(CommandError(error))
+            if case .off = state { state = .unknown(CommandError(error)) }
+            sentence = Self.unknown("the admin port cannot be asked")
         }
     }
 
-    /// The sentence that a plan appends to its summary.
-    var sentence: String {
-        switch state {
-        case .off: " This cannot be undone."
-        case .unknown: ""
-        case .on(_, let before):
-            " It can be undone for \(ConfigUnits.spoken(milliseconds: before.retention))."
-        }
+    private static func unknown(_ reason: String) -> String {
+        " Whether an undo will be possible is not known: \(reason)."
     }
 
     /// Prints the command that undoes each act that the change has made or joined.

@@ -27,6 +27,13 @@ enum UndoSubject: Hashable {
 
 /// The acts that an admin port lists, newest first.
 struct UndoListing {
+    /// The node has no routes of undo.
+    struct Unsupported: CommandErrorConvertible {
+        var commandError: CommandError {
+            CommandError("the node's release has no undo", remedy: "upgrade it to 0.4.0 or later")
+        }
+    }
+
     struct Act {
         let id: String
         let subject: UndoSubject
@@ -45,7 +52,12 @@ struct UndoListing {
     init(of subject: UndoSubject?, isBrief: Bool = false, from admin: AdminClient) async throws {
         var query = ["brief": "\(isBrief)"]
         if let (kind, name) = subject?.parameter { query[kind] = name }
-        let listing = try await admin.get("admin/undo", query: query)
+        let listing: AdminDocument
+        do {
+            listing = try await admin.get("admin/undo", query: query)
+        } catch let refusal as AdminClient.Refusal where refusal.status == 404 {
+            throw Unsupported()
+        }
         retention = try listing.integer("retention_ms")
         isComplete = try listing.flag("complete")
         awaited = try listing.list("waiting_for").compactMap(\.json.stringValue)

@@ -18,18 +18,10 @@ extension PartitionLog {
         return visible
     }
 
-    /// ``byteCount`` without the segments that hold only hidden records.
-    package var visibleByteCount: Int {
-        let start = visibleStartOffset
-        guard start > logStartOffset else { return byteCount }
-        return segments.prefix { $0.nextOffset <= start }.reduce(byteCount) { $0 - $1.size }
-    }
-
-    /// The bytes in the bucket without the extents that hold only hidden records.
-    package var visibleRemoteByteCount: Int {
-        let start = visibleStartOffset
-        return remote.extents.prefix { $0.offsets.upperBound <= start }
-            .reduce(remote.byteCount) { $0 - $1.byteCount }
+    /// The bytes that leave this node's disk once the log starts at `offset`: only whole segments do.
+    package func freedByteCount(before offset: Offset) -> Int {
+        guard offset < logEndOffset else { return byteCount }
+        return segments.prefix { $0.nextOffset <= offset }.reduce(0) { $0 + $1.size }
     }
 
     /// An estimate of the bytes below an offset on this node's disk.

@@ -156,12 +156,18 @@ import Testing
     @Test func `saved positions yield to the groups' memory, and cause no refusal`() {
         func admitted(withActs: Bool) -> Int {
             let (share, saved) = (MemoryShare(limit: 20_000), MemoryShare())
-            let log = PositionLog { ($0.groupShare, $0.savedShare) = (share, saved) }
+            let dropped = DroppedPositions()
+            let log = PositionLog {
+                ($0.groupShare, $0.savedShare, $0.droppedPositions) = (share, saved, dropped)
+            }
             log.commit(100, 100)
             for offset: Int64 in 1...20 { log.commit(100 - offset, by: withActs ? tool : nil) }
             expectEqual(log.acts.count, (withActs ? 20 : 0))
+            expectEqual(log.shard.groupActs.capacity(for: "g"), withActs ? .manyActs : .enough)
             let count = (0..<100).count { log.commit(1, group: "\($0)") == ErrorCode.none }
             #expect(share.bytes + saved.bytes <= share.limit)
+            expectEqual(log.shard.groupActs.capacity(for: "g"), .lacksMemory)
+            expectEqual(dropped.lastTime != nil, withActs)
             return count
         }
         expectEqual(admitted(withActs: true), admitted(withActs: false))

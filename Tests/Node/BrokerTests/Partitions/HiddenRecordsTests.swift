@@ -178,6 +178,9 @@ import Testing
         try cluster.wait("node 3 drops them") { try cluster.segmentFiles()[2] < 5 }
         #expect(try cluster.on(3) { KeptPartition($0.log).hasDroppedEarly })
         cluster[3].disk.failure = nil
+        try cluster.wait("the health says so") {
+            shard.environment.conditions.all.contains { $0.kind == "undo_ended_early" }
+        }
         try cluster.nodes.undoHiding(try unwrap(cluster.nodes.hidingActs().first))
         cluster.run(seconds: 5)
         #expect(try cluster.on(3) { $0.startRefusal } != nil)

@@ -13,6 +13,7 @@ import TestSupport
 import Testing
 
 @testable import Broker
+@testable import ControlPlane
 @testable import NodeCore
 @testable import Operations
 @testable import Partitions
@@ -234,6 +235,70 @@ import Testing
         try disk.removeTree(unnamed)
         try cluster.wait("the purge ends") { cluster[1].image.undo[act] == nil }
         expectEqual(files(withSecretOn: cluster[1]), [])
+    }
+
+    // MARK: Without an act
+
+    /// Returns the plan, or `nil` if there was nothing to purge.
+    @discardableResult
+    private func purgeRemains(
+        of topic: String,
+        in cluster: TieredCluster,
+        searchingBucket: Bool = false
+    ) throws -> UndoPlan? {
+        let remains = try unwrap(cluster.nodes.up.last?.node).remains
+        let plan = try cluster.nodes.perform { _ in
+            try await remains.plan(of: topic, searchingBucket: searchingBucket)
+        }
+        guard let plan else { return nil }
+        let progress = try cluster.nodes.perform(seconds: 90) { _ in
+            await remains.wait(for: try await remains.begin(plan), within: .seconds(60))
+        }
+        expectEqual(progress, .done)
+        return plan.shown
+    }
+
+    @Test(arguments: [false, true])
+    func `a topic and records that were deleted for good are erased`(isTiered: Bool) throws {
+        let cluster = try cluster(3) { $0.broker.segmentWrites.mode = .reuse }
+        let configs = ["remote.storage.enable": "\(isTiered)"]
+        try cluster.createTopic("t", configs)
+        try send([Self.secret], to: "t", in: cluster)
+        try takePoint(in: cluster)
+        try cluster.nodes.write(undo: .yield(act: cluster.nodes.deleteAndKeep("t")))
+        try cluster.createTopic("t", configs.merging(["undo.enable": "false"]) { $1 })
+        try send([Self.secret, "stays"], to: "t", in: cluster)
+        try cluster.flush()
+        try cluster.nodes.truncate("t", before: 1, on: cluster[cluster.leader("t")])
+        try expectEqual(cluster.nodes.hidingActs(), [])
+        let before = points(of: cluster)
+        try expectNil(purgeRemains(of: "misspelt", in: cluster))
+        try expectEqual(purgeRemains(of: "t", in: cluster)?.act.isTiered, isTiered)
+        expectErased(cluster)
+        expectEqual(points(of: cluster) == before, !isTiered)
+        try expectEqual(read("t", from: 1, in: cluster), ["stays"])
+    }
+
+    @Test func `a topic that an earlier release removed is erased by its name`() throws {
+        let cluster = try cluster(1)
+        try cluster.createTopic("t")
+        try send([Self.secret], to: "t", in: cluster)
+        try cluster.flush()
+        try takePoint(in: cluster)
+        let (admin, id) = (try unwrap(cluster[1].node).admin, try unwrap(cluster[1].topic("t")).id)
+        _ = try admin.shards[0].environment.quarantine.preserve(["/data/topics/t-0"])
+        try cluster.nodes.perform { _ in
+            await admin.metadata.commitIfLeading { $0.add([.removeTopic(id: id)]) }
+        }
+        try cluster.createTopic("t")
+        try send(["stays"], to: "t", in: cluster)
+        let warning = try purgeRemains(of: "t", in: cluster)?.warnings.first
+        expectEqual(warning?.hasSuffix("--search-bucket."), true)
+        expectEqual(files(withSecretOn: cluster[1]), [])
+        expectEqual(objects(withSecretIn: cluster).isEmpty, false)
+        try purgeRemains(of: "t", in: cluster, searchingBucket: true)
+        expectEqual(objects(withSecretIn: cluster), [])
+        try expectEqual(read("t", from: 0, in: cluster), ["stays"])
     }
 
     // MARK: The bucket

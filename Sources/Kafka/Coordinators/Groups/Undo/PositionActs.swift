@@ -107,6 +107,9 @@ final class PositionActs {
             let candidates = others.indices.dropLast(Self.protectedActs)
             let index = candidates.min { others[$0].distance < others[$1].distance } ?? 0
             bytes -= others[index].byteCount
+            if ![.reset, .commits].contains(others[index].kind) {
+                context.settings.droppedPositions.note(at: act.time)
+            }
             ended.append(others.remove(at: index).number)
         }
         return act.records + ended.map { PositionAct.tombstone($0, of: act.group) }

@@ -118,14 +118,15 @@ final class PositionHistory {
     func yieldMemory(_ effects: inout GroupEffects) {
         let own = acts.byteCount + kept.byteCount
         guard own > 0, !isYielding, !context.isUnloading else { return }
-        let (groups, saved) = (context.settings.groupShare, context.settings.savedShare.bytes)
-        let excess = saved - max(0, groups.limit - groups.bytes)
+        let settings = context.settings
+        let (saved, excess) = (settings.savedShare.bytes, -settings.capacityForSavedPositions)
         guard excess > 0 else { return }
         var bytes = Int((Double(own) * Double(excess) / Double(saved)).rounded(.up))
         var records = acts.tombstones(freeing: &bytes)
         records += kept.lossRecords(freeing: bytes)
         guard !records.isEmpty else { return }
         isYielding = true
+        settings.droppedPositions.note(at: context.wallMilliseconds())
         context.write(records, &effects) { [unowned self, records] code, _, _ in
             isYielding = false
             if code == .none { context.observer?.observe(.yielded(acts: records.count), of: "") }

@@ -2,7 +2,6 @@ import Admin
 import Bytes
 import ClusterMetadata
 import Cryptography
-import KafkaClient
 import KafkaWire
 import Platform
 import Security
@@ -131,10 +130,8 @@ extension ConsoleChange {
 
 extension ConsoleClient {
     /// The sentence about undo in the plan of a destructive change.
-    var undoSentence: String {
-        image.undoRetention == 0
-            ? "This cannot be undone."
-            : "It can be undone for \(ConfigUnits.spoken(milliseconds: image.undoRetention))."
+    func undoSentence(for planned: PlannedAct) async -> String {
+        await sources.undo.forecasts.forecast(for: planned).sentence
     }
 }
 

@@ -32,7 +32,7 @@ struct GroupDeletion: ConsoleChange {
             warnings: [
                 "A consumer that joins later starts as in a new group, and may skip or repeat "
                     + "records. Offsets in topics that you may not describe are deleted too.",
-                client.undoSentence,
+                await client.undoSentence(for: .changeGroups([id])),
             ],
             basis: "\(details)"
         )

@@ -16,6 +16,8 @@ struct OffsetReset: ConsoleChange {
 
     private let group: GroupLag
     private let steps: [SeekStep]
+    /// `nil` unless this is a dry run.
+    private var forecast: String?
     let plan: ChangePlan
 
     var undoSubject: ActSummary.Subject? { .group(group.summary.id) }
@@ -56,6 +58,9 @@ struct OffsetReset: ConsoleChange {
             summary: "\(steps.count) partitions of \(topic.name) to \(kind): "
                 + offsets.joined(separator: " ")
         )
+        if try parameters.flag("dry_run") {
+            forecast = await client.undoSentence(for: .changeGroups([group.summary.id]))
+        }
     }
 
     func response(summary: String, isDryRun: Bool) -> JSONValue {
@@ -66,7 +71,9 @@ struct OffsetReset: ConsoleChange {
                 "new_offset": .offset(step.new), "lag": .integer(step.lag),
             ])
         }
-        return .object(["dry_run": .bool(isDryRun), "partitions": .array(rows)])
+        return .object([
+            "dry_run": .bool(isDryRun), "partitions": .array(rows), "forecast": .optional(forecast),
+        ])
     }
 
     private static func steps(

@@ -135,9 +135,9 @@ struct TopicReconfiguration: ConsoleChange {
         }
         if try parameters.flag("dry_run"), let change = RetentionChange(from: old, applying: new) {
             let loss = await Self.loss(of: topic, under: change, client)
-            plan.warnings.append(
-                (loss.sentences + [client.undoSentence(for: topic)]).joined(separator: " ")
-            )
+            let planned = PlannedAct.configure(topic: topic.name, edits.map(\.alteration))
+            let forecast = await client.undoSentence(for: planned)
+            plan.warnings.append((loss.sentences + [forecast]).joined(separator: " "))
         }
         (self.plan, undoSubject) = (plan, .topic(topic.name))
     }
@@ -230,7 +230,7 @@ struct TopicDeletion: ConsoleChange {
                 "\(counted(topic.partitions.count, "partition")) with "
                     + bound + counted(records, "record")
             ],
-            warnings: [client.undoSentence(for: topic)],
+            warnings: [await client.undoSentence(for: .deleteTopics([name]))],
             basis: "\(topic.id)"
         )
         let readers = groups.filter { $0.partitions.contains { $0.id.topic == name } }
@@ -256,11 +256,5 @@ struct TopicDeletion: ConsoleChange {
         )
         try await client.send(request, version: 6).responses.onlySuccess()
         return "Deleted the topic \(topic.name)."
-    }
-}
-
-extension ConsoleClient {
-    fileprivate func undoSentence(for topic: MetadataImage.Topic) -> String {
-        topic.isInternal ? "This cannot be undone." : undoSentence
     }
 }

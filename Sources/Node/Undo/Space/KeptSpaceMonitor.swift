@@ -1,12 +1,13 @@
 import ClusterMetadata
 import ControlPlane
+import Coordinators
 import KafkaWire
 import NodeCore
 import Partitions
 import Platform
 import Synchronization
 
-/// Makes the oldest acts final while this node's disk is low on free space, and reports what is kept.
+/// Makes acts final while this node's disk is low on free space, and reports what is kept.
 ///
 /// Producers that outrun this wait for the space instead of getting an error.
 package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
@@ -28,7 +29,6 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
 
     package nonisolated let loop: EventLoop
     private let cluster: ClusterState
-    private let records: KeptRecords
     private let gate: ProduceGate
     private let worker: Worker
     private let figures = Figures()
@@ -37,15 +37,19 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
     private var isWatching = false
     private var isYielding = false
     private var isStopped = false
-    /// When the shortage began, or an act last yielded to it; `nil` without one.
+    /// Since when produces could be waiting for an act to yield; `nil` if none is about to.
     private var lastProgress: Int64?
+    /// The free space when acts were last chosen; `nil` without a shortage.
+    private var examinedFree: Int?
+    /// The last measured ``KeptBytes/byAct``.
+    private var sizes: [Int64: Int] = [:]
     private var nextMeasuring = Int64.min
-    /// The bytes of acts that have yielded, and whose space may not be free yet.
+    /// The bytes of acts that have become final, and whose space may not be free yet.
     private var freeing: (bytes: Int, until: Int64) = (0, .min)
 
     package init(
         cluster: ClusterState,
-        parts: UndoParts,
+        droppedPositions: DroppedPositions,
         gate: ProduceGate,
         worker: Worker,
         metrics: MetricsRegistry
@@ -54,10 +58,12 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         self.cluster = cluster
         self.gate = gate
         self.worker = worker
-        records = parts.records
         log = EventLog(Logger("undo"), clock: loop.clock)
         lastLogged = cluster.image.undo.recentlyEnded.last?.act.id
         let (figures, published) = (figures, cluster.published)
+        cluster.environment.conditions.sample { [clock = loop.clock] in
+            published.current.warning(of: droppedPositions, at: clock.wallMilliseconds)
+        }
         metrics.sampled(
             "chronik_undo_acts",
             "Acts on topics that can be undone, or are being undone or purged.",
@@ -75,41 +81,26 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         ) { Double(figures.yielded.load(ordering: .relaxed)) }
     }
 
-    /// Returns the oldest acts that keep `wanted` bytes here; a topic's bytes count equally for its
-    /// acts.
-    static func acts(
-        freeing wanted: Int,
-        of undo: UndoState,
-        localBytes: [KafkaUUID: Int]
-    ) -> [(id: Int64, bytes: Int)] {
-        var chosen: [(id: Int64, bytes: Int)] = []
-        var left = wanted
-        for act in undo.all where left > 0 && act.state == .kept {
-            guard let bytes = localBytes[act.holdingTopicID], bytes > 0 else {
-                continue
-            }
-            let share = act.movesStart ? bytes / undo.acts(of: act.topicID).count : bytes
-            chosen.append((act.id, share))
-            left -= share
-        }
-        return chosen
-    }
-
     package func start() async {
         await cluster.metadata.addObserver(WeakObserver(self))
-        actsChanged()
+        actsChanged(final: [])
     }
 
     package func stop() { isStopped = true }
 
     package nonisolated func imageChanged(_ delta: MetadataDelta, in metadata: MetadataService) {
-        if delta.actsChanged { onLoop { $0.actsChanged() } }
+        if delta.actsChanged { onLoop { $0.actsChanged(final: delta.finalActs) } }
     }
 
-    private func actsChanged() {
+    private func actsChanged(final: [Int64]) {
         logEndings()
-        let soon = loop.clock.monotonicNanoseconds + Self.intervals.upperBound
-        nextMeasuring = min(nextMeasuring, soon)
+        let now = loop.clock.monotonicNanoseconds
+        // Also what another node has ended, or each low disk would end an act of its own.
+        let freed = final.reduce(0) { $0 + (sizes.removeValue(forKey: $1) ?? 0) }
+        if freed > 0 {
+            (freeing, lastProgress) = ((freeing.bytes + freed, now + Self.settlingTime), now)
+        }
+        nextMeasuring = min(nextMeasuring, now + Self.intervals.upperBound)
         guard !isWatching else { return }
         isWatching = true
         Task(executorPreference: loop) { [weak self, loop] in
@@ -122,7 +113,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         let known = ended.lastIndex { $0.act.id == lastLogged }
         for (act, ending) in ended.dropFirst(known.map { $0 + 1 } ?? 0) {
             lastLogged = act.id
-            if ending.isYield { figures.yielded.add(1, ordering: .relaxed) }
+            if ending.earlyCause != nil { figures.yielded.add(1, ordering: .relaxed) }
             log.info(Self.message(for: ending), ["act": "\(act.id)", "topic": act.topic])
         }
     }
@@ -132,9 +123,8 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         case .undone: "an act was undone"
         case .purged: "an act was purged, and its records are erased"
         case .expired: "an act is final; its time to be undone is over"
-        case .freeSpace: "an act is final early, because a disk is low on free space"
-        case .partitionLimit: "an act is final early, because of the limit of partitions"
-        case .actLimit: "an act is final early, because of the limit of acts"
+        case .freeSpace, .partitionLimit, .actLimit, .optedOut:
+            "an act is final early, because \(ending.earlyCause ?? "")"
         }
     }
 
@@ -143,54 +133,73 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         let now = loop.clock.monotonicNanoseconds
         if now >= freeing.until, freeing.bytes > 0 { (freeing.bytes, nextMeasuring) = (0, now) }
         guard !isStopped, cluster.image.undo.count > 0 || freeing.bytes > 0 else {
-            figures.keptBytes.store(0, ordering: .relaxed)
+            report(nil)
             gate.hold(until: nil)
-            (isWatching, lastProgress) = (false, nil)
+            (isWatching, lastProgress, examinedFree) = (false, nil, nil)
             return nil
         }
         let space = await DiskSpace.measure(in: cluster.environment, on: worker)
         let (free, reserve) = (space.free, space.reserve)
-        if free >= reserve { (freeing.bytes, lastProgress) = (0, nil) }
-        let wanted = reserve - free - freeing.bytes
-        let isNewShortage = wanted > 0 && lastProgress == nil
-        if isNewShortage { lastProgress = now }
-        // A shortage is examined at once, and then at the longest interval for as long as it lasts.
-        if wanted > 0 {
-            nextMeasuring = min(
-                nextMeasuring,
-                isNewShortage ? now : now + Self.intervals.upperBound
-            )
+        if free >= reserve { (freeing.bytes, examinedFree) = (0, nil) }
+        // What could not help a moment ago may help now: an act may be new, or have grown.
+        let hasFallen = free < reserve && free < (examinedFree ?? .max) / 8 * 7
+        if hasFallen || now >= nextMeasuring, !isYielding {
+            // Measuring waits for every loop, and producers would not.
+            if hasFallen { holdProduces(at: space, now: now) }
+            await examine(space, at: now)
         }
-        if now >= nextMeasuring, !isYielding { await yield(bytes: wanted, at: now) }
-        let isFreeing = isYielding || freeing.bytes > 0
-        // Produces wait once a quarter of the reserve is used too.
-        let holds = isFreeing && free < reserve / 4 * 3
-        gate.hold(until: holds ? lastProgress.map { $0 + Self.maxHold } : nil)
-        guard isFreeing || free >= reserve else { return Self.intervals.upperBound }
-        let margin = Int64((free - reserve) / Self.bytesPerNanosecond)
-        return min(max(margin, Self.intervals.lowerBound), Self.intervals.upperBound)
+        guard isYielding || freeing.bytes > 0 else {
+            lastProgress = nil
+            gate.hold(until: nil)
+            return Self.time(toUse: free >= reserve ? free - reserve : free / 4)
+        }
+        holdProduces(at: space, now: now)
+        return Self.intervals.lowerBound
     }
 
-    /// Measures the bytes kept here, and has acts with `wanted` bytes yield, if there are any.
-    private func yield(bytes wanted: Int, at now: Int64) async {
-        nextMeasuring = now + Self.measuringInterval
-        let localBytes = await records.localBytes()
-        figures.keptBytes.store(localBytes.values.reduce(0, +), ordering: .relaxed)
-        let acts = Self.acts(freeing: wanted, of: cluster.image.undo, localBytes: localBytes)
+    private static func time(toUse bytes: Int) -> Int64 {
+        min(max(Int64(bytes / bytesPerNanosecond), intervals.lowerBound), intervals.upperBound)
+    }
+
+    /// Produces wait once a quarter of the reserve is used too.
+    private func holdProduces(at space: DiskSpace, now: Int64) {
+        let since = lastProgress ?? now
+        lastProgress = since
+        gate.hold(until: space.free < space.reserve / 4 * 3 ? since + Self.maxHold : nil)
+    }
+
+    /// Measures the bytes kept here, and has acts yield if that helps a low disk.
+    private func examine(_ space: DiskSpace, at now: Int64) async {
+        let isLow = space.free < space.reserve
+        nextMeasuring = now + (isLow ? Self.intervals.upperBound : Self.measuringInterval)
+        examinedFree = isLow ? space.free : nil
+        report(await KeptBytes(on: cluster.shards, in: cluster.image))
+        guard isLow else { return }
+        let acts = ActYield(
+            of: cluster.image.undo.all,
+            bytes: sizes,
+            free: space.free + freeing.bytes,
+            reserve: space.reserve
+        ).ending
         guard !acts.isEmpty else { return }
         isYielding = true
         Task(executorPreference: loop) { await self.finalize(acts) }
     }
 
-    private func finalize(_ acts: [(id: Int64, bytes: Int)]) async {
+    private func report(_ kept: KeptBytes?) {
+        sizes = kept?.byAct ?? [:]
+        figures.keptBytes.store(kept?.total ?? 0, ordering: .relaxed)
+        let warning = cluster.image.warning(ofIncomplete: kept?.incomplete ?? [])
+        cluster.environment.conditions.set("undo", to: warning)
+    }
+
+    private func finalize(_ acts: [Int64]) async {
         defer { (isYielding, nextMeasuring) = (false, .min) }
         for act in acts {
-            let command = MetadataCommand(.undo(.yield(act: act.id)))
+            let command = MetadataCommand(.undo(.yield(act: act)))
             guard (try? await cluster.metadata.write(command).requireDone()) != nil else {
                 return await loop.sleep(nanoseconds: Self.intervals.upperBound)
             }
-            let now = loop.clock.monotonicNanoseconds
-            (freeing, lastProgress) = ((freeing.bytes + act.bytes, now + Self.settlingTime), now)
         }
     }
 }

@@ -1,0 +1,75 @@
+import KafkaProtocol
+import KafkaWire
+
+/// What the controller would keep of a deletion; it decides the real command on a copy of the image.
+package struct ActTrial: Sendable {
+    package struct Deletion: Sendable {
+        package let topic: String
+        /// The acts that would keep the topic's data.
+        package var acts: [UndoAct] = []
+        /// Why some of the data would not be kept.
+        package var whyFinal: String?
+        /// Creating the deleted topics again would end the act, for the limit of partitions.
+        package var yieldsToCreation = false
+    }
+
+    /// The metadata after the command.
+    package let image: MetadataImage
+    package private(set) var deletions: [Deletion] = []
+    /// The earlier acts that the command would end before their time.
+    package private(set) var displaced: [Int64] = []
+
+    package init(
+        _ request: MetadataCommand.Request,
+        on before: MetadataImage,
+        settings: MetadataController.Settings,
+        at time: Int64
+    ) throws(MetadataError) {
+        var controller = MetadataController(settings: settings, committed: before)
+        let decision = controller.handle(MetadataCommand(request), at: time)
+        switch decision.result {
+        case .refused(let outcome): try Self.check([outcome])
+        case .outcomes(let outcomes): try Self.check(outcomes)
+        default: break
+        }
+        let after = controller.decided
+        image = after
+        var made: [KafkaUUID: [UndoAct]] = [:]
+        for case .undo(.act(let act)) in decision.records {
+            made[act.topicID, default: []] += [act]
+        }
+        for case .undo(.end(let id, _)) in decision.records where before.undo[id] != nil {
+            displaced.append(id)
+        }
+        if after.undoRetention < before.undoRetention {
+            displaced = before.undo.all.filter { $0.state == .kept }.map(\.id)
+        }
+        var recreated = MetadataDraft(on: after, settings: settings)
+        let topics: [MetadataImage.Topic]
+        switch request {
+        case .deleteTopics(let ids):
+            topics = ids.compactMap { before.topic($0) }
+            let count = topics.reduce(0) { $0 + $1.partitions.count }
+            try? ActManager.freePartitions(count, in: &recreated)
+        case .undo(.deleteRecords(let id, _, _)): topics = before.topic(id).map { [$0] } ?? []
+        default:
+            topics = ActManager.reductions(by: decision.records, from: before, to: after)
+                .map(\.new).filter { !$0.isKept }
+        }
+        deletions = topics.map { topic in
+            var deletion = Deletion(topic: topic.name, acts: made[topic.id] ?? [])
+            deletion.yieldsToCreation = deletion.acts.contains {
+                recreated.image.undo[$0.id] == nil
+            }
+            deletion.whyFinal =
+                deletion.acts.contains { after.undo[$0.id] == nil }
+                ? UndoEnding.actLimit.earlyCause : after.reasonToKeepNothing(of: topic)
+            return deletion
+        }
+    }
+
+    private static func check(_ outcomes: [MetadataResult.Outcome]) throws(MetadataError) {
+        guard let failed = outcomes.first(where: { $0.code != .none }) else { return }
+        throw .init(failed.code, failed.message ?? "the change would be refused")
+    }
+}

@@ -1,0 +1,65 @@
+import Admin
+import ClusterMetadata
+import NodeCore
+import Platform
+import Security
+import Undo
+
+extension PlannedAct {
+    private enum Change: String, CaseIterable {
+        case deleteTopics = "delete_topics"
+        case deleteRecords = "delete_records"
+        case configureTopic = "configure_topic"
+        case configureBrokers = "configure_brokers"
+        case changeGroups = "change_groups"
+    }
+
+    /// Reads a request for a forecast; the caller must be allowed to describe what it names.
+    init(_ parameters: ConsoleParameters, _ rights: UndoRights) throws(ConsoleError) {
+        let change: Change = try parameters.choice("change")
+        let names = try parameters.list("names", of: "names", default: []) {
+            $0.stringValue.flatMap { $0.utf8.count <= Int16.max ? $0.asWireString : nil }
+        }
+        let edits = try ConfigurationEdit.all(in: parameters).map(\.alteration)
+        for name in names where change != .configureBrokers {
+            try rights.require(.describe, on: change == .changeGroups ? .group(name) : .topic(name))
+        }
+        let node = names.first.flatMap { Int32($0) }
+        switch (change, names.count) {
+        case (.deleteTopics, 1...): self = .deleteTopics(names)
+        case (.changeGroups, 1...): self = .changeGroups(names)
+        case (.deleteRecords, 1): self = .deleteRecords(topic: names[0])
+        case (.configureTopic, 1): self = .configure(topic: names[0], edits)
+        case (.configureBrokers, node == nil ? 0 : 1): self = .configureBrokers(node, edits)
+        default:
+            throw ConsoleError(
+                400,
+                "names does not fit \(change.rawValue); expected the topics or groups, one topic, or"
+                    + " at most one node id"
+            )
+        }
+    }
+}
+
+extension ConfigurationEdit {
+    var alteration: MetadataCommand.ConfigAlteration {
+        .init(name, value.map { .set($0) } ?? .delete)
+    }
+}
+
+extension UndoForecast {
+    func json(for rights: UndoRights) -> JSONValue {
+        let outcome =
+            switch worst {
+            case nil: "no_act"
+            case .kept: "kept"
+            case .atRisk: "at_risk"
+            case .unknown: "unknown"
+            case .final: "final"
+            }
+        return .object([
+            "outcome": .string(outcome), "until_ms": .optional(until),
+            "sentence": .string(sentence { rights.may(.describe, on: $0.resource) }),
+        ])
+    }
+}

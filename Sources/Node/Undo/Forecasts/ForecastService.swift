@@ -1,0 +1,143 @@
+import ClusterMetadata
+import ControlPlane
+import Coordination
+import Coordinators
+import KafkaProtocol
+import KafkaWire
+import NodeCore
+import Platform
+
+/// Makes the forecasts of all plans, on any node, by asking the code that will keep or end the acts.
+package struct ForecastService: Sendable {
+    private typealias Outcome = UndoForecast.Outcome
+
+    private let cluster: ClusterState
+    private let survey: CapacitySurvey
+
+    package init(
+        cluster: ClusterState,
+        groups: GroupService,
+        worker: Worker,
+        calls: NodeCallRouter
+    ) {
+        self.cluster = cluster
+        survey = CapacitySurvey(cluster: cluster, groups: groups, worker: worker)
+        calls.register(survey)
+    }
+
+    /// Changes nothing; what cannot be found out is reported as unknown.
+    package func forecast(for planned: PlannedAct) async -> UndoForecast {
+        var forecast = UndoForecast(time: cluster.loop.clock.wallMilliseconds, retention: 0)
+        do throws(MetadataError) {
+            try await fill(&forecast, for: planned, in: cluster.metadata.linearizableImage())
+        } catch {
+            forecast.failure = error.message
+        }
+        return forecast
+    }
+
+    private func fill(
+        _ forecast: inout UndoForecast,
+        for planned: PlannedAct,
+        in image: MetadataImage
+    ) async throws(MetadataError) {
+        func id(_ name: String) throws(MetadataError) -> KafkaUUID {
+            if let topic = image.topic(name) { return topic.id }
+            throw .init(.unknownTopicOrPartition, "topic '\(name.prefix(249))' does not exist")
+        }
+        let request: MetadataCommand.Request
+        switch planned {
+        case .deleteTopics(let names): request = .deleteTopics(try names.distinct { $0 }.map(id))
+        case .deleteRecords(let name):
+            // Below feature level 4 the controller has no such command.
+            if let reason = image.reasonToKeepNothing(of: nil) {
+                return forecast.outcomes = [(.topic(name), .final(reason))]
+            }
+            let node = cluster.nodeID
+            request = .undo(.deleteRecords(topicID: try id(name), node: node, isMirror: false))
+        case .configure(let name, let changes):
+            request = .alterTopicConfigs(topic: name, changes, validateOnly: false)
+        case .configureBrokers(let node?, let changes):
+            request = .alterEntityConfigs(.broker(node), changes, validateOnly: false)
+        case .configureBrokers(nil, let changes):
+            request = .alterBrokerConfigs(changes, validateOnly: false)
+        case .changeGroups(let ids):
+            forecast.retention = image.undoRetention
+            forecast.outcomes = zip(ids, await outcomes(of: ids, in: image)).map {
+                (.group($0), $1)
+            }
+            return
+        }
+        let settings = await cluster.metadata.controllerSettings
+        let trial = try ActTrial(request, on: image, settings: settings, at: forecast.time)
+        (forecast.retention, forecast.displaced) = (trial.image.undoRetention, trial.displaced)
+        forecast.outcomes = zip(trial.deletions, await outcomes(of: trial)).map {
+            (.topic($0.topic), $1)
+        }
+    }
+
+    private func outcomes(of trial: ActTrial) async -> [Outcome] {
+        func hosts(of act: UndoAct) -> Set<Int32> {
+            Set(trial.image.storedTopic(act.topicID)?.partitions.flatMap(\.replicas) ?? [])
+        }
+        let acts = trial.deletions.filter { $0.whyFinal == nil }.flatMap(\.acts)
+        let capacities = await survey.ask(Set(acts.flatMap(hosts)).sorted(), .init(acts: acts))
+        return trial.deletions.map { deletion in
+            if let reason = deletion.whyFinal { return .final(reason) }
+            var all = deletion.acts.flatMap { act in
+                hosts(of: act).map { outcome(of: act, on: $0, capacities[$0]) }
+            }
+            if deletion.yieldsToCreation {
+                all.append(.atRisk("a new topic may take its place within the limit of partitions"))
+            }
+            return all.max() ?? .kept
+        }
+    }
+
+    private func outcome(
+        of act: UndoAct,
+        on node: Int32,
+        _ capacity: CapacitySurvey.Capacity?
+    ) -> Outcome {
+        guard let capacity else {
+            return silence(of: "node \(node), which may be low on disk space,")
+        }
+        let reason = "node \(node) has too little free disk space"
+        // The sizes of the other kinds are upper bounds.
+        if act.kind == .topicDeletion, capacity.ending.contains(act.id) { return .final(reason) }
+        let isExposed = capacity.exposed.contains(act.id) || act.movesStart && capacity.isDiskFull
+        return isExposed ? .atRisk(reason) : .kept
+    }
+
+    private func outcomes(of groups: [String], in image: MetadataImage) async -> [Outcome] {
+        if let reason = image.reasonToKeepNothing(of: nil) {
+            return groups.map { _ in .final(reason) }
+        }
+        let nodes = cluster.nodeIDs
+        let capacities = await survey.ask(nodes, .init(groups: groups))
+        let ofJobs: [Outcome] = nodes.map { node in
+            guard let capacity = capacities[node] else { return silence(of: "node \(node)") }
+            guard capacity.isDiskLow else { return .kept }
+            return .atRisk("node \(node) has too little free disk space to keep overdue jobs")
+        }
+        return groups.enumerated().map { index, id in
+            let found = nodes.compactMap { capacities[$0]?.groups.dropFirst(index).first ?? nil }
+            switch found.first {
+            case nil: return silence(of: "the group's coordinator")
+            case .lacksMemory: return .atRisk("the group's coordinator is short of memory")
+            case .manyActs: return .atRisk("the group is near its limit of acts")
+            case .enough:
+                let isQueue = image.shareGroupConfiguration(id, staticBroker: [:]).usesQueueSettings
+                return isQueue ? ofJobs.max() ?? .kept : .kept
+            }
+        }
+    }
+
+    private func silence(of party: String) -> Outcome {
+        .unknown(
+            cluster.image.featureLevel < .level5
+                ? "the other nodes cannot be asked below feature level 5"
+                : "\(party) does not respond"
+        )
+    }
+}

@@ -1,0 +1,80 @@
+import ClusterMetadata
+import KafkaClient
+import KafkaWire
+import NodeCore
+import Platform
+import Security
+
+/// A change that an operator is about to confirm, and that may delete something.
+package enum PlannedAct: Sendable {
+    case deleteTopics([String])
+    case deleteRecords(topic: String)
+    case configure(topic: String, [MetadataCommand.ConfigAlteration])
+    /// The values of one broker, or the defaults of all.
+    case configureBrokers(Int32?, [MetadataCommand.ConfigAlteration])
+    /// Resets or deletes offsets, or deletes the groups.
+    case changeGroups([String])
+}
+
+/// Whether a ``PlannedAct`` could be undone, and for how long.
+package struct UndoForecast: Sendable {
+    /// Each text is the reason, as a clause; the cases are ordered from best to worst.
+    package enum Outcome: Sendable, Hashable, Comparable {
+        case kept
+        case atRisk(String)
+        case unknown(String)
+        case final(String)
+    }
+
+    /// One for each topic or group that would lose something.
+    package var outcomes: [(subject: ActSummary.Subject, outcome: Outcome)] = []
+    /// The earlier acts that the change would end before their time.
+    package var displaced: [Int64] = []
+    /// Why not even the subjects are known.
+    var failure: String?
+    /// Milliseconds since 1970.
+    let time: Int64
+    /// In milliseconds.
+    var retention: Int64
+
+    /// `nil` if the change makes no act, and deletes nothing for the whole cluster.
+    package var worst: Outcome? { failure.map { .unknown($0) } ?? outcomes.map(\.outcome).max() }
+
+    /// In milliseconds since 1970; `nil` unless all that the change deletes would be kept.
+    package var until: Int64? { worst == .kept ? time + retention : nil }
+
+    package var sentence: String { sentence { _ in true } }
+
+    /// The text for a plan, which names only the visible subjects; empty if there is nothing to say.
+    package func sentence(naming isVisible: (ActSummary.Subject) -> Bool) -> String {
+        let kinds = Set(outcomes.map(\.outcome)).sorted(by: >)
+        var sentences = worst.map { [text(of: $0, for: "")] } ?? []
+        if kinds.count > 1 {
+            sentences = kinds.map { kind in
+                let subjects = outcomes.filter { $0.outcome == kind }.map(\.subject)
+                let names =
+                    subjects.allSatisfy(isVisible)
+                    ? String.listing(subjects.map(\.resource.name.wireText))
+                    : "\(subjects.count) of them"
+                return text(of: kind, for: " for \(names)")
+            }
+        }
+        if !displaced.isEmpty {
+            sentences.append("It makes \(counted(displaced.count, "earlier act")) final early.")
+        }
+        return sentences.joined(separator: " ")
+    }
+
+    private func text(of outcome: Outcome, for names: String) -> String {
+        let period = ConfigUnits.spoken(milliseconds: retention)
+        switch outcome {
+        case .kept: return "\(names.isEmpty ? "It" : "The rest") can be undone for \(period)."
+        case .atRisk(let reason): return "Do not count on an undo\(names): \(reason)."
+        case .unknown(let reason):
+            return "Whether an undo will be possible\(names) is not known: \(reason)."
+        case .final(let reason):
+            return "This cannot be undone\(names)."
+                + " \(reason.prefix(1).uppercased())\(reason.dropFirst())."
+        }
+    }
+}

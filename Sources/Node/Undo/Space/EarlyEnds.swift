@@ -1,0 +1,40 @@
+import Admin
+import ClusterMetadata
+import Coordinators
+import KafkaWire
+import NodeCore
+
+/// The health's warnings about data that was not kept for all of `undo.retention.ms`.
+extension MetadataImage {
+    /// One for each act that is final although its time is not over; deleted topics first.
+    package func earlyEndWarnings(at now: Int64) -> [ClusterHealth.Issue] {
+        undo.endedEarly.filter { expiry(of: $0.act) > now }
+            .sorted {
+                ($0.act.priority.rawValue, $0.act.id) > ($1.act.priority.rawValue, $1.act.id)
+            }
+            .compactMap { act, ending in
+                ending.earlyCause.map { .endedEarly(topic: act.topic, act: act.id, reason: $0) }
+            }
+    }
+
+    func warning(of dropped: DroppedPositions, at now: Int64) -> NodeCondition? {
+        guard let time = dropped.lastTime, now &- time < undoRetention else { return nil }
+        return Self.warning(
+            "groups' positions that were saved for undo were dropped early, for lack of memory or"
+                + " at a group's limit of acts; see chronik undo list, and raise memory.bytes"
+        )
+    }
+
+    func warning(ofIncomplete topics: Set<KafkaUUID>) -> NodeCondition? {
+        let names = topics.compactMap { undo.acts(of: $0).last.map(name(of:)) }.sorted()
+        guard !names.isEmpty else { return nil }
+        return Self.warning(
+            "the disk was full, and deleted records of \(String.listing(names)) were dropped early;"
+                + " an undo lacks them unless another replica has them"
+        )
+    }
+
+    private static func warning(_ message: String) -> NodeCondition {
+        NodeCondition(severity: .warning, kind: ClusterHealth.endedEarlyKind, message: message)
+    }
+}

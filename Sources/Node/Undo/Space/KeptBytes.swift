@@ -1,0 +1,74 @@
+import ClusterMetadata
+import KafkaProtocol
+import KafkaWire
+import LogStorage
+import Partitions
+import Platform
+
+/// The bytes that this node's disk holds only for acts: whole kept topics, and hidden records.
+struct KeptBytes: Sendable {
+    /// An estimate, which includes hidden records that share a segment with visible ones.
+    private(set) var total = 0
+    /// What the end of each act frees, once the earlier acts of its topic have ended.
+    private(set) var byAct: [Int64: Int] = [:]
+    /// The topics in which a full disk made a replica drop records of an act that is not final.
+    private(set) var incomplete: Set<KafkaUUID> = []
+
+    /// A `planned` act counts as if it kept all that its topic's other acts do not.
+    init(on shards: [PartitionShard], in image: MetadataImage, planned: [UndoAct] = []) async {
+        let byTopic = Dictionary(grouping: planned, by: \.topicID)
+        for shard in shards { self = await adding(shard, image, byTopic) }
+    }
+
+    private func adding(
+        _ shard: isolated PartitionShard,
+        _ image: MetadataImage,
+        _ planned: [KafkaUUID: [UndoAct]]
+    ) -> Self {
+        var sum = self
+        let (now, undo) = (shard.loop.clock.wallMilliseconds, image.undo)
+        for partition in shard.partitions.values {
+            let source = partition.configuration.undo.copyOf
+            let acts = undo.acts(of: source ?? partition.topicID)
+                .filter { $0.holdingTopicID == partition.topicID && !$0.isPurging }
+            let rest = acts.isEmpty ? partition.log.byteCount : sum.add(partition, acts, now: now)
+            for act in planned[partition.topicID] ?? [] { sum.byAct[act.id, default: 0] += rest }
+        }
+        return sum
+    }
+
+    /// Returns the bytes that no act hides.
+    private mutating func add(_ partition: Partition, _ acts: [UndoAct], now: Int64) -> Int {
+        let log = partition.log
+        var (end, counted) = (log.logStartOffset, 0)
+        for act in acts where act.movesStart {
+            if let entry = log.hidden.entries.first(where: { $0.act == act.id }) {
+                end = max(end, min(entry.offsets.upperBound, log.logEndOffset))
+                if entry.offsets.lowerBound < log.hidden.droppedBefore {
+                    incomplete.insert(partition.topicID)
+                }
+            }
+            // Includes the records that the next retention check will hide instead of deleting.
+            if case let limits = partition.configuration, limits.undo.retention?.act == act.id,
+                limits.hasOwnRetention
+            {
+                let next = log.visibleStart(
+                    retainingBytes: limits.retentionBytes,
+                    milliseconds: limits.retentionMilliseconds,
+                    now: now
+                )
+                if next > log.visibleStartOffset { end = next }
+            }
+            let freed = log.freedByteCount(before: end)
+            byAct[act.id, default: 0] += freed - counted
+            counted = freed
+        }
+        if let whole = acts.last(where: { !$0.movesStart }) {
+            byAct[whole.id, default: 0] += log.byteCount - counted
+            total += log.byteCount
+        } else {
+            total += log.localByteCount(before: end)
+        }
+        return log.byteCount - counted
+    }
+}
