@@ -40,11 +40,18 @@ const openRestore = (act, done) => openChange({
         act.kind === "delete_topic"
             && textField("Topic name", "as", { placeholder: subjectName(act), maxlength: 249 }),
         act.kind === "enable_compaction" && textField("New topic", "as", { maxlength: 249 }),
+        act.kind === "delete_topic" && choiceField("If a topic has that name", "present",
+            [["refuse", "Change nothing"], ["replace", "Delete it and take its place"]]),
+        act.group === null && act.kind !== "delete_topic"
+            && choiceField("Groups that skipped the records", "positions",
+                [["rewind", "Take them back"], ["keep", "Keep their positions"]]),
         choiceField("If something is missing", "missing",
             [["refuse", "Change nothing"], ["accept", "Bring back the rest"]]),
     ],
     body: (fields) => ({
         ...selection(act), as: fields.as || undefined, accept_missing: fields.missing === "accept",
+        replace: fields.present === "replace" || undefined,
+        keep_positions: fields.positions === "keep" || undefined,
     }),
 });
 

@@ -44,5 +44,9 @@ extension PlantedMistake {
     package static let commitMarkersNotHeld = Self()
     /// An undo finds none of the positions that a reset or a deletion has replaced.
     package static let positionsNotSaved = Self()
+    /// An undo leaves a group past the records that return.
+    package static let positionsNotRewound = Self()
+    /// An undo removes no members, so they go on from the positions in their memory.
+    package static let membersKeepPositions = Self()
 }
 #endif

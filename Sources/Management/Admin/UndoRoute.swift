@@ -18,7 +18,7 @@ package enum UndoRoute: String, CaseIterable, Sendable {
         let change = ["topic", "group", "act", "dry_run", "plan_id"]
         return switch self {
         case .list: ["topic", "group", "brief", "search", "skip", "limit"]
-        case .restore: change + ["as", "accept_missing"]
+        case .restore: change + ["as", "accept_missing", "replace", "keep_positions"]
         case .purge: change + ["search_bucket"]
         case .forecast: ["change", "names", "configuration"]
         }

@@ -12,6 +12,7 @@ struct UndoLayer: Sendable {
     let forecasts: ForecastService
     let remains: RemainsPurge
     private let keeper: UndoKeeper
+    private let saver: PositionSaver
     private let monitor: KeptSpaceMonitor
 
     init(
@@ -58,6 +59,8 @@ struct UndoLayer: Sendable {
         )
         remains = RemainsPurge(cluster: cluster, parts: parts)
         keeper = UndoKeeper(cluster: cluster, parts: parts)
+        saver = PositionSaver(cluster: cluster, parts: parts)
+        cluster.environment.deletionActs.connect(positions: saver)
         monitor = KeptSpaceMonitor(
             cluster: cluster,
             droppedPositions: coordination.droppedPositions,
@@ -67,6 +70,7 @@ struct UndoLayer: Sendable {
         )
         for shard in cluster.shards {
             _ = await FormerMirrors(of: shard, metadata: cluster.metadata)
+            _ = await KeptJobsRelease(of: shard, parts: parts)
         }
         await keeper.start()
         await monitor.start()

@@ -56,7 +56,10 @@ package final class DeletionActs: Sendable {
         below offset: Int64,
         for act: Int64
     ) async -> Bool {
-        guard act != 0, let positions = connection.withLock({ $0.positions }) else { return true }
+        guard act != 0 else { return true }
+        guard let positions = connection.withLock({ $0.positions }) else {
+            return published.read { $0.featureLevel < .level5 }
+        }
         return await positions.save(in: topicID, partition: partition, below: offset, for: act)
     }
 

@@ -36,16 +36,35 @@ struct TopicPlanner {
     private var topicName: String { image.name(of: act) }
 
     /// Without a name, a deleted topic returns under its own.
-    func undo(as asked: String?) async throws(MetadataError) -> UndoPlan {
+    func undo(
+        as asked: String?,
+        replacing: Bool,
+        keepingPositions: Bool,
+        groups: PositionPlanner
+    ) async throws(MetadataError) -> UndoPlan {
         let name = asked ?? (act.kind == .topicDeletion ? act.topic : nil)
-        try image.checkUndo(of: act, as: name)
+        let replaced = replacing ? name.flatMap { image.topic($0) } : nil
+        guard image.featureLevel >= .level5 || replaced == nil && !keepingPositions else {
+            throw .init(
+                .invalidRequest,
+                "--replace and --keep-positions need feature level 5; upgrade every node"
+            )
+        }
+        guard act.kind == .topicDeletion ? !keepingPositions : !replacing else {
+            throw .init(
+                .invalidRequest,
+                "--replace is only for a deleted topic, and --keep-positions only for deleted records"
+            )
+        }
+        try image.checkUndo(of: act, as: name, replacing: replaced?.id)
         let acts = image.undo.undone(with: act)
         var (plan, partitions) = await begin(with: acts)
         plan.name = name
+        plan.choices = UndoChoices(replaced: replaced?.id, keepsPositions: keepingPositions)
         plan.needs.append((.create, .topic(name ?? topicName)))
         let unknown = partitions.indices.filter { partitions[$0] == nil }
         if !unknown.isEmpty {
-            plan.lack(
+            plan.lackResponse(
                 .records,
                 of: topicName,
                 "No leader responds for partitions \(String.listing(unknown)), so their records"
@@ -69,7 +88,17 @@ struct TopicPlanner {
             let later = String.listing(others.map(\.id))
             plan.warnings.append("The later acts on the topic are undone with it: \(later).")
         }
-        if let name { await addReturn(as: name, to: &plan) }
+        if let topic = image.topic(act.topicID), acts.contains(where: \.movesStart) {
+            // Those of a compaction are its copy's.
+            let own = act.movesStart ? partitions : await parts.records.describe([topic])[topic.id]
+            await groups.addRewind(of: acts.filter(\.movesStart), in: own ?? [], to: &plan)
+        }
+        if let replaced { await addReplacement(of: replaced, to: &plan) }
+        if let name {
+            await groups.addReturn(of: act, as: name, to: &plan)
+            addReaders(as: name, to: &plan)
+        }
+        await addOtherActs(to: &plan)
         return plan
     }
 
@@ -140,9 +169,6 @@ struct TopicPlanner {
             )
         }
         let others = image.undo.acts(of: act.topicID).filter { !$0.isPurging }.map(\.id)
-        if case let earlier = others.filter({ $0 < act.id }), !earlier.isEmpty {
-            plan.details.append("Its earlier acts stay: \(String.listing(earlier)).")
-        }
         if case let later = others.filter({ $0 > act.id }), !later.isEmpty {
             plan.lack(
                 .records,
@@ -162,7 +188,7 @@ struct TopicPlanner {
         plan.summary = "Turn the compaction of topic '\(topicName)' off again"
         plan.summary += plan.name.map { ", and bring back its records as topic '\($0)'." } ?? "."
         guard let found = await parts.copies.describe(act) else {
-            plan.lack(
+            plan.lackResponse(
                 .records,
                 of: topicName,
                 "A partition's leader does not say what has been compacted."
@@ -216,22 +242,52 @@ struct TopicPlanner {
         }
     }
 
-    /// The positions and the readers that a topic has once it has a name again.
-    private func addReturn(as name: String, to plan: inout UndoPlan) async {
-        if let (groups, missing) = await parts.positions.groups(of: act) {
-            for text in missing { plan.lack(.positions, of: Difference.wholeKind, text) }
-            if !groups.isEmpty {
-                let count = counted(groups.count, "group")
-                plan.details.append("The positions of \(count) return with it.")
-            }
-        } else {
+    private func addReplacement(of topic: MetadataImage.Topic, to plan: inout UndoPlan) async {
+        plan.needs.append((.delete, .topic(topic.name)))
+        let partitions = await parts.records.describe([topic])[topic.id] ?? []
+        let counts = partitions.compactMap { $0.map { $0.count($0.visibleStart()..<Int64.max) } }
+        let amount =
+            counts.count == topic.partitions.count
+            ? "up to " + counted(counts.reduce(0, &+), "record") + " so far"
+            : "an unknown number of records"
+        plan.warnings.append(
+            "The present topic '\(topic.name)', with \(amount), is deleted in the same step."
+        )
+        if let reason = image.reasonToKeepNothing(of: topic) {
             plan.lack(
-                .positions,
-                of: Difference.wholeKind,
-                "A group coordinator does not respond, so the groups' positions cannot be checked;"
-                    + " the undo ends when it is back."
+                .records,
+                of: topic.name,
+                "The records of the present topic, whose deletion is final: \(reason)."
             )
         }
+    }
+
+    /// The operator may have meant one of them, so the largest are named with what they keep.
+    private func addOtherActs(to plan: inout UndoPlan) async {
+        let others = image.undo.all.filter {
+            $0.state == .kept && image.name(of: $0) == topicName && !plan.acts.contains("\($0.id)")
+        }
+        guard !others.isEmpty else { return }
+        var seen: Set<KafkaUUID> = []
+        let ids = others.map(\.holdingTopicID).filter { seen.insert($0).inserted }
+        let sizes = await parts.records.describe(ids.compactMap { image.storedTopic($0) })
+        let summaries = others.reversed().map { other in
+            var summary = ActSummary(other, in: image)
+            summary.measure(other, in: sizes[other.holdingTopicID])
+            return summary
+        }
+        let entries = summaries.sorted { $0.records ?? .max > $1.records ?? .max }.map { other in
+            let amount = other.records.map { "up to " + counted($0, "record") } ?? "size unknown"
+            return "\(other.id) (\(other.kind.rawValue), \(amount))"
+        }
+        plan.warnings.append(
+            "This undoes act \(act.id). Other acts of the name '\(topicName)' stay, and --act"
+                + " selects one: \(String.listing(entries))."
+        )
+    }
+
+    /// The readers that a topic has under another name.
+    private func addReaders(as name: String, to plan: inout UndoPlan) {
         guard name != topicName else { return }
         // Otherwise the right to delete a topic would be one to read it.
         plan.needs.append((.read, .topic(topicName)))

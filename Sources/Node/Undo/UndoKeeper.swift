@@ -1,6 +1,7 @@
 import ClusterMetadata
 import ControlPlane
 import Coordination
+import Coordinators
 import KafkaWire
 import NodeCore
 import Partitions
@@ -111,15 +112,39 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
     private func undoActs(of topicID: KafkaUUID) async -> Bool {
         let image = cluster.image
         let acts = image.undo.acts(of: topicID).filter(\.isUndoing)
-        let revealed = acts.filter(\.movesStart)
-        if let topic = image.storedTopic(topicID), !revealed.isEmpty {
-            guard await parts.records.reveal(revealed.map(\.id), in: topic) else { return false }
+        var hiding = acts.filter(\.movesStart)
+        // The undo of an earlier act may have begun while that of later ones was under way.
+        while !hiding.isEmpty {
+            let first = hiding.lastIndex { image.undo.positions(of: $0.id).isDecided } ?? 0
+            let together = Array(hiding[first...])
+            guard await reveal(together.map(\.id), in: topicID), await finish(together) else {
+                return false
+            }
+            hiding.removeSubrange(first...)
         }
-        var isDone = await finish(revealed)
+        var isDone = true
         for act in acts where !act.movesStart {
             if await !complete(act, in: image) { isDone = false }
         }
         return isDone
+    }
+
+    /// The records come first: a group that went back before them would jump again.
+    private func reveal(_ acts: [Int64], in topicID: KafkaUUID) async -> Bool {
+        guard let topic = cluster.image.storedTopic(topicID), let first = acts.first else {
+            return true
+        }
+        var positions: ActPositions { cluster.image.undo.positions(of: first) }
+        if cluster.image.featureLevel >= .level5, !positions.isDecided {
+            let partitions = await parts.records.describe([topic])[topicID] ?? []
+            let ranges = partitions.compactMap { $0?.offsets(returningWith: acts) }
+            guard ranges.count == topic.partitions.count,
+                await write(.setPositions(act: first, .rewinding(ranges))), positions.isDecided
+            else { return false }
+        }
+        guard await parts.records.reveal(acts, in: topic) else { return false }
+        guard case .rewinding(let ranges) = positions else { return true }
+        return await parts.positions.rewind(RewindScope(.records(ranges), of: topicID, acts: acts))
     }
 
     private func complete(_ act: UndoAct, in image: MetadataImage) async -> Bool {
@@ -151,7 +176,10 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
                 return false
             }
         }
-        return await parts.positions.restore(act, as: name)
+        guard await parts.positions.restore(act, as: name) else { return false }
+        return await parts.positions.rewind(
+            RewindScope(.topic(name: name), of: topic.id, acts: [act.id])
+        )
     }
 
     /// Markers find a deleted topic only through its act, unless it returns under its own name.

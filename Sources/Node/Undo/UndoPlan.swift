@@ -18,6 +18,17 @@ package struct UndoPlan: Sendable {
     package var needs: [(operation: AclOperation, resource: AclResource)] = []
     /// The ids of the act and of those that go with it.
     package var acts: [String]
+    /// The groups that go back or lose their members, and so may read some records again.
+    package var rewoundGroups: [String] = []
+    /// The groups whose consumers, if any run, keep their positions, because they are no members.
+    package var unreachedGroups: [String] = []
+    var choices = UndoChoices()
+    /// A leader or a coordinator did not respond, so another attempt may know more.
+    var isUnchecked = false
+
+    /// Whether the undo deletes the topic that has the name now.
+    package var replacesTopic: Bool { choices.replaced != nil }
+    package var keepsPositions: Bool { choices.keepsPositions }
 
     /// The losses; with any, the undo needs the operator's acceptance.
     package var missing: [String] { differences.filter { $0.effect == .loses }.map(\.detail) }
@@ -26,9 +37,15 @@ package struct UndoPlan: Sendable {
         differences.append(Difference(kind, name, .loses, .decision, sentence))
     }
 
+    mutating func lackResponse(_ kind: StateKind, of name: String, _ sentence: String) {
+        isUnchecked = true
+        lack(kind, of: name, sentence)
+    }
+
     /// Differs between plans that the operator must see again; figures that grow are no part of it.
     package var basis: String {
         "\(acts) \(name ?? "") \(differences.count) \(warnings.count)"
+            + (choices.replaced.map { " \($0)" } ?? "")
     }
 }
 

@@ -69,32 +69,126 @@ package struct UndoService: Sendable {
 
     /// The plan to undo an act of a topic or group, by default its latest.
     ///
-    /// `name` is for a deleted topic, or for the records that compaction has removed.
+    /// `name` is for a deleted topic, or for the records that compaction has removed. With
+    /// `replacing`, a deleted topic takes the place of the one that has the name now. The plan of a
+    /// topic names only the groups that `mayName` allows.
     package func planUndo(
         of subject: ActSummary.Subject,
         act id: String? = nil,
-        as name: String? = nil
+        as name: String? = nil,
+        replacing: Bool = false,
+        keepingPositions: Bool = false,
+        mayName: @escaping @Sendable (_ group: String) -> Bool = { _ in true }
     ) async throws(MetadataError) -> UndoPlan {
-        let image = try await cluster.metadata.linearizableImage()
-        switch subject {
-        case .topic(let topic):
-            let found = image.undo.all.last { act in
-                guard image.name(of: act) == topic else { return false }
-                if let id { return id == "\(act.id)" }
-                // The other acts of a deleted topic wait until it is back.
-                let isReachable = act.kind == .topicDeletion || image.topic(act.topicID) != nil
-                return isReachable && !act.isPurging
+        try await whileLeadersMove(until: { !$0.isUnchecked }) {
+            () async throws(MetadataError) -> UndoPlan in
+            let image = try await cluster.metadata.linearizableImage()
+            switch subject {
+            case .topic(let topic):
+                let act = try Self.act(id, ofTopic: topic, isDeletion: replacing, in: image)
+                let groups = PositionPlanner(
+                    image: image,
+                    positions: parts.positions,
+                    mayName: mayName
+                )
+                return try await TopicPlanner(act: act, image: image, parts: parts)
+                    .undo(
+                        as: name,
+                        replacing: replacing,
+                        keepingPositions: keepingPositions,
+                        groups: groups
+                    )
+            case .group(let group):
+                guard name == nil else {
+                    throw .init(
+                        .invalidRequest,
+                        "a group's positions can be restored only under the same group id"
+                    )
+                }
+                guard !replacing, !keepingPositions else {
+                    throw .init(.invalidRequest, "replace and keep_positions are only for topics")
+                }
+                return try await planUndo(try await act(id, of: group, in: image), in: image)
             }
-            guard let found else { throw Self.noAct(id, of: "topic", topic, in: image) }
-            return try await TopicPlanner(act: found, image: image, parts: parts).undo(as: name)
-        case .group(let group):
-            guard name == nil else {
-                throw .init(
-                    .invalidRequest,
-                    "a group's positions can be restored only under the same group id"
+        }
+    }
+
+    /// Repeats a read for a few seconds while it lacks the response of a leader or a coordinator.
+    private func whileLeadersMove<Value>(
+        until isComplete: (Value) -> Bool = { _ in true },
+        _ read: () async throws(MetadataError) -> Value
+    ) async throws(MetadataError) -> Value {
+        var retries = LeaderRetries(on: cluster.loop)
+        while true {
+            do {
+                let value = try await read()
+                guard !isComplete(value), await retries.pause() else { return value }
+            } catch {
+                guard error.isLeaderChange, await retries.pause() else { throw error }
+            }
+        }
+    }
+
+    private static func act(
+        _ id: String?,
+        ofTopic topic: String,
+        isDeletion: Bool,
+        in image: MetadataImage
+    ) throws(MetadataError) -> UndoAct {
+        let found = image.undo.all.last { act in
+            guard image.name(of: act) == topic else { return false }
+            if let id { return id == "\(act.id)" }
+            // The other acts of a deleted topic wait until it is back.
+            let isReachable =
+                act.kind == .topicDeletion || !isDeletion && image.topic(act.topicID) != nil
+            return isReachable && !act.isPurging
+        }
+        guard let found else { throw noAct(id, of: "topic", topic, in: image) }
+        return found
+    }
+
+    /// Reports the positions that would return to records which clients cannot read any more.
+    private func addRemovedRecords(
+        below changes: [GroupUndo.Change],
+        of group: String,
+        in image: MetadataImage,
+        to plan: inout UndoPlan
+    ) async {
+        let isQueue = image.shareGroupConfiguration(group, staticBroker: [:]).usesQueueSettings
+        let byTopic = Dictionary(grouping: changes, by: \.topic)
+        let topics = byTopic.keys.sorted().compactMap { image.topic($0) }
+        let found = await parts.records.describe(topics)
+        for topic in topics {
+            var (gone, isUnknown): (Int64, Bool) = (0, false)
+            for change in byTopic[topic.name] ?? [] {
+                guard let restored = change.restored, restored >= 0,
+                    let partitions = found[topic.id],
+                    partitions.indices.contains(Int(change.partition))
+                else { continue }
+                if let partition = partitions[Int(change.partition)] {
+                    gone &+= max(0, partition.visibleStart() - restored)
+                } else {
+                    isUnknown = true
+                }
+            }
+            if isUnknown, isQueue {
+                plan.lackResponse(
+                    .records,
+                    of: topic.name,
+                    "A leader of topic '\(topic.name)' does not say whether it still has the jobs."
                 )
             }
-            return try await planUndo(try await act(id, of: group, in: image), in: image)
+            guard gone > 0 else { continue }
+            var text = "Up to \(counted(gone, isQueue ? "job" : "record")) of topic '\(topic.name)'"
+            text += " cannot be read: its log starts after the positions that return."
+            if image.undo.acts(of: topic.id).contains(where: \.movesStart) {
+                text += " An undo of the topic's acts may bring them back; do that first."
+            }
+            if isQueue {
+                plan.lack(.records, of: topic.name, text)
+            } else {
+                plan.warnings.append(text)
+            }
         }
     }
 
@@ -114,6 +208,7 @@ package struct UndoService: Sendable {
             return "\(change.topic)-\(change.partition): from \(from ?? "none") to \(to ?? "none")"
         }
         for text in undo.missing { plan.lack(.positions, of: act.group, text) }
+        await addRemovedRecords(below: undo.changes, of: act.group, in: image, to: &plan)
         plan.needs = plan.act.destroying + [(.read, .group(act.group))]
         plan.needs += Set(undo.changes.map(\.topic)).sorted().map { (.read, .topic($0)) }
         return plan
@@ -187,8 +282,12 @@ package struct UndoService: Sendable {
             try await parts.positions.undo(try await groupAct(of: plan), by: principal)
             return .done
         }
-        try await cluster.metadata.write(MetadataCommand(.undo(.begin(act: id, name: plan.name))))
-            .requireDone()
+        let begin: UndoCommand =
+            plan.choices == UndoChoices()
+            ? .begin(act: id, name: plan.name) : .beginWith(plan.choices, act: id, name: plan.name)
+        var command = MetadataCommand(.undo(begin))
+        command.principal = principal
+        try await cluster.metadata.write(command).requireDone()
         guard await hasEnded(plan, from: id, within: timeout) else {
             return .pending(["a partition's leader, a group coordinator, or an open transaction"])
         }
@@ -237,7 +336,9 @@ package struct UndoService: Sendable {
 
     private func groupAct(of plan: UndoPlan) async throws(MetadataError) -> GroupAct {
         guard case .group(let group) = plan.act.subject else { throw Self.unknown(plan.act.id) }
-        return try await act(plan.act.id, of: group, in: cluster.image)
+        return try await whileLeadersMove { () async throws(MetadataError) -> GroupAct in
+            try await act(plan.act.id, of: group, in: cluster.image)
+        }
     }
 
     /// Waits until no act of the plan is being undone or purged any more.

@@ -15,6 +15,11 @@ enum UndoCalls {
     static func check(_ payload: ByteSlice) {
         roundTrip(payload, PositionRequest.init(decoding:)) { $0.encoded() }
         roundTrip(payload, read(PositionResponse.init(from:))) { written($0.write) }
+        roundTrip(
+            payload,
+            PositionResponse.rewindLayout.decode,
+            PositionResponse.rewindLayout.encode
+        )
         roundTrip(payload, read(KeptPartition.init(from:))) { written($0.write) }
         roundTrip(payload, CopyCall.init(decoding:)) { $0.encoded() }
         roundTrip(payload, CopyReport.init(decoding:)) { $0.encoded() }

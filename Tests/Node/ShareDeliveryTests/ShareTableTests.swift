@@ -17,6 +17,21 @@ import Testing
 
     private let accept = ShareCommand.Action.update([ShareUpdate(10..<15, .accepted)])
 
+    @Test func `jobs stay kept until a release that knows of the last act`() throws {
+        var kept = table(
+            (1, .start(at: 3)),
+            (2, .keepJobs),
+            (2, .start(at: 9)),
+            (3, .keepJobs),
+            (3, .delete),
+            (2, .releaseJobs(before: .max))
+        )
+        expectEqual(kept.keptJobs["g"]?.first, 3)
+        try expectEqual(ShareTable(decoding: unwrap(kept.encoded())), kept)
+        kept.apply(ShareCommand(group: "g", stateEpoch: 3, .releaseJobs(before: .max)))
+        expectEqual(kept, table((3, .delete)))
+    }
+
     @Test func `a repeated start changes nothing, and a reset fences the old updates`() {
         expectEqual(
             table((1, .start(at: 10)), (1, accept), (1, .start(at: 10))).groups["g"]?.start,

@@ -4,7 +4,7 @@ import KafkaWire
 
 /// The state of the groups' positions in the records that an act hides; from feature level 5 on.
 ///
-///     saved ── a coordinator is silent ──► partlySaved
+///     saved ── a coordinator is unresponsive ──► partlySaved
 ///     saved, partlySaved ── undo ──► rewinding, or leftAlone
 ///
 /// Of the acts that are undone together, the oldest has the undo's state.

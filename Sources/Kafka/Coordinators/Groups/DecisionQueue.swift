@@ -18,11 +18,20 @@ final class DecisionQueue {
 
     private let writes: GroupContext.Writes
     private var writing: Set<String> = []
+    /// The groups whose write in flight removes all members.
+    private var fenced: Set<String> = []
     private var waiting: [String: ArraySlice<(caller: Caller?, decision: Decision)>] = [:]
 
     init(_ writes: GroupContext.Writes) { self.writes = writes }
 
     func isWriting(_ group: String) -> Bool { writing.contains(group) }
+
+    /// Refuses the members' commits, which wait in no queue, until the write in flight has ended.
+    func fenceMembers(of group: String) { if isWriting(group) { fenced.insert(group) } }
+
+    func fences(_ committer: Committer) -> Bool {
+        committer.epoch >= 0 && fenced.contains(committer.group)
+    }
 
     /// Makes the decision now, or once the earlier ones on the group are committed.
     func submit(
@@ -47,6 +56,7 @@ final class DecisionQueue {
         precondition(wasIdle, "a second sequential write of one group")
         writes.add(records, kind: .sequential, to: &effects) { [unowned self] code, effects, now in
             writing.remove(group)
+            fenced.remove(group)
             // Only these two errors make the clients of a group try again.
             let isKnown = code == .none || code == .notCoordinator
             completion(isKnown ? code : .coordinatorNotAvailable, &effects, now)

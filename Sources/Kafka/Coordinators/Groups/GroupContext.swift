@@ -11,6 +11,8 @@ final class GroupContext {
     let settings: GroupSettings
     /// Milliseconds since 1970.
     let wallMilliseconds: () -> Int64
+    /// False while that time cannot be trusted to measure the age.
+    let mayExpire: (_ age: Int64) -> Bool
     /// Returns a new random string on each call.
     let memberSuffix: () -> String
     /// The node's current metadata; not for replay.
@@ -27,6 +29,7 @@ final class GroupContext {
     init(
         settings: GroupSettings,
         wallMilliseconds: @escaping () -> Int64,
+        mayExpire: @escaping (_ age: Int64) -> Bool = { _ in true },
         memberSuffix: @escaping () -> String,
         image: @escaping () -> MetadataImage,
         observer: (any GroupObserver)? = nil
@@ -34,6 +37,7 @@ final class GroupContext {
         self.observer = observer
         self.settings = settings
         self.wallMilliseconds = wallMilliseconds
+        self.mayExpire = mayExpire
         self.memberSuffix = memberSuffix
         self.image = image
         memory = MemberMemory(settings.memberShare)

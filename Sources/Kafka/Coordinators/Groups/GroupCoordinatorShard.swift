@@ -15,12 +15,12 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     let context: GroupContext
     let offsets: OffsetStore
     let history: PositionHistory
-    private let classicGroups: ClassicGroups
+    let classicGroups: ClassicGroups
     private let classic: ClassicMembership
     private let consumerGroups: ConsumerGroups
     private let streamsGroups: StreamsGroups
     /// The groups of every kind that revokes before it assigns; an id belongs to at most one.
-    private let reconciled: [any ReconciledGroups]
+    let reconciled: [any ReconciledGroups]
     let shareGroups: ShareGroups
     package private(set) var unknownRecords = 0
 
@@ -29,12 +29,14 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     /// - Parameters:
     ///   - settings: limits and times.
     ///   - wallMilliseconds: the time of day, in milliseconds since 1970.
+    ///   - mayExpire: whether that time can be trusted to measure an age.
     ///   - image: the node's current metadata, for the topics and configurations of groups.
     ///   - observer: receives the events of groups while this coordinator leads.
     ///   - memberSuffix: returns a new random string on each call, for member ids.
     package init(
         settings: GroupSettings,
         wallMilliseconds: @escaping () -> Int64,
+        mayExpire: @escaping (_ age: Int64) -> Bool = { _ in true },
         image: @escaping () -> MetadataImage = { MetadataImage() },
         observer: (any GroupObserver)? = nil,
         memberSuffix: @escaping () -> String
@@ -42,6 +44,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         context = GroupContext(
             settings: settings,
             wallMilliseconds: wallMilliseconds,
+            mayExpire: mayExpire,
             memberSuffix: memberSuffix,
             image: image,
             observer: observer
@@ -75,7 +78,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
             case .offset(let id, _, _, let offset): offset == nil ? id : nil
             case .group(let id, _), .consumer(let id, _), .share(let id, _), .streams(let id, _): id
             case .kept(let change): change.group
-            case .act, .unknown, nil: nil
+            case .act, .overtaken, .unknown, nil: nil
             }
         history.acts.noteReplay(of: origin.offset)
         if let observed { offsets.activity?.noteChange(of: observed) }
@@ -91,6 +94,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         case .streams(let id, let change): streamsGroups.table.replay(change, of: id)
         case .act(let id, let number, let act): history.replay(act, number: number, of: id)
         case .kept(let change): history.kept.replay(change)
+        case .overtaken(let change): history.overtaken.replay(change)
         case .unknown, nil: unknownRecords += 1
         }
     }
@@ -372,6 +376,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     /// Why the committer may not commit to its group.
     func checkCommit(of committer: Committer, now: Int64) -> ErrorCode? {
         guard shareGroups[committer.group] == nil else { return .groupIdNotFound }
+        if context.decisions.fences(committer) { return .unknownMemberId }
         if let group = reconciledGroup(committer.group) { return group.checkCommit(of: committer) }
         if let group = classicGroups[committer.group] {
             return classic.checkCommit(of: committer, in: group, now: now)
@@ -389,7 +394,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     }
 
     /// `nil` if the group does not exist, or is a share group, which commits no offsets and never expires.
-    private func usage(of id: String) -> GroupUsage? {
+    func usage(of id: String) -> GroupUsage? {
         guard shareGroups[id] == nil else { return nil }
         return reconciledGroup(id)?.usage ?? classicGroups[id]?.usage
             ?? (context.names.contains(id) ? .idle(since: .min) : nil)

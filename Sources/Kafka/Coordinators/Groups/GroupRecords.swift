@@ -12,6 +12,7 @@ enum GroupRecords {
         case streams(group: String, StreamsChange)
         case act(group: String, number: Int64, PositionAct?)
         case kept(KeptOffsetChange)
+        case overtaken(OvertakenChange)
         /// A record type that this version does not know.
         case unknown
     }
@@ -108,6 +109,8 @@ enum GroupRecords {
             return .act(group: group, number: number, act)
         case KeptOffsetChange.keyType:
             return .kept(try KeptOffsetChange(key: &reader, value: record.value))
+        case OvertakenChange.keyType:
+            return .overtaken(try OvertakenChange(key: &reader, value: record.value))
         case let number:
             if let type = ShareChange.KeyType(rawValue: number) {
                 let (group, change) = try ShareChange.decode(

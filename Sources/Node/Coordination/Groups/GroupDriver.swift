@@ -50,13 +50,14 @@ package struct GroupDriver: CoordinatorDriver {
 
     package func makeShard(
         partition: Int32,
-        clock: any Clock,
+        clock: ClusterClock,
         generator: SeededGenerator
     ) -> GroupCoordinatorShard {
         var generator = generator
         return GroupCoordinatorShard(
             settings: settings,
             wallMilliseconds: { clock.wallMilliseconds },
+            mayExpire: { clock.mayExpire(after: $0) },
             image: { published.current },
             observer: GroupLog(clock: clock),
             memberSuffix: { Self.memberSuffix(&generator) }

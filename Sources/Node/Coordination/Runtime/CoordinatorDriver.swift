@@ -1,5 +1,6 @@
 import ClusterMetadata
 import Coordinators
+import NodeCore
 import Partitions
 import Platform
 
@@ -15,7 +16,7 @@ package protocol CoordinatorDriver: Sendable {
     /// Milliseconds of disuse after which that call removes an entry.
     var expiryAge: Int64 { get }
 
-    func makeShard(partition: Int32, clock: any Clock, generator: SeededGenerator) -> Shard
+    func makeShard(partition: Int32, clock: ClusterClock, generator: SeededGenerator) -> Shard
 
     /// Carries out a shard's action, in a task of its own on the shard's loop.
     func perform(_ action: Shard.Action, for leader: CoordinatorLeader<Self>) async

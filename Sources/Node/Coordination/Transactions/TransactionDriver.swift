@@ -2,6 +2,7 @@ import ClusterMetadata
 import ControlPlane
 import Coordinators
 import KafkaProtocol
+import NodeCore
 import Partitions
 import Platform
 import ServerDefaults
@@ -38,7 +39,7 @@ package struct TransactionDriver: CoordinatorDriver {
 
     package func makeShard(
         partition: Int32,
-        clock: any Clock,
+        clock: ClusterClock,
         generator: SeededGenerator
     ) -> TransactionCoordinatorShard {
         TransactionCoordinatorShard(settings: settings, observer: monitor) {

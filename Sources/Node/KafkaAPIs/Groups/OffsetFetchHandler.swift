@@ -208,6 +208,14 @@ struct OffsetFetchHandler: RequestHandler {
             } catch {
                 throw Refusal(code: await groups.refusal(key: reader.group))
             }
+            // An undo returns offsets before their topic; a consumer that got none would reset.
+            if requested != nil,
+                found.contains(where: {
+                    $0.hasStale(in: image) && image.undo.reservation(of: $0.name) != nil
+                })
+            {
+                throw Refusal(code: .coordinatorLoadInProgress)
+            }
             found = found.map { $0.withoutStale(in: image) }
         }
         guard requested == nil else { return found }

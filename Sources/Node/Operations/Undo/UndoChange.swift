@@ -36,11 +36,21 @@ struct UndoChange: Sendable {
         let id = try parameters.has("act") ? parameters.text("act") : nil
         let name = try parameters.has("as") ? parameters.text("as", maxBytes: 256) : nil
         kind = .undo(acceptsMissing: try parameters.flag("accept_missing", default: false))
+        let replaces = try parameters.flag("replace", default: false)
+        let keepsPositions = try parameters.flag("keep_positions", default: false)
         // Checked before planning, whose errors reveal which acts and topics exist.
         try rights.require(.describe, on: subject.resource)
         if let name { try rights.require(.create, on: .topic(name)) }
         do {
-            plans = [try await service.planUndo(of: subject, act: id, as: name)]
+            plans = [
+                try await service.planUndo(
+                    of: subject,
+                    act: id,
+                    as: name,
+                    replacing: replaces,
+                    keepingPositions: keepsPositions
+                ) { rights.may(.describe, on: .group($0)) }
+            ]
         } catch {
             throw ConsoleError(error)
         }
@@ -133,6 +143,8 @@ struct UndoChange: Sendable {
         var basis = plans.map(\.basis)
         if case .undo = kind {
             summary = "Undo \(summary)" + (plans[0].name.map { " as topic \($0)" } ?? "")
+            if plans[0].replacesTopic { summary += ", deleting the present topic of that name" }
+            if plans[0].keepsPositions { summary += ", keeping the groups' positions" }
             if !plans[0].missing.isEmpty { summary += ", accepting what is missing" }
             if resource.type == .group { basis += plans[0].details }
         } else if case .purge(_, let rest?) = kind {

@@ -164,6 +164,12 @@ struct ShareStateServer: NodeCallHandler {
                     let end = partition.log.logEndOffset.rawValue
                     decided = .restore(saved.restarted(in: stateEpoch, end: end))
                 }
+                if keepsJobs(of: group, before: action, in: partition, shard.context) {
+                    try await commit(
+                        ShareCommand(group: group, stateEpoch: stateEpoch, .keepJobs),
+                        to: partition
+                    )
+                }
                 try await commit(
                     ShareCommand(group: group, stateEpoch: stateEpoch, decided),
                     to: partition
@@ -175,6 +181,25 @@ struct ShareStateServer: NodeCallHandler {
         }
         return partition.log.shares.stateEpoch(of: group) ?? .min > stateEpoch
             ? .fencedStateEpoch : .none
+    }
+
+    /// Whether the change replaces a queue's state that an undo may bring back.
+    private static func keepsJobs(
+        of group: String,
+        before action: ShareStateChange.Action,
+        in partition: Partition,
+        _ context: ShareContext
+    ) -> Bool {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .holdEndsWithGroup { return false }
+        #endif
+        // A link copies the source's progress this way, which is no act.
+        if case .restore = action, partition.configuration.mirror.isUnpromoted { return false }
+        return partition.log.shares.groups[group] != nil
+            && context.configurations[group].usesQueueSettings
+            && context.environment.published.read {
+                $0.featureLevel >= .level5 && $0.undoRetention > 0
+            }
     }
 
     private static func commit(

@@ -154,6 +154,20 @@ struct HeldJobs {
 
     var partition: Partition { hold.partition }
 
+    /// The records that would be removed, but for the undo of an act on a queue.
+    var keptForUndo: Range<Offset> {
+        Offset(
+            min(end, hold.firstKeptForUndo(from: partition.log.logStartOffset.rawValue))
+        )..<Offset(end)
+    }
+
+    var isEmpty: Bool { groups.isEmpty && keptForUndo.isEmpty }
+
+    /// Like ``byteCount``, with the records that are kept for an undo.
+    var totalByteCount: Int {
+        max(byteCount, keptForUndo.isEmpty ? 0 : partition.log.estimatedBytes(of: keptForUndo))
+    }
+
     /// The groups with queue settings.
     var queues: [HeldGroup] { groups.filter { $0.policy != .nothing } }
 

@@ -14,11 +14,12 @@ import RaftRuntime
 /// |---|---|
 /// | the group has Kafka's defaults | are released at once |
 /// | they are `share.retention.extension.ms` beyond retention | become dead letters, or are released |
+/// | the disk has less than its reserve free | are released, if only an undo could need them |
 /// | the disk has less than half its reserve free | likewise, a few segments per check, if their letters fit |
 /// | the disk stays full | are dropped by this replica, with or without letters |
 ///
-/// Neither a letter nor a deletion can be taken back, so all but the last wait for the metadata's
-/// leader to confirm the settings that they follow from.
+/// Neither a letter nor a deletion can be taken back, so a group's holds, short of a full
+/// disk, wait for the metadata's leader to confirm the settings that they follow from.
 final class HoldMonitor: @unchecked Sendable {
     // Unchecked: confined to the shard's loop.
     private static let urgentInterval = Int64.seconds(1)
@@ -41,6 +42,7 @@ final class HoldMonitor: @unchecked Sendable {
     private let staticConfigs: [String: String]
     private let report: HoldReport
     private let dropLimiter: LogLimiter
+    private let yieldLimiter: LogLimiter
     /// By Raft group.
     private var watched: [UInt64: PartitionHold] = [:]
     private var state = State.idle
@@ -58,6 +60,7 @@ final class HoldMonitor: @unchecked Sendable {
         self.context = context
         self.shares = shares
         report = HoldReport(context, metrics: metrics)
+        yieldLimiter = LogLimiter(every: .seconds(10), clock: context.loop.clock)
         dropLimiter = LogLimiter(every: .seconds(10), clock: context.loop.clock)
     }
 
@@ -69,7 +72,7 @@ final class HoldMonitor: @unchecked Sendable {
     func watch(_ hold: PartitionHold) {
         let groupID = hold.partition.groupID
         // A replica that is already watched needs a check too, to end its warning.
-        guard watched[groupID] != nil || !HeldJobs(hold, context).groups.isEmpty else { return }
+        guard watched[groupID] != nil || !HeldJobs(hold, context).isEmpty else { return }
         watched[groupID] = hold
         scheduleCheck(after: 0)
     }
@@ -122,7 +125,7 @@ final class HoldMonitor: @unchecked Sendable {
             || context.shard?.assumeIsolated { $0.flusher.isDiskFull } == true
         fullSince = isFull ? fullSince ?? now : nil
         var all = watched.sorted { $0.key < $1.key }.map { HeldJobs($0.value, context) }
-        for held in all where held.groups.isEmpty { forget(held.partition) }
+        for held in all where held.isEmpty { forget(held.partition) }
         let isShort = isFull || lacksSpace
         var freeBytes = space.free / 2
         if isShort { freeSpace(in: &all, space, freeBytes: &freeBytes) }
@@ -131,6 +134,7 @@ final class HoldMonitor: @unchecked Sendable {
         }
         for held in all { stopArchiving(in: held) }
         let isLow = isShort || space.free < space.reserve
+        if isLow { all.forEach(yieldJobsKeptForUndo) }
         report.update(all, lowSpace: isLow ? space : nil)
         let overdue = all.filter { $0.groups.contains(where: \.isOverdue) }
         // Also where a group has settled jobs since the last check.
@@ -232,10 +236,30 @@ final class HoldMonitor: @unchecked Sendable {
         }
     }
 
+    private func yieldJobsKeptForUndo(in held: HeldJobs) {
+        let offsets = held.keptForUndo
+        // Where a queue holds the same records, this would free nothing.
+        guard offsets.lowerBound < held.offsets.lowerBound,
+            held.partition.log.needsDisk(before: offsets.upperBound)
+        else { return }
+        held.hold.yieldedBefore = held.offsets.lowerBound.rawValue
+        if held.configuration.hasOwnRetention { markIncomplete(held.partition) }
+        yieldLimiter.limited { suppressed in
+            context.environment.log.warning(
+                "the disk is low on free space; this replica gives up jobs that were kept for undo",
+                [
+                    "partition": "\(held.partition.id)", "before": "\(held.hold.yieldedBefore)",
+                    "suppressed": "\(suppressed)",
+                ]
+            )
+        }
+    }
+
     private func drop(in hold: PartitionHold, before offset: Int64) {
         hold.droppedBefore = offset
         // A mirror drops only what its source has deleted.
         guard hold.partition.configuration.hasOwnRetention else { return }
+        CoverageMark.heldJobsDropped.hit(hold.partition.groupID)
         markIncomplete(hold.partition)
         dropLimiter.limited { suppressed in
             context.environment.log.error(
@@ -250,7 +274,6 @@ final class HoldMonitor: @unchecked Sendable {
 
     /// A follower is about to drop jobs that others may keep; should it lead, it hands over to one of them.
     private func markIncomplete(_ partition: Partition) {
-        CoverageMark.heldJobsDropped.hit(partition.groupID)
         let (environment, log, replica) = (context.environment, partition.log, partition.replica)
         guard !replica.isAlone, replica.info.leader != environment.replicaID, !log.remote.isTiered,
             environment.published.read({ $0.featureLevel >= .level4 }),

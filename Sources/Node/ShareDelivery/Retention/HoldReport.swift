@@ -35,7 +35,7 @@ final class HoldReport {
             )
         }
         let warnings = all.compactMap { warning(for: $0, space: lowSpace) }
-        let bytes = all.reduce(0) { $0 + $1.byteCount }
+        let bytes = all.reduce(0) { $0 + $1.totalByteCount }
         heldBytes.add(bytes - reportedBytes)
         reportedBytes = bytes
         let others = warnings.count > 1 ? " (and \(warnings.count - 1) more)" : ""

@@ -52,6 +52,8 @@ final class PartitionHold: @unchecked Sendable {
     private var releases: [String: Release] = [:]
     /// No group holds records below this offset, because the disk was full.
     var droppedBefore: Int64 = 0
+    /// No job below this offset is kept for an undo, because the disk was low on space.
+    var yieldedBefore: Int64 = 0
     /// The start that retention wanted when this follower last had all commits; later commits may
     /// start a group.
     var caughtUpBefore: Int64 = 0
@@ -81,6 +83,12 @@ final class PartitionHold: @unchecked Sendable {
         return progress.firstUnsettled(from: first)
     }
 
+    /// The first offset, at or after `offset`, that the undo of an act on a queue would need.
+    func firstKeptForUndo(from offset: Int64) -> Int64 {
+        let first = partition.log.shares.keptJobs.values.reduce(Int64.max) { min($0, $1.first) }
+        return max(offset, yieldedBefore, first)
+    }
+
     func keep(_ jobs: CapturedJobs) {
         captures = captures.filter { $0.jobs != nil } + [Capture(jobs: jobs)]
     }
@@ -101,5 +109,7 @@ final class PartitionHold: @unchecked Sendable {
     }
 
     /// The topic's limits have changed, so jobs that were beyond the bound may be within it again.
-    func forgetReleases() { (releases, droppedBefore, compactionEnd) = ([:], 0, 0) }
+    func forgetReleases() {
+        (releases, droppedBefore, yieldedBefore, compactionEnd) = ([:], 0, 0, 0)
+    }
 }

@@ -59,9 +59,10 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
         }
         #endif
         let (groups, mayLag) = (partition.log.shares.groups, mayLackStarts(partition))
-        guard mayLag || !groups.isEmpty else { return Offset(.max) }
+        guard mayLag || partition.log.shares.mayHoldRecords else { return Offset(.max) }
         let hold = hold(of: partition)
-        let limit = mayLag ? max(offset.rawValue, hold.caughtUpBefore) : .max
+        var limit = hold.firstKeptForUndo(from: offset.rawValue)
+        if mayLag { limit = min(limit, max(offset.rawValue, hold.caughtUpBefore)) }
         return Offset(
             groups.reduce(min(limit, hold.firstCaptured(from: offset.rawValue))) {
                 min($0, hold.firstHeld(by: $1.key, $1.value, from: offset.rawValue))
@@ -75,7 +76,10 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
         #endif
         let start = partition.log.logStartOffset.rawValue
         let captured = holds[partition.groupID]?.firstCaptured(from: start) ?? .max
-        return min(Offset(captured), firstJob(in: partition, by: image))
+        let kept =
+            partition.log.shares.keptJobs.isEmpty
+            ? .max : hold(of: partition).firstKeptForUndo(from: start)
+        return min(Offset(captured), Offset(kept), firstJob(in: partition, by: image))
     }
 
     /// The first offset that a group with queue settings holds now.
@@ -92,8 +96,10 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
     func keep(_ jobs: CapturedJobs, in partition: Partition) { hold(of: partition).keep(jobs) }
 
     func lacksNeededRecords(_ partition: Partition) -> Bool {
-        partition.log.shares.groups.contains { group, progress in
-            progress.start < partition.log.logStartOffset.rawValue
+        let (shares, start) = (partition.log.shares, partition.log.logStartOffset.rawValue)
+        if shares.keptJobs.values.contains(where: { $0.first < start }) { return true }
+        return shares.groups.contains { group, progress in
+            progress.start < start
                 && context.configurations[group].usesQueueSettings
         }
     }
@@ -116,7 +122,7 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
     // MARK: Events
 
     func retentionDue(for partition: Partition, now: Int64, expires: Bool) {
-        let (hasGroups, mayLag) = (!partition.log.shares.groups.isEmpty, mayLackStarts(partition))
+        let (hasGroups, mayLag) = (partition.log.shares.mayHoldRecords, mayLackStarts(partition))
         guard hasGroups || mayLag, !monitor.isApplyingRetention else { return }
         let hold = hold(of: partition)
         if hasGroups { monitor.watch(hold) }
@@ -142,7 +148,7 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
     }
 
     func compactionIsDue(in partition: Partition, before offset: Offset) {
-        guard !partition.log.shares.groups.isEmpty else { return }
+        guard partition.log.shares.mayHoldRecords else { return }
         let hold = hold(of: partition)
         hold.compactionEnd = offset.rawValue
         monitor.watch(hold)

@@ -25,5 +25,7 @@ extension PlantedMistake {
     package static let holdEndsBeforeLetter = Self()
     /// Jobs that are settled while a recovery point is written may be removed before it has them.
     package static let capturedJobsNotKept = Self()
+    /// A queue's jobs lose their hold as soon as its group is reset or deleted.
+    package static let holdEndsWithGroup = Self()
 }
 #endif

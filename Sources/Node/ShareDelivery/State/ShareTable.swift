@@ -3,7 +3,8 @@ import Bytes
 /// A change of one share group's state in a partition; from feature level 3 on.
 ///
 ///     group as u32 length and bytes, state epoch i64, kind u8, then for 1 (start) an offset i64,
-///     for 2 (delete) nothing, for 3 the ``ShareUpdate``s, for 4 a ``ShareProgress``
+///     for 2 (delete) nothing, for 3 the ``ShareUpdate``s, for 4 a ``ShareProgress``,
+///     for 5 (keep jobs) nothing, for 6 (release jobs) an offset i64
 package struct ShareCommand: Sendable, Equatable {
     package enum Action: Sendable, Equatable {
         case start(at: Int64)
@@ -12,6 +13,11 @@ package struct ShareCommand: Sendable, Equatable {
         case update([ShareUpdate])
         /// A start with a saved state of the command's epoch; from feature level 4 on.
         case restore(ShareProgress)
+        /// Precedes the start or deletion of its epoch, and keeps the jobs of the state that this
+        /// replaces; from feature level 5 on.
+        case keepJobs
+        /// Ends that below an offset, or with `.max` altogether, unless a later epoch has kept more.
+        case releaseJobs(before: Int64)
     }
 
     package let group: String
@@ -38,6 +44,10 @@ package struct ShareCommand: Sendable, Equatable {
         case .restore(let progress):
             out.write(UInt8(4))
             progress.write(to: &out)
+        case .keepJobs: out.write(UInt8(5))
+        case .releaseJobs(let offset):
+            out.write(UInt8(6))
+            out.write(offset)
         }
     }
 
@@ -49,6 +59,8 @@ package struct ShareCommand: Sendable, Equatable {
         case 2: action = .delete
         case 3: action = .update(try reader.readShareUpdates())
         case 4: action = .restore(try ShareProgress(from: &reader))
+        case 5: action = .keepJobs
+        case 6: action = .releaseJobs(before: try reader.read())
         case let kind: throw .unsupportedVersion(Int16(kind))
         }
     }
@@ -58,7 +70,21 @@ package struct ShareCommand: Sendable, Equatable {
 ///
 ///     groups: u32 count, each its name and a ``ShareProgress``, by ascending name
 ///     deletions: u32 count, each a name and a state epoch i64, the oldest first
+///     kept jobs, only if there are any: u32 count, each a name and its ``KeptJobs``
 package struct ShareTable: Sendable, Equatable {
+    /// The jobs that the undo of a queue's reset or deletion would need.
+    package struct KeptJobs: Sendable, Equatable, BinaryCodable {
+        /// That of the group's last such act.
+        package let stateEpoch: Int64
+        package let first: Int64
+
+        package static let layout = Layout(
+            Self.init,
+            fields: Field(\.stateEpoch),
+            Field(\.first, as: Int64.layout.nonNegative)
+        )
+    }
+
     private struct Deletion: Sendable, Equatable {
         let group: String
         let stateEpoch: Int64
@@ -68,9 +94,17 @@ package struct ShareTable: Sendable, Equatable {
     /// deleted.
     private static let keptDeletions = 64
     private static let bytesPerGroup = 256
+    /// The acts of further groups keep no jobs, and the plans of their undos report what is gone.
+    private static let maxKeptJobs = 1_024
+    private static let keptJobsLayout = Layout<[String: KeptJobs]>.dictionary(
+        .longText,
+        KeptJobs.layout
+    )
 
     package private(set) var groups: [String: ShareProgress] = [:]
     private var deletions: [Deletion] = []
+    /// By group.
+    package private(set) var keptJobs: [String: KeptJobs] = [:]
     /// An estimate of the groups' memory.
     package private(set) var byteCount = 0
 
@@ -91,7 +125,19 @@ package struct ShareTable: Sendable, Equatable {
             groups[group]?.apply(updates)
             return byteCount += groups[group]?.ranges.byteCount ?? 0
         }
+        if case .releaseJobs(let offset) = command.action {
+            guard let old = keptJobs[group], old.stateEpoch == command.stateEpoch else { return }
+            let rest = KeptJobs(stateEpoch: old.stateEpoch, first: max(old.first, offset))
+            return keep(offset == .max ? nil : rest, of: group)
+        }
         guard command.stateEpoch > stateEpoch(of: group) ?? .min else { return }
+        if case .keepJobs = command.action {
+            guard let start = groups[group]?.start,
+                keptJobs[group] != nil || keptJobs.count < Self.maxKeptJobs
+            else { return }
+            let first = min(start, keptJobs[group]?.first ?? .max)
+            return keep(KeptJobs(stateEpoch: command.stateEpoch, first: first), of: group)
+        }
         deletions.removeAll { $0.group == group }
         if case .start(let offset) = command.action {
             return set(group, to: ShareProgress(stateEpoch: command.stateEpoch, start: offset))
@@ -111,7 +157,20 @@ package struct ShareTable: Sendable, Equatable {
         groups[group] = progress
     }
 
+    private mutating func keep(_ jobs: KeptJobs?, of group: String) {
+        let bytes = Self.bytesPerGroup + group.utf8.count
+        if keptJobs[group] != nil { byteCount -= bytes }
+        if jobs != nil { byteCount += bytes }
+        keptJobs[group] = jobs
+    }
+
+    /// Whether a group, or the undo of an act on one, may need records.
+    var mayHoldRecords: Bool { !groups.isEmpty || !keptJobs.isEmpty }
+
     package mutating func truncate(at end: Int64) {
+        keptJobs = keptJobs.mapValues {
+            KeptJobs(stateEpoch: $0.stateEpoch, first: min($0.first, end))
+        }
         for (group, var progress) in groups {
             progress.truncate(at: end)
             set(group, to: progress)
@@ -120,7 +179,7 @@ package struct ShareTable: Sendable, Equatable {
 
     /// `nil` if no share group has ever been here.
     package func encoded() -> ByteSlice? {
-        guard !groups.isEmpty || !deletions.isEmpty else { return nil }
+        guard mayHoldRecords || !deletions.isEmpty else { return nil }
         var out = ByteWriter(capacity: 64 + byteCount)
         out.write(UInt32(groups.count))
         for (group, progress) in groups.sorted(by: { $0.key < $1.key }) {
@@ -132,6 +191,7 @@ package struct ShareTable: Sendable, Equatable {
             Layout.longText.write(deletion.group, &out)
             out.write(deletion.stateEpoch)
         }
+        if !keptJobs.isEmpty { Self.keptJobsLayout.write(keptJobs, &out) }
         return out.finishContiguous()
     }
 
@@ -145,6 +205,9 @@ package struct ShareTable: Sendable, Equatable {
             deletions.append(
                 Deletion(group: try Layout.longText.read(&reader), stateEpoch: try reader.read())
             )
+        }
+        if reader.remaining > 0 {
+            for (group, jobs) in try Self.keptJobsLayout.read(&reader) { keep(jobs, of: group) }
         }
         guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
     }

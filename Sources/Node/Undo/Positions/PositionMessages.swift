@@ -14,13 +14,32 @@ enum PositionRequest: Sendable, BinaryCodable {
     /// To all nodes, like `restore`.
     case groups(act: Int64)
     case restore(act: Int64, name: String)
+    /// This case and the following ones need feature level 5.
+    case save([StartMove])
+    case planRewind(RewindScope)
+    case rewind(RewindScope)
+    case keptJobs(group: String)
+
+    /// The later requests have a call of their own, whose responses have more fields.
+    var call: NodeCall<Self, [PositionResponse]> {
+        switch self {
+        case .list, .plan, .undo, .purge, .groups, .restore: PositionServer.call
+        case .save, .planRewind, .rewind, .keptJobs: PositionServer.rewindCall
+        }
+    }
+
+    /// A routine deletion must not cost a round of heartbeats per coordinator.
+    ///
+    /// A deposed leader has older offsets, so it errs towards a write, which then fails.
+    var needsConfirmedLeader: Bool { if case .save = self { false } else { true } }
 
     /// `nil` if it concerns all coordinators.
     var group: String? {
         switch self {
         case .list(let group): group
         case .plan(let group, _), .undo(let group, _, _), .purge(let group, _): group
-        case .groups, .restore: nil
+        case .keptJobs(let group): group
+        case .groups, .restore, .save, .planRewind, .rewind: nil
         }
     }
 
@@ -46,6 +65,12 @@ enum PositionRequest: Sendable, BinaryCodable {
         Case(7, Self.restore) {
             if case .restore(let act, let name) = $0 { (act, name) } else { nil }
         },
+        Case(8, Self.save) { if case .save(let moves) = $0 { moves } else { nil } },
+        Case(9, Self.planRewind) { if case .planRewind(let scope) = $0 { scope } else { nil } },
+        Case(10, Self.rewind) { if case .rewind(let scope) = $0 { scope } else { nil } },
+        Case(11, Self.keptJobs, as: Layout<String>.longText) {
+            if case .keptJobs(let group) = $0 { group } else { nil }
+        },
     ]).ignoringTrailingBytes
 }
 
@@ -57,6 +82,11 @@ struct PositionResponse: Sendable, BinaryCodable {
     var acts: [GroupAct] = []
     var groups: [String] = []
     var undo = GroupUndo()
+    var rewinds: [RewindSummary] = []
+    var hasLostOffsets = false
+    var firstKeptJobs: [PartitionID: Int64] = [:]
+
+    static let rewindLayout = layout.then(\.rewinds).then(\.hasLostOffsets).then(\.firstKeptJobs)
 
     static let layout = Layout(
         { Self(partition: $0, failure: $1) },

@@ -20,6 +20,12 @@ struct PositionServer: NodeCallHandler {
         request: PositionRequest.layout,
         response: [PositionResponse].layout.ignoringTrailingBytes
     )
+    static let rewindCall = NodeCall(
+        .rewindPositions,
+        request: PositionRequest.layout,
+        response: Layout<[PositionResponse]>.list(PositionResponse.rewindLayout)
+            .ignoringTrailingBytes
+    )
     /// How long to wait for this node's image to catch up with the caller's.
     private static let imageTimeout = Int64.seconds(2)
     /// The size limit for the acts in one response, which has the latest acts of each coordinator.
@@ -30,18 +36,34 @@ struct PositionServer: NodeCallHandler {
     let shares: ShareStateClient
 
     var routes: [any NodeCallRoute] {
-        [Self.call.route { request, _ in await respond(to: request) }]
+        [Self.call, Self.rewindCall].map { $0.route { request, _ in await respond(to: request) } }
     }
 
     func respond(to request: PositionRequest) async -> [PositionResponse] {
         let act = await act(of: request)
+        if case .save(let moves) = request, await !knowsActs(of: moves) { return [] }
         let wanted = cluster.image.offsetsPartitions(of: request.group)
         let leaders = await groups.currentLeaders().filter { wanted.contains($0.partition) }
         let listBytes = Self.maxListBytes / max(1, leaders.count)
         let responses = await cluster.loop.mapInTasks(leaders) {
             leader -> PositionResponse? in
-            guard await leader.isConfirmed() else { return nil }
+            if request.needsConfirmedLeader, await !leader.isConfirmed() { return nil }
             switch request {
+            case .save(let moves):
+                await awaitCommits(at: leader)
+                return await write(at: leader) { shard, token, _ in
+                    GroupRewind(shard).save(before: moves, token: token)
+                }
+            case .planRewind(let scope): return act == nil ? nil : await plan(scope, at: leader)
+            case .rewind(let scope): return act == nil ? nil : await rewind(scope, at: leader)
+            case .keptJobs(let group):
+                guard await cluster.metadata.isCurrent() else { return nil }
+                return await leader.read {
+                    PositionResponse(
+                        partition: leader.partition,
+                        firstKeptJobs: $0.groupActs.firstKeptJobs(of: group)
+                    )
+                }
             case .list(let group): return await list(group, maxBytes: listBytes, at: leader)
             case .plan(let group, let number):
                 // Which positions can return, and under which names, depends on the topics.
@@ -76,12 +98,59 @@ struct PositionServer: NodeCallHandler {
         case .groups(let id): find = { $0.undo[id] }
         case .restore(let id, let name):
             find = { $0.undo[id].flatMap { $0.state == .undoing(name: name) ? $0 : nil } }
-        case .list, .plan, .undo, .purge: return nil
+        case .planRewind(let scope): find = { $0.undo[scope.acts.first ?? 0] }
+        case .rewind(let scope):
+            find = { $0.undo[scope.acts.first ?? 0].flatMap { $0.isUndoing ? $0 : nil } }
+        case .list, .plan, .undo, .purge, .save, .keptJobs: return nil
         }
         await cluster.published.wait(on: cluster.loop, nanoseconds: Self.imageTimeout) {
             find($0) != nil
         }
         return find(cluster.image)
+    }
+
+    /// Once the image has an act, the coordinators note the groups that commit for the first time.
+    private func knowsActs(of moves: [StartMove]) async -> Bool {
+        let last = moves.map(\.act).max() ?? 0
+        await cluster.published.wait(on: cluster.loop, nanoseconds: Self.imageTimeout) {
+            last < $0.undo.nextID
+        }
+        return last < cluster.image.undo.nextID
+    }
+
+    private func awaitCommits(at leader: Leader) async {
+        let busy = await leader.read { FollowedOffsets($0).busyGroups } ?? []
+        _ = await cluster.loop.mapInTasks(busy) { group in
+            await leader.request { shard, token, _ in shard.awaitCommits(of: group, token: token) }
+        }
+    }
+
+    private func plan(_ scope: RewindScope, at leader: Leader) async -> PositionResponse? {
+        await awaitCommits(at: leader)
+        return await leader.read {
+            PositionResponse(
+                partition: leader.partition,
+                rewinds: GroupRewind($0).plan(scope),
+                hasLostOffsets: GroupRewind($0).hasLostOffsets(in: scope)
+            )
+        }
+    }
+
+    private func rewind(_ scope: RewindScope, at leader: Leader) async -> PositionResponse? {
+        await awaitCommits(at: leader)
+        guard let groups = await leader.read({ GroupRewind($0).pendingGroups(in: scope) }) else {
+            return nil
+        }
+        guard !groups.isEmpty else { return PositionResponse(partition: leader.partition) }
+        let responses = await cluster.loop.mapInTasks(groups) { group in
+            await write(at: leader) { GroupRewind($0).rewind(group, in: scope, token: $1, now: $2) }
+        }
+        for response in responses where response == nil || response?.failure != nil {
+            return response
+        }
+        return await write(at: leader) { shard, token, _ in
+            GroupRewind(shard).finish(scope, token: token)
+        }
     }
 
     private func list(_ group: String?, maxBytes: Int, at leader: Leader) async -> PositionResponse?
@@ -133,7 +202,7 @@ struct PositionServer: NodeCallHandler {
                     let message = "the leader of \(name) does not respond; try again"
                     return .init(
                         partition: leader.partition,
-                        failure: .init(summary.error, message)
+                        failure: .init(.leaderNotAvailable, message)
                     )
                 }
                 changes[index].current = summary.startOffset < 0 ? nil : summary.startOffset

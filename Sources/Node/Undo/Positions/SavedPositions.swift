@@ -59,8 +59,9 @@ struct GroupUndo: Sendable {
 }
 
 /// The positions that the group coordinators have saved, for groups' acts and for deleted topics.
-package struct SavedPositions: Sendable {
+package final class SavedPositions: Sendable {
     private static let readTimeout = Int64.seconds(8)
+    private static let saveTimeout = Int64.seconds(3)
     /// A share group's undo waits 15 s for the leaders of its partitions.
     private static let undoTimeout = Int64.seconds(25)
 
@@ -103,7 +104,25 @@ package struct SavedPositions: Sendable {
             number: act.number,
             principal: principal
         )
-        _ = try await ask(request, within: Self.undoTimeout)
+        let latest = await acts(of: act.group).acts.last?.number ?? act.number
+        var retries = LeaderRetries(on: cluster.loop)
+        var mayBeDone = false
+        while true {
+            do {
+                _ = try await ask(request, within: Self.undoTimeout)
+                return
+            } catch {
+                // An attempt without a response may have replaced the act with the undo's own.
+                if mayBeDone, error.code == .resourceNotFound,
+                    let last = await acts(of: act.group).acts.last, last.number > latest,
+                    last.principal == principal
+                {
+                    return
+                }
+                guard error.isLeaderChange, await retries.pause() else { throw error }
+                mayBeDone = true
+            }
+        }
     }
 
     func purge(_ act: GroupAct) async throws(MetadataError) {
@@ -126,6 +145,36 @@ package struct SavedPositions: Sendable {
     /// A deleted topic gets the saved positions, and a compaction's copy those of its source.
     func restore(_ act: UndoAct, as name: String) async -> Bool {
         await send(.restore(act: act.id, name: name)).isComplete
+    }
+
+    /// Whether every coordinator has saved the positions below the new starts.
+    func save(before moves: [StartMove]) async -> Bool {
+        await send(.save(moves), within: Self.saveTimeout).isComplete
+    }
+
+    /// The groups that an undo concerns, sorted; `nil` if a coordinator did not respond.
+    func planRewind(_ scope: RewindScope) async -> (groups: [RewindSummary], hasLostOffsets: Bool)?
+    {
+        guard cluster.image.featureLevel >= .level5 else { return ([], false) }
+        let (responses, isComplete) = await send(.planRewind(scope))
+        guard isComplete else { return nil }
+        return (
+            responses.flatMap(\.rewinds).sorted { $0.group < $1.group },
+            responses.contains(where: \.hasLostOffsets)
+        )
+    }
+
+    /// Returns whether every coordinator has rewound its groups.
+    func rewind(_ scope: RewindScope) async -> Bool {
+        guard cluster.image.featureLevel >= .level5 else { return true }
+        return await send(.rewind(scope)).isComplete
+    }
+
+    /// Per partition, the first job that the group's acts need; `nil` if its coordinator did not respond.
+    func firstKeptJobs(of group: String) async -> [PartitionID: Int64]? {
+        guard await cluster.metadata.isCurrent() else { return nil }
+        let (responses, isComplete) = await send(.keptJobs(group: group))
+        return isComplete ? responses.first?.firstKeptJobs ?? [:] : nil
     }
 
     /// For a request that names a group.
@@ -156,10 +205,11 @@ package struct SavedPositions: Sendable {
         guard image.featureLevel >= .level4, !wanted.isEmpty else { return ([], true) }
         let nodes = cluster.nodeIDs.filter(cluster.isLive)
         let all = await cluster.loop.mapInTasks(nodes) {
-            await send(request, to: $0, within: timeout)
+            await self.send(request, to: $0, within: timeout)
         }
         let responses = Dictionary(all.joined().map { ($0.partition, $0) }) {
-            $0.failure == nil ? $0 : $1
+            // An unconfirmed leader's success says nothing about its successor's failure.
+            ($0.failure == nil) == request.needsConfirmedLeader ? $0 : $1
         }
         let isComplete = wanted.allSatisfy { responses[$0].map { $0.failure == nil } ?? false }
         return (wanted.compactMap { responses[$0] }, isComplete)
@@ -172,7 +222,7 @@ package struct SavedPositions: Sendable {
     ) async -> [PositionResponse] {
         guard node != cluster.nodeID else { return await server.respond(to: request) }
         let responses = try? await cluster.network?.send(
-            PositionServer.call,
+            request.call,
             request,
             to: node,
             within: timeout

@@ -49,6 +49,17 @@ package struct KeptPartition: Sendable, Equatable, BinaryCodable {
 }
 
 extension KeptPartition {
+    /// The first offset that clients would see if these acts were undone.
+    func visibleStart(without acts: [Int64] = []) -> Int64 {
+        hidden.reduce(offsets.lowerBound) {
+            acts.contains($1.act) ? $0 : max($0, $1.offsets.upperBound)
+        }
+    }
+
+    func offsets(returningWith acts: [Int64]) -> Range<Int64> {
+        visibleStart(without: acts)..<visibleStart()
+    }
+
     init(_ log: PartitionLog) {
         let (start, end) = (log.logStartOffset, log.logEndOffset)
         self.init(

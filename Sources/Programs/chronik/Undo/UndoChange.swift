@@ -18,11 +18,13 @@ struct UndoChange {
         admin = try AdminClient(context)
     }
 
-    func run(act: String?, as newName: String? = nil) async throws {
+    /// `flags` are the names of the route's parameters that are true.
+    func run(act: String?, as newName: String? = nil, flags: [String] = []) async throws {
         var body: [(name: String, value: JSONValue)] = []
         if let (kind, name) = subject?.parameter { body.append((kind, .string(name))) }
         if let act { body.append(("act", .string(act))) }
         if let newName { body.append(("as", .string(newName))) }
+        for flag in flags { body.append((flag, .bool(true))) }
         let acceptsMissing = kind == .restore && context.arguments[UndoCommands.acceptMissing]
         if acceptsMissing { body.append(("accept_missing", .bool(true))) }
         if kind == .purge, context.arguments[UndoPurge.searchBucket] {

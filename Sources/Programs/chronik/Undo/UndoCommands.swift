@@ -71,23 +71,32 @@ enum UndoList: Command {
 enum UndoTopic: Command {
     static let name = Positional(.name("TOPIC"), "The topic, by its name at the time of the act.")
     static let newName = Option("--as", .name("NEW"), "Bring the topic back under this name.")
+    static let replace = Flag("--replace", "Delete the topic that has the name now.")
+    static let keepPositions = Flag("--keep-positions", "Take no group back to the records.")
     static let spec = CommandSpec(
         "topic",
         "Undoes an act on a topic.",
         details: """
             A deleted topic returns with its offsets, configuration and groups' positions. Deleted \
             records return to their topic, and shortened retention gets its old values. After \
-            compaction was turned on, the records return as a new topic, which --as names.
+            compaction was turned on, the records return as a new topic, which --as names. \
+            Groups that had to skip the records go back to them, also while their members run.
             """,
         parameters: [
-            name, UndoCommands.act, newName, UndoCommands.acceptMissing, UndoCommands.wait,
+            name, UndoCommands.act, newName, replace, keepPositions, UndoCommands.acceptMissing,
+            UndoCommands.wait,
         ]
             + Plan.parameters
     )
 
     static func run(_ context: CommandContext) async throws {
+        let flags = [("replace", replace), ("keep_positions", keepPositions)]
         try await UndoChange(.restore, of: .topic(context.arguments[name]), context)
-            .run(act: context.arguments[UndoCommands.act], as: context.arguments[newName])
+            .run(
+                act: context.arguments[UndoCommands.act],
+                as: context.arguments[newName],
+                flags: flags.filter { context.arguments[$1] }.map(\.0)
+            )
     }
 }
 

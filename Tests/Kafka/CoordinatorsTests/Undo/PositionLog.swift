@@ -20,6 +20,7 @@ final class PositionLog {
 
     var wall: Int64 = 1_700_000_000_000
     var image = MetadataImage()
+    var mayExpire = true
     /// Otherwise writes stay in flight until ``flush()``.
     var commitsAtOnce = true
     private(set) lazy var shard = makeShard()
@@ -46,6 +47,7 @@ final class PositionLog {
         GroupCoordinatorShard(
             settings: settings,
             wallMilliseconds: { [unowned self] in wall },
+            mayExpire: { [unowned self] _ in mayExpire },
             image: { [unowned self] in image },
             memberSuffix: { "m" }
         )
@@ -179,7 +181,8 @@ final class PositionLog {
         in name: String = "t",
         group: String = "g",
         by requester: Requester? = nil,
-        producer: Int64? = nil
+        producer: Int64? = nil,
+        memberEpoch: Int32? = nil
     ) -> ErrorCode? {
         var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
         topic.name = name
@@ -191,6 +194,9 @@ final class PositionLog {
         }
         var request = OffsetCommitRequest()
         (request.groupId, request.topics) = (group, [topic])
+        if let memberEpoch {
+            (request.memberId, request.generationIdOrMemberEpoch) = ("m", memberEpoch)
+        }
         let kind: CoordinatorWrite.Kind? = producer.map {
             .transactional(id: "x", producer: .init(id: $0, epoch: 0), addsPartition: false)
         }
@@ -198,6 +204,7 @@ final class PositionLog {
         let reply = run {
             $0.commitOffsets(
                 request,
+                version: 9,
                 as: kind ?? .timed,
                 topicIDs: ids,
                 by: requester,

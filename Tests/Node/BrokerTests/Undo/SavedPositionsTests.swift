@@ -75,6 +75,51 @@ import Undo
         }
     }
 
+    private func fill(_ cluster: NodeCluster) throws {
+        for value in ["a", "b", "c"] {
+            let produce = ProduceRequest(ByteSlice(value), to: "t", 0)
+            try expectEqual(
+                cluster.ask(produce, version: 9, of: cluster.partitionLeader("t")).errors,
+                []
+            )
+        }
+    }
+
+    @Test func `a group that jumped goes back, though its coordinator dies before the plan`() throws
+    {
+        let cluster = try start()
+        try fill(cluster)
+        try cluster.commit(1)
+        try cluster.truncate("t", before: 3, on: cluster.partitionLeader("t"))
+        try cluster.commit(3)
+        try cluster.coordinator().kill()
+        try cluster.undo(.topic("t"))
+        try expectEqual(cluster.committed(), 1)
+    }
+
+    @Test func `a coordinator that is down stops no deletion, and the plan names its groups`()
+        throws
+    {
+        let cluster = try start { $0.broker.protection.offsetsReplicas = 1 }
+        try fill(cluster)
+        try cluster.commit(1)
+        let coordinator = try cluster.coordinator()
+        coordinator.kill()
+        _ = cluster.simulation.run(for: .seconds(3)) { false }
+        let results = try cluster.truncate("t", before: 3, on: cluster.partitionLeader("t"))
+        expectEqual(results.map(\.lowWatermark), [3])
+        coordinator.start()
+        try coordinator.waitReady()
+        try cluster.commit(3)
+        let undo = try unwrap(cluster.up[0].node).undo
+        for mayName in [true, false] {
+            let plan = try cluster.perform { _ in
+                try await undo.planUndo(of: .topic("t")) { _ in mayName }
+            }
+            expectEqual(plan.missing.map { $0.contains("group 'g'") }, [mayName])
+        }
+    }
+
     enum ShareAct: CaseIterable {
         case reset, offsetDeletion, groupDeletion, topicDeletion, compaction
     }
@@ -83,12 +128,7 @@ import Undo
     func `accepted jobs are not repeated after an undo`(act: ShareAct) throws {
         let cluster = try start()
         try cluster.resetShares(to: 0)
-        for value in ["a", "b", "c"] {
-            let produce = ProduceRequest(ByteSlice(value), to: "t", 0)
-            try #require(
-                cluster.ask(produce, version: 9, of: cluster.partitionLeader("t")).errors == []
-            )
-        }
+        try fill(cluster)
         try expectEqual(cluster.acquire(from: "t", accepting: 1), [0, 1, 2])
         let coordinator = try cluster.coordinator()
         switch act {

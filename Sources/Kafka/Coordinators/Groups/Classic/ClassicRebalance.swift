@@ -133,17 +133,44 @@ struct ClassicRebalance {
         _ effects: inout GroupEffects
     ) {
         guard let member = group.remove(id) else { return }
-        if let token = member.awaitingJoin {
-            effects.replies.append((token, .joinFailure(.unknownMemberId, memberID: id)))
-        }
-        if let token = member.awaitingSync {
-            effects.replies.append((token, .syncFailure(.unknownMemberId)))
-        }
+        failRequests(of: member, &effects)
         switch group.state {
         case .stable, .completingRebalance: prepareRebalance(group, now, &effects)
         case .preparingRebalance: tryCompleteJoin(group, now, &effects)
         case .empty, .dead: break
         }
+    }
+
+    /// Empties the group in one step, and returns the record that the caller must write.
+    func removeMembers(from group: ClassicGroup, _ effects: inout GroupEffects) -> CoordinatorRecord
+    {
+        for member in group.members {
+            group.remove(member.id)
+            failRequests(of: member, &effects)
+        }
+        _ = group.removePending(dueAt: .max)
+        (group.assignmentWrite, group.syncDeadline) = (nil, nil)
+        beginGeneration(of: group)
+        return GroupRecords.group(group, assignments: [:])
+    }
+
+    private func failRequests(of member: ClassicMember, _ effects: inout GroupEffects) {
+        if let token = member.awaitingJoin {
+            effects.replies.append((token, .joinFailure(.unknownMemberId, memberID: member.id)))
+        }
+        if let token = member.awaitingSync {
+            effects.replies.append((token, .syncFailure(.unknownMemberId)))
+        }
+    }
+
+    private func beginGeneration(of group: ClassicGroup) {
+        group.joinDeadline = nil
+        group.initialDelayLeft = nil
+        group.generation = group.generation == Int32.max ? 1 : group.generation + 1
+        guard group.isEmpty else { return }
+        group.protocolName = nil
+        group.leader = nil
+        group.transition(to: .empty)
     }
 
     func failSyncs(
@@ -206,13 +233,8 @@ struct ClassicRebalance {
         if let leader = group.leader, group.member(leader)?.awaitingJoin == nil {
             group.leader = group.members.first { $0.awaitingJoin != nil }?.id
         }
-        group.joinDeadline = nil
-        group.initialDelayLeft = nil
-        group.generation = group.generation == Int32.max ? 1 : group.generation + 1
+        beginGeneration(of: group)
         guard !group.isEmpty else {
-            group.protocolName = nil
-            group.leader = nil
-            group.transition(to: .empty)
             let record = GroupRecords.group(group, assignments: [:])
             context.write([record], &effects) { _, _, _ in }
             return

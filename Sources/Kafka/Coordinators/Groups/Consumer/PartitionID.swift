@@ -1,3 +1,5 @@
+import Bytes
+import ClusterMetadata
 import KafkaMessages
 
 /// A partition, by its topic's id.
@@ -18,6 +20,10 @@ package struct PartitionID: Hashable, Comparable, Sendable {
     static func all(in set: PartitionSet) -> [PartitionID] {
         set.flatMap { topic, indexes in indexes.map { PartitionID(topic: topic, index: $0) } }
     }
+}
+
+extension PartitionID: BinaryCodable {
+    package static let layout = Layout(Self.init(topic:index:), \.topic, \.index)
 }
 
 extension Sequence<PartitionID> {

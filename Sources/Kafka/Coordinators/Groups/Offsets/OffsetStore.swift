@@ -17,6 +17,8 @@ final class OffsetStore {
         var moves: [OutsideCommits.Move] = []
         /// The names under which it overwrites offsets of another topic.
         var displacedTopics: [String] = []
+        /// The partitions in which the group has no offset yet.
+        var added: [PartitionID] = []
         var advances = GroupActivityCounter.Advances()
     }
 
@@ -182,7 +184,8 @@ final class OffsetStore {
             return effects
         }
         let group = request.groupId
-        let saved = history.records(before: commit, of: group, by: requester, now: now)
+        var saved = history.records(before: commit, of: group, by: requester, now: now)
+        saved += history.overtaken.records(beforeFirstCommitsOf: group, in: commit.added)
         let records = saved.isEmpty ? commit.records : saved + commit.records
         write(records, of: [group], kind: kind, &effects) {
             [unowned self, advances = commit.advances] code, effects, _ in
@@ -442,6 +445,9 @@ extension OffsetStore.Commit {
         listsMove: Bool
     ) {
         let id = offset.topicID
+        if slot?.committed?.belongs(to: id) != true {
+            added.append(PartitionID(topic: id, index: partition.partition))
+        }
         if let slot, displacedTopics.last != partition.topic,
             slot.committed?.offset.topicID ?? id != id
                 || slot.pending.values.contains(where: { $0.offset.topicID != id })

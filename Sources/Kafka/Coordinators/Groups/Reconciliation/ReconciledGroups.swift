@@ -142,6 +142,18 @@ extension ReconciledGroups {
         }
     }
 
+    func removeMembers(
+        of id: String,
+        for caller: Caller,
+        now: Int64,
+        _ effects: inout GroupEffects,
+        then completion: @escaping DecisionQueue.Decision
+    ) {
+        var draft = draft(of: id)
+        draft.remove(draft.group.members.all.keys.sorted(), wallTime: context.wallMilliseconds())
+        commit(draft, for: caller, now: now, &effects, then: completion)
+    }
+
     private func updateTimers(
         of subject: ChangeSubject,
         in id: String,

@@ -96,6 +96,26 @@ package struct GroupActUndo {
         return effects
     }
 
+    /// Per partition, the first job that an undo could still give back to a share group.
+    package func firstKeptJobs(of group: String) -> [PartitionID: Int64] {
+        var starts: [(PartitionID, Int64)] = []
+        for (partition, position) in acts.unexpired(of: group).flatMap(\.positions) {
+            switch position {
+            case .delivery(let state): starts.append((partition.id, state.start))
+            case .awaited: starts.append((partition.id, 0))
+            case .absent, .offset, .current: break
+            }
+        }
+        // An undo ends its act before the partitions have the state back.
+        for (id, topic) in shard.shareGroups[group]?.topics ?? [:] {
+            for (index, partition) in topic.partitions {
+                guard case .restoring(let state) = partition.stage else { continue }
+                starts.append((PartitionID(topic: id, index: index), state.start))
+            }
+        }
+        return Dictionary(starts, uniquingKeysWith: min)
+    }
+
     /// Succeeds also if the act is gone.
     package func purge(_ number: Int64, of group: String, token: ReplyToken) -> GroupEffects {
         var effects = GroupEffects()

@@ -105,9 +105,13 @@ final class KeptOffsets {
         }
     }
 
+    func slots(of group: String, in id: KafkaUUID) -> [Int32: OffsetTable.Slot] {
+        table.groups[group]?[Self.name(of: id)] ?? [:]
+    }
+
     /// The committed ones, by ascending partition.
     func entries(of group: String, in id: KafkaUUID) -> [(Int32, OffsetTable.Entry)] {
-        (table.groups[group]?[Self.name(of: id)] ?? [:]).sorted { $0.key < $1.key }
+        slots(of: group, in: id).sorted { $0.key < $1.key }
             .compactMap { partition, slot in slot.committed.map { (partition, $0) } }
     }
 

@@ -117,9 +117,12 @@ final class PositionActs {
 
     /// The group's acts whose time is not over.
     func unexpired(of group: String) -> [PositionAct] {
-        guard let acts = groups[group] else { return [] }
-        let (retention, now) = (context.image().undoRetention, context.wallMilliseconds())
-        return retention == 0 ? [] : acts.filter { $0.time > now - retention }
+        guard let acts = groups[group], case let retention = context.image().undoRetention,
+            retention > 0
+        else { return [] }
+        guard context.mayExpire(retention) else { return acts }
+        let now = context.wallMilliseconds()
+        return acts.filter { $0.time > now - retention }
     }
 
     var expiredTombstones: [CoordinatorRecord] {

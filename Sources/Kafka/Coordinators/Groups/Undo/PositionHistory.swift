@@ -5,10 +5,12 @@ import KafkaProtocol
 /// All that a shard saves for undo, and the records by which it does so.
 ///
 /// Its memory is not charged to the groups' share, so it never causes a refusal. It may use what that
-/// share leaves free, and yields the rest: the groups' oldest acts first, then deleted topics' offsets.
+/// share leaves free, and yields the rest: the groups' oldest acts first, then the offsets in
+/// hidden records, then those in deleted topics.
 final class PositionHistory {
     let acts: PositionActs
     let kept: KeptOffsets
+    let overtaken: OvertakenOffsets
     private unowned let context: GroupContext
     private unowned let offsets: OffsetStore
     private var outsideCommits = OutsideCommits()
@@ -19,6 +21,7 @@ final class PositionHistory {
         self.offsets = offsets
         acts = PositionActs(context)
         kept = KeptOffsets(context, live: offsets)
+        overtaken = OvertakenOffsets(context)
     }
 
     // MARK: The log
@@ -27,12 +30,12 @@ final class PositionHistory {
         acts.replay(act, number: number, of: group) { offsets.committedOffset(of: group, at: $0) }
     }
 
-    var recordCount: Int { acts.recordCount + kept.recordCount }
+    var recordCount: Int { acts.recordCount + kept.recordCount + overtaken.recordCount }
 
-    var snapshotKeys: [String] { acts.groups.keys + kept.snapshotKeys }
+    var snapshotKeys: [String] { acts.groups.keys + kept.snapshotKeys + overtaken.snapshotKeys }
 
     func records(of group: String) -> [CoordinatorRecord] {
-        acts[group].flatMap(\.records) + kept.records(of: group)
+        acts[group].flatMap(\.records) + kept.records(of: group) + overtaken.records(of: group)
     }
 
     func unload() { outsideCommits = OutsideCommits() }
@@ -109,20 +112,22 @@ final class PositionHistory {
     /// Drops what has expired or is final; only while the clock can be trusted.
     func removeExpired(now: Int64, _ effects: inout GroupEffects) {
         outsideCommits.removeIdleRuns(now: now)
-        let records = kept.keepAll() + kept.finalRecords + acts.expiredTombstones
+        let records =
+            kept.keepAll() + kept.finalRecords + overtaken.finalRecords + acts.expiredTombstones
         guard !records.isEmpty else { return yieldMemory(&effects) }
         context.write(records, &effects) { [unowned self] _, effects, _ in yieldMemory(&effects) }
     }
 
     /// Frees this shard's part of what the node has saved beyond the groups' share.
     func yieldMemory(_ effects: inout GroupEffects) {
-        let own = acts.byteCount + kept.byteCount
+        let own = acts.byteCount + kept.byteCount + overtaken.byteCount
         guard own > 0, !isYielding, !context.isUnloading else { return }
         let settings = context.settings
         let (saved, excess) = (settings.savedShare.bytes, -settings.capacityForSavedPositions)
         guard excess > 0 else { return }
         var bytes = Int((Double(own) * Double(excess) / Double(saved)).rounded(.up))
         var records = acts.tombstones(freeing: &bytes)
+        records += overtaken.lossRecords(freeing: &bytes)
         records += kept.lossRecords(freeing: bytes)
         guard !records.isEmpty else { return }
         isYielding = true

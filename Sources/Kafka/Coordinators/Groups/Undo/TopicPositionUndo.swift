@@ -24,6 +24,8 @@ package struct TopicPositionUndo {
             groups.remove(group)
             missing.append("The offsets of group '\(group)': a share group has its id now.")
         }
+        // Hidden jobs stay unsettled, so a share group needs nothing saved for them.
+        guard !act.movesStart else { return (groups.sorted(), missing) }
         groups.formUnion(shard.shareGroups.entries.filter { $1.group.topics[id] != nil }.keys)
         for deletion in shard.groupActs.list()
         where deletion.isOfShareGroup && deletion.time >= act.time && act.kind == .topicDeletion

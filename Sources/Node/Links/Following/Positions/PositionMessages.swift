@@ -60,10 +60,6 @@ package struct PositionImport: Sendable, Equatable, BinaryCodable {
         .ignoringTrailingBytes
 }
 
-extension PartitionID: BinaryCodable {
-    package static let layout = Layout(Self.init(topic:index:), \.topic, \.index)
-}
-
 extension GroupOffset: BinaryCodable {
     package static let layout = Layout(Self.init(_:metadata:), \.offset, \.metadata)
 }
