@@ -11,6 +11,7 @@ struct ClusterBatch {
     private var lastProgress = 0
     /// Rare paths, and in how many runs they were taken.
     private var marks: [(name: String, count: Int)] = []
+    private var pairs = FeaturePairs()
 
     init(_ settings: ClusterSettings) { self.settings = settings }
 
@@ -69,11 +70,15 @@ struct ClusterBatch {
     }
 
     private mutating func add(_ text: String) {
+        var reached: Set<String> = []
+        defer { pairs.add(reached) }
         for (index, part) in text.split(separator: ",").enumerated() {
             let words = part.split(separator: "=")
             guard words.count == 2, let count = Int(words[1]) else { continue }
             if index >= marks.count { marks.append((String(words[0]), 0)) }
-            if count > 0 { marks[index].count += 1 }
+            guard count > 0 else { continue }
+            marks[index].count += 1
+            reached.insert(marks[index].name)
         }
     }
 
@@ -95,6 +100,7 @@ struct ClusterBatch {
         lines.append("runs that reached " + Marks.text(marks.filter { $0.count > 0 }))
         let missing = marks.filter { $0.count == 0 }.map(\.name)
         if !missing.isEmpty { lines.append("no run reached " + missing.joined(separator: ", ")) }
+        if settings.plan.swarm != nil { lines.append(pairs.text) }
         if found.isEmpty { lines.append("nothing was found") }
         return lines.joined(separator: "\n") + "\n"
     }

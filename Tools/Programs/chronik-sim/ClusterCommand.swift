@@ -2,7 +2,7 @@ import ClusterSimulation
 import Glibc
 import Platform
 
-/// `chronik-sim cluster` and `link`: runs of whole clusters, one per seed.
+/// `chronik-sim cluster`, `link` and `swarm`: runs of whole clusters, one per seed.
 enum ClusterCommand {
     /// Plays the runs, and returns whether all of them passed.
     static func run(_ settings: ClusterSettings) throws(SimError) -> Bool {
@@ -16,9 +16,13 @@ enum ClusterCommand {
         let (plan, keepsHistory) = (settings.plan, settings.historyPath != nil)
         let narrate: ((String) -> Void)? = settings.isVerbose ? { Output.write($0 + "\n") } : nil
         let outcome =
-            plan.link == nil
-            ? ClusterRun.play(plan, keepsHistory: keepsHistory, narrate: narrate)
-            : LinkRun.play(plan, narrate: narrate)
+            if plan.swarm != nil {
+                SwarmRun.play(plan, narrate: narrate)
+            } else if plan.link != nil {
+                LinkRun.play(plan, narrate: narrate)
+            } else {
+                ClusterRun.play(plan, keepsHistory: keepsHistory, narrate: narrate)
+            }
         let spent = processorTime - start
         if let path = settings.historyPath {
             try Output.write(outcome.history.joined(separator: "\n") + "\n", toFile: path)
@@ -27,6 +31,7 @@ enum ClusterCommand {
             Output.write(RunTally(outcome, spent).line + "\n")
             return outcome.violations.isEmpty
         }
+        for line in outcome.dailyUsage { Output.write(line + "\n") }
         Output.write(describe(outcome, spent))
         guard !outcome.violations.isEmpty else { return true }
         if !settings.isVerbose {

@@ -1,7 +1,7 @@
 import Arguments
 import ClusterSimulation
 
-/// The options of `chronik-sim cluster` and `link`.
+/// The options of `chronik-sim cluster`, `link` and `swarm`.
 struct ClusterSettings: Equatable {
     /// Its seed is that of the first run.
     var plan = ClusterPlan(seed: 0)
@@ -132,6 +132,43 @@ struct ClusterSettings: Equatable {
             SeedOptions.seed, SeedOptions.seeds, endless, linkSeconds, linkFaults, cutOver, reverse,
             setback,
         ] + linkWorkloads + [plant, processes, SeedOptions.verbose, tally]
+
+    private static let featureNames = SwarmFeature.allCases.map(\.rawValue)
+    private static let features = Option<[SwarmFeature]>(
+        "--features",
+        ValueKind("LIST", expected: "all, or of " + featureNames.joined(separator: ",")) { text in
+            guard text != "all" else { return SwarmFeature.allCases }
+            let words = text.split(separator: ",", omittingEmptySubsequences: false)
+            let named = words.compactMap { SwarmFeature(rawValue: String($0)) }
+            return named.count == words.count ? named : nil
+        },
+        "all, or features with commas between them; without it the seed chooses. Features: "
+            + featureNames.joined(separator: " ")
+    )
+    private static let days = Option<Int>(
+        "--days",
+        .integer(1...365),
+        "Plays so many days first; from 28 on, memory and disk must level off."
+    )
+    private static let swarmSeconds = Option<Int64>(
+        "--seconds",
+        .integer(1...100),
+        "Seconds of faults in each round, in virtual time [\(SwarmChoices.defaultSeconds)]."
+    )
+    private static let swarmFaults = Option.faults(ClusterFaults.ofSwarm.list.map(\.text)) {
+        ClusterFaults($0).flatMap { $0 == .all || $0.isSubset(of: .ofSwarm) ? $0 : nil }
+    }
+
+    static let swarmParameters: [any Parameter] = [
+        SeedOptions.seed, SeedOptions.seeds, endless, features, days, swarmSeconds, swarmFaults,
+        plant, processes, SeedOptions.verbose, tally,
+    ]
+
+    init(swarm arguments: ParsedArguments) throws(SimError) {
+        try self.init(arguments)
+        plan.seconds = arguments[Self.swarmSeconds] ?? SwarmChoices.defaultSeconds
+        plan.swarm = SwarmChoices(features: arguments[Self.features], days: arguments[Self.days])
+    }
 
     init(link arguments: ParsedArguments) throws(SimError) {
         try self.init(arguments)

@@ -36,6 +36,12 @@ enum SimCommandLine {
                 parameters: ClusterSettings.linkParameters
             ),
             CommandSpec(
+                "swarm",
+                "Runs a random subset of all features and of an operator's mistakes together, and "
+                    + "checks that no loss goes unnamed: docs/internals/swarm-simulation.md.",
+                parameters: ClusterSettings.swarmParameters
+            ),
+            CommandSpec(
                 "check",
                 "Checks what clients saw of a cluster, real or simulated: docs/internals/history-format.md.",
                 parameters: [file]
@@ -75,6 +81,7 @@ enum SimCommandLine {
         case "check": return .check(path: arguments[file])
         case "cluster": return .cluster(try ClusterSettings(arguments))
         case "link": return .cluster(try ClusterSettings(link: arguments))
+        case "swarm": return .cluster(try ClusterSettings(swarm: arguments))
         case "groups":
             let settings = try GroupSettings(arguments)
             guard settings.seeds != nil else { throw .usage("--seed or --seeds is missing") }

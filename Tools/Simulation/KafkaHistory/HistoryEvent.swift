@@ -162,6 +162,9 @@ package struct HistoryViolation: Sendable, Hashable, CustomStringConvertible {
         case wrongPosition = "wrong position"
         case differenceNotReported = "difference not reported"
         case inputSkipped = "input skipped"
+        // The rules of a swarm run.
+        case guaranteeBroken = "guarantee broken"
+        case unboundedGrowth = "unbounded growth"
     }
 
     package let rule: Rule

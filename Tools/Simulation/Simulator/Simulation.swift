@@ -23,6 +23,8 @@ package final class Simulation: @unchecked Sendable {
     private var events = TimerQueue()
     private let thread = pthread_self()
     private var isRunning = false
+    /// No event runs before this time.
+    private var resumption: Int64 = 0
     var running: RunningJob?
     var hasInterleaved = false
     /// The loop whose code runs now, if any.
@@ -60,6 +62,11 @@ package final class Simulation: @unchecked Sendable {
     /// The running event takes that much longer.
     package func spend(_ nanoseconds: Int64) { clock.now += nanoseconds }
 
+    /// Suspends all machines and the network while their clocks go on.
+    ///
+    /// The events that become due meanwhile then run in their order, so a periodic timer fires once.
+    package func skip(_ nanoseconds: Int64) { resumption = clock.now + nanoseconds }
+
     /// Runs events until `isDone` or `nanoseconds` of virtual time are over; true when it is done.
     package func run(for nanoseconds: Int64, until isDone: () -> Bool = { false }) -> Bool {
         checkThread()
@@ -70,10 +77,10 @@ package final class Simulation: @unchecked Sendable {
         while !isDone() {
             guard let next = events.nextDeadline, next <= end, let event = events.popDue(at: next)
             else {
-                clock.now = end
+                clock.now = max(end, resumption)
                 return isDone()
             }
-            clock.now = next
+            clock.now = max(next, resumption)
             steps += 1
             event.fire()
         }

@@ -94,7 +94,8 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
             return shape.objectStorage?.settings(store)
         }
         if let store = shape.backupStore {
-            settings.objectStorage = ObjectStorageSettings(store: store)
+            settings.objectStorage =
+                shape.backupPlan?.settings(store) ?? ObjectStorageSettings(store: store)
             settings.broker.brokerConfigs["log.remote.storage.enable"] = "true"
         }
         shape.security?.secure(&settings)
@@ -308,8 +309,10 @@ struct ClusterShape {
     /// The prefix of the cluster's host names, in a run with a link.
     var site: String?
     var linkSyncMilliseconds: Int64?
-    /// The bucket of a link's source that is to be restored; it has no faults.
+    /// The bucket of a swarm run, or of a link's source that is to be restored.
     var backupStore: (any ObjectStore)?
+    /// The sizes and intervals for the ``backupStore``; `nil` for the defaults.
+    var backupPlan: ObjectStoragePlan?
     /// Whether a cluster of a run with a link has ACLs; its clients are super users.
     var enforcesAcls = false
 

@@ -32,11 +32,14 @@ final class FaultInjector {
     /// The nodes whose disk could not be written or read, with the incarnation that saw the error.
     private var failed: [Int32: Int] = [:]
 
-    init(_ world: ClusterWorld) {
+    init(_ world: ClusterWorld, only kinds: ClusterFaults? = nil) {
         self.world = world
         generator = world.simulation.makeGenerator()
-        faults = world.faults.subtracting([.ofStore, .membership]).list
-        pace = .milliseconds([1_000, 3_000, 8_000][generator.below(3)])
+        faults =
+            world.faults.intersection(kinds ?? world.faults).subtracting([.ofStore, .membership])
+            .list
+        let paces: [Int64] = kinds == nil ? [1_000, 3_000, 8_000] : [1_000, 2_000, 3_000]
+        pace = .milliseconds(paces[generator.below(3)])
         counts = ClusterFaults.names.map { ($0.name, 0) }
     }
 

@@ -157,6 +157,14 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case ownPolicyCompacts = "own-policy-compacts"
     case wrongClockExpires = "wrong-clock-expires"
     case compactionBeforeCopy = "compaction-before-copy"
+    case positionsNotRewound = "positions-not-rewound"
+    case membersKeepPositions = "members-keep-positions"
+    case holdEndsWithGroup = "hold-ends-with-group"
+    case smallActsYield = "small-acts-yield"
+    case sourceUndoNotFollowed = "source-undo-not-followed"
+    case cachedLossStopsMirror = "cached-loss-stops-mirror"
+    case cachedOnlyInMemory = "cached-only-in-memory"
+    case lastBatchRemoved = "last-batch-removed"
 
     /// Whether this build can plant the bug.
     package var isAvailable: Bool {
@@ -318,6 +326,14 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .ownPolicyCompacts: .ownPolicyCompacts
         case .wrongClockExpires: .wrongClockExpires
         case .compactionBeforeCopy: .compactionBeforeCopy
+        case .positionsNotRewound: .positionsNotRewound
+        case .membersKeepPositions: .membersKeepPositions
+        case .holdEndsWithGroup: .holdEndsWithGroup
+        case .smallActsYield: .smallActsYield
+        case .sourceUndoNotFollowed: .sourceUndoNotFollowed
+        case .cachedLossStopsMirror: .cachedLossStopsMirror
+        case .cachedOnlyInMemory: .cachedOnlyInMemory
+        case .lastBatchRemoved: .lastBatchRemoved
         default: nil
         }
     }

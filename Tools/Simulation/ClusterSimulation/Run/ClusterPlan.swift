@@ -27,6 +27,8 @@ package struct ClusterPlan: Sendable, Equatable {
     package var hasWriteCaching: Bool?
     /// `nil` for a run of one cluster.
     package var link: LinkChoices?
+    /// `nil` unless it is a swarm run.
+    package var swarm: SwarmChoices?
     /// For scripted runs; `nil`: the seed draws them.
     var groupProtocols: GroupWorkload.Protocols?
     /// For scripted runs; `nil`: the seed draws whether there are transactions, and which.
@@ -75,9 +77,12 @@ package struct ClusterPlan: Sendable, Equatable {
 
     /// The one line that plays the run again.
     package var command: String {
-        var words = ["chronik-sim \(link == nil ? "cluster" : "link") --seed \(seed)"]
+        let name = swarm != nil ? "swarm" : link != nil ? "link" : "cluster"
+        var words = ["chronik-sim \(name) --seed \(seed)"]
         if nodes != Self.defaultNodes { words.append("--nodes \(nodes)") }
-        if seconds != Self.defaultSeconds { words.append("--seconds \(seconds)") }
+        if seconds != (swarm == nil ? Self.defaultSeconds : SwarmChoices.defaultSeconds) {
+            words.append("--seconds \(seconds)")
+        }
         if let faults { words.append("--faults \(faults.text)") }
         let choices = [
             ("--store", hasStore), ("--security", isSecured), ("--share-groups", hasShareGroups),
@@ -87,7 +92,7 @@ package struct ClusterPlan: Sendable, Equatable {
         for case (let option, let isOn?) in choices {
             words.append("\(option) \(isOn ? "yes" : "no")")
         }
-        words += link?.arguments ?? []
+        words += link?.arguments ?? swarm?.arguments ?? []
         if let plant { words.append("--plant \(plant.rawValue)") }
         return words.joined(separator: " ")
     }
@@ -133,6 +138,8 @@ package struct ClusterOutcome: Sendable {
     package var marks: [(mark: CoverageMark, count: Int)] = []
     /// The last things that happened, oldest first.
     package var lastEvents: [String] = []
+    /// Of a swarm run of several days, a line for each.
+    package var dailyUsage: [String] = []
     /// Everything clients saw, as lines; only when it was asked for.
     package var history: [String] = []
 

@@ -259,15 +259,34 @@ final class ClusterWorld: @unchecked Sendable {
     }
 
     /// One of the two clusters of a run with a link.
-    init(_ shape: ClusterShape, of link: LinkPlan, clients: SimulatedPlatform) {
-        (plan, simulation, faults) = (link.run, link.simulation, link.faults)
+    convenience init(_ shape: ClusterShape, of link: LinkPlan, clients: SimulatedPlatform) {
+        self.init(
+            shape,
+            link.run,
+            in: link.simulation,
+            faults: link.faults,
+            clients: clients,
+            link: link
+        )
+    }
+
+    /// A cluster whose topics and clients are another plan's.
+    init(
+        _ shape: ClusterShape,
+        _ plan: ClusterPlan,
+        in simulation: Simulation,
+        faults: ClusterFaults,
+        clients: SimulatedPlatform,
+        link: LinkPlan? = nil
+    ) {
+        (self.plan, self.simulation, self.faults) = (plan, simulation, faults)
         (self.shape, self.clients) = (shape, clients)
-        (bucket, origin, transactions) = (nil, nil, link.transactions)
-        (topics, topicPartitions) = (link.topics, link.plainPartitions)
-        faultSeconds = plan.seconds + LinkPlan.cutOverSeconds
+        (bucket, origin, transactions) = (nil, nil, link?.transactions)
+        (topics, topicPartitions) = (link?.topics ?? [], link?.plainPartitions ?? [])
+        faultSeconds = plan.seconds + (link == nil ? 0 : LinkPlan.cutOverSeconds)
         // No topic gets this retention, and with it no acknowledgement is looked up on the disks.
         (retention, calmPace, victimIndex) = (0, 0, 0)
-        var generator = link.simulation.makeGenerator()
+        var generator = simulation.makeGenerator()
         probeGenerator = generator.fork()
         course = Course(seconds: 0, from: 0, &generator)
         self.generator = generator

@@ -24,6 +24,10 @@ struct UndoCalls {
         case failed(String)
     }
 
+    struct Failure: Error, CustomStringConvertible {
+        let description: String
+    }
+
     private final class Response<Value>: @unchecked Sendable {
         // Unchecked: the simulation runs on one thread.
         var value: Value?
@@ -112,8 +116,18 @@ struct UndoCalls {
         }
     }
 
+    func attempt<Value, Refusal>(
+        _ body: @escaping @Sendable (Node) async throws(Refusal) -> Value
+    ) async -> Result<Value, Failure> {
+        await call { node -> Result<Value, Failure> in
+            do { return .success(try await body(node)) } catch {
+                return .failure(Failure(description: "\(error)"))
+            }
+        } ?? .failure(Failure(description: "no response"))
+    }
+
     /// `nil` without a response: a call into a node that is killed never returns.
-    private func call<Value>(_ body: @escaping @Sendable (Node) async -> Value) async -> Value? {
+    func call<Value>(_ body: @escaping @Sendable (Node) async -> Value) async -> Value? {
         guard let machine = world.nodes.filter(\.isUp).randomElement(using: &client.generator),
             let node = machine.node, let loop = machine.platform?.loops[0]
         else { return nil }

@@ -30,7 +30,7 @@ final class UndoRequests: @unchecked Sendable {
 
     init(_ name: String, in world: ClusterWorld) { client = SimulatedClient(name, in: world) }
 
-    private func ask<Request: KafkaRequest>(
+    func ask<Request: KafkaRequest>(
         _ node: Int32,
         _ request: Request,
         _ version: Int16
@@ -151,7 +151,7 @@ final class UndoRequests: @unchecked Sendable {
 
     // MARK: Groups
 
-    private func askCoordinator<Request: KafkaRequest>(
+    func askCoordinator<Request: KafkaRequest>(
         of group: String,
         _ request: Request,
         _ version: Int16

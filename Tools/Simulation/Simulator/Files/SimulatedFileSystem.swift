@@ -31,6 +31,8 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
     package var lies = Lies()
     /// The maximum total size of all files.
     package var capacity = Int.max
+    /// The reported size, and the part of it that other programs leave; `nil` for an own, large disk.
+    package var volume: (total: Int, usable: Int)?
     /// The power fails in the middle of this change, counted from now as 1.
     package var changesUntilPowerCut = Int.max
     /// The process is killed right after this change, counted from now as 1; the machine goes on.
@@ -411,12 +413,13 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
 
     package override func availableBytes(_ path: String) throws(FileError) -> Int {
         guard isOn else { throw error(.powerCut, .read, path) }
-        return capacity == .max ? 1 << 40 : max(0, capacity - usedBytes)
+        let usable = min(capacity, volume?.usable ?? .max)
+        return usable == .max ? 1 << 40 : max(0, usable - usedBytes)
     }
 
     package override func totalBytes(_ path: String) throws(FileError) -> Int {
         guard isOn else { throw error(.powerCut, .read, path) }
-        return capacity == .max ? 1 << 40 : capacity
+        return volume?.total ?? (capacity == .max ? 1 << 40 : capacity)
     }
 
     package override func lock(_ path: String) throws(FileError) -> AnyObject {

@@ -1,0 +1,177 @@
+import KafkaProtocol
+import NodeCore
+import Platform
+import ServerDefaults
+import Simulator
+
+/// What a seed of the swarm simulation turns on or leaves out.
+package enum SwarmFeature: String, Sendable, CaseIterable {
+    case transactions, compaction, tiering, restore, queue, link, schemas, caching, moves, purge
+    case smallDisks = "small-disks"
+    case optOut = "opt-out"
+    case quietDays = "quiet-days"
+    case consumerProtocol = "consumer-protocol"
+    /// A deleted topic is created again at once, as running producers cause.
+    case autoCreation = "auto-creation"
+    case deleteTopic = "delete-topic"
+    case deleteRecords = "delete-records"
+    case shortenRetention = "shorten-retention"
+    case enableCompaction = "enable-compaction"
+    case resetOffsets = "reset-offsets"
+    case deleteOffsets = "delete-offsets"
+    case deleteGroup = "delete-group"
+
+    static let topicActs: [Self] = [
+        .deleteTopic, .deleteRecords, .shortenRetention, .enableCompaction,
+    ]
+    static let acts = topicActs + [.resetOffsets, .deleteOffsets, .deleteGroup]
+
+    /// Hit when the run has used the feature; drawing it is not enough.
+    package var mark: CoverageMark { CoverageMark("used-\(rawValue)") }
+}
+
+/// The options of `chronik-sim swarm`.
+package struct SwarmChoices: Sendable, Equatable {
+    /// The seconds of faults in a round.
+    package static let defaultSeconds: Int64 = 3
+
+    /// `nil`: the seed draws them.
+    package var features: [SwarmFeature]?
+    /// `nil` for a short run.
+    package var days: Int?
+
+    package init(features: [SwarmFeature]? = nil, days: Int? = nil) {
+        (self.features, self.days) = (features, days)
+    }
+
+    var arguments: [String] {
+        let names = features.map { "--features " + $0.map(\.rawValue).joined(separator: ",") }
+        return [names, days.map { "--days \($0)" }].compactMap(\.self)
+    }
+}
+
+extension ClusterFaults {
+    /// The kinds that a swarm run can have.
+    package static let ofSwarm: ClusterFaults = [
+        .ofLink, .wrongNode, .syncErrors, .interruptedWrites, .slowStore, .flakyStore,
+        .storeOutages,
+    ]
+    /// The kinds that end no process.
+    static let sparingProcesses: ClusterFaults = [
+        .clogs, .slowLinks, .losses, .resets, .partitions, .oneWay, .pauses, .drift, .slowStore,
+        .flakyStore, .storeOutages,
+    ]
+}
+
+/// The features, faults and clusters of one swarm run.
+///
+/// Retention and expiry have their default settings in every run.
+struct SwarmPlan {
+    typealias Config = CompactionPlan.Config
+
+    static let orders = "orders"
+    static let changelog = "changelog"
+    static let deadLetters = "dlq.orders"
+    static let classicGroup = "billing"
+    static let consumerGroup = "shipping"
+    static let shareGroup = "workers"
+    static let hour = Int64.seconds(3_600)
+    static let day = 24 * hour
+
+    let run: ClusterPlan
+    let simulation: Simulation
+    let faults: ClusterFaults
+    private let orderPartitions: Int32
+    private let features: Set<SwarmFeature>
+    private let hasSmallSegments: Bool
+
+    init(_ run: ClusterPlan) {
+        self.run = run
+        simulation = Simulation(seed: run.seed)
+        var generator = simulation.makeGenerator()
+        let drawn = SwarmFeature.allCases.filter {
+            let isRare =
+                SwarmFeature.acts.contains($0) || [.link, .moves, .restore, .optOut].contains($0)
+            return generator.chance(1, in: isRare ? 4 : 2)
+        }
+        var features = Set(run.swarm?.features ?? drawn)
+        if features.contains(.restore) { features.insert(.tiering) }
+        if features.contains(.autoCreation), generator.chance(1, in: 3), run.swarm?.features == nil
+        {
+            features.insert(.deleteTopic)
+        }
+        self.features = features
+        let share = 1 + generator.below(3)
+        let some = ClusterFaults.ofSwarm.list.filter { _ in generator.chance(share, in: 5) }
+        faults = run.faults?.intersection(.ofSwarm) ?? ClusterFaults(some)
+        orderPartitions = Int32(1 + generator.below(2))
+        hasSmallSegments = generator.chance(2, in: 3) && run.swarm?.days == nil
+    }
+
+    func has(_ feature: SwarmFeature) -> Bool { features.contains(feature) }
+
+    var days: Int? { run.swarm?.days }
+    var topics: [String] { [Self.orders] + (has(.compaction) ? [Self.changelog] : []) }
+
+    var groups: [String] {
+        [Self.classicGroup] + (has(.consumerProtocol) ? [Self.consumerGroup] : [])
+            + (has(.queue) ? [Self.shareGroup] : [])
+    }
+
+    func partitions(of topic: String) -> [TopicPartition] {
+        let count = topic.hasPrefix(Self.orders) ? orderPartitions : 1
+        return (0..<count).map { TopicPartition(topic: topic, partition: $0) }
+    }
+
+    func configs(of topic: String) -> [Config] {
+        // The search for purged records needs them uncompressed.
+        var configs: [Config] = [("compression.type", "producer")]
+        if hasSmallSegments { configs.append(("internal.segment.bytes", "2048")) }
+        if has(.caching) { configs.append(("write.caching", "true")) }
+        if has(.tiering) {
+            configs += [("remote.storage.enable", "true"), ("local.retention.bytes", "1")]
+        }
+        guard topic != Self.deadLetters else {
+            // Quiet days must not remove a letter before the audit has read it.
+            let retention: [Config] = days == nil ? [("retention.ms", "-1")] : []
+            return configs + retention + [("errors.deadletterqueue.group.enable", "true")]
+        }
+        if has(.optOut) { configs.append(("undo.enable", "false")) }
+        if has(.schemas) { configs.append(("confluent.value.schema.validation", "true")) }
+        if hasSmallSegments { configs.append(("max.compaction.lag.ms", "300")) }
+        if topic == Self.changelog { configs.append(("cleanup.policy", "compact")) }
+        return configs
+    }
+
+    static let queueConfigs: [Config] = [
+        ("share.auto.offset.reset", "earliest"), ("share.isolation.level", "read_committed"),
+        ("share.record.lock.duration.ms", "2000"), ("share.session.timeout.ms", "3000"),
+        ("share.heartbeat.interval.ms", "500"), ("share.assignment.interval.ms", "0"),
+        ("errors.deadletterqueue.topic.name", deadLetters),
+        ("errors.deadletterqueue.copy.record.enable", "true"),
+    ]
+
+    /// `number` is 1 for the primary, and 2 for its standby.
+    func drawCluster(_ number: UInt32, clients: SimulatedPlatform) -> ClusterWorld {
+        var (run, generator) = (run, simulation.makeGenerator())
+        let isSingle = generator.chance(Int(number) + 1, in: 4) && (days == nil || number == 2)
+        run.nodes = has(.moves) && number == 1 ? 4 : isSingle ? 1 : 3
+        var shape = ClusterShape.draw(&generator, for: run)
+        (shape.site, shape.incarnation) = (number == 1 ? "east" : "west", number)
+        (shape.keepsLittle, shape.undoRetention, shape.codec) = ([false], nil, nil)
+        (shape.hasRegistry, shape.groupSessionMilliseconds) = (has(.schemas), 3_000)
+        shape.offsetsPartitions = min(2, shape.offsetsPartitions)
+        shape.scrubIntervalMilliseconds = BrokerOptions().scrubIntervalMilliseconds
+        shape.linkSyncMilliseconds = 500
+        if has(.tiering) { shape.backupStore = SimulatedObjectStore(simulation) }
+        if days == nil {
+            // Frequent checks let an act take effect while the clients run.
+            (shape.retentionCheckMilliseconds, shape.cleaner.backoffMilliseconds) = (500, 400)
+            shape.backupPlan = ObjectStoragePlan(run, [], &generator)
+        } else {
+            shape.retentionCheckMilliseconds = BrokerOptions().retentionCheckMilliseconds
+            (shape.cleaner, shape.groupSnapshotRecords) = (.init(), 200)
+        }
+        return ClusterWorld(shape, run, in: simulation, faults: faults, clients: clients)
+    }
+}

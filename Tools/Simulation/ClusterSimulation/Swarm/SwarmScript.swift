@@ -1,0 +1,188 @@
+import ClusterMetadata
+import KafkaHistory
+import KafkaProtocol
+import Platform
+import Simulator
+
+/// The order of a swarm run: rounds of faults and mistakes, a cut-over, a restore, and the audit.
+final class SwarmScript: @unchecked Sendable {
+    // Unchecked: the simulation runs on one thread.
+    private static let hour = SwarmPlan.hour
+    private static let day = SwarmPlan.day
+
+    /// The cluster that the applications use.
+    private var site: SwarmSite
+    private var applications: SwarmApplications
+    /// `nil` without a link, and after the promotion.
+    private var standby: SwarmStandby?
+    private(set) var usage = UsageSeries()
+
+    private var plan: SwarmPlan { site.plan }
+    private var sites: [SwarmSite] { [site] + [standby?.site].compactMap(\.self) }
+
+    init(_ sites: [SwarmSite]) {
+        (site, applications) = (sites[0], SwarmApplications(at: sites[0]))
+        standby = sites.dropFirst().first.map { SwarmStandby(site: $0, source: sites[0]) }
+    }
+
+    func play() async throws(Abandoned) {
+        try await setUp()
+        // A link stops at a restore of its source, so a restore comes before it or after it.
+        let restoresFirst = standby != nil && site.chance(oneIn: 3)
+        if restoresFirst { try await restore() }
+        if !site.chance(oneIn: 4) { try await standby?.link() }
+        var acts = SwarmFeature.acts.filter(plan.has).shuffled(using: &site.client.generator)
+        if let days = plan.days { try await play(days: days, with: acts) }
+        let last = acts.count > 1 && site.chance(oneIn: 2) ? acts.popLast() : nil
+        repeat { try await playRound(acts.popLast()) } while !acts.isEmpty
+        try await cutOver()
+        if !restoresFirst { try await restore() }
+        if let last { try await playRound(last) }
+        try await audit()
+        guard plan.has(.quietDays) else { return }
+        try await passQuietly([8 * Self.day, 2 * Self.day])
+        try await audit()
+    }
+
+    private func setUp() async throws(Abandoned) {
+        for site in sites { site.startNodes() }
+        try await awaitRecovery()
+        for topic in plan.topics { try await site.create(topic) }
+        try await SwarmSchemas(site: site).evolve()
+        if plan.has(.queue) {
+            try await site.create(SwarmPlan.deadLetters)
+            let (group, configs) = (SwarmPlan.shareGroup, SwarmPlan.queueConfigs)
+            try await site.eventually {
+                await site.configure(.group, group, configs.map { ($0, $1) }) ? nil : "no queue"
+            }
+            for topic in plan.topics { try await site.seekToStart(group, in: topic) }
+        }
+        applications.start()
+        await work(upTo: 2_000)
+    }
+
+    private func work(upTo milliseconds: Int64) async {
+        await site.client.loop.sleep(nanoseconds: .milliseconds(milliseconds / 3))
+        await site.client.pause(upTo: .milliseconds(milliseconds * 2 / 3))
+    }
+
+    private func awaitRecovery() async throws(Abandoned) {
+        for site in sites { try await site.awaitRecovery() }
+    }
+
+    private func audit() async throws(Abandoned) {
+        applications.start()
+        try await applications.producer.stall()
+        try await SwarmAudit(of: site).checkStored()
+        try await SwarmAudit(of: site).checkDelivered()
+    }
+
+    // MARK: Rounds
+
+    private func playRound(
+        _ kind: SwarmFeature?,
+        faults: ClusterFaults = .ofSwarm
+    ) async throws(Abandoned) {
+        applications.start()
+        // A group that lags has something to lose.
+        for reader in applications.readers { reader.isStalled = !site.chance(oneIn: 3) }
+        if plan.has(.smallDisks) { site.shrinkDisk() }
+        let isQuiet = plan.has(.quietDays) && plan.days == nil
+        if isQuiet, site.chance(oneIn: 3) {
+            await work(upTo: 1_500)
+            try await passQuietly([site.choose([2, 8, 8]) * Self.day])
+        }
+        beginFaults(faults)
+        await work(upTo: 2_000)
+        if plan.has(.moves) { await site.moveReplica() }
+        if site.chance(oneIn: 3), site.swarm.schemas.count < 4 {
+            try await SwarmSchemas(site: site).evolve()
+        }
+        if let kind {
+            let mistake = try await SwarmMistake(kind, at: site, beside: applications)
+            await work(upTo: site.choose([30, 1_500, 1_500]))
+            for reader in applications.readers where !site.chance(oneIn: 4) {
+                reader.isStalled = false
+            }
+            try await standby?.link()
+            await work(upTo: site.choose([30, 2_000, 2_000]))
+            if plan.days != nil { try await skip(Self.hour) }
+            if isQuiet, site.chance(oneIn: 4) {
+                try await passQuietly([site.choose([20, 30]) * Self.hour])
+            }
+            if site.world.isHealed, site.chance(oneIn: 3) {
+                try await awaitRecovery()
+                beginFaults(faults)
+            }
+            let purges = plan.has(.purge) && site.chance(oneIn: 2)
+            if purges { try await mistake.purge() } else { try await mistake.undo() }
+        }
+        try await awaitRecovery()
+        site.restoreDisks()
+        try await standby?.link()
+        try await standby?.deleteOrphans()
+    }
+
+    private func beginFaults(_ kinds: ClusterFaults) {
+        for site in sites { site.beginFaults(kinds) }
+        guard let standby else { return }
+        let between = SiteFaults(between: site.world, and: standby.site.world)
+        between.begin()
+        plan.simulation.after(.seconds(site.world.faultSeconds)) { between.heal() }
+    }
+
+    private func cutOver() async throws(Abandoned) {
+        guard let standby else { return }
+        try await applications.stop()
+        try await SwarmAudit(of: site).checkStored()
+        try await standby.promote()
+        for node in site.world.nodes { node.kill() }
+        (site, self.standby) = (standby.site, nil)
+        applications = SwarmApplications(at: site)
+        applications.start()
+        await work(upTo: 1_000)
+    }
+
+    private func restore() async throws(Abandoned) {
+        guard plan.has(.restore) else { return }
+        try await SwarmRestore(site: site).play(beside: applications)
+        applications.start()
+        await work(upTo: 1_000)
+    }
+
+    // MARK: Long times
+
+    /// Moves all clocks on, and lets the nodes do the work that has become due.
+    private func skip(_ nanoseconds: Int64) async throws(Abandoned) {
+        if !sites.allSatisfy(\.hasRecovered) { try await awaitRecovery() }
+        site.world.narrate("\(nanoseconds / .seconds(60)) minutes pass")
+        plan.simulation.skip(nanoseconds)
+        await site.client.loop.sleep(nanoseconds: .milliseconds(1))
+        await site.client.loop.sleep(nanoseconds: .seconds(2))
+    }
+
+    private func passQuietly(_ spans: [Int64]) async throws(Abandoned) {
+        try await applications.producer.stall()
+        for span in spans { try await skip(span) }
+        SwarmFeature.quietDays.mark.hit()
+        applications.producer.isStalled = false
+    }
+
+    /// Each day has a round, an audit, and a few seconds of work in each hour.
+    private func play(days: Int, with acts: [SwarmFeature]) async throws(Abandoned) {
+        for day in 0..<days {
+            // A restart would hide a leak, so the processes of the measured days keep running.
+            let faults: ClusterFaults = day < UsageSeries.warmUpDays ? .ofSwarm : .sparingProcesses
+            try await playRound(acts.isEmpty ? nil : acts[day % acts.count], faults: faults)
+            try await site.leaveScratchState(named: "scratch-\(day)")
+            applications.start()
+            while site.now < Int64(day + 1) * Self.day { try await skip(Self.hour) }
+            try await awaitRecovery()
+            try await audit()
+            site.swarm.ledger.forgetExpired(at: site.now)
+            usage.sample(sites)
+            site.world.narrate(usage.lines.last ?? "")
+        }
+        if let growth = usage.growth { throw site.fail(.unboundedGrowth, growth) }
+    }
+}

@@ -1,0 +1,265 @@
+import Admin
+import Broker
+import ClusterMetadata
+import KafkaClient
+import KafkaHistory
+import KafkaMessages
+import KafkaProtocol
+import KafkaWire
+import Links
+import Mirroring
+import Operations
+import Platform
+import Simulator
+
+/// What the clusters of a swarm run share.
+final class Swarm: @unchecked Sendable {
+    // Unchecked: the simulation runs on one thread.
+    let plan: SwarmPlan
+    var ledger: SwarmLedger
+    /// The registered schemas' texts by id.
+    var schemas: [Int: String] = [:]
+    /// The records that a dead letter or a restored copy repeats, beyond the reach of a purge.
+    var copied: Set<Int> = []
+
+    init(_ plan: SwarmPlan) { (self.plan, ledger) = (plan, SwarmLedger(groups: plan.groups)) }
+}
+
+/// One cluster of a swarm run, as its operator sees it, and its faults.
+final class SwarmSite: @unchecked Sendable {
+    // Unchecked: the simulation runs on one thread.
+    let swarm: Swarm
+    let world: ClusterWorld
+    let requests: UndoRequests
+    /// Scheduled faults refer to their injector until the simulation ends.
+    private(set) var injectors: [FaultInjector]
+    /// Whether every replica has been in sync since the last faults.
+    private(set) var hasRecovered = false
+    /// The ranges of cached records whose loss the health has named.
+    private var losses: [TopicPartition: Set<Range<Int64>>] = [:]
+
+    init(_ world: ClusterWorld, of swarm: Swarm) {
+        (self.swarm, self.world, injectors) = (swarm, world, [FaultInjector(world)])
+        requests = UndoRequests("operator", in: world)
+        world.isHealed = true
+    }
+
+    var plan: SwarmPlan { swarm.plan }
+    var client: SimulatedClient { requests.client }
+    var calls: UndoCalls { UndoCalls(client: client) }
+    var now: Int64 { world.simulation.clock.now }
+    var store: SimulatedObjectStore? { world.shape.backupStore as? SimulatedObjectStore }
+
+    func chance(oneIn count: Int) -> Bool { client.generator.chance(1, in: count) }
+    func choose<Value>(_ values: [Value]) -> Value { values[client.generator.below(values.count)] }
+
+    func fail(_ rule: HistoryViolation.Rule, _ what: String) -> Abandoned {
+        world.report(rule, what)
+        return Abandoned()
+    }
+
+    /// Repeats a step until it names no obstacle, for up to 45 seconds after the faults.
+    func eventually(
+        _ rule: HistoryViolation.Rule = .notConverged,
+        _ step: () async -> String?
+    ) async throws(Abandoned) {
+        var (since, pause) = (now, Int64.milliseconds(50))
+        while let obstacle = await step() {
+            if !world.isHealed { since = now }
+            guard now - since < .seconds(45) else { throw fail(rule, obstacle) }
+            await client.loop.sleep(nanoseconds: pause)
+            pause = min(2 * pause, now - since < .seconds(10) ? .milliseconds(400) : .seconds(2))
+        }
+    }
+
+    /// Repeats a request until it has a result.
+    func obtain<Value>(_ what: String, _ step: () async -> Value?) async throws(Abandoned) -> Value
+    {
+        var value: Value?
+        try await eventually {
+            value = await step()
+            return value == nil ? "no success: \(what)" : nil
+        }
+        guard let value else { throw Abandoned() }
+        return value
+    }
+
+    func topic(_ name: String) async -> UndoRequests.Topic? {
+        await requests.topics()?.first { $0.name == name }
+    }
+
+    @discardableResult
+    func create(_ name: String) async throws(Abandoned) -> UndoRequests.Topic {
+        try await obtain("creating \(name)") {
+            let count = plan.partitions(of: name).count
+            await requests.create(name, partitions: count, configs: plan.configs(of: name))
+            return await topic(name)
+        }
+    }
+
+    func configure(
+        _ type: ConfigResourceType,
+        _ name: String,
+        _ changes: [ConfigChange]
+    ) async -> Bool {
+        let request = IncrementalAlterConfigsRequest(type, name, changes)
+        return await requests.ask(client.anyNode, request, 0)?.responses.first?.errorCode == 0
+    }
+
+    func offsets(
+        _ position: SwarmClient.Position,
+        in topic: String
+    ) async throws(Abandoned) -> [TopicPartition: Int64] {
+        let reader = SwarmClient("operator", of: self)
+        defer { reader.close() }
+        var offsets: [TopicPartition: Int64] = [:]
+        for partition in plan.partitions(of: topic) {
+            offsets[partition] = try await obtain("listing the offsets of \(partition)") {
+                await reader.offset(position, of: partition)
+            }
+        }
+        return offsets
+    }
+
+    /// The group must have no members.
+    func seek(_ group: String, to offsets: [TopicPartition: Int64]) async -> Bool {
+        guard group == SwarmPlan.shareGroup else {
+            let request = OffsetCommitRequest(group: group, offsets)
+            let response = await requests.askCoordinator(of: group, request, 7)
+            return response?.topics.first?.partitions.allSatisfy { $0.errorCode == 0 } == true
+        }
+        let request = AlterShareGroupOffsetsRequest(group: group, starts: offsets)
+        let response = await requests.askCoordinator(of: group, request, 0)
+        return response?.responses.first?.partitions.allSatisfy { $0.errorCode == 0 } == true
+    }
+
+    func seekToStart(_ group: String, in topic: String) async throws(Abandoned) {
+        let starts = try await offsets(.earliest, in: topic)
+        try await eventually { await seek(group, to: starts) ? nil : "\(group) does not seek" }
+    }
+
+    func moveReplica() async {
+        let partition = choose(plan.topics.flatMap(plan.partitions(of:)))
+        let replicas = Array(world.nodes.map(\.id).shuffled(using: &client.generator).prefix(3))
+        await Operator.reassign(partition, to: replicas, by: client, in: world)
+        if world.counts.moves > 0, world.nodes.count > 3 { SwarmFeature.moves.mark.hit() }
+    }
+
+    /// Leaves a deleted topic and an abandoned group, which only expiry removes.
+    func leaveScratchState(named name: String) async throws(Abandoned) {
+        let topic = try await create(name)
+        try await seekToStart(name, in: SwarmPlan.orders)
+        world.deletes(name)
+        _ = await requests.delete(topic, byID: true)
+    }
+
+    // MARK: Faults
+
+    /// Other programs take most of one disk: its free space stays below the reserve, or above it.
+    func shrinkDisk() {
+        let (node, percent) = (choose(world.nodes), choose([20, 20, 40]))
+        node.disk.volume = (total: 200 << 20, usable: percent * (2 << 20))
+        world.narrate("node \(node.id) has \(percent) % of its disk")
+        SwarmFeature.smallDisks.mark.hit()
+    }
+
+    func restoreDisks() { for node in world.nodes { node.disk.volume = nil } }
+
+    /// They end by themselves after the run's seconds.
+    func beginFaults(_ kinds: ClusterFaults) {
+        let injector = FaultInjector(world, only: kinds)
+        injectors.append(injector)
+        (world.isHealed, hasRecovered) = (false, false)
+        world.beginCourse()
+        injector.begin()
+        let conditions: [(ClusterFaults, SimulatedObjectStore.Condition)] = [
+            (.slowStore, .slow(.milliseconds(300))), (.flakyStore, .flaky(percent: 20)),
+            (.storeOutages, .down),
+        ]
+        let (kind, condition) = choose(conditions)
+        if let store, world.faults.intersection(kinds).contains(kind) {
+            store.condition = condition
+            injector.count(kind)
+        }
+        world.simulation.after(.seconds(world.faultSeconds)) { [self] in
+            store?.condition = .healthy
+            injector.heal()
+            for node in world.nodes {
+                node.correctClock()
+                if injector.mustRestart(node) { node.kill() }
+            }
+            startNodes()
+        }
+    }
+
+    /// Starts the nodes that are down, until all are up.
+    func startNodes() {
+        guard world.isHealed, !world.nodes.allSatisfy(\.isUp) else { return }
+        for node in world.nodes where node.state == .down { node.start() }
+        world.simulation.after(.milliseconds(200)) { [self] in startNodes() }
+    }
+
+    /// Returns once the faults are over, and every replica is in sync.
+    func awaitRecovery() async throws(Abandoned) {
+        try await eventually {
+            guard world.isHealed, world.nodes.allSatisfy(\.isUp) else {
+                return "nodes do not start: \(world.nodes.compactMap(\.failure))"
+            }
+            guard let health = await readHealth() else { return "the health is unknown" }
+            let issue = health.issues.first {
+                switch $0 {
+                case .condition, .objectStore: false
+                default: true
+                }
+            }
+            return issue.map { "the health says \($0)" }
+        }
+        hasRecovered = true
+    }
+
+    // MARK: The health
+
+    /// Excuses the losses that the health names.
+    @discardableResult
+    func readHealth() async -> ClusterHealth? {
+        guard let health = await calls.call({ await $0.admin.health() }) else { return nil }
+        for found in health.cachedWrites {
+            let partition = TopicPartition(topic: found.topic, partition: found.partition)
+            if let loss = found.losses { excuse(loss, of: partition) }
+        }
+        return health
+    }
+
+    private func excuse(_ loss: CachedWrites.Losses, of partition: TopicPartition) {
+        guard losses[partition, default: []].insert(loss.offsets).inserted else { return }
+        world.narrate("the health names a loss of \(loss.offsets) in \(partition)")
+        CoverageMark.lossNamed.hit()
+        if !world.faults.contains(.syncErrors), !world.nodes.contains(where: { $0.disk.boots > 0 })
+        {
+            world.report(.guaranteeBroken, "\(partition) lost cached records without a power cut")
+        }
+        // The health counts earlier losses, and has the offsets of the last.
+        let offsets = loss.count > 1 ? 0..<loss.offsets.upperBound : loss.offsets
+        swarm.ledger.excuse {
+            $0.partition == partition && !$0.isTransactional && offsets.contains($0.offset)
+        }
+    }
+}
+
+extension CoverageMark {
+    static let lossNamed = Self("cached-loss-named")
+    static let actUndone = Self("act-undone")
+    /// An act was undone within the time that its plan gave.
+    static let guaranteeChecked = Self("guarantee-checked")
+    static let topicReplaced = Self("topic-replaced")
+    static let consumerReset = Self("consumer-out-of-range")
+    static let missingAccepted = Self("missing-accepted")
+    static let lossAccepted = Self("promotion-loss-accepted")
+
+    static let swarmMarks: [Self] =
+        SwarmFeature.allCases.map(\.mark) + [
+            lossNamed, actUndone, topicReplaced, consumerReset, missingAccepted, lossAccepted,
+            guaranteeChecked, mirrorUndoFollowed, mirrorPassedLoss, mirrorCopiedAnew,
+            mirrorSourceReturned,
+        ]
+}

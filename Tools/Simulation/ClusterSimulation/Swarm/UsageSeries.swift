@@ -1,0 +1,62 @@
+import Bytes
+import Glibc
+import Simulator
+
+/// The memory, disk space and bucket space of a long run, once a day.
+struct UsageSeries {
+    /// At the defaults a segment is open for a week, and then kept for another.
+    static let warmUpDays = 14
+    private static let week = 7
+    /// The percentage by which the last week's mean may exceed that of the week before.
+    private static let tolerance = 10
+    private static let names = ["memory", "disk", "bucket"]
+
+    /// By day, the bytes in the order of the ``names``; `nil` where they cannot be measured.
+    var days: [[Int?]] = []
+
+    mutating func sample(_ sites: [SwarmSite]) {
+        let disk = sites.flatMap(\.world.nodes).reduce(0) { $0 + $1.disk.usedBytes }
+        let objects = sites.compactMap(\.store).flatMap(\.objects.values)
+        days.append([Self.heapBytes, disk, objects.reduce(0) { $0 + $1.count }])
+    }
+
+    var lines: [String] {
+        days.enumerated().map { day, bytes in
+            let figures = zip(Self.names, bytes).map { name, count in
+                "\(name) \(count.map { "\($0 >> 10) KiB" } ?? "unknown")"
+            }
+            return "day \(day + 1): " + figures.joined(separator: ", ")
+        }
+    }
+
+    /// Describes a figure that has not levelled off; a run of less than four weeks has none.
+    var growth: String? {
+        guard days.count >= Self.warmUpDays + 2 * Self.week else { return nil }
+        for (index, name) in Self.names.enumerated() {
+            let bytes = days.suffix(2 * Self.week).compactMap { $0[index] }
+            guard bytes.count == 2 * Self.week else { return "\(name) cannot be measured" }
+            let before = bytes.prefix(Self.week).reduce(0, +) / Self.week
+            let last = bytes.suffix(Self.week).reduce(0, +) / Self.week
+            if last * 100 > before * (100 + Self.tolerance) {
+                return "\(name) grew from \(before) to \(last) bytes in the last week"
+            }
+        }
+        return nil
+    }
+
+    /// What jemalloc has allocated for the whole process, the simulated disks included.
+    private static var heapBytes: Int? {
+        typealias Pointer = UnsafeMutablePointer<Int>?
+        typealias Control =
+            @convention(c) (UnsafePointer<CChar>, Pointer, Pointer, Pointer, Int) -> Int32
+        guard let symbol = dlsym(nil, "mallctl") else { return nil }
+        let control = unsafeBitCast(symbol, to: Control.self)
+        var (value, size) = (1, MemoryLayout<Int>.size)
+        // A new epoch refreshes the statistics.
+        guard control("thread.tcache.flush", nil, nil, nil, 0) == 0,
+            control("epoch", nil, nil, &value, size) == 0,
+            control("stats.allocated", &value, &size, nil, 0) == 0
+        else { return nil }
+        return value
+    }
+}
