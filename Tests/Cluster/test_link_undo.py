@@ -1,8 +1,10 @@
 """What a standby keeps when its source loses records: by a restore, or by an operator's mistake."""
 
+import re
 import subprocess
 
 import pytest
+from confluent_kafka import Producer, TopicPartition
 
 from broker import ENVIRONMENT, SERVER
 from cluster import SECONDS, eventually
@@ -93,3 +95,102 @@ def test_a_deleted_mirror_returns_as_a_topic_that_takes_records(cluster_factory)
     producer.commit_transaction(SECONDS)
     has(standby, [*SENT, b"open"])
     assert [one["topic"] for one in standby.status("standby")["topics"]] == ["orders"]
+
+
+def position(site, topic):
+    with site.consumer("billing") as consumer:
+        return consumer.committed([TopicPartition(topic, 0)], SECONDS)[0].offset
+
+
+def switch(standby, primary, folder, *options, code=0):
+    config = folder / "source.properties"
+    config.write_text(f"bootstrap.servers={primary.bootstrap}\n")
+    return standby.chronik.run(
+        "link", "switch", "standby", "--source-config", config, "--yes", *options, code=code
+    )
+
+
+def test_a_standby_follows_each_undo_of_its_primary(cluster_factory, tmp_path):
+    primary = Site(cluster_factory, "log.retention.check.interval.ms=100", count=1).start()
+    standby = Site(cluster_factory, count=1).start()
+    topics = ["early", "truncated", "shortened", "replaced"]
+    for topic in topics:
+        primary.chronik.run("topic", "create", topic, "-p", 1)
+        primary.chronik.run("produce", topic, input="a\nb\nc\n")
+    primary.consume("billing", "truncated", 1)
+    primary.chronik.run("topic", "truncate", "early", "--all", "--yes")
+    standby.chronik.run("link", "create", "standby", "--from", primary.bootstrap)
+    standby.chronik.run("link", "status", "standby", "--wait", SECONDS)
+
+    primary.chronik.run("topic", "truncate", "truncated", "--all", "--yes")
+    with primary.consumer("billing") as consumer:
+        consumer.commit(offsets=[TopicPartition("truncated", 0, 3)], asynchronous=False)
+    primary.chronik.run("config", "set", "--topic", "shortened", "retention.ms=7", "--yes")
+    primary.chronik.run("topic", "delete", "replaced", "--yes")
+    primary.chronik.run("topic", "create", "replaced")
+    for topic in topics[:3]:
+        has(standby, [], topic)
+    eventually(lambda: position(standby, "truncated") == 3, "the group has passed the records")
+    eventually(lambda: standby.topic_state("standby", "replaced") == "failed", "it has failed")
+
+    for topic in topics[:3]:
+        primary.chronik.run("undo", "topic", topic, "--yes")
+    primary.chronik.run("undo", "topic", "replaced", "--replace", "--yes")
+    primary.chronik.run("produce", "replaced", input="d\n")
+    expected = dict.fromkeys(topics, SENT) | {"replaced": [*SENT, b"d"]}
+    eventually(lambda: any(act["kind"] == "delete_topic" for act in acts(standby)), "a new copy")
+    for topic in topics:
+        has(standby, expected[topic], topic)
+    eventually(lambda: position(standby, "truncated") == 1, "the group is back")
+    assert [act["name"] for act in acts(standby) if act["kind"] == "delete_topic"] == ["early"]
+    switch(standby, primary, tmp_path)
+    for site in (standby, primary):
+        assert {topic: values(site.read(topic)) for topic in topics} == expected
+
+
+def test_records_that_a_standby_cannot_get_back_are_a_named_loss(cluster_factory, tmp_path):
+    primary = Site(cluster_factory, count=1).start()
+    standby = Site(cluster_factory, "undo.retention.ms=0", count=1).start()
+    topics = ["orders", "paused", "expired"]
+    for topic in topics:
+        primary.chronik.run("topic", "create", topic, "-p", 1)
+        producer = Producer(primary.client)
+        for value in SENT:
+            producer.produce(topic, value, timestamp=1000 if topic == "expired" else 0)
+        producer.produce(topic, b"d")
+        assert producer.flush(SECONDS) == 0
+        primary.chronik.run("topic", "truncate", topic, "--before-offset", 3, "--yes")
+    standby.chronik.run("link", "create", "standby", "--from", primary.bootstrap)
+    standby.chronik.run("link", "status", "standby", "--wait", SECONDS)
+    standby.chronik.run("link", "pause", "standby", "--topic", "paused")
+    for topic in topics:
+        primary.chronik.run("undo", "topic", topic, "--yes")
+
+    def effects():
+        found = standby.cluster.node(1).ask_json("/admin/links/standby")["differences"]
+        return {
+            one["id"]: one["effect"] for one in found if "lacks offsets 0 to 2" in one["detail"]
+        }
+
+    named = {"records:orders": "loses", "records:expired": "differs"}
+    eventually(lambda: effects() == named, "the status names the records")
+    eventually(
+        lambda: "orders-0 lacks" in standby.chronik.run("cluster", "health", code=None).stdout,
+        "the health names them",
+    )
+    report = standby.chronik.json("link", "failover", "standby", "--topic", "paused", "--yes")
+    assert [one["lost"] for one in report["topics"]] == [3]
+    refused = switch(standby, primary, tmp_path, code=1)
+    assert "records:orders" in refused.stderr
+    done = switch(standby, primary, tmp_path, "--accept", "records:orders")
+    assert re.search(r"orders +promoted +3 ", done.stdout)
+
+    # The reversed link follows a later deletion, and keeps the only copy of the earlier records.
+    standby.chronik.run("topic", "create", "later", "-p", 1)
+    standby.chronik.run("produce", "later", input="a\n")
+    eventually(lambda: primary.topic_state("standby", "later"), "the link is reversed")
+    has(primary, [b"a"], "later")
+    standby.chronik.run("topic", "truncate", "later", "--all", "--yes")
+    has(primary, [], "later")
+    for topic in topics[:2]:
+        assert values(primary.read(topic)) == [*SENT, b"d"]
