@@ -97,9 +97,14 @@ def test_a_deleted_mirror_returns_as_a_topic_that_takes_records(cluster_factory)
     assert [one["topic"] for one in standby.status("standby")["topics"]] == ["orders"]
 
 
-def position(site, topic):
-    with site.consumer("billing") as consumer:
+def position(site, topic, group="billing"):
+    with site.consumer(group) as consumer:
         return consumer.committed([TopicPartition(topic, 0)], SECONDS)[0].offset
+
+
+def skip_all(site, topic, group):
+    with site.consumer(group) as consumer:
+        consumer.commit(offsets=[TopicPartition(topic, 0, len(SENT))], asynchronous=False)
 
 
 def switch(standby, primary, folder, *options, code=0):
@@ -121,15 +126,16 @@ def test_a_standby_follows_each_undo_of_its_primary(cluster_factory, tmp_path):
     primary.chronik.run("topic", "truncate", "early", "--all", "--yes")
     standby.chronik.run("link", "create", "standby", "--from", primary.bootstrap)
     standby.chronik.run("link", "status", "standby", "--wait", SECONDS)
+    standby.consume("local", "truncated", 2)
 
     primary.chronik.run("topic", "truncate", "truncated", "--all", "--yes")
-    with primary.consumer("billing") as consumer:
-        consumer.commit(offsets=[TopicPartition("truncated", 0, 3)], asynchronous=False)
+    skip_all(primary, "truncated", "billing")
     primary.chronik.run("config", "set", "--topic", "shortened", "retention.ms=7", "--yes")
     primary.chronik.run("topic", "delete", "replaced", "--yes")
     primary.chronik.run("topic", "create", "replaced")
     for topic in topics[:3]:
         has(standby, [], topic)
+    skip_all(standby, "truncated", "local")
     eventually(lambda: position(standby, "truncated") == 3, "the group has passed the records")
     eventually(lambda: standby.topic_state("standby", "replaced") == "failed", "it has failed")
 
@@ -142,6 +148,7 @@ def test_a_standby_follows_each_undo_of_its_primary(cluster_factory, tmp_path):
     for topic in topics:
         has(standby, expected[topic], topic)
     eventually(lambda: position(standby, "truncated") == 1, "the group is back")
+    eventually(lambda: position(standby, "truncated", "local") == 2, "so is the standby's own")
     assert [act["name"] for act in acts(standby) if act["kind"] == "delete_topic"] == ["early"]
     switch(standby, primary, tmp_path)
     for site in (standby, primary):

@@ -13,6 +13,8 @@ package struct MirrorContents: Sendable, Equatable, BinaryCodable {
     package var redundancy = Redundancy.unknown
     /// The mirror reveals hidden records if the source's start goes back below this offset.
     package var revealsBefore: Int64 = 0
+    /// The latest act that hides records; 0 if none does.
+    package var latestAct: Int64 = 0
     /// An estimate of the bytes from the log's start to the source's end; 0 without
     /// `retention.bytes`.
     package var retainedBytes: Int64 = 0
@@ -24,6 +26,7 @@ package struct MirrorContents: Sendable, Equatable, BinaryCodable {
     package static let layout = Layout.constant(Self())
         .then(\.redundancy)
         .then(\.revealsBefore)
+        .then(\.latestAct)
         .then(\.retainedBytes)
         .then(\.lostAtSource, as: MirrorHistory.ranges)
 }

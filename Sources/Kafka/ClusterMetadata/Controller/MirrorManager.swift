@@ -210,7 +210,7 @@ extension MetadataImage {
         if featureLevel < .level5 { return "that needs feature level 5" }
         if old.topic.holdsSchemas { return "the schema registry reads it" }
         if policies.cluster.has(.noTopicDeletion) { return "topic deletion is disabled" }
-        return undoRetention > 0 ? nil : "that deletion could not be undone"
+        return reasonToKeepNothing(of: old.topic).map { "that could not be undone: \($0)" }
     }
 }
 

@@ -109,7 +109,9 @@ final class MirrorWatcher: @unchecked Sendable {
                 else { return "\(partition) lacks a replica" }
                 // Retention moves the start of each of the source's replicas by itself.
                 let (start, end) = (wanted.map(\.low).min() ?? 0, wanted.map(\.high).max())
-                guard found.allSatisfy({ $0.low >= start && $0.high == end }) else {
+                // A topic that has rejoined leaves its earlier records to its own retention.
+                let first = mirror.mirror.wasPrimary ? 0 : start
+                guard found.allSatisfy({ $0.low >= first && $0.high == end }) else {
                     return "\(partition) has \(found), and at the source \(wanted)"
                 }
             }

@@ -46,6 +46,16 @@ struct LocalCoordinators: Sendable {
     private var cluster: ClusterState { context.cluster }
     private var server: MirroredPositionServer { context.mirroredPositions }
 
+    /// Whether a group has a position in the mirror that the link does not own; `nil` if unknown.
+    func haveOwnPositions(in topic: MirroredTopic) async -> Bool? {
+        let local = await read(on: [topic.topic.id], isExact: false)
+        guard local.unread.isEmpty else { return nil }
+        let rules = PositionRules(topics: [topic])
+        return local.groups.values.contains { group in
+            group.positions.keys.contains { !rules.follows(group, in: $0) }
+        }
+    }
+
     func read(on topics: [KafkaUUID], isExact: Bool) async -> LocalPositions {
         guard canCompare,
             let shards = context.image.topic(InternalTopic.consumerOffsets.rawValue)?.partitions

@@ -11,6 +11,7 @@ import Synchronization
 final class FollowedStarts: FollowedState {
     struct Changes: Sendable {
         var copies: [FreshCopy] = []
+        var emptied: [UndoAct] = []
         /// The `waiting` differences, which the partitions' leaders resolve.
         var remaining: [Difference] = []
     }
@@ -22,13 +23,14 @@ final class FollowedStarts: FollowedState {
 
     let kind = StateKind.records
     let effectIfUnknown = Difference.Effect.loses
+    private let emptied = EmptiedActs()
     /// The offsets that the link's start time excludes, about which no round needs to ask again.
     private let excluded = Mutex<[TopicPartition: Excluded]>([:])
 
     func compare(
         in scope: ComparisonScope
     ) async throws -> (differences: [Difference], changes: Changes) {
-        let topics = scope.continuedTopics
+        let (topics, image) = (scope.continuedTopics, scope.context.image)
         guard !topics.isEmpty, scope.occasion != .copyBack else { return ([], Changes()) }
         let reports =
             scope.link.groups.include.isEmpty
@@ -48,11 +50,13 @@ final class FollowedStarts: FollowedState {
             let detail = "the start of \(id) cannot be compared with the source's now"
             found.append(Difference(.records, id.topic, .loses, .waiting, detail))
         }
+        changes.emptied = topics.compactMap { EmptiedActs.first(of: $0, in: image, by: reports) }
         changes.remaining = found.filter { $0.resolution == .waiting }
         return (found, changes)
     }
 
     func apply(_ changes: Changes, in scope: ComparisonScope) async throws -> [Difference] {
+        await emptied.undo(changes.emptied, in: scope)
         var found = changes.remaining
         for copy in changes.copies { found += await copy.begin() }
         return found

@@ -1,5 +1,4 @@
 import ClusterMetadata
-import Coordinators
 import KafkaClient
 import KafkaProtocol
 import Mirroring
@@ -22,7 +21,7 @@ struct FreshCopy: Sendable {
 
     /// Why the link must leave the decision to an operator.
     func obstacle() async -> String? {
-        let (image, id) = (scope.context.image, old.topic.id)
+        let image = scope.context.image
         if let refusal = image.obstacle(toReplacing: old) { return refusal }
         guard image.keptTopics(formerlyNamed: old.topic.name).count < Self.maxKeptCopies else {
             return "\(Self.maxKeptCopies) earlier copies are still kept"
@@ -34,12 +33,9 @@ struct FreshCopy: Sendable {
             case .unknown: return "the source has not confirmed the records of \(partition) yet"
             }
         }
-        let local = await LocalCoordinators(context: scope.context, link: scope.link)
-            .read(on: [id], isExact: false)
-        guard local.unread.isEmpty else { return "some groups have no coordinator here yet" }
-        let rules = PositionRules(topics: [old])
-        let hasOwnPositions = local.groups.values.contains { group in
-            group.positions.keys.contains { !rules.follows(group, in: $0) }
+        let coordinators = LocalCoordinators(context: scope.context, link: scope.link)
+        guard let hasOwnPositions = await coordinators.haveOwnPositions(in: old) else {
+            return "some groups have no coordinator here yet"
         }
         return hasOwnPositions ? "a group that consumes it here would lose its positions" : nil
     }
