@@ -129,7 +129,7 @@ def test_a_topic_replaces_the_one_that_running_members_read(node, chronik):
         assert "--replace" in chronik.run("undo", "topic", "again", "--yes", code=1).stderr
         plan = chronik.run("undo", "topic", "again", "--replace", "--yes").stderr
         assert "up to 5 records" in plan and "with up to 3 records" in plan
-        members.receive("bcde")
+        assert members.receive("bcde") == {"bcde"}
     [act] = chronik.json("undo", "list", "--topic", "again")
     assert (act["kind"], act["principal"]) == ("delete_topic", "User:ANONYMOUS")
     chronik.run("undo", "topic", "again", "--as", "meanwhile", "--yes")

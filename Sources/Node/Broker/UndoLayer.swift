@@ -25,6 +25,13 @@ struct UndoLayer: Sendable {
         recoveryPoints: RecoveryPointService?
     ) async {
         let (cluster, calls) = (control.cluster, boot.calls)
+        let worker = boot.platform.makeWorker(name: "free-space")
+        forecasts = ForecastService(
+            cluster: cluster,
+            groups: coordination.groups,
+            worker: worker,
+            calls: calls
+        )
         let parts = UndoParts(
             records: KeptRecords(cluster: cluster, calls: calls),
             positions: SavedPositions(
@@ -47,16 +54,10 @@ struct UndoLayer: Sendable {
                 staticConfigs: boot.settings.broker.brokerConfigs,
                 isSettled: { await follower.isSettled },
                 calls: calls
-            )
+            ),
+            forecasts: forecasts
         )
         service = UndoService(cluster: cluster, parts: parts)
-        let worker = boot.platform.makeWorker(name: "free-space")
-        forecasts = ForecastService(
-            cluster: cluster,
-            groups: coordination.groups,
-            worker: worker,
-            calls: calls
-        )
         remains = RemainsPurge(cluster: cluster, parts: parts)
         keeper = UndoKeeper(cluster: cluster, parts: parts)
         saver = PositionSaver(cluster: cluster, parts: parts)

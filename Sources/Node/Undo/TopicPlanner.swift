@@ -14,16 +14,18 @@ package struct UndoParts: Sendable {
     let markers: MarkerWriter
     let copies: CompactionCopies
     let eraser: Eraser
+    let forecasts: ForecastService
 
     package init(
         records: KeptRecords,
         positions: SavedPositions,
         markers: MarkerWriter,
         copies: CompactionCopies,
-        eraser: Eraser
+        eraser: Eraser,
+        forecasts: ForecastService
     ) {
         (self.records, self.positions, self.markers) = (records, positions, markers)
-        (self.copies, self.eraser) = (copies, eraser)
+        (self.copies, self.eraser, self.forecasts) = (copies, eraser, forecasts)
     }
 }
 
@@ -250,15 +252,13 @@ struct TopicPlanner {
             counts.count == topic.partitions.count
             ? "up to " + counted(counts.reduce(0, &+), "record") + " so far"
             : "an unknown number of records"
-        plan.warnings.append(
-            "The present topic '\(topic.name)', with \(amount), is deleted in the same step."
-        )
-        if let reason = image.reasonToKeepNothing(of: topic) {
-            plan.lack(
-                .records,
-                of: topic.name,
-                "The records of the present topic, whose deletion is final: \(reason)."
-            )
+        let forecast = await parts.forecasts.forecast(for: .deleteTopics([topic.name]))
+        let text =
+            "The present topic '\(topic.name)', with \(amount), is deleted in the same step. "
+            + forecast.sentence
+        switch forecast.worst {
+        case .kept, .unknown, nil: plan.warnings.append(text)
+        case .atRisk, .final: plan.lack(.records, of: topic.name, text)
         }
     }
 

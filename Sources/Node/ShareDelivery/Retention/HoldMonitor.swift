@@ -244,6 +244,7 @@ final class HoldMonitor: @unchecked Sendable {
         else { return }
         held.hold.yieldedBefore = held.offsets.lowerBound.rawValue
         if held.configuration.hasOwnRetention { markIncomplete(held.partition) }
+        report.noteYield(in: held.partition)
         yieldLimiter.limited { suppressed in
             context.environment.log.warning(
                 "the disk is low on free space; this replica gives up jobs that were kept for undo",

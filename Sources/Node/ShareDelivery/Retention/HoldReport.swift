@@ -1,3 +1,4 @@
+import Admin
 import ClusterMetadata
 import KafkaProtocol
 import KafkaWire
@@ -5,16 +6,23 @@ import LogStorage
 import NodeCore
 import Partitions
 import Platform
+import Synchronization
 
 /// The health warning and the metric for the records that share groups hold back in one loop's
 /// replicas.
 final class HoldReport {
+    /// The last time that jobs which were kept for an undo had to go; the health reads it.
+    private final class Yield: Sendable {
+        let last = Mutex<(partition: TopicPartition, time: Int64)?>(nil)
+    }
+
     private static let kind = "retention_held"
 
     private let context: ShareContext
     /// The node's gauge, to which each loop adds its part.
     private let heldBytes: Gauge
     private var reportedBytes = 0
+    private let yielded = Yield()
 
     init(_ context: ShareContext, metrics: MetricsRegistry) {
         self.context = context
@@ -22,6 +30,25 @@ final class HoldReport {
             "chronik_share_retention_held_bytes",
             "Size of the records that this node keeps from retention or compaction for unsettled jobs."
         )
+        let (clock, published) = (context.environment.clusterClock, context.environment.published)
+        context.environment.conditions.sample { [yielded] in
+            guard let (partition, time) = yielded.last.withLock({ $0 }),
+                clock.now - time < published.read({ $0.undoRetention })
+            else { return nil }
+            let message =
+                "the disk was low on free space, and overdue jobs of a deleted or reset queue were"
+                + " given up, last in \(partition); an undo lacks them unless another replica has them"
+            return NodeCondition(
+                severity: .warning,
+                kind: ClusterHealth.endedEarlyKind,
+                message: message
+            )
+        }
+    }
+
+    func noteYield(in partition: Partition) {
+        let (id, now) = (partition.id, context.environment.clusterClock.now)
+        yielded.last.withLock { $0 = (id, now) }
     }
 
     /// `lowSpace` is `nil` unless the disk is full or has less than its reserve free.

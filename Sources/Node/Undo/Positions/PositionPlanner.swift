@@ -83,6 +83,14 @@ struct PositionPlanner {
         if case let rest = changed.count - listed.count, rest > 0 {
             plan.details.append("It also rewinds \(counted(rest, "group")), not listed here.")
         }
+        if case let late = groups.filter(\.isLateShareGroup).map(\.group), !late.isEmpty {
+            plan.lack(
+                .deliveryState,
+                of: Difference.wholeKind,
+                "The workers of \(names(of: late)) started after the act, and may not get the"
+                    + " records. Stop them after the undo, and use chronik group seek."
+            )
+        }
         let unreached = groups.filter(\.isUnreached).map(\.group)
         guard !unreached.isEmpty else { return }
         plan.unreachedGroups += unreached
@@ -122,7 +130,7 @@ struct PositionPlanner {
             text += " Where it had no position, it starts at the first record that returns."
         }
         if rewind.members > 0 {
-            text += " Its \(counted(rewind.members, "member")) will be made to rejoin."
+            text += " It rebalances, with \(counted(rewind.members, "member"))."
         }
         return text
     }

@@ -28,6 +28,8 @@ struct PositionServer: NodeCallHandler {
     )
     /// How long to wait for this node's image to catch up with the caller's.
     private static let imageTimeout = Int64.seconds(2)
+    /// Above the default interval of heartbeats in every protocol.
+    private static let noticeTimeout = Int64.seconds(6)
     /// The size limit for the acts in one response, which has the latest acts of each coordinator.
     private static let maxListBytes = 4 << 20
 
@@ -142,14 +144,28 @@ struct PositionServer: NodeCallHandler {
             return nil
         }
         guard !groups.isEmpty else { return PositionResponse(partition: leader.partition) }
-        let responses = await cluster.loop.mapInTasks(groups) { group in
+        let responses = await cluster.loop.mapInTasks(groups.map(\.group)) { group in
             await write(at: leader) { GroupRewind($0).rewind(group, in: scope, token: $1, now: $2) }
         }
         for response in responses where response == nil || response?.failure != nil {
             return response
         }
-        return await write(at: leader) { shard, token, _ in
+        let response = await write(at: leader) { shard, token, _ in
             GroupRewind(shard).finish(scope, token: token)
+        }
+        if case .topic = scope.subject { await awaitNotice(by: groups, at: leader) }
+        return response
+    }
+
+    /// A member that has yet to notice its removal would read the topic at another topic's offsets.
+    ///
+    /// That loses nothing, since it cannot commit, so the undo does not wait long for a dead one.
+    private func awaitNotice(by groups: [RewindSummary], at leader: Leader) async {
+        let deadline = cluster.loop.clock.monotonicNanoseconds + Self.noticeTimeout
+        while cluster.loop.clock.monotonicNanoseconds < deadline,
+            await leader.read({ groups.allSatisfy(GroupRewind($0).haveMembersNoticed) }) == false
+        {
+            await cluster.loop.sleep(nanoseconds: .milliseconds(50))
         }
     }
 

@@ -24,7 +24,7 @@ import Testing
 
     private func rewind(_ act: UndoAct, _ returning: Range<Int64> = 0..<100) {
         let scope = scope(act, returning)
-        for group in GroupRewind(log.shard).pendingGroups(in: scope) {
+        for group in GroupRewind(log.shard).pendingGroups(in: scope).map(\.group) {
             log.run { GroupRewind($0).rewind(group, in: scope, token: $1, now: 0) }
         }
         log.run { GroupRewind($0).finish(scope, token: $1) }
@@ -103,6 +103,36 @@ import Testing
             rewind(act)
             expectEqual(log.shard.summary(of: "g")?.members, members)
         }
+    }
+
+    @Test func `a removed classic member cannot commit as if it were a tool`() {
+        log.commit(30)
+        var request = JoinGroupRequest()
+        (request.groupId, request.protocolType, request.protocols) = ("g", "consumer", [.init()])
+        (request.sessionTimeoutMs, request.protocols[0].name) = (10_000, "range")
+        let client = GroupClient(clientID: "c", host: "/h", version: 1)
+        log.run { $0.join(request, client, token: $1, now: 0) }
+        rewind(hide(before: 100))
+        log.failOver()
+        expectEqual(log.commit(120), .unknownMemberId)
+        log.wall += 45_000
+        expectEqual(log.commit(120), ErrorCode.none)
+    }
+
+    @Test func `a share group that began at the moved start is reported`() {
+        let act = hide(before: 100)
+        log.image.replay(
+            .entityConfig(.group("g"), key: "share.auto.offset.reset", value: "earliest")
+        )
+        var request = AlterShareGroupOffsetsRequest()
+        (request.groupId, request.topics) = ("g", [.init()])
+        (request.topics[0].topicName, request.topics[0].partitions) = ("t", [.init()])
+        request.topics[0].partitions[0].startOffset = -1
+        log.run { $0.shares.alterOffsets(request, token: $1, now: 0) }
+        expectEqual(
+            GroupRewind(log.shard).plan(scope(act, 0..<100)).map(\.isLateShareGroup),
+            [true]
+        )
     }
 
     @Test func `a topic that is deleted during the undo returns with the rewound position`() {

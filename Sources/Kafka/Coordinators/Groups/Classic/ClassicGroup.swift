@@ -68,6 +68,18 @@ final class ClassicGroup {
         case empty, preparingRebalance, completingRebalance, stable, dead
     }
 
+    /// An undo has removed all members, and is about to show a topic; only the leader knows.
+    struct TopicReturn {
+        let act: Int64
+        /// Joins wait until then at most, in monotonic milliseconds.
+        let deadline: Int64
+        /// The former members that have not been refused yet.
+        var unaware: Set<String>
+    }
+
+    /// The clients' default session timeout, in milliseconds.
+    private static let removalNoticeTime: Int64 = 45_000
+
     let id: String
     var state = State.empty
     /// Milliseconds since 1970, because it goes into the log.
@@ -93,6 +105,7 @@ final class ClassicGroup {
     var syncDeadline: Int64? { didSet { note(syncDeadline) } }
     /// The write of the assignment under way, if any.
     var assignmentWrite: UInt64?
+    var topicReturn: TopicReturn?
     private let earliest: EarliestDeadline
     private let memory: MemberMemory
     private let wallMilliseconds: () -> Int64
@@ -119,6 +132,14 @@ final class ClassicGroup {
 
     /// Whether the group has neither members nor pending members.
     var isIdle: Bool { state == .empty && isEmpty && pendingMembers.isEmpty }
+
+    /// Whether members that an undo has removed may still commit, as aiokafka does without its id.
+    ///
+    /// Only such a removal leaves an empty group its protocol, so the next coordinator knows too.
+    var expectsRemovedMembers: Bool {
+        state == .empty && protocolName != nil
+            && (wallMilliseconds() &- stateSince).magnitude < Self.removalNoticeTime
+    }
 
     func member(_ id: String) -> ClassicMember? { members[id] }
 

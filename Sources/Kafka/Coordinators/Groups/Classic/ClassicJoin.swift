@@ -1,4 +1,5 @@
 import Bytes
+import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import ServerDefaults
@@ -31,6 +32,12 @@ struct ClassicJoin {
                 return .inconsistentGroupProtocol
             }
             return joinUnknown(joining, groups.makeGroup(request.groupId), &effects)
+        }
+        // A member that joined without the topic would notice it only with its next metadata.
+        if let awaited = group.topicReturn, request.memberId.isEmpty {
+            guard joining.now >= awaited.deadline || context.image().undo[awaited.act] == nil
+            else { return .coordinatorLoadInProgress }
+            group.topicReturn = nil
         }
         guard group.supports(type: request.protocolType, protocols: joining.protocols) else {
             return .inconsistentGroupProtocol

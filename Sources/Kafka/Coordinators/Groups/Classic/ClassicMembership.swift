@@ -122,6 +122,7 @@ struct ClassicMembership {
     func heartbeat(_ request: HeartbeatRequest, _ now: Int64) -> ErrorCode {
         guard !request.groupId.isEmpty else { return .invalidGroupId }
         guard let group = groups[request.groupId] else { return .unknownMemberId }
+        group.topicReturn?.unaware.remove(request.memberId)
         if let code = group.fence(memberID: request.memberId, instance: request.groupInstanceId) {
             return code
         }
@@ -187,9 +188,12 @@ struct ClassicMembership {
     /// Why the member may not commit; a commit counts as a heartbeat.
     func checkCommit(of committer: Committer, in group: ClassicGroup, now: Int64) -> ErrorCode? {
         // A consumer that assigns its own partitions commits to a group without members.
-        if committer.epoch < 0 && group.state == .empty { return nil }
+        if committer.epoch < 0 && group.state == .empty && !group.expectsRemovedMembers {
+            return nil
+        }
         if committer.isAnonymousProducer { return nil }
         let id = committer.memberID
+        if committer.source != .transaction { group.topicReturn?.unaware.remove(id) }
         if let code = group.fence(memberID: id, instance: committer.instanceID) { return code }
         guard group.member(id) != nil else { return .unknownMemberId }
         guard committer.epoch == group.generation else { return .illegalGeneration }

@@ -150,7 +150,10 @@ struct ClassicRebalance {
         }
         _ = group.removePending(dueAt: .max)
         (group.assignmentWrite, group.syncDeadline) = (nil, nil)
+        let name = group.protocolName
         beginGeneration(of: group)
+        // See `expectsRemovedMembers`.
+        group.protocolName = name
         return GroupRecords.group(group, assignments: [:])
     }
 

@@ -180,7 +180,11 @@ final class ShareGroups {
         _ effects: inout GroupEffects,
         then completion: @escaping Completion = { _, _, _ in }
     ) {
-        let records = saved + changes.map { $0.record(group: id) }
+        let starts = history.overtaken.records(
+            beforeFirstCommitsOf: id,
+            in: Self.earlyStarts(in: changes)
+        )
+        let records = saved + starts + changes.map { $0.record(group: id) }
         guard !records.isEmpty else { return completion(.none, &effects, now) }
         context.decisions.write(records, of: id, &effects) {
             [unowned self] code, effects, now in
@@ -193,6 +197,21 @@ final class ShareGroups {
             completion(code, &effects, now)
             if !context.isUnloading { followUp(id, now: now, &effects) }
         }
+    }
+
+    /// The partitions in which the changes ask for old records, some of which an act may hide.
+    private static func earlyStarts(in changes: [ShareChange]) -> [PartitionID] {
+        var partitions: [PartitionID] = []
+        for case .topic(let id, let topic?) in changes {
+            for (index, partition) in topic.partitions {
+                switch partition.stage {
+                case .starting(.earliest), .starting(.duration):
+                    partitions.append(PartitionID(topic: id, index: index))
+                case .starting, .restoring, .started, .deleting: break
+                }
+            }
+        }
+        return partitions.sorted()
     }
 
     /// Calls the waiter once the partitions' leaders have confirmed.

@@ -28,6 +28,9 @@ package struct GroupRewind {
         var records: [CoordinatorRecord] = []
     }
 
+    /// Milliseconds for which a classic group waits for a topic that returns.
+    private static let maxJoinDelay: Int64 = 15_000
+
     private unowned let shard: GroupCoordinatorShard
 
     package init(_ shard: GroupCoordinatorShard) { self.shard = shard }
@@ -69,8 +72,8 @@ package struct GroupRewind {
     }
 
     /// The groups that are still to be rewound, sorted.
-    package func pendingGroups(in scope: RewindScope) -> [String] {
-        changes(in: scope).filter { $0.removesMembers || !$0.records.isEmpty }.map(\.summary.group)
+    package func pendingGroups(in scope: RewindScope) -> [RewindSummary] {
+        changes(in: scope).filter { $0.removesMembers || !$0.records.isEmpty }.map(\.summary)
     }
 
     private func changes(in scope: RewindScope) -> [Change] {
@@ -100,10 +103,28 @@ package struct GroupRewind {
             if PlantedMistake.inForce == .membersKeepPositions { return commit(&effects, now) }
             #endif
             guard change(of: group, in: scope).removesMembers else { return commit(&effects, now) }
+            if case .topic = scope.subject, let act = scope.acts.first,
+                let classic = shard.classicGroups[group]
+            {
+                let unaware = Set(classic.members.filter(\.isWatched).map(\.id))
+                classic.topicReturn = .init(
+                    act: act,
+                    deadline: now + Self.maxJoinDelay,
+                    unaware: unaware
+                )
+            }
             removeMembers(of: group, for: caller, now: now, &effects, then: commit)
             context.decisions.fenceMembers(of: group)
         }
         return effects
+    }
+
+    /// Whether the members that were removed for a topic's return have learned of that.
+    package func haveMembersNoticed(_ rewind: RewindSummary) -> Bool {
+        if let group = shard.classicGroups[rewind.group] {
+            return group.topicReturn?.unaware.isEmpty ?? true
+        }
+        return shard.summary(of: rewind.group)?.members ?? .max >= rewind.members
     }
 
     /// Keeps an undo that waits for another coordinator from removing these members again.
@@ -159,9 +180,9 @@ package struct GroupRewind {
         let current = positions(of: group, in: id, named: name)
         let saved = overtaken.offsets(of: group, for: scope.acts)
         for (partition, offset) in saved.sorted(by: { $0.key < $1.key }) {
-            guard partition.topic == id, ranges.indices.contains(Int(partition.index)),
-                let slot = current.slots[partition.index]
-            else { continue }
+            guard partition.topic == id, ranges.indices.contains(Int(partition.index)) else {
+                continue
+            }
             let range = ranges[Int(partition.index)]
             // The group returns further if an act that stays is undone too.
             if let other = lastAct(outside: scope),
@@ -170,6 +191,10 @@ package struct GroupRewind {
                 change.records += overtaken.save(offset, of: group, in: partition, for: other)
             }
             guard offset.offset >= 0 || !range.isEmpty else { continue }
+            if shard.shareGroups[group]?.topics[id]?.partitions[partition.index] != nil {
+                (change.isConcerned, change.summary.isLateShareGroup) = (true, true)
+            }
+            guard let slot = current.slots[partition.index] else { continue }
             change.isConcerned = true
             var target = offset.returning(to: id, at: context.wallMilliseconds())
             if target.offset < range.lowerBound {

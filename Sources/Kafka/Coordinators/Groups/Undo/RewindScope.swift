@@ -31,7 +31,7 @@ package struct RewindScope: Sendable, BinaryCodable {
         ])
     }
 
-    let subject: Subject
+    package let subject: Subject
     let topicID: KafkaUUID
     /// The acts that are undone together, oldest first.
     package let acts: [Int64]
@@ -52,11 +52,14 @@ package struct RewindSummary: Sendable, Equatable, BinaryCodable {
     package var distance: Int64 = 0
     /// In some partition it had no position, and goes back to the first record that returns.
     package var lackedPosition = false
+    /// It began at the log start that the act had moved, and cannot go back while it has workers.
+    package var isLateShareGroup = false
     /// No member reads the topic, so a consumer that runs now has assigned its own partitions.
-    package var isUnreached: Bool { members == 0 }
+    package var isUnreached: Bool { members == 0 && !isLateShareGroup }
 
     package static let layout = Layout({ Self(group: $0) }, fields: Field(\.group, as: .longText))
         .then(\.members, as: .uint32)
         .then(\.distance)
         .then(\.lackedPosition)
+        .then(\.isLateShareGroup)
 }
