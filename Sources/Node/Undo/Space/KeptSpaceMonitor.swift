@@ -41,6 +41,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
     private var lastProgress: Int64?
     /// The free space when acts were last chosen; `nil` without a shortage.
     private var examinedFree: Int?
+    private var lastFree = Int.max
     /// The last measured ``KeptBytes/byAct``.
     private var sizes: [Int64: Int] = [:]
     private var nextMeasuring = Int64.min
@@ -138,7 +139,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
             (isWatching, lastProgress, examinedFree) = (false, nil, nil)
             return nil
         }
-        let space = await DiskSpace.measure(in: cluster.environment, on: worker)
+        let space = await measureDisk()
         let (free, reserve) = (space.free, space.reserve)
         if free >= reserve { (freeing.bytes, examinedFree) = (0, nil) }
         // What could not help a moment ago may help now: an act may be new, or have grown.
@@ -155,6 +156,20 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         }
         holdProduces(at: space, now: now)
         return Self.intervals.lowerBound
+    }
+
+    /// On a busy machine the worker may be late; produces then wait, instead of filling the disk unseen.
+    private func measureDisk() async -> DiskSpace {
+        let delay = max(Int64(lastFree / 4 / Self.bytesPerNanosecond), Self.intervals.lowerBound)
+        var timer: LoopTimer?
+        if delay < Self.maxHold {
+            let deadline = (lastProgress ?? loop.clock.monotonicNanoseconds) + Self.maxHold
+            timer = loop.schedule(after: delay) { [gate] in gate.hold(until: deadline) }
+        }
+        let space = await DiskSpace.measure(in: cluster.environment, on: worker)
+        timer?.cancel()
+        lastFree = space.free
+        return space
     }
 
     private static func time(toUse bytes: Int) -> Int64 {

@@ -67,6 +67,18 @@ import Testing
         )
     }
 
+    @Test func `produces wait while the measurement of a nearly full disk is late`() throws {
+        let cluster = try start(1)
+        try cluster.nodes.deleteAndKeep("small")
+        cluster.run(seconds: 1)
+        let clock = cluster.nodes.simulation.clock
+        let end = clock.monotonicNanoseconds + .seconds(2)
+        cluster[1].platform?.holdUp(workers: "free-space", for: .seconds(2))
+        cluster.run(seconds: 1)
+        try cluster.produce(1, to: "large")
+        #expect((end..<end + .seconds(1)).contains(clock.monotonicNanoseconds))
+    }
+
     @Test func `a shortage that no act could help is examined again as soon as it grows`() throws {
         let cluster = try start(1)
         let small = try cluster.nodes.deleteAndKeep("small")
