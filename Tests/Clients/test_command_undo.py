@@ -1,7 +1,10 @@
 """`chronik undo` and its routes on one node: plans, ACLs, the audit log, and who may call them."""
 
+import http.server
+import json
 import re
 import shlex
+import threading
 import time
 
 import pytest
@@ -290,6 +293,23 @@ def test_no_undo_is_promised_where_it_is_off(start, setting):
     assert "This cannot be undone." in done.stderr and not hints(done)
     assert "undo is off" in chronik.run("undo", "list").stderr
     chronik.run("undo", "topic", "t", "--yes", code=1)
+
+
+def test_a_node_without_the_routes_of_undo_is_to_be_upgraded(node, chronik):
+    members = Caller(node.admin_address).request("GET", "/admin/cluster/members")[1]
+
+    class Old(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            is_known = self.path.endswith("/members")
+            self.send_response(200 if is_known else 404)
+            self.end_headers()
+            self.wfile.write(json.dumps(members if is_known else {"error": "no route"}).encode())
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Old) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        done = chronik.run("undo", "list", "--admin", f"127.0.0.1:{server.server_port}", code=1)
+        server.shutdown()
+    assert "upgrade it" in done.stderr
 
 
 def test_undo_and_purge_go_by_the_acls_and_are_audited(start, tmp_path):
