@@ -131,6 +131,7 @@ final class HealthCheck: NodeCallHandler {
         report.objectStore = await objectStore.failures(in: cluster.image)
         report.conditions = cluster.environment.conditions.all
         let cached = await CachedWritesReport(of: cluster.shards)
+        report.conditions += cached.conditions
         report.lackingCachedWrites = cached.lacking
         report.losses = cached.losses.filter { groups.led.contains($0.key) }
         return report

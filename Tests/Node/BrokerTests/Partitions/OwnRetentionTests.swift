@@ -142,6 +142,37 @@ import Testing
         try cluster.wait("node 2 trims") { try cluster.starts() == [0, 5, 0] }
     }
 
+    @Test func `the health names a replica that was trimmed before its topic cached`() throws {
+        let cluster = try makeCluster()
+        func warns(of kind: String) throws -> Bool {
+            let admin = try unwrap(cluster[1].node).admin
+            return try cluster.nodes.perform { _ in await admin.health() }.warnings.contains {
+                if case .condition(2, kind, _) = $0 { true } else { false }
+            }
+        }
+        try cluster.alterBroker(2, "log.retention.ms", "7")
+        try cluster.wait("node 2 trims") { try cluster.starts() == [0, 5, 0] }
+        try expectEqual(warns(of: "trimmed_cached_replica"), false)
+        try cluster.alter(TieredCluster.topic, [TopicWriteCaching.key: "true"])
+        cluster.run(seconds: 2)
+        try expectEqual(warns(of: "trimmed_cached_replica"), true)
+
+        // Only node 2 keeps the next records, and only in its segments.
+        cluster[3].kill()
+        try cluster.produce(4)
+        cluster[1].kill()
+        for path in cluster[1].disk.paths where path.contains("/cache-") {
+            cluster[1].disk.lose(path)
+        }
+        cluster.run(seconds: 6)
+        try cluster.flush()
+        cluster[2].kill()
+        for node: Int32 in [1, 2, 3] { cluster[node].start() }
+        cluster.run(seconds: 30)
+        try expectEqual(cluster.starts(), [5, 5, 5])
+        try expectEqual(warns(of: "trimmed_source"), true)
+    }
+
     @Test func `what an act keeps is not trimmed`() throws {
         let cluster = try makeCluster()
         try cluster.nodes.truncate(TieredCluster.topic, before: 3, on: cluster[1])
