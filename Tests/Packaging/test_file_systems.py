@@ -108,6 +108,26 @@ def test_acknowledged_records_survive_crashes(tmp_path, kind, can_cut_power):
     disk.unlink()
 
 
+@pytest.mark.parametrize("kind", ["ext4", "xfs"])
+def test_cached_records_are_in_doubt_once_their_disk_is_mounted_again(tmp_path, kind):
+    disk = tmp_path / "disk"
+    run("truncate", "--size", "2G", disk)
+    run(f"mkfs.{kind}", "-q", disk)
+    for is_first in (True, False):
+        with mounted(tmp_path / "a disk", "-o", "loop", disk) as folder, serving(folder) as broker:
+            chronik = Chronik(CHRONIK_BROKERS=broker.address, CHRONIK_ADMIN=broker.admin_address)
+            if is_first:
+                chronik.run("topic", "create", "t", "-p", 1, "-c", "write.caching=true")
+                chronik.run("produce", "t", input="written back\n")
+                run("sync", "--file-system", folder)
+            chronik.run("produce", "t", input="cached\n")
+            if is_first:
+                cut_power(folder)
+            else:
+                assert chronik.json("topic", "describe", "t")["possible_losses"] == 1
+    disk.unlink()
+
+
 def test_the_doctor_warns_of_a_directory_in_memory(tmp_path):
     with mounted(tmp_path / "memory", "-t", "tmpfs", "tmpfs") as folder, serving(folder) as broker:
         (tmp_path / "link").symlink_to(folder)

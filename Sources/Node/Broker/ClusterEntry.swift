@@ -162,7 +162,12 @@ struct ClusterEntry {
         settings.startup.enter(.starting)
         if network == nil {
             settings.startup.enter(.awaitingLeaders)
-            await environment.leaders.waitForLeaders(of: published.current.allGroups, in: published)
+            // Recovered cached entries wait for free space, which deleting a topic may have to make.
+            await environment.leaders.waitForLeaders(
+                of: published.current.allGroups,
+                in: published,
+                needsFreeSpace: boot.wal.journals.pendingBytes > 0
+            )
         }
         if !reclaimsEarly { await follower.startReclaiming() }
         await control.clock.start()

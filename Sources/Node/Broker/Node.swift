@@ -232,6 +232,18 @@ package final class Node: Sendable {
         await control.clock.stop()
         await control.discovery?.stop()
         await control.cluster.network?.close()
-        try await partitions.environment.wal.close()
+        let wal = partitions.environment.wal
+        guard let failure = wal.journals.sealFailure else { return try await wal.close() }
+        try? await wal.close()
+        throw CachedWritesNotSynced(cause: failure)
+    }
+}
+
+private struct CachedWritesNotSynced: Error, CustomStringConvertible {
+    let cause: FileError
+
+    var description: String {
+        "acknowledged records of topics with write.caching could not be synced, and may be lost"
+            + " (\(cause)); check the disk, and start the node again before the machine restarts"
     }
 }

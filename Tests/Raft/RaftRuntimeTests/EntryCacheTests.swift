@@ -44,6 +44,7 @@ import WriteAheadLog
     private func pass(seconds: Int64) {
         for _ in 0..<4 * seconds {
             follower.machine.clock.now += .milliseconds(250)
+            follower.machine.loop.fireTimers()
             follower.machine.settle()
         }
     }
