@@ -410,7 +410,7 @@ extension ConfigurationKey {
             "false",
             support: .since(.level4),
             "Whether records are acknowledged before they are synced. A crash or power cut of a"
-                + " majority of the replicas then loses those of the last 5 seconds."
+                + " majority of the machines can then lose those of the last 5 seconds."
         ),
     ]
 }
