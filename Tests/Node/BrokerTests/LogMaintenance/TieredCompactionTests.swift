@@ -57,7 +57,9 @@ import Testing
         try log.expectEverywhere(["a=1", "a=2", "b=1", "b"])
         cluster.store.condition = .flaky(percent: 30)
         try log.expectEverywhere(["a=2", "b"])
-        try log.wait("the bucket is clean") { try stored(cluster) == ["2"] }
+        try log.dropLastRecord()
+        try log.expectEverywhere(["a=2"])
+        try expectEqual(stored(cluster), ["2"])
     }
 
     @Test func `a topic that has stopped uploading is compacted, and keeps its tombstones`() throws
