@@ -45,8 +45,12 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
     }
 
     nonisolated func nodeWasRefused(_ failure: NodeError) {
-        Self.log.error("the broker cannot start: \(failure)")
-        Task(executorPreference: loop) { await self.end(1) }
+        Task(executorPreference: loop) { await self.end(because: failure) }
+    }
+
+    private func end(because failure: NodeError) {
+        Self.log.error("the broker \(node == nil ? "cannot start" : "stops"): \(failure)")
+        end(1)
     }
 
     nonisolated func nodeMustRestart() { Task(executorPreference: loop) { await self.restart() } }
