@@ -177,10 +177,6 @@ def test_every_act_is_undone_after_a_disk_is_replaced(clusters, history, verify)
     eventually(lambda: asked.ask(replace, "POST")[0] == 200, "the disk is given up")
     lost.start().wait_ready()
     cluster.wait_healthy()
-    # A plan lists as missing what a partition cannot report while its leadership moves.
-    eventually(lambda: all(one.leader == one.replicas[0]
-                           for one in lost.metadata().partitions.values()),
-               "the node leads its partitions again", SECONDS)
     load.wait_acknowledged(20)
 
     chronik = Chronik(CHRONIK_BROKERS=lost.address)

@@ -80,7 +80,7 @@ struct TopicPlanner {
         }
         let values = acts.reversed().flatMap(image.values(restoredBy:))
         plan.details += values.map(Self.describe)
-        if !values.isEmpty, image.links.mirror(of: act.topicID) != nil {
+        if !values.isEmpty, image.links.mirror(of: act.topicID)?.isReadOnly == true {
             plan.warnings.append(
                 "The topic is a mirror, so its link copies the source's configuration again, as a"
                     + " new act. Correct it at the source first, or pause the link."

@@ -1,5 +1,6 @@
 import ClusterMetadata
 import ControlPlane
+import Coordinators
 import KafkaProtocol
 import KafkaWire
 import NodeCore
@@ -237,6 +238,10 @@ package struct UndoService: Sendable {
         in image: MetadataImage
     ) async throws(MetadataError) -> GroupAct {
         let (acts, isComplete) = await parts.positions.acts(of: group)
+        // A topic's undo must not come between an operator's mistake and its undo.
+        if id == nil, let act = acts.last(where: { $0.principal != GroupRewind.principal }) {
+            return act
+        }
         if let act = acts.last(where: { id == nil || $0.id == id }) { return act }
         guard isComplete else {
             throw .init(.coordinatorNotAvailable, "a group coordinator does not respond; try again")
@@ -289,7 +294,9 @@ package struct UndoService: Sendable {
         command.principal = principal
         try await cluster.metadata.write(command).requireDone()
         guard await hasEnded(plan, from: id, within: timeout) else {
-            return .pending(["a partition's leader, a group coordinator, or an open transaction"])
+            return .pending([
+                "a partition's leader, a group's coordinator or members, or an open transaction"
+            ])
         }
         let undo = cluster.image.undo
         guard undo[id] == nil || !plan.missing.isEmpty else {

@@ -158,6 +158,16 @@ import Testing
         expectEqual([saved.recordCount, saved.byteCount], [0, 0])
     }
 
+    @Test(arguments: [true, false])
+    func `assignments and patterns notice a replaced topic`(isKept: Bool) {
+        let act = log.deleteTopic()
+        let other = log.create("t")
+        let before = TopicsVersion(log.image)
+        if isKept { log.deleteTopic() } else { log.image.replay(.removeTopic(id: other)) }
+        log.bringBack(act, as: "t")
+        #expect(TopicsVersion(log.image) != before)
+    }
+
     @Test func `a group's act does not expire while expiry is paused`() {
         log.commit(30)
         log.deleteGroup()

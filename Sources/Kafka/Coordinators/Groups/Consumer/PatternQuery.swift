@@ -28,11 +28,14 @@ package struct PatternQuery: Sendable {
 struct TopicsVersion: Equatable {
     private let nextRaftGroupID: UInt64
     private let topicCount: Int
+    private let endedActs: Int64
 
-    /// Every new partition takes a Raft group id, and a deletion alone lowers the count.
+    /// Every new partition takes a Raft group id, a topic returns only as its act ends, and a
+    /// deletion alone lowers the count.
     init(_ image: MetadataImage) {
         nextRaftGroupID = image.nextGroupID
         topicCount = image.topicCount
+        endedActs = image.undo.nextID - Int64(image.undo.count)
     }
 }
 

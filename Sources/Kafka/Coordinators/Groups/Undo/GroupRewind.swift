@@ -28,6 +28,8 @@ package struct GroupRewind {
         var records: [CoordinatorRecord] = []
     }
 
+    /// The author of a rewind in the list of acts.
+    package static let principal = "undo:topic"
     /// Milliseconds for which a classic group waits for a topic that returns.
     private static let maxJoinDelay: Int64 = 15_000
 
@@ -289,7 +291,7 @@ package struct GroupRewind {
         let (change, acts) = (change(of: group, in: scope), shard.history.acts)
         var records: [CoordinatorRecord] = []
         if !change.moved.isEmpty,
-            var act = acts.begin(.undo, of: group, by: Requester(principal: nil))
+            var act = acts.begin(.undo, of: group, by: Requester(principal: Self.principal))
         {
             for key in change.moved { act.positions[key] = .current }
             records = acts.save(act)
