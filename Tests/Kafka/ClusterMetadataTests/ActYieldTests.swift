@@ -57,7 +57,7 @@ import Testing
         try expectEqual(trial(deletion(1)).deletions.map(\.yieldsToCreation), [false])
         cluster.run(deletion(1))
         cluster.run(setting("cleanup.policy", "compact"))
-        for number in 4...5 { cluster.create("t\(number)", number: number) }
+        for number in 14...15 { cluster.create("t\(number)", number: number) }
         try expectEqual(trial(deletion(2)).deletions.map(\.yieldsToCreation), [true])
         let snapshot = MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
         let restored = try MetadataImage(log: snapshot)

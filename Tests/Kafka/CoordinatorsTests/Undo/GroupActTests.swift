@@ -166,7 +166,7 @@ import Testing
             expectEqual(log.shard.groupActs.capacity(for: "g"), withActs ? .manyActs : .enough)
             let count = (0..<100).count { log.commit(1, group: "\($0)") == ErrorCode.none }
             #expect(share.bytes + saved.bytes <= share.limit)
-            expectEqual(log.shard.groupActs.capacity(for: "g"), .lacksMemory)
+            expectEqual(log.shard.groupActs.capacity(for: "g"), withActs ? .lacksMemory : .enough)
             expectEqual(dropped.lastTime != nil, withActs)
             return count
         }
