@@ -28,6 +28,7 @@ FUZZ_SECONDS ?= 30
 MUTATIONS ?= 500
 SIMULATION_SEEDS ?= 3
 LINK_SEEDS ?= 1
+SWARM_SEEDS ?= 6
 PREFIX ?= /usr/local
 HOURS ?= 24
 
@@ -52,6 +53,7 @@ PLAY := --seconds 3 --processes $$(nproc) --seeds
 define play-seeds
 	$(1)/chronik-sim cluster $(PLAY) $(COMMIT_SEED)-$$(($(COMMIT_SEED) + $(SIMULATION_SEEDS) - 1))
 	$(1)/chronik-sim link $(PLAY) $(COMMIT_SEED)-$$(($(COMMIT_SEED) + $(LINK_SEEDS) - 1))
+	$(1)/chronik-sim swarm $(PLAY) $(COMMIT_SEED)-$$(($(COMMIT_SEED) + $(SWARM_SEEDS) - 1))
 endef
 
 .DEFAULT_GOAL := help
@@ -134,7 +136,7 @@ test-all: ## everything else that has to pass before a merge
 
 test-long: ## before a release: all tests at full size, timing, upgrade, S3 servers, planted bugs, long fuzzing and faults
 	@TEST_SIZE=full FUZZ_SECONDS=$${FUZZ_SECONDS:-300} SIMULATION_SEEDS=$${SIMULATION_SEEDS:-5000} \
-		LINK_SEEDS=$${LINK_SEEDS:-1000} MUTATIONS=$${MUTATIONS:-5000} \
+		LINK_SEEDS=$${LINK_SEEDS:-1000} SWARM_SEEDS=$${SWARM_SEEDS:-2000} MUTATIONS=$${MUTATIONS:-5000} \
 		scripts/stages setup setup-all-tests programs test-mutations build-tests test-swift \
 		'build test-simulation-long test-planted | fuzz' \
 		test-release test-timing test-upgrade test-install test-object-storage test-races test-cluster-long
@@ -170,11 +172,12 @@ test-swift: build-tests ## the Swift tests that match FILTER, as in FILTER=RaftT
 test-first-seeds: programs ## clusters under faults: seeds 1 to 5
 	.build/bin/chronik-sim cluster $(PLAY) 1-5
 
-test-simulation: programs ## clusters and links under faults: SIMULATION_SEEDS=3 and LINK_SEEDS=1 from the commit
+test-simulation: programs ## clusters, links and swarms under faults: SIMULATION_SEEDS=3, LINK_SEEDS=1 and SWARM_SEEDS=6 from the commit
 	$(call play-seeds,.build/bin)
 
-test-simulation-long: build-sim ## the same and seeds 1 to 10, fully optimized; `make test-long` plays 5,000 and 1,000
+test-simulation-long: build-sim ## the same, seeds 1 to 10 and a month, fully optimized; `make test-long` plays 5,000, 1,000 and 2,000
 	.build/release/chronik-sim cluster $(PLAY) 1-10
+	.build/release/chronik-sim swarm --seed $(COMMIT_SEED) --days 30
 	$(call play-seeds,.build/release)
 
 test-planted: setup ## a build with the planted bugs; the simulations must find each

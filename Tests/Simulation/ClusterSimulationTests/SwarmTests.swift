@@ -1,0 +1,70 @@
+import KafkaProtocol
+import KafkaWire
+import TestSupport
+import Testing
+
+@testable import ClusterSimulation
+
+@Suite struct SwarmTests {
+    private let day = SwarmPlan.day
+
+    /// Records of one key, at the offsets of their ids.
+    private func ledger(_ topic: String, _ states: SwarmLedger.State...) -> SwarmLedger {
+        var ledger = SwarmLedger(groups: ["billing", SwarmPlan.shareGroup])
+        for (id, state) in states.enumerated() {
+            let partition = TopicPartition(topic: topic, partition: 0)
+            ledger.send(
+                .init(
+                    id: id,
+                    partition: partition,
+                    topicID: .zero,
+                    key: "k",
+                    isTombstone: false,
+                    isTransactional: false,
+                    time: 0
+                )
+            )
+            ledger.place(id, at: Int64(id))
+            ledger.complete(id, as: state)
+        }
+        return ledger
+    }
+
+    @Test func `retention excuses a consumer group but not a queue`() {
+        var ledger = ledger("orders", .acknowledged, .sent)
+        let rest = "never got record 0 at 0 of orders-0, of 1"
+        expectEqual(ledger.firstUndelivered(at: 6 * day), #"["billing", "workers"] "# + rest)
+        expectEqual(ledger.firstUndelivered(at: 7 * day), #"["workers"] "# + rest)
+        ledger.deliver(0, to: "workers")
+        expectNil(ledger.firstUndelivered(at: 7 * day))
+    }
+
+    @Test func `only a record that may be committed supersedes another`() {
+        let ledger = ledger("changelog", .acknowledged, .acknowledged, .aborted)
+        expectNil(ledger.firstMissing(in: [1: 1], at: 30 * day))
+        for found in [[0: 0], [1: 5]] as [[Int: Int64]] {
+            expectEqual(
+                ledger.firstMissing(in: found, at: 30 * day),
+                "a new reader lacks record 1 at 1 of changelog-0, of 1"
+            )
+        }
+    }
+
+    @Test func `a loss that is named for one group excuses nothing else`() {
+        var ledger = ledger("orders", .acknowledged)
+        ledger.excuse(for: "billing") { _ in true }
+        expectEqual(ledger.entries[0]?.awaited, ["workers"])
+        #expect(ledger.firstMissing(in: [:], at: 0) != nil)
+        ledger.excuse { _ in true }
+        expectNil(ledger.firstMissing(in: [:], at: 0) ?? ledger.firstUndelivered(at: 0))
+    }
+
+    @Test func `a weekly sawtooth is level, and steady growth or an unknown figure is not`() {
+        func growth(_ bytes: (Int) -> Int?) -> String? {
+            UsageSeries(days: (0..<30).map { [1, bytes($0), 0] }).growth
+        }
+        expectNil(growth { 7 + $0 % 7 })
+        expectEqual(growth { $0 }, "disk grew from 19 to 26 bytes in the last week")
+        expectEqual(growth { _ in nil }, "disk cannot be measured")
+    }
+}
