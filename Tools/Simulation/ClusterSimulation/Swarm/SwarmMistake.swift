@@ -125,8 +125,8 @@ final class SwarmMistake: @unchecked Sendable {
         if kind == .enableCompaction { try await checkCopy() }
     }
 
-    /// Returns why the act may still be listed.
-    private func undo(_ summary: ActSummary) async -> String {
+    /// Returns why the undo may not be complete.
+    private func undo(_ summary: ActSummary) async -> String? {
         guard summary.state == .kept else { return "act \(summary.id) is \(summary.state)" }
         let name = summary.kind == .enableCompaction ? copyName : nil
         let plan = await site.calls.attempt { node throws(MetadataError) in
@@ -145,7 +145,10 @@ final class SwarmMistake: @unchecked Sendable {
             try? await site.awaitRecovery()
             return "the undo would lack \(plan.missing)"
         }
-        missing += plan.differences.filter { $0.effect == .loses }
+        // Positions in a topic that an earlier round has deleted excuse nothing.
+        missing += plan.differences.filter {
+            $0.effect == .loses && $0.detail.firstRange(of: "it was deleted") == nil
+        }
         if !missing.isEmpty { CoverageMark.missingAccepted.hit() }
         let result = await site.calls.attempt { node throws(MetadataError) in
             try await node.undo.undo(plan, acceptingMissing: true, within: .seconds(1))
@@ -153,6 +156,7 @@ final class SwarmMistake: @unchecked Sendable {
         if case .success = result {
             (plan.replacesTopic ? CoverageMark.topicReplaced : .actUndone).hit()
         }
+        if case .success(.done) = result { return nil }
         return "the undo of act \(summary.id): \(result)"
     }
 

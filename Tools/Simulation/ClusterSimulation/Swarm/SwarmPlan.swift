@@ -21,10 +21,20 @@ package enum SwarmFeature: String, Sendable, CaseIterable {
     case deleteOffsets = "delete-offsets"
     case deleteGroup = "delete-group"
 
-    static let topicActs: [Self] = [
-        .deleteTopic, .deleteRecords, .shortenRetention, .enableCompaction,
+    static let acts: [Self] = [
+        .deleteTopic, .deleteRecords, .shortenRetention, .enableCompaction, .resetOffsets,
+        .deleteOffsets, .deleteGroup,
     ]
-    static let acts = topicActs + [.resetOffsets, .deleteOffsets, .deleteGroup]
+
+    /// One in so many seeds draws it.
+    fileprivate var rarity: Int {
+        switch self {
+        case .deleteTopic, .deleteRecords, .shortenRetention, .tiering: 3
+        case .link, .restore: 4
+        case .enableCompaction, .resetOffsets, .deleteOffsets, .deleteGroup, .moves, .optOut: 6
+        default: 2
+        }
+    }
 
     /// Hit when the run has used the feature; drawing it is not enough.
     package var mark: CoverageMark { CoverageMark("used-\(rawValue)") }
@@ -89,17 +99,9 @@ struct SwarmPlan {
         self.run = run
         simulation = Simulation(seed: run.seed)
         var generator = simulation.makeGenerator()
-        let drawn = SwarmFeature.allCases.filter {
-            let isRare =
-                SwarmFeature.acts.contains($0) || [.link, .moves, .restore, .optOut].contains($0)
-            return generator.chance(1, in: isRare ? 4 : 2)
-        }
+        let drawn = SwarmFeature.allCases.filter { generator.chance(1, in: $0.rarity) }
         var features = Set(run.swarm?.features ?? drawn)
         if features.contains(.restore) { features.insert(.tiering) }
-        if features.contains(.autoCreation), generator.chance(1, in: 3), run.swarm?.features == nil
-        {
-            features.insert(.deleteTopic)
-        }
         self.features = features
         let share = 1 + generator.below(3)
         let some = ClusterFaults.ofSwarm.list.filter { _ in generator.chance(share, in: 5) }

@@ -108,13 +108,13 @@ final class SwarmScript: @unchecked Sendable {
             await work(upTo: site.choose([30, 2_000, 2_000]))
             if plan.days != nil { try await skip(Self.hour) }
             if isQuiet, site.chance(oneIn: 4) {
-                try await passQuietly([site.choose([20, 30]) * Self.hour])
+                try await passQuietly([site.choose([2, 20, 30]) * Self.hour])
             }
             if site.world.isHealed, site.chance(oneIn: 3) {
                 try await awaitRecovery()
                 beginFaults(faults)
             }
-            let purges = plan.has(.purge) && site.chance(oneIn: 2)
+            let purges = plan.has(.purge) && site.chance(oneIn: 3)
             if purges { try await mistake.purge() } else { try await mistake.undo() }
         }
         try await awaitRecovery()
