@@ -67,7 +67,8 @@ final class SwarmMistake: @unchecked Sendable {
     ) async throws(Abandoned) -> any SwarmAct {
         switch kind {
         case .deleteTopic:
-            let name = site.choose(site.plan.topics)
+            // The changelog of a long run has to grow old.
+            let name = site.plan.days == nil ? site.choose(site.plan.topics) : SwarmPlan.orders
             let topic = try await site.obtain("listing \(name)") { await site.topic(name) }
             return TopicDeletion(site: site, topic: topic, applications: applications)
         case .deleteRecords:
@@ -221,6 +222,12 @@ final class SwarmMistake: @unchecked Sendable {
             guard let id = listed.last?.summary.id else { return nil }
             let progress = await site.calls.purge(act: id)
             site.calls.clearQuarantine(namedIn: progress)
+            // The default of the time that it waits for outlasts a round.
+            if site.plan.days != nil, site.world.isHealed,
+                progress.firstRange(of: "takeover.silence.ms") != nil
+            {
+                site.world.simulation.skip(.seconds(300))
+            }
             return "act \(id) is not purged: \(progress)"
         }
     }

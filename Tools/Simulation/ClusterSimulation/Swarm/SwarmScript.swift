@@ -10,6 +10,8 @@ final class SwarmScript: @unchecked Sendable {
     private static let hour = SwarmPlan.hour
     private static let day = SwarmPlan.day
 
+    private typealias Mistake = (kind: SwarmFeature, isPurged: Bool)
+
     /// The cluster that the applications use.
     private var site: SwarmSite
     private var applications: SwarmApplications
@@ -32,6 +34,7 @@ final class SwarmScript: @unchecked Sendable {
         if restoresFirst { try await restore() }
         if !site.chance(oneIn: 4) { try await standby?.link() }
         var acts = SwarmFeature.acts.filter(plan.has).shuffled(using: &site.client.generator)
+            .map { Mistake($0, plan.has(.purge) && site.chance(oneIn: 3)) }
         if let days = plan.days { try await play(days: days, with: acts) }
         let last = acts.count > 1 && site.chance(oneIn: 2) ? acts.popLast() : nil
         repeat { try await playRound(acts.popLast()) } while !acts.isEmpty
@@ -80,7 +83,7 @@ final class SwarmScript: @unchecked Sendable {
     // MARK: Rounds
 
     private func playRound(
-        _ kind: SwarmFeature?,
+        _ act: Mistake?,
         faults: ClusterFaults = .ofSwarm
     ) async throws(Abandoned) {
         applications.start()
@@ -98,7 +101,7 @@ final class SwarmScript: @unchecked Sendable {
         if site.chance(oneIn: 3), site.swarm.schemas.count < 4 {
             try await SwarmSchemas(site: site).evolve()
         }
-        if let kind {
+        if let (kind, isPurged) = act {
             let mistake = try await SwarmMistake(kind, at: site, beside: applications)
             await work(upTo: site.choose([30, 1_500, 1_500]))
             for reader in applications.readers where !site.chance(oneIn: 4) {
@@ -114,8 +117,7 @@ final class SwarmScript: @unchecked Sendable {
                 try await awaitRecovery()
                 beginFaults(faults)
             }
-            let purges = plan.has(.purge) && site.chance(oneIn: 3)
-            if purges { try await mistake.purge() } else { try await mistake.undo() }
+            if isPurged { try await mistake.purge() } else { try await mistake.undo() }
         }
         try await awaitRecovery()
         site.restoreDisks()
@@ -169,11 +171,12 @@ final class SwarmScript: @unchecked Sendable {
     }
 
     /// Each day has a round, an audit, and a few seconds of work in each hour.
-    private func play(days: Int, with acts: [SwarmFeature]) async throws(Abandoned) {
+    private func play(days: Int, with acts: [Mistake]) async throws(Abandoned) {
         for day in 0..<days {
             // A restart would hide a leak, so the processes of the measured days keep running.
             let faults: ClusterFaults = day < UsageSeries.warmUpDays ? .ofSwarm : .sparingProcesses
-            try await playRound(acts.isEmpty ? nil : acts[day % acts.count], faults: faults)
+            // All weeks have the same acts, so that their sizes compare.
+            try await playRound(acts.dropFirst(day % 7).first, faults: faults)
             try await site.leaveScratchState(named: "scratch-\(day)")
             applications.start()
             while site.now < Int64(day + 1) * Self.day { try await skip(Self.hour) }

@@ -63,12 +63,14 @@ final class SwarmSite: @unchecked Sendable {
         _ rule: HistoryViolation.Rule = .notConverged,
         _ step: () async -> String?
     ) async throws(Abandoned) {
-        var (since, pause) = (now, Int64.milliseconds(50))
+        var (waited, last) = (Int64(0), now)
+        var pause = Int64.milliseconds(50)
         while let obstacle = await step() {
-            if !world.isHealed { since = now }
-            guard now - since < .seconds(45) else { throw fail(rule, obstacle) }
+            // Time that the simulation has skipped does not count.
+            (waited, last) = (world.isHealed ? waited + min(now - last, .seconds(3)) : 0, now)
+            guard waited < .seconds(45) else { throw fail(rule, obstacle) }
             await client.loop.sleep(nanoseconds: pause)
-            pause = min(2 * pause, now - since < .seconds(10) ? .milliseconds(400) : .seconds(2))
+            pause = min(2 * pause, waited < .seconds(10) ? .milliseconds(400) : .seconds(2))
         }
     }
 

@@ -1,5 +1,6 @@
 import Bytes
 import Glibc
+import Platform
 import Simulator
 
 /// The memory, disk space and bucket space of a long run, once a day.
@@ -15,7 +16,10 @@ struct UsageSeries {
     var days: [[Int?]] = []
 
     mutating func sample(_ sites: [SwarmSite]) {
-        let disk = sites.flatMap(\.world.nodes).reduce(0) { $0 + $1.disk.usedBytes }
+        let disks = sites.flatMap(\.world.nodes).map(\.disk)
+        // Until a sync, a simulated disk keeps the removed files that a power cut could bring back.
+        for disk in disks { try? disk.openVolume(of: "/data")?.sync() }
+        let disk = disks.reduce(0) { $0 + $1.usedBytes }
         let objects = sites.compactMap(\.store).flatMap(\.objects.values)
         days.append([Self.heapBytes, disk, objects.reduce(0) { $0 + $1.count }])
     }
@@ -37,7 +41,9 @@ struct UsageSeries {
             guard bytes.count == 2 * Self.week else { return "\(name) cannot be measured" }
             let before = bytes.prefix(Self.week).reduce(0, +) / Self.week
             let last = bytes.suffix(Self.week).reduce(0, +) / Self.week
-            if last * 100 > before * (100 + Self.tolerance) {
+            // The heap also has what the killed processes left, which must not widen the tolerance.
+            let base = name == "memory" ? min(before, days[0][index] ?? 0) : before
+            if (last - before) * 100 > base * Self.tolerance {
                 return "\(name) grew from \(before) to \(last) bytes in the last week"
             }
         }
