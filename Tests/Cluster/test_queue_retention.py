@@ -340,6 +340,24 @@ def test_a_follower_that_is_short_of_space_has_its_leader_write_letters(
     assert 95 not in offsets and "drops unsettled jobs" not in cramped.log()
 
 
+def test_deleted_queues_hold_their_jobs_until_space_is_low(cluster_factory, needs_namespace):
+    site, queues, node = start_cramped(cluster_factory, 1, {}, jobs=JOBS)
+    compacted = {"cleanup.policy": "compact", "max.compaction.lag.ms": 100}
+    queues.create("keyed", compacted, ORDERED)
+    queues.create("plain", compacted, {})
+    queues.chronik.run("group", "delete", "jobs", "keyed", "plain", "--yes")
+    for name in ["keyed", "plain"]:
+        queues.add(name, key="k")
+    eventually(lambda: values(site.read("plain")) == JOBS[-1:], "compaction has run")
+    assert values(site.read("keyed")) == values(site.read("jobs")) == JOBS
+
+    leave_free(node, 24 * MIB)
+    queues.wait_start("jobs", len(JOBS))
+    eventually(lambda: values(site.read("keyed")) == JOBS[-1:], "compaction goes on")
+    assert "undo_ended_early" in [one["kind"] for one in node.health()["warnings"]]
+    assert "20 jobs" in queues.chronik.run("undo", "group", "jobs", "--yes", code=1).stderr
+
+
 def test_a_full_disk_ends_the_hold_of_a_group_whose_letters_fail(cluster_factory, needs_namespace):
     site, queues, node = start_cramped(cluster_factory, 1, {})
     queues.configure("--topic", "dlq.jobs", {"errors.deadletterqueue.group.enable": "false"})

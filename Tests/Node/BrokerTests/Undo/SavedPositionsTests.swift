@@ -1,5 +1,6 @@
 import Bytes
 import ClusterMetadata
+import ControlPlane
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
@@ -100,7 +101,10 @@ import Undo
     @Test func `a coordinator that is down stops no deletion, and the plan names its groups`()
         throws
     {
-        let cluster = try start { $0.broker.protection.offsetsReplicas = 1 }
+        let cluster = try start {
+            $0.cluster?.defaultReplicationFactor = 1
+            $0.broker.protection.offsetsReplicas = 1
+        }
         try fill(cluster)
         try cluster.commit(1)
         let coordinator = try cluster.coordinator()
