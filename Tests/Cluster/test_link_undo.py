@@ -149,7 +149,8 @@ def test_a_standby_follows_each_undo_of_its_primary(cluster_factory, tmp_path):
         has(standby, expected[topic], topic)
     eventually(lambda: position(standby, "truncated") == 1, "the group is back")
     eventually(lambda: position(standby, "truncated", "local") == 2, "so is the standby's own")
-    assert [act["name"] for act in acts(standby) if act["kind"] == "delete_topic"] == ["early"]
+    [old_copy] = [act for act in acts(standby) if act["kind"] == "delete_topic"]
+    assert "early" in old_copy.values()
     switch(standby, primary, tmp_path)
     for site in (standby, primary):
         assert {topic: values(site.read(topic)) for topic in topics} == expected

@@ -141,6 +141,7 @@ class Level3Nodes(SecuredNodes):
         # Later releases derive this from the stored figures, which are compared.
         for topic in link["topics"]:
             (topic["promotion"] or {}).pop("lost_at_least", None)
+            assert (topic["promotion"] or {}).pop("missing", 0) == 0
         return {
             "records": self.records(*topics),
             "groups": rows(groups, "group", "protocol"),

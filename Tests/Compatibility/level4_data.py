@@ -60,6 +60,9 @@ class Level4Nodes(Level3Nodes):
     def content(self):
         link = self.cluster.node(1).ask_json(f"/admin/links/{LINK}")
         topics = of_rounds(*CHANGED_TOPICS, "cached", "promoted")
+        for topic in link["topics"]:
+            # Release 0.4.0 does not have this field.
+            assert (topic["promotion"] or {}).pop("missing", 0) == 0
         return {
             "records": self.records(*topics),
             "offsets": {group: self.committed(group) for group in of_rounds(*CHANGED_GROUPS)},
