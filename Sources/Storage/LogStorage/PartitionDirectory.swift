@@ -148,7 +148,11 @@ package final class ClaimedDirectory: @unchecked Sendable {
     /// Takes over a directory that names this topic or none; creates no directory.
     func open() throws(FileError) {
         guard files.exists(path) else { return }
-        guard files.exists(identityPath) else { return try make() }
+        guard files.exists(identityPath) else {
+            // A first flush on a full disk leaves such a directory; the next write tries again.
+            do { try make() } catch { if error.reason != .noSpace { throw error } }
+            return
+        }
         // A process that was killed may have left a checkpoint under a name that is not durable.
         try files.syncDirectory(path)
         state = .made
