@@ -28,6 +28,11 @@ int clinux_is_only_descriptor(int fd) {
     if (fcntl(fd, F_SETSIG, SIGURG) != 0 || fcntl(fd, F_SETLEASE, F_WRLCK) != 0) return 0;
     return fcntl(fd, F_SETLEASE, F_UNLCK) == 0;
 }
+int clinux_is_tmpfs_or_overlay(int fd) {
+    struct statfs volume;
+    if (fstatfs(fd, &volume) != 0) return 0;
+    return volume.f_type == TMPFS_MAGIC || volume.f_type == OVERLAYFS_SUPER_MAGIC;
+}
 int clinux_sync_file_system(int fd) { return syncfs(fd); }
 int clinux_sync_file_system_is_reliable(int fd) {
     struct utsname system;

@@ -464,7 +464,7 @@ package final class GroupCommitWAL: Sendable {
     package func continueErasure(below file: UInt64) -> WALErasure {
         let progress = inventory.continueErasure(below: file)
         if progress == .releasing { worker.execute { [self] in askForSpace() } }
-        return progress == .done && !journals.isErased ? .releasing : progress
+        return progress == .done && !journals.isErased ? .releasingJournals : progress
     }
 
     // MARK: Closing

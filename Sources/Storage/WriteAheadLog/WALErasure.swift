@@ -6,5 +6,7 @@ package enum WALErasure: Equatable, Sendable {
     case releasing
     /// The old files are being overwritten with zeros.
     case zeroing
+    /// A cache journal still has entries that are not flushed.
+    case releasingJournals
     case done
 }

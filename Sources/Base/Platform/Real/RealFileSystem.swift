@@ -246,6 +246,8 @@ final class RealFile: File, @unchecked Sendable {
             let name = String(cString: resolved).split(separator: "/").last ?? ""
             _ = ["ext4", "xfs"].contains { stat("/sys/fs/\($0)/\(name)", &mount) == 0 }
         }
+        // Memory and a container's own layer are not detached; any other volume may have been.
+        guard mount.st_ino != 0 || clinux_is_tmpfs_or_overlay(handle) == 1 else { return nil }
         return "\(boot) \(status.st_dev) \(attachment) \(mount.st_ino) \(status.st_ino)"
     }
 

@@ -17,6 +17,7 @@ int clinux_open(const char *path, int flags, unsigned mode);
 int clinux_o_direct(void);
 /* 1 if no other descriptor or mapping of any process has the file; 0 if one has, or it is not known. */
 int clinux_is_only_descriptor(int fd);
+int clinux_is_tmpfs_or_overlay(int fd);
 int clinux_set_thread_name(const char *name);
 /* New files of this thread and its later threads get this owner; root keeps its access. */
 int clinux_create_files_as(uid_t user, gid_t group);

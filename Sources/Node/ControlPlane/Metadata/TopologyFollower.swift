@@ -383,7 +383,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
             await shard.retire(groupID)
         }
         leaders.remove(groupID)
-        waiting[groupID] = nil
+        waiting.removeValue(forKey: groupID)?.discardJournalRecords()
         if isDeleted { recovered.forget(groupID) }
         reclaimer.unpin(groupID)
     }

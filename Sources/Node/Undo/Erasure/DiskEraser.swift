@@ -176,6 +176,11 @@ private actor TopicErasure: LoopActor {
         switch wal.continueErasure(below: file) {
         case .preparing: return ["the WAL is making a new file, which needs free space"]
         case .releasing: return ["partitions are being flushed out of the WAL's old files"]
+        case .releasingJournals:
+            return [
+                "cached records are being flushed out of their journal; if the health names an"
+                    + " offline replica of a cached topic here, repair it or delete that topic"
+            ]
         case .zeroing: return ["the WAL's old files are being overwritten"]
         case .done:
             stage = .erased
