@@ -72,6 +72,7 @@ struct CutOver: Sendable {
                     reports: reports,
                     source: look.ends,
                     missing: missingCount(in: $0, by: look.missing, or: lastSeen),
+                    unknownStarts: look.missing?.unknown ?? Set($0.partitions),
                     time: time,
                     isForced: promotion.isForced,
                     level: context.image.featureLevel
@@ -137,11 +138,12 @@ struct CutOver: Sendable {
                     ?? false
             }
             let partitions = same.flatMap(\.partitions)
+            let ends = (try? await source.knownEnds(of: partitions)) ?? [:]
+            found.look.withLock { $0.ends = ends }
             let reports =
                 if let known { known } else {
                     await context.mirrors.ask(.status, of: link).partitions
                 }
-            var ends = (try? await source.knownEnds(of: partitions)) ?? [:]
             let missing = try? await MissingRecords(
                 in: partitions,
                 by: reports,
@@ -149,11 +151,7 @@ struct CutOver: Sendable {
                 at: source,
                 now: context.cluster.environment.clusterClock.now
             )
-            // Without a partition's start, the loss of a failover is unknown.
-            if promotion.isForced {
-                ends = ends.filter { missing?.unknown.contains($0.key) == false }
-            }
-            found.look.withLock { [ends] in $0 = Look(ends: ends, missing: missing) }
+            found.look.withLock { $0.missing = missing }
         }
         await done.wait()
         timer.cancel()

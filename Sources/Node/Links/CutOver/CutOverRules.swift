@@ -30,6 +30,7 @@ struct CutOverRules {
         reports: [TopicPartition: MirrorReport],
         source: [TopicPartition: SourceEnd],
         missing: Int64 = 0,
+        unknownStarts: Set<TopicPartition> = [],
         time: Int64,
         isForced: Bool,
         level: FeatureLevel = .level5
@@ -49,7 +50,8 @@ struct CutOverRules {
                 let now = source[$0.id]?.end
                 let seen = max($0.sourceEnd, now ?? -1)
                 // A source that does not respond may have taken records since the last fetch.
-                let end = isForced ? now == nil ? -1 : seen : max(seen, $0.mirroredEnd)
+                let isUnknown = now == nil || unknownStarts.contains($0.id)
+                let end = isForced ? isUnknown ? -1 : seen : max(seen, $0.mirroredEnd)
                 return .init(
                     offset: $0.mirroredEnd,
                     sourceEnd: isStored ? end : -1,
