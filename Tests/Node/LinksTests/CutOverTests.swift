@@ -149,6 +149,16 @@ import Testing
                 isForced: true
             )
         }
+        let withoutStart = CutOverRules.result(
+            of: mirrors.topics[0],
+            reports: reports,
+            source: mirrors.ends(at: 13),
+            unknownStarts: [a1],
+            time: 0,
+            isForced: true
+        )
+        expectNil(withoutStart.lost)
+        expectEqual(withoutStart.lostAtLeast, 6)
         expectNil(result([:]).lost)
         expectEqual(result(mirrors.ends(at: 13)).lost, 6)
         expectEqual(result(mirrors.ends(at: .max)).lost, .max)
