@@ -25,6 +25,7 @@ final class SwarmMistake: @unchecked Sendable {
     private let firstLaterID: Int
     /// What the plans of the undo said cannot return.
     private var missing: [Difference] = []
+    private var undone: Set<String> = []
 
     private var copyName: String { "\(SwarmPlan.orders)-copy-\(firstLaterID)" }
 
@@ -114,14 +115,23 @@ final class SwarmMistake: @unchecked Sendable {
             }
         }
         try await site.awaitRecovery()
-        let isKept = try await !hasEndedEarly() && isGuaranteed
-        if isKept, let lost = missing.first(where: { $0.kind == .records }) {
+        let mayBeFinal = try await hasEndedEarly() || !isGuaranteed
+        // Only a fault can keep positions from being saved.
+        let lost = missing.first {
+            $0.kind == .records || $0.kind == .positions && site.world.faults.isEmpty
+        }
+        if let lost, !mayBeFinal {
             throw site.fail(.guaranteeBroken, "the undo of \(kind.rawValue) lacks: \(lost.detail)")
         }
-        try await act.conclude(isUndone: isKept && missing.isEmpty)
-        if isKept { CoverageMark.guaranteeChecked.hit() } else { excuse() }
-        for group in site.plan.groups where !missing.isEmpty {
-            site.swarm.ledger.excuse(for: group, where: act.covers)
+        // An undo that succeeded has its own plan to keep, whatever the act's plan said.
+        let isWhole =
+            !ids.isEmpty && undone == Set(ids) && missing.isEmpty
+            && !site.hasFullDisk(since: plannedAt)
+        try await act.conclude(isUndone: isWhole || !mayBeFinal && missing.isEmpty)
+        if isWhole || !mayBeFinal { CoverageMark.guaranteeChecked.hit() } else { excuse() }
+        for difference in missing {
+            let groups = difference.kind == .positions ? site.plan.groups : [SwarmPlan.shareGroup]
+            for group in groups { site.swarm.ledger.excuse(for: group, where: act.covers) }
         }
         if kind == .enableCompaction { try await checkCopy() }
     }
@@ -146,9 +156,11 @@ final class SwarmMistake: @unchecked Sendable {
             try? await site.awaitRecovery()
             return "the undo would lack \(plan.missing)"
         }
-        // Positions in a topic that an earlier round has deleted excuse nothing.
+        // Positions in a topic that an earlier round has deleted excuse nothing, nor does the
+        // fate of a replaced topic.
         missing += plan.differences.filter {
             $0.effect == .loses && $0.detail.firstRange(of: "it was deleted") == nil
+                && !$0.detail.hasPrefix("The present topic")
         }
         if !missing.isEmpty { CoverageMark.missingAccepted.hit() }
         let result = await site.calls.attempt { node throws(MetadataError) in
@@ -157,13 +169,16 @@ final class SwarmMistake: @unchecked Sendable {
         if case .success = result {
             (plan.replacesTopic ? CoverageMark.topicReplaced : .actUndone).hit()
         }
-        if case .success(.done) = result { return nil }
+        if case .success(.done) = result {
+            undone.insert(summary.id)
+            return nil
+        }
         return "the undo of act \(summary.id): \(result)"
     }
 
     /// Whether the health says so; only a disk that filled after the plan may be the reason.
     private func hasEndedEarly() async throws(Abandoned) -> Bool {
-        guard plannedAt < site.world.diskFullUntil ?? 0 else { return false }
+        guard site.hasFullDisk(since: plannedAt) else { return false }
         return try await site.obtain("the health", site.readHealth).warnings.contains {
             switch $0 {
             case .endedEarly(let topic, _, _): act.subject == .topic(topic)
@@ -177,15 +192,16 @@ final class SwarmMistake: @unchecked Sendable {
     private func checkCopy() async throws(Abandoned) {
         let copy = try await site.obtain("listing topics", site.requests.topics)
             .first { $0.name == copyName }
+        var found: [Int: Int64] = [:]
         if let copy {
-            let found = try await SwarmAudit(of: site).read([copyName])
-            site.swarm.copied.formUnion(found.keys)
+            found = try await SwarmAudit(of: site).read([copyName])
+            // It also has the aborted records.
+            site.swarm.copied.formUnion(site.swarm.ledger.entries.keys)
             site.world.deletes(copyName)
             _ = await site.requests.delete(copy, byID: true)
         }
-        let (copied, firstLaterID) = (site.swarm.copied, firstLaterID)
         site.swarm.ledger.excuse {
-            act.covers($0) && (copied.contains($0.id) || $0.id >= firstLaterID)
+            act.covers($0) && (found[$0.id] != nil || $0.id >= firstLaterID)
         }
     }
 

@@ -183,6 +183,7 @@ final class SwarmScript: @unchecked Sendable {
             try await awaitRecovery()
             try await audit()
             site.swarm.ledger.forgetExpired(at: site.now)
+            site.swarm.copied.formIntersection(site.swarm.ledger.entries.keys)
             usage.sample(sites)
             site.world.narrate(usage.lines.last ?? "")
         }

@@ -165,6 +165,8 @@ final class SwarmSite: @unchecked Sendable {
         SwarmFeature.smallDisks.mark.hit()
     }
 
+    func hasFullDisk(since time: Int64) -> Bool { time < world.diskFullUntil ?? 0 }
+
     func restoreDisks() { for node in world.nodes { node.disk.volume = nil } }
 
     /// They end by themselves after the run's seconds.
