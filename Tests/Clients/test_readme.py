@@ -208,6 +208,7 @@ UNLISTED |= {
     "streams.session.timeout.ms",
     "streams.task.offset.interval.ms",
     "streams.version",
+    "undo.enable",
     "write.caching",
 }
 

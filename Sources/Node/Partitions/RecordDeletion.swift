@@ -44,6 +44,11 @@ extension PartitionShard {
             ?? .refused(.notLeaderOrFollower)
     }
 
+    /// The act under which ``deleteRecords(of:group:before:act:)`` would hide records; 0 for none.
+    package func hidingAct(of id: TopicPartition, group: UInt64, given act: Int64) -> Int64 {
+        partition(id, of: group)?.hidingAct(given: act) ?? act
+    }
+
     /// Hides the records under an act; with act 0 they are deleted, unless others are hidden.
     package func deleteRecords(
         of id: TopicPartition,
@@ -57,6 +62,12 @@ extension PartitionShard {
 }
 
 extension Partition {
+    /// A permanent deletion would remove records that earlier acts keep, and their undo would not
+    /// detect it.
+    fileprivate func hidingAct(given act: Int64) -> Int64 {
+        act == 0 ? log.hidden.entries.last?.act ?? 0 : act
+    }
+
     /// Advances the log start through the Raft log, so that every replica applies the change.
     func deleteRecords(
         before offset: Int64,
@@ -70,9 +81,7 @@ extension Partition {
         }
         CoverageMark.recordsDeleted.hit()
         let (first, end) = (Offset(offsets.lowerBound), Offset(offsets.upperBound))
-        // A permanent deletion would remove records that earlier acts keep, and their undo would
-        // not detect it.
-        let act = act == 0 ? log.hidden.entries.last?.act ?? 0 : act
+        let act = hidingAct(given: act)
         let command: PartitionCommand =
             act == 0
             ? .deleteRecords(before: end.rawValue) : .hiding(.hide(act: act, offsets: first..<end))

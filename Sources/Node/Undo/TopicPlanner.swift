@@ -257,7 +257,8 @@ struct TopicPlanner {
             "The present topic '\(topic.name)', with \(amount), is deleted in the same step. "
             + forecast.sentence
         switch forecast.worst {
-        case .kept, .unknown, nil: plan.warnings.append(text)
+        case .kept, nil: plan.warnings.append(text)
+        case .unknown: plan.lackResponse(.records, of: topic.name, text)
         case .atRisk, .final: plan.lack(.records, of: topic.name, text)
         }
     }

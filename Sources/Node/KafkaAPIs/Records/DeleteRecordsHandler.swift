@@ -70,7 +70,7 @@ struct DeleteRecordsHandler: RequestHandler {
                     in: topic.id,
                     partition: id.partition,
                     below: end,
-                    for: act
+                    for: shard.hidingAct(of: id, group: group, given: act)
                 )
             else { return (-1, .requestTimedOut) }
             return await shard.deleteRecords(of: id, group: group, before: end, act: act)

@@ -24,6 +24,11 @@ extension PlannedAct {
         for name in names where change != .configureBrokers {
             try rights.require(.describe, on: change == .changeGroups ? .group(name) : .topic(name))
         }
+        // Whether a value deletes something reveals the present one.
+        if change == .configureBrokers { try rights.require(.describeConfigs, on: .cluster) }
+        for name in names where change == .configureTopic {
+            try rights.require(.describeConfigs, on: .topic(name))
+        }
         let node = names.first.flatMap { Int32($0) }
         switch (change, names.count) {
         case (.deleteTopics, 1...): self = .deleteTopics(names)

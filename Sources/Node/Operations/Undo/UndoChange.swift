@@ -100,9 +100,18 @@ struct UndoChange: Sendable {
         } else if !parameters.has("group") {
             absence += ", or purge by topic to erase what is final already"
         }
-        if let rest {
-            try rights.require(rest.shown)
-            plans.append(rest.shown)
+        if let shown = rest?.shown {
+            do throws(ConsoleError) {
+                try rights.require(shown)
+                plans.append(shown)
+            } catch {
+                // The acts alone may need fewer rights.
+                guard !plans.isEmpty, !searchesBucket else { throw error }
+                plans[0].warnings.append(
+                    "Deletions that are final already are not erased: \(error.message)"
+                )
+                rest = nil
+            }
         }
         guard !plans.isEmpty else { throw ConsoleError(404, absence) }
         (kind, self.plans) = (.purge(remains, rest), plans)

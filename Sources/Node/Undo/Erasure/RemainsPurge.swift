@@ -60,6 +60,13 @@ package struct RemainsPurge: Sendable {
                 )
             }
         }
+        if targets.allSatisfy({ $0.topicID == nil }), image.topic(name) == nil,
+            !image.undo.all.contains(where: { image.name(of: $0) == name })
+        {
+            warnings.append(
+                "The cluster knows no topic and no deletion of this name; check its spelling."
+            )
+        }
         let acts = image.acts(erasing: targets, named: name, at: 0)
         // A purge of records needs an ACL on the topic itself; one on the cluster is not enough.
         guard let main = acts.first(where: \.movesStart) ?? acts.first else { return nil }

@@ -116,6 +116,9 @@ package struct ForecastService: Sendable {
         let nodes = cluster.nodeIDs
         let capacities = await survey.ask(nodes, .init(groups: groups))
         let ofJobs: [Outcome] = nodes.map { node in
+            guard image.featureLevel >= .level5 else {
+                return .atRisk("overdue jobs are kept only from feature level 5 on")
+            }
             guard let capacity = capacities[node] else { return silence(of: "node \(node)") }
             guard capacity.isDiskLow else { return .kept }
             return .atRisk("node \(node) has too little free disk space to keep overdue jobs")
