@@ -294,6 +294,8 @@ import Testing
         try send(["stays"], to: "t", in: cluster)
         let warning = try purgeRemains(of: "t", in: cluster)?.warnings.first
         expectEqual(warning?.hasSuffix("--search-bucket."), true)
+        let mistyped = try purgeRemains(of: "tt", in: cluster)?.warnings ?? []
+        #expect(mistyped.contains { $0.hasSuffix("check its spelling.") })
         expectEqual(files(withSecretOn: cluster[1]), [])
         expectEqual(objects(withSecretIn: cluster).isEmpty, false)
         try purgeRemains(of: "t", in: cluster, searchingBucket: true)

@@ -76,6 +76,16 @@ import Undo
         }
     }
 
+    private func set(_ key: String, to value: String, in cluster: NodeCluster) throws {
+        var config = IncrementalAlterConfigsRequest.AlterableConfig()
+        (config.name, config.value) = (key, value)
+        var request = IncrementalAlterConfigsRequest()
+        request.resources = [.init()]
+        (request.resources[0].resourceType, request.resources[0].configs) = (2, [config])
+        request.resources[0].resourceName = "t"
+        try expectEqual(cluster.ask(request, version: 1).responses.map(\.errorCode), [0])
+    }
+
     private func fill(_ cluster: NodeCluster) throws {
         for value in ["a", "b", "c"] {
             let produce = ProduceRequest(ByteSlice(value), to: "t", 0)
@@ -96,6 +106,18 @@ import Undo
         try cluster.coordinator().kill()
         try cluster.undo(.topic("t"))
         try expectEqual(cluster.committed(), 1)
+    }
+
+    @Test func `a deletion after an opt-out saves positions with the earlier act`() throws {
+        let cluster = try start()
+        try fill(cluster)
+        try cluster.commit(2)
+        try cluster.truncate("t", before: 1, on: cluster.partitionLeader("t"))
+        try set("undo.enable", to: "false", in: cluster)
+        try cluster.truncate("t", before: 3, on: cluster.partitionLeader("t"))
+        try cluster.commit(3)
+        try cluster.undo(.topic("t"))
+        try expectEqual(cluster.committed(), 2)
     }
 
     @Test func `a coordinator that is down stops no deletion, and the plan names its groups`()
@@ -152,13 +174,7 @@ import Undo
             )
         case .topicDeletion: try cluster.deleteAndKeep("t")
         case .compaction:
-            var config = IncrementalAlterConfigsRequest.AlterableConfig()
-            (config.name, config.value) = ("cleanup.policy", "compact")
-            var request = IncrementalAlterConfigsRequest()
-            request.resources = [.init()]
-            (request.resources[0].resourceType, request.resources[0].configs) = (2, [config])
-            request.resources[0].resourceName = "t"
-            try expectEqual(cluster.ask(request, version: 1).responses.map(\.errorCode), [0])
+            try set("cleanup.policy", to: "compact", in: cluster)
             // The copy's partition elects a leader.
             _ = cluster.simulation.run(for: .seconds(2)) { false }
         }
