@@ -173,6 +173,8 @@ struct SwarmPlan {
         } else {
             shape.retentionCheckMilliseconds = BrokerOptions().retentionCheckMilliseconds
             (shape.cleaner, shape.groupSnapshotRecords) = (.init(), 200)
+            // The caches must be full before growth is measured.
+            shape.memoryBytes = 4 << 20
         }
         return ClusterWorld(shape, run, in: simulation, faults: faults, clients: clients)
     }
