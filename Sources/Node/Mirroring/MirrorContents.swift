@@ -20,6 +20,8 @@ package struct MirrorContents: Sendable, Equatable, BinaryCodable {
     package var retainedBytes: Int64 = 0
     /// The visible part of ``MirrorHistory/lostAtSource``.
     package var lostAtSource: [Range<Int64>] = []
+    /// The mirror's own compaction may have removed records below this offset.
+    package var compactedBefore: Int64 = 0
 
     package init() {}
 
@@ -29,4 +31,5 @@ package struct MirrorContents: Sendable, Equatable, BinaryCodable {
         .then(\.latestAct)
         .then(\.retainedBytes)
         .then(\.lostAtSource, as: MirrorHistory.ranges)
+        .then(\.compactedBefore)
 }

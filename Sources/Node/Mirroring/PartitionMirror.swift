@@ -157,6 +157,7 @@ final class PartitionMirror: @unchecked Sendable {
     private func contents(with status: MirrorStatus) -> MirrorContents {
         var contents = MirrorContents()
         contents.revealsBefore = start.revealable?.upperBound ?? 0
+        contents.compactedBefore = CompactionState(log.sections).upTo.rawValue
         contents.latestAct = log.hidden.entries.last?.act ?? 0
         contents.lostAtSource = lineage.history.lostAtSource
             .map { $0.clamped(to: status.logStart..<Int64.max) }.filter { !$0.isEmpty }

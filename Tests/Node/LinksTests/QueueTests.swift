@@ -40,6 +40,14 @@ private func open(_ progress: ShareProgress?, below end: Int64 = 10) -> [Int64] 
         return QueuePartition(name: name, id: id, offsets: start..<10, wanted: wanted, local: local)
     }
 
+    @Test func `unsettled jobs that the mirror has compacted stop a cut-over`() {
+        let queue = partition(ShareProgress(start: 4), local: ShareProgress(start: 4))
+        expectNil(rules().compacted(queue, before: 4))
+        let found = rules().compacted(queue, before: 7)
+        expectEqual(found?.stops, true)
+        expectEqual(found?.detail.contains("up to 3 unsettled jobs in a-0"), true)
+    }
+
     @Test func `no job is settled here before its outputs are, but a rewind is at once`() {
         let source = progress(accepted(1..<3), retried, accepted(4..<9))
         let earlier = progress(accepted(0..<2), accepted(5..<7))

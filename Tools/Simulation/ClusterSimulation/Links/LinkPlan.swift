@@ -165,6 +165,8 @@ struct LinkPlan {
     func causes(_ difference: Difference) -> Bool {
         switch difference.kind {
         case .topic: hasNameConflict && difference.name == Self.takenTopic
+        // A compacted queue may be cleaned before its state is mirrored.
+        case .deliveryState: difference.detail.hasSuffix("compaction may have removed here")
         // A grant that is revoked after a first promotion stays.
         case .acl: promotesEarly && difference.name != Difference.wholeKind
         default: false

@@ -202,6 +202,23 @@ struct DeliveryRules {
         )
     }
 
+    /// A mirror holds a queue's jobs only while it has their state, so not before the first import,
+    /// and not between a reset at the source and its undo.
+    func compacted(_ partition: QueuePartition, before end: Int64) -> Difference? {
+        let start = partition.offsets.lowerBound
+        let count = ShareProgress(start: max(start, end)).settledCount(
+            aheadOf: partition.wanted,
+            from: start
+        )
+        guard count > 0 else { return nil }
+        return difference(
+            .skips,
+            .decision,
+            "\(subject) has up to \(count) unsettled jobs in \(partition.name) that compaction may have removed here",
+            remedy: "let its workers finish them on the source"
+        )
+    }
+
     func otherType() -> Difference {
         difference(
             .skips,

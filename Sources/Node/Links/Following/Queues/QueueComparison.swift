@@ -2,6 +2,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaClient
 import KafkaProtocol
+import Mirroring
 import Platform
 import ShareDelivery
 
@@ -35,13 +36,15 @@ struct QueueComparison: Sendable {
         }
     }
 
-    private var defaultStart: ShareStart {
+    private var configuration: ShareGroupConfiguration {
         let context = scope.context
         return context.image.shareGroupConfiguration(
             rules.group,
             staticBroker: context.staticConfigs
-        ).start
+        )
     }
+
+    private var defaultStart: ShareStart { configuration.start }
 
     func outcome(by reports: [TopicPartition: MirrorReport]) async -> Outcome {
         let started = Set(source.keys.map(\.topic))
@@ -88,6 +91,11 @@ struct QueueComparison: Sendable {
         outcome.unchanged =
             [unknown].compactMap { $0 } + (await jobsBeforeMirror(outcome.partitions))
         guard scope.occasion != .round else { return outcome }
+        if configuration.usesQueueSettings {
+            outcome.unchanged += outcome.partitions.filter { source[$0.name] != nil }.compactMap {
+                rules.compacted($0, before: reports[$0.name]?.contents.compactedBefore ?? 0)
+            }.prefix(1)
+        }
         outcome.unchanged += [repeated > 0 ? rules.repeating(repeated) : nil, listed].compactMap {
             $0
         }
