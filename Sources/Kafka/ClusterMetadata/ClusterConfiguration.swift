@@ -46,7 +46,7 @@ extension MetadataImage {
         return values
     }
 
-    func clusterLookup(
+    package func clusterLookup(
         _ configs: [String: String],
         staticBroker: [String: String] = [:]
     ) -> ConfigurationLookup {

@@ -145,3 +145,12 @@ package struct NameFilter: Sendable, Equatable {
         }
     }
 }
+
+extension ClusterLink {
+    private static let clientPrefix = "chronik-link-"
+
+    /// The link's client id at its source; earlier releases use the same.
+    package var clientID: String { Self.clientPrefix + name }
+
+    package static func isClientID(_ id: String) -> Bool { id.utf8.starts(with: clientPrefix.utf8) }
+}

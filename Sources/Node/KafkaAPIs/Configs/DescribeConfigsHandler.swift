@@ -34,6 +34,7 @@ struct DescribeConfigsHandler: RequestHandler {
         _ context: RequestContext
     ) async -> DescribeConfigsResponse? {
         let image = cache.image
+        let isLink = ClusterLink.isClientID(context.clientID)
         let resources = request.resources.distinct {
             Asked(resource: Self.name(of: $0), keys: $0.configurationKeys)
         }
@@ -51,7 +52,7 @@ struct DescribeConfigsHandler: RequestHandler {
                 result.errorMessage =
                     "too many repeats; ask for all keys of a resource in one entry"
             } else if bytes <= limit {
-                result = describe(resource, of: request, in: image)
+                result = describe(resource, of: request, in: image, forLink: isLink)
                 bytes += Self.encodedBytes(of: result)
                 if bytes > limit {
                     result.configs = []
@@ -96,12 +97,13 @@ struct DescribeConfigsHandler: RequestHandler {
     private func describe(
         _ resource: Resource,
         of request: DescribeConfigsRequest,
-        in image: MetadataImage
+        in image: MetadataImage,
+        forLink: Bool
     ) -> ResourceResult {
         var result = ResourceResult(Self.name(of: resource))
         do {
             let known = try ConfigResource(Self.name(of: resource), on: cache.nodeID, in: image)
-            let all = try keys(of: known, image)
+            let all = try keys(of: known, image, forLink: forLink)
             // A null or empty list asks for every key.
             let wanted = Set(resource.configurationKeys ?? [])
             result.configs = all.filter { wanted.isEmpty || wanted.contains($0.name) }
@@ -115,10 +117,11 @@ struct DescribeConfigsHandler: RequestHandler {
 
     private func keys(
         of resource: ConfigResource,
-        _ image: MetadataImage
+        _ image: MetadataImage,
+        forLink: Bool
     ) throws(MetadataError) -> [DescribedKey] {
         switch resource {
-        case .topic(let name): return try topicKeys(name, image)
+        case .topic(let name): return try topicKeys(name, image, forLink: forLink)
         case .allBrokers:
             let lookup = ConfigurationLookup(
                 topic: [:],
@@ -177,7 +180,8 @@ struct DescribeConfigsHandler: RequestHandler {
 
     private func topicKeys(
         _ name: String,
-        _ image: MetadataImage
+        _ image: MetadataImage,
+        forLink: Bool
     ) throws(MetadataError) -> [DescribedKey] {
         try TopicName.check(name)
         guard let topic = image.topic(name) else {
@@ -189,8 +193,14 @@ struct DescribeConfigsHandler: RequestHandler {
             in: image,
             staticBroker: settings.brokerConfigs
         )
-        return TopicConfigurationKey.listed(for: topic.configs).map {
-            DescribedKey($0, lookup.layers(of: $0))
+        // A mirror applies these values on all its replicas, so one node's mistake must not reach it.
+        let agreed =
+            forLink ? image.clusterLookup(topic.configs, staticBroker: settings.brokerConfigs) : nil
+        return TopicConfigurationKey.listed(for: topic.configs).map { key in
+            let own = lookup.layers(of: key)
+            guard let layers = agreed?.layers(of: key), layers.first?.value != own.first?.value
+            else { return DescribedKey(key, own) }
+            return DescribedKey(key, layers)
         }
     }
 

@@ -30,7 +30,7 @@ final class SourceConnector: MirrorSources {
         if let refusal { throw LinkError(refusal) }
         let bootstrap = link.bootstrap.map { SocketAddress(host: $0.host, port: $0.port) }
         guard !bootstrap.isEmpty else { throw LinkError("the link has no bootstrap address") }
-        var settings = ClientSettings(clientID: "chronik-link-\(link.name)")
+        var settings = ClientSettings(clientID: link.clientID)
         settings.maxResponseBytes = Self.maxResponseBytes
         settings.retryTimeout = .seconds(2)
         if !anyCluster { settings.check = SourceIdentity(clusterID: link.sourceClusterID) }

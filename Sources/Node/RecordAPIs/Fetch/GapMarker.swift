@@ -1,4 +1,5 @@
 import Bytes
+import ClusterMetadata
 import KafkaProtocol
 
 /// A control record that a fetch response has in place of its last offset's missing record.
@@ -8,11 +9,10 @@ import KafkaProtocol
 enum GapMarker {
     /// Older clients, such as kafka-go's reader, pass control records on to the application.
     private static let firstVersion: Int16 = 11
-    /// A link copies stored batches; those of earlier releases are recognized only by this id.
-    private static let linkPrefix = "chronik-link-"
 
+    /// A link copies the stored batches.
     static func isSent(toClient id: String, version: Int16) -> Bool {
-        version >= firstVersion && !id.utf8.starts(with: linkPrefix.utf8)
+        version >= firstVersion && !ClusterLink.isClientID(id)
     }
 
     /// The records of a read of `offsets`, changed so that the last offset has a record.

@@ -113,13 +113,14 @@ final class TestClient: @unchecked Sendable {
     static func frame<R: KafkaRequest>(
         _ request: R,
         version: Int16,
-        correlationID: Int32
+        correlationID: Int32,
+        clientID: String = "test"
     ) throws -> ByteSlice {
         var header = RequestHeader()
         header.requestApiKey = R.apiKey.rawValue
         header.requestApiVersion = version
         header.correlationId = correlationID
-        header.clientId = "test"
+        header.clientId = clientID
         var writer = ByteWriter(capacity: 1_024)
         try header.encode(into: &writer, version: R.apiKey.requestHeaderVersion(for: version))
         try request.encode(into: &writer, version: version)
@@ -155,10 +156,14 @@ final class TestClient: @unchecked Sendable {
         return try await read(Int(prefix.loadBigEndian(at: 0) as Int32))
     }
 
-    func call<R: KafkaRequest>(_ request: R, version: Int16) async throws -> R.Response {
+    func call<R: KafkaRequest>(
+        _ request: R,
+        version: Int16,
+        clientID: String = "test"
+    ) async throws -> R.Response {
         nextCorrelationID += 1
         let id = nextCorrelationID
-        try await send(Self.frame(request, version: version, correlationID: id))
+        try await send(Self.frame(request, version: version, correlationID: id, clientID: clientID))
         guard let frame = try await receive() else { throw NetworkError.closed }
         var reader = ByteReader(frame)
         let header = try ResponseHeader(

@@ -56,6 +56,24 @@ import Testing
         try expectEqual(cluster.starts(), [0, 5, 0])
     }
 
+    @Test func `a link gets the cluster's retention from a node that has its own`() throws {
+        let cluster = try makeCluster()
+        try cluster.alterBroker(1, "log.retention.ms", "7")
+        cluster.run(seconds: 1)
+        var request = DescribeConfigsRequest()
+        request.resources = [.init()]
+        (request.resources[0].resourceType, request.resources[0].resourceName) = (
+            2, TieredCluster.topic
+        )
+        request.resources[0].configurationKeys = ["retention.ms"]
+        for (id, value) in [("tool", "7"), ("chronik-link-standby", "604800000")] {
+            let response = try cluster.nodes.perform { [request, address = cluster[1].address] in
+                try await TestClient.open(address, on: $0).call(request, version: 1, clientID: id)
+            }
+            expectEqual(response.results[0].configs.map(\.value), [value])
+        }
+    }
+
     @Test func `a trimmed replica is not chosen, and hands over if it is elected`() throws {
         let cluster = try makeCluster()
         cluster[1].kill()
