@@ -21,7 +21,9 @@ struct UsageSeries {
         for disk in disks { try? disk.openVolume(of: "/data")?.sync() }
         let disk = disks.reduce(0) { $0 + $1.usedBytes }
         let objects = sites.compactMap(\.store).flatMap(\.objects.values)
-        days.append([Self.heapBytes, disk, objects.reduce(0) { $0 + $1.count }])
+        let bucket = objects.reduce(0) { $0 + $1.count }
+        let simulated = disks.reduce(bucket) { $0 + $1.memoryBytes }
+        days.append([Self.heapBytes.map { $0 - simulated }, disk, bucket])
     }
 
     var lines: [String] {

@@ -25,6 +25,7 @@ final class FileImage {
     var inode: Int?
 
     var count: Int { bytes.count }
+    var memoryBytes: Int { bytes.capacity + durable.capacity }
 
     func write(_ source: UnsafeRawBufferPointer, at offset: Int) {
         Self.put(source, at: offset, into: &bytes)

@@ -117,6 +117,9 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
 
     package var usedBytes: Int { tree.files.reduce(0) { $0 + $1.image.count } }
 
+    /// The heap that the files take once they are synced.
+    package var memoryBytes: Int { tree.files.reduce(0) { $0 + $1.image.memoryBytes } }
+
     package func contents(_ path: String) -> [UInt8] { tree.file(path)?.bytes ?? [] }
 
     /// Replaces the disk with an empty one; no process may be using it.
