@@ -13,6 +13,9 @@ import Undo
 /// It excuses records in the ledger only for what a plan or the health has said.
 final class SwarmMistake: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
+    /// Words by which a plan names what another act has deleted, which excuses nothing here.
+    private static let otherActs = ["it was deleted", "The present topic", "their deletion first"]
+
     private let kind: SwarmFeature
     private let site: SwarmSite
     private let act: any SwarmAct
@@ -123,9 +126,12 @@ final class SwarmMistake: @unchecked Sendable {
         if let lost, !mayBeFinal {
             throw site.fail(.guaranteeBroken, "the undo of \(kind.rawValue) lacks: \(lost.detail)")
         }
-        // An undo that succeeded has its own plan to keep, whatever the act's plan said.
+        // An undo that succeeded has its own plan to keep, whatever the act's plan said. Only a
+        // queue's does not check all that its act's plan warned of: it does not see compaction.
+        let isCompactedQueue =
+            act.subject == .group(SwarmPlan.shareGroup) && site.plan.has(.compaction)
         let isWhole =
-            !ids.isEmpty && undone == Set(ids) && missing.isEmpty
+            !isCompactedQueue && !ids.isEmpty && undone == Set(ids) && missing.isEmpty
             && !site.hasFullDisk(since: plannedAt)
         try await act.conclude(isUndone: isWhole || !mayBeFinal && missing.isEmpty)
         if isWhole || !mayBeFinal { CoverageMark.guaranteeChecked.hit() } else { excuse() }
@@ -156,11 +162,9 @@ final class SwarmMistake: @unchecked Sendable {
             try? await site.awaitRecovery()
             return "the undo would lack \(plan.missing)"
         }
-        // Positions in a topic that an earlier round has deleted excuse nothing, nor does the
-        // fate of a replaced topic.
-        missing += plan.differences.filter {
-            $0.effect == .loses && $0.detail.firstRange(of: "it was deleted") == nil
-                && !$0.detail.hasPrefix("The present topic")
+        missing += plan.differences.filter { difference in
+            difference.effect == .loses
+                && Self.otherActs.allSatisfy { difference.detail.firstRange(of: $0) == nil }
         }
         if !missing.isEmpty { CoverageMark.missingAccepted.hit() }
         let result = await site.calls.attempt { node throws(MetadataError) in
