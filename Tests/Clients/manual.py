@@ -38,6 +38,7 @@ NOT_RUN_COMMANDS = [
     ".build/planted/release/chronik-sim cluster --seed 1 --seconds 12 --endless"
     " --plant fetch-skips",
     "    --samples Tests/Kafka/KafkaMessagesTests/Generated",
+    "    unclean.leader.election.enable, min.insync.replicas",
     # These need a container engine or Kubernetes.
     "docker load -i dist/chronik-0.5.0-image-amd64.tar",
     "docker run --rm -p 127.0.0.1:9092:9092 -p 127.0.0.1:9644:9644 -p 127.0.0.1:8081:8081"

@@ -206,8 +206,11 @@ def test_an_idle_group_is_removed_by_the_next_retention_check(tmp_path, topic):
         consumer.commit(offsets=[TopicPartition(topic, 0, 0)], asynchronous=False)
 
         def listed():
-            return [found.group_id for found in admin.list_consumer_groups().result(30).valid]
+            """None while a partition of the offsets topic is still loading."""
+            groups = admin.list_consumer_groups().result(30)
+            return None if groups.errors else [found.group_id for found in groups.valid]
 
+        group.poll_until(lambda: listed() is not None)
         assert listed() == [topic]
         group.leave(consumer)
         group.poll_until(lambda: listed() == [])

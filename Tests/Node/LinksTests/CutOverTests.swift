@@ -221,7 +221,7 @@ import Testing
         )
         try expectEqual(NodeMirrorReport(decoding: node.encoded()), node)
         // As releases 0.4.0 and 0.3.0 send it.
-        let bytes = node.encoded().prefix(node.encoded().count - 74)
+        let bytes = node.encoded().prefix(node.encoded().count - 90)
         try expectEqual(NodeMirrorReport(decoding: bytes).partitions[0].contents, MirrorContents())
         let old = try NodeMirrorReport(decoding: bytes.prefix(bytes.count - 66))
         #expect(old.partitions.map(\.lag) == [1, nil] && old.partitions[0].lastContact == nil)

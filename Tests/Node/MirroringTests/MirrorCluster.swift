@@ -126,7 +126,7 @@ final class MirrorCluster: @unchecked Sendable {
 }
 
 /// Makes a new act for each request.
-final class CountedActs: MetadataWriter, @unchecked Sendable {
+final class CountedActs: MetadataWriter, PositionSaving, @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     private(set) var count: Int64 = 0
 
@@ -134,6 +134,10 @@ final class CountedActs: MetadataWriter, @unchecked Sendable {
         count += 1
         return .act(count)
     }
+
+    /// These clusters have no groups.
+    func save(in topicID: KafkaUUID, partition: Int32, below offset: Int64, for act: Int64) -> Bool
+    { true }
 }
 
 extension TopicPartition {
@@ -196,6 +200,7 @@ final class MirrorNode: RaftTransport, @unchecked Sendable {
         let recovered = RecoveredGroups(replica: id)
         let environment = try environment(on: platform, recovered)
         environment.deletionActs.connect(cluster.acts)
+        environment.deletionActs.connect(positions: cluster.acts)
         let loop = platform.loops[0]
         loop.execute { [self] in
             let shard = PartitionShard(loop: loop, environment: environment)

@@ -321,6 +321,7 @@ import Testing
         let elsewhere: Set<HistoryViolation.Rule> = [
             .notConverged, .wrongResponse, .twoOwners, .objectLost, .objectLeaked, .notOwner,
             .unauthorized, .securityChangeLost, .twoSchemas, .schemaChangeLost, .purgedRecordKept,
+            .guaranteeBroken, .unboundedGrowth,
         ]
         expectEqual(HistoryViolation.Rule.allCases.count - elsewhere.count, 45)
     }
