@@ -60,7 +60,12 @@ final class CommitPipeline: Sendable {
     }
 
     func start(_ commit: PipelinedCommit, for owner: any CommitPipelineOwner) {
-        state.withLock { $0.commits.append(commit) }
+        state.withLock { state in
+            // Commits are acknowledged under this lock. If the header counted one of those as in
+            // flight, recovery would take damage to it for a torn tail.
+            commit.header.overlap = min(commit.header.overlap, state.commits.count)
+            state.commits.append(commit)
+        }
         worker(of: commit).execute { [self] in write(commit, owner) }
     }
 

@@ -137,6 +137,36 @@ import Testing
         #expect(harness.found.count == 4 && !harness.found.contains(numbers[1]))
     }
 
+    /// The intake learns of a commit's end only after the acknowledgement.
+    @Test func `a header does not count an acknowledged commit as in flight`() throws {
+        let (log, machine) = (try harness.open(), harness.machine)
+        let pipeline = CommitPipeline(
+            maxWriteBytes: 4_096,
+            clock: machine.clock,
+            makeWorker: machine.makeLane
+        )
+        let file = WALFile(
+            try harness.files.open(path, .readWrite),
+            header: .init(sequence: 1, checksum: 0),
+            capacity: 0
+        )
+        for number in UInt64(3)...4 {
+            let header = BatchHeader(
+                sequence: 1,
+                number: number,
+                incarnation: 1,
+                offset: 0,
+                length: 0,
+                count: 1,
+                highestTerm: 0,
+                overlap: 2
+            )
+            let commit = PipelinedCommit([], header: header, file: file)
+            pipeline.start(commit, for: log)
+            expectEqual(commit.header.durableBelow, 3)
+        }
+    }
+
     @Test(arguments: UInt64(2)...4, [FaultyFileSystem.Operation.write, .sync])
     func `one error fails every commit in flight and all behind them`(
         batch: UInt64,

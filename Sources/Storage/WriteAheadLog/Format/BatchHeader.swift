@@ -44,7 +44,7 @@ struct BatchHeader: Equatable {
     let length: Int
     let count: Int
     let highestTerm: UInt64
-    let overlap: Int
+    var overlap: Int
     /// The header's CRC, which the CRC of each record continues.
     private(set) var checksum: UInt32 = 0
 
