@@ -115,6 +115,8 @@ package enum NodeOperation: UInt8, Sendable {
 
     // MARK: Since feature level 5
 
+    /// Like ``keptRecords``, and reports the kept jobs that compaction may have removed.
+    case keptRecordsAndJobs = 171
     /// Saves the positions that a log start passes, or takes groups back to them.
     case rewindPositions = 177
     /// Whether the node has the disk space or memory to keep a planned act.

@@ -160,7 +160,7 @@ package struct UndoService: Sendable {
         let topics = byTopic.keys.sorted().compactMap { image.topic($0) }
         let found = await parts.records.describe(topics)
         for topic in topics {
-            var (gone, isUnknown): (Int64, Bool) = (0, false)
+            var (gone, compacted, isUnknown): (Int64, Int64, Bool) = (0, 0, false)
             for change in byTopic[topic.name] ?? [] {
                 guard let restored = change.restored, restored >= 0,
                     let partitions = found[topic.id],
@@ -168,6 +168,7 @@ package struct UndoService: Sendable {
                 else { continue }
                 if let partition = partitions[Int(change.partition)] {
                     gone &+= max(0, partition.visibleStart() - restored)
+                    compacted &+= max(0, partition.jobsCompactedBefore - restored)
                 } else {
                     isUnknown = true
                 }
@@ -177,6 +178,14 @@ package struct UndoService: Sendable {
                     .records,
                     of: topic.name,
                     "A leader of topic '\(topic.name)' does not say whether it still has the jobs."
+                )
+            }
+            if compacted > 0, isQueue {
+                plan.lack(
+                    .records,
+                    of: topic.name,
+                    "Up to \(counted(compacted, "job")) of topic '\(topic.name)': compaction has"
+                        + " passed the positions that return, and keeps only the last job of each key."
                 )
             }
             guard gone > 0 else { continue }

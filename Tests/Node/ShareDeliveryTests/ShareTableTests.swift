@@ -20,9 +20,9 @@ import Testing
     @Test func `jobs stay kept until a release that knows of the last act`() throws {
         var kept = table(
             (1, .start(at: 3)),
-            (2, .keepJobs),
+            (2, .keepJobs(compactedBefore: 0)),
             (2, .start(at: 9)),
-            (3, .keepJobs),
+            (3, .keepJobs(compactedBefore: 0)),
             (3, .delete),
             (2, .releaseJobs(before: .max))
         )
@@ -30,6 +30,19 @@ import Testing
         try expectEqual(ShareTable(decoding: unwrap(kept.encoded())), kept)
         kept.apply(ShareCommand(group: "g", stateEpoch: 3, .releaseJobs(before: .max)))
         expectEqual(kept, table((3, .delete)))
+    }
+
+    @Test(arguments: [0, 6] as [Int64])
+    func `kept jobs are lost only to compaction after their act`(earlier: Int64) {
+        var kept = table(
+            (1, .start(at: 3)),
+            (2, .keepJobs(compactedBefore: earlier)),
+            (2, .start(at: 9)),
+            (3, .keepJobs(compactedBefore: 8))
+        )
+        expectEqual((0...20).first(where: kept.losesKeptJobs), max(3, earlier) + 1)
+        kept.apply(ShareCommand(group: "g", stateEpoch: 3, .releaseJobs(before: 9)))
+        expectEqual((0...20).first(where: kept.losesKeptJobs), 10)
     }
 
     @Test func `a repeated start changes nothing, and a reset fences the old updates`() {

@@ -165,8 +165,13 @@ struct ShareStateServer: NodeCallHandler {
                     decided = .restore(saved.restarted(in: stateEpoch, end: end))
                 }
                 if keepsJobs(of: group, before: action, in: partition, shard.context) {
+                    let compacted = CompactionState(partition.log.sections).upTo.rawValue
                     try await commit(
-                        ShareCommand(group: group, stateEpoch: stateEpoch, .keepJobs),
+                        ShareCommand(
+                            group: group,
+                            stateEpoch: stateEpoch,
+                            .keepJobs(compactedBefore: compacted)
+                        ),
                         to: partition
                     )
                 }

@@ -4,7 +4,7 @@ import Bytes
 ///
 ///     group as u32 length and bytes, state epoch i64, kind u8, then for 1 (start) an offset i64,
 ///     for 2 (delete) nothing, for 3 the ``ShareUpdate``s, for 4 a ``ShareProgress``,
-///     for 5 (keep jobs) nothing, for 6 (release jobs) an offset i64
+///     for 5 (keep jobs) and 6 (release jobs) an offset i64
 package struct ShareCommand: Sendable, Equatable {
     package enum Action: Sendable, Equatable {
         case start(at: Int64)
@@ -15,7 +15,7 @@ package struct ShareCommand: Sendable, Equatable {
         case restore(ShareProgress)
         /// Precedes the start or deletion of its epoch, and keeps the jobs of the state that this
         /// replaces; from feature level 5 on.
-        case keepJobs
+        case keepJobs(compactedBefore: Int64)
         /// Ends that below an offset, or with `.max` altogether, unless a later epoch has kept more.
         case releaseJobs(before: Int64)
     }
@@ -44,7 +44,9 @@ package struct ShareCommand: Sendable, Equatable {
         case .restore(let progress):
             out.write(UInt8(4))
             progress.write(to: &out)
-        case .keepJobs: out.write(UInt8(5))
+        case .keepJobs(let offset):
+            out.write(UInt8(5))
+            out.write(offset)
         case .releaseJobs(let offset):
             out.write(UInt8(6))
             out.write(offset)
@@ -59,7 +61,7 @@ package struct ShareCommand: Sendable, Equatable {
         case 2: action = .delete
         case 3: action = .update(try reader.readShareUpdates())
         case 4: action = .restore(try ShareProgress(from: &reader))
-        case 5: action = .keepJobs
+        case 5: action = .keepJobs(compactedBefore: try reader.readShareOffset())
         case 6: action = .releaseJobs(before: try reader.read())
         case let kind: throw .unsupportedVersion(Int16(kind))
         }
@@ -76,12 +78,15 @@ package struct ShareTable: Sendable, Equatable {
     package struct KeptJobs: Sendable, Equatable, BinaryCodable {
         /// That of the group's last such act.
         package let stateEpoch: Int64
-        package let first: Int64
+        package var first: Int64
+        /// Compaction up to this offset removes no job that the queue had at its acts.
+        var compactionLimit: Int64
 
         package static let layout = Layout(
             Self.init,
             fields: Field(\.stateEpoch),
-            Field(\.first, as: Int64.layout.nonNegative)
+            Field(\.first, as: Int64.layout.nonNegative),
+            Field(\.compactionLimit)
         )
     }
 
@@ -126,17 +131,24 @@ package struct ShareTable: Sendable, Equatable {
             return byteCount += groups[group]?.ranges.byteCount ?? 0
         }
         if case .releaseJobs(let offset) = command.action {
-            guard let old = keptJobs[group], old.stateEpoch == command.stateEpoch else { return }
-            let rest = KeptJobs(stateEpoch: old.stateEpoch, first: max(old.first, offset))
+            guard var rest = keptJobs[group], rest.stateEpoch == command.stateEpoch else { return }
+            rest.first = max(rest.first, offset)
+            rest.compactionLimit = max(rest.compactionLimit, offset)
             return keep(offset == .max ? nil : rest, of: group)
         }
         guard command.stateEpoch > stateEpoch(of: group) ?? .min else { return }
-        if case .keepJobs = command.action {
+        if case .keepJobs(let compacted) = command.action {
             guard let start = groups[group]?.start,
                 keptJobs[group] != nil || keptJobs.count < Self.maxKeptJobs
             else { return }
             let first = min(start, keptJobs[group]?.first ?? .max)
-            return keep(KeptJobs(stateEpoch: command.stateEpoch, first: first), of: group)
+            let limit = min(max(start, compacted), keptJobs[group]?.compactionLimit ?? .max)
+            let jobs = KeptJobs(
+                stateEpoch: command.stateEpoch,
+                first: first,
+                compactionLimit: limit
+            )
+            return keep(jobs, of: group)
         }
         deletions.removeAll { $0.group == group }
         if case .start(let offset) = command.action {
@@ -167,9 +179,15 @@ package struct ShareTable: Sendable, Equatable {
     /// Whether a group, or the undo of an act on one, may need records.
     var mayHoldRecords: Bool { !groups.isEmpty || !keptJobs.isEmpty }
 
+    /// Whether compaction up to `offset` may remove kept jobs, as it does on a disk that is low on space.
+    package func losesKeptJobs(compactedBefore offset: Int64) -> Bool {
+        keptJobs.values.contains { $0.compactionLimit < offset }
+    }
+
     package mutating func truncate(at end: Int64) {
-        keptJobs = keptJobs.mapValues {
-            KeptJobs(stateEpoch: $0.stateEpoch, first: min($0.first, end))
+        for (group, jobs) in keptJobs {
+            keptJobs[group]?.first = min(jobs.first, end)
+            keptJobs[group]?.compactionLimit = min(jobs.compactionLimit, end)
         }
         for (group, var progress) in groups {
             progress.truncate(at: end)

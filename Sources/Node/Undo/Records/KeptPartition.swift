@@ -27,6 +27,8 @@ package struct KeptPartition: Sendable, Equatable, BinaryCodable {
     package var isTiered = false
     /// The link that last wrote the partition, or zero.
     package var linkID = KafkaUUID.zero
+    /// Below this offset, compaction may have removed jobs that the undo of a queue's act needs.
+    var jobsCompactedBefore: Int64 = 0
 
     package static let layout = Layout(
         { Self(offsets: $0, bytes: $1) },
@@ -39,6 +41,8 @@ package struct KeptPartition: Sendable, Equatable, BinaryCodable {
     .then(\.isTiered)
     .then(\.linkID)
     .then(\.hidden, as: .list(hidden, count: .uint16))
+
+    static let level5Layout = layout.then(\.jobsCompactedBefore, as: amount)
 
     private static let amount = Int64.layout.within(0..<1 << 62)
     private static let hidden = Layout(

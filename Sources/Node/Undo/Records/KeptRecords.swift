@@ -9,6 +9,7 @@ import Partitions
 import Platform
 import Raft
 import RaftRuntime
+import ShareDelivery
 
 /// Describes and reveals the records that partitions keep for acts, at the partitions' leaders.
 package struct KeptRecords: NodeCallHandler {
@@ -32,6 +33,11 @@ package struct KeptRecords: NodeCallHandler {
         .keptRecords,
         request: Request.layout,
         response: .results(KeptPartition?.layout, limit: maxPartitionsPerCall)
+    )
+    private static let level5Call = NodeCall(
+        .keptRecordsAndJobs,
+        request: Request.layout,
+        response: .results(.optional(KeptPartition.level5Layout), limit: maxPartitionsPerCall)
     )
     /// Keeps a response below the limit of payloads, whatever the partitions hide.
     private static let maxPartitionsPerCall = 256
@@ -98,11 +104,12 @@ package struct KeptRecords: NodeCallHandler {
 
     private func send(_ request: Request, to node: Int32) async -> [KeptPartition?]? {
         guard node != cluster.nodeID else { return await respond(to: request) }
-        return try? await cluster.network?.send(Self.call, request, to: node, within: Self.timeout)
+        let call = cluster.image.featureLevel >= .level5 ? Self.level5Call : Self.call
+        return try? await cluster.network?.send(call, request, to: node, within: Self.timeout)
     }
 
     package var routes: [any NodeCallRoute] {
-        [Self.call.route { request, _ in await respond(to: request) }]
+        [Self.call, Self.level5Call].map { $0.route { request, _ in await respond(to: request) } }
     }
 
     private func respond(to request: Request) async -> [KeptPartition?] {
@@ -132,6 +139,10 @@ package struct KeptRecords: NodeCallHandler {
             guard (try? await partition.replica.proposeAndWait(payload)) != nil else { return nil }
         }
         var found = KeptPartition(partition.log)
+        let compacted = CompactionState(partition.log.sections).upTo.rawValue
+        if partition.log.shares.losesKeptJobs(compactedBefore: compacted) {
+            found.jobsCompactedBefore = compacted
+        }
         // An uncommitted batch may open a transaction.
         if partition.isKept, partition.nextOffset > partition.log.logEndOffset.rawValue {
             found.hasOpenTransactions = true

@@ -126,12 +126,9 @@ final class SwarmMistake: @unchecked Sendable {
         if let lost, !mayBeFinal {
             throw site.fail(.guaranteeBroken, "the undo of \(kind.rawValue) lacks: \(lost.detail)")
         }
-        // An undo that succeeded has its own plan to keep, whatever the act's plan said. Only a
-        // queue's does not check all that its act's plan warned of: it does not see compaction.
-        let isCompactedQueue =
-            act.subject == .group(SwarmPlan.shareGroup) && site.plan.has(.compaction)
+        // An undo that succeeded has its own plan to keep, whatever the act's plan said.
         let isWhole =
-            !isCompactedQueue && !ids.isEmpty && undone == Set(ids) && missing.isEmpty
+            !ids.isEmpty && undone == Set(ids) && missing.isEmpty
             && !site.hasFullDisk(since: plannedAt)
         try await act.conclude(isUndone: isWhole || !mayBeFinal && missing.isEmpty)
         if isWhole || !mayBeFinal { CoverageMark.guaranteeChecked.hit() } else { excuse() }
