@@ -14,6 +14,7 @@ SECONDS = 60
 SETTINGS = share_groups.SETTINGS | {
     "offsets.topic.num.partitions": 1,
     "log.retention.check.interval.ms": 100,
+    "log.cleaner.backoff.ms": 100,
     "group.initial.rebalance.delay.ms": 0,
     "group.consumer.min.heartbeat.interval.ms": 200,
     "group.consumer.heartbeat.interval.ms": 200,
@@ -173,3 +174,22 @@ def test_a_queue_keeps_its_jobs_until_the_act_is_final(node, chronik):
     chronik.run("group", "delete", "deleted", "--yes")
     chronik.run("topic", "truncate", "deleted", "--before-offset", 5, "--yes")
     assert "Up to 2 jobs" in chronik.run("undo", "group", "deleted", "--yes", code=1).stderr
+
+
+def test_a_queues_undo_names_only_the_jobs_that_were_compacted_after_the_act(chronik):
+    chronik.run("topic", "create", "keyed", "-c", "cleanup.policy=compact",
+                "-c", "max.compaction.lag.ms=1")
+    chronik.run("group", "seek", "late", "--share", "-t", "keyed", "--to-offset", 0, "--yes")
+    # Without a queue's settings, the act keeps no jobs.
+    chronik.run("group", "delete", "late", "--yes")
+    lines = "".join(f'{{"key": "k", "value": "{value}"}}\n' for value in "abc")
+    chronik.run("produce", "keyed", "--input", "json", input=lines)
+    wait_for(lambda: read(chronik, "keyed") == "c")
+    for name in ["late", "new"]:
+        chronik.run("config", "set", "--group", name, "share.ordering=key", "--yes")
+    refusal = chronik.run("undo", "group", "late", "--yes", code=1).stderr
+    assert "Up to 3 jobs of topic 'keyed': compaction" in refusal
+
+    chronik.run("group", "seek", "new", "--share", "-t", "keyed", "--to-offset", 0, "--yes")
+    chronik.run("group", "delete", "new", "--yes")
+    chronik.run("undo", "group", "new", "--yes")

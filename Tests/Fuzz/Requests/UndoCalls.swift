@@ -21,6 +21,7 @@ enum UndoCalls {
             PositionResponse.rewindLayout.encode
         )
         roundTrip(payload, read(KeptPartition.init(from:))) { written($0.write) }
+        roundTrip(payload, KeptPartition.level5Layout.decode, KeptPartition.level5Layout.encode)
         roundTrip(payload, CopyCall.init(decoding:)) { $0.encoded() }
         roundTrip(payload, CopyReport.init(decoding:)) { $0.encoded() }
         roundTrip(payload, EraseRequest.init(decoding:)) { $0.encoded() }

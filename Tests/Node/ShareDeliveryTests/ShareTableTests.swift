@@ -40,9 +40,9 @@ import Testing
             (2, .start(at: 9)),
             (3, .keepJobs(compactedBefore: 8))
         )
-        expectEqual((0...20).first(where: kept.losesKeptJobs), max(3, earlier) + 1)
+        expectEqual(kept.keptJobs["g"]?.compactionLimit, max(3, earlier))
         kept.apply(ShareCommand(group: "g", stateEpoch: 3, .releaseJobs(before: 9)))
-        expectEqual((0...20).first(where: kept.losesKeptJobs), 10)
+        expectEqual(kept.keptJobs["g"]?.compactionLimit, 9)
     }
 
     @Test func `a repeated start changes nothing, and a reset fences the old updates`() {

@@ -80,7 +80,7 @@ package struct ShareTable: Sendable, Equatable {
         package let stateEpoch: Int64
         package var first: Int64
         /// Compaction up to this offset removes no job that the queue had at its acts.
-        var compactionLimit: Int64
+        package var compactionLimit: Int64
 
         package static let layout = Layout(
             Self.init,
@@ -178,11 +178,6 @@ package struct ShareTable: Sendable, Equatable {
 
     /// Whether a group, or the undo of an act on one, may need records.
     var mayHoldRecords: Bool { !groups.isEmpty || !keptJobs.isEmpty }
-
-    /// Whether compaction up to `offset` may remove kept jobs, as it does on a disk that is low on space.
-    package func losesKeptJobs(compactedBefore offset: Int64) -> Bool {
-        keptJobs.values.contains { $0.compactionLimit < offset }
-    }
 
     package mutating func truncate(at end: Int64) {
         for (group, jobs) in keptJobs {

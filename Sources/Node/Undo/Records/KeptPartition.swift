@@ -27,7 +27,7 @@ package struct KeptPartition: Sendable, Equatable, BinaryCodable {
     package var isTiered = false
     /// The link that last wrote the partition, or zero.
     package var linkID = KafkaUUID.zero
-    /// Below this offset, compaction may have removed jobs that the undo of a queue's act needs.
+    /// Below this offset, compaction may have removed jobs since the acts of the queue in question.
     var jobsCompactedBefore: Int64 = 0
 
     package static let layout = Layout(

@@ -15,17 +15,25 @@ import ShareDelivery
 package struct KeptRecords: NodeCallHandler {
     private struct Request: Sendable, BinaryCodable {
         /// The acts to reveal.
-        let acts: [Int64]
+        var acts: [Int64] = []
         /// The Raft groups to describe, as of after the reveal.
-        let groups: [UInt64]
+        var groups: [UInt64] = []
+        /// The share group whose jobs to check; from feature level 5 on.
+        var queue = ""
 
         static let layout = Layout(
-            Self.init,
+            { Self(acts: $0, groups: $1) },
             fields: Field(
                 \.acts,
                 as: .list(.standard, count: .uint16.atMost(HiddenRecords.maxActs))
             ),
             Field(\.groups, as: .repeated(.standard, limit: maxPartitionsPerCall))
+        )
+        /// The queue comes first, because the groups take the rest of the payload.
+        static let level5Layout = Layout<Self>(
+            { Self(acts: $1.acts, groups: $1.groups, queue: $0) },
+            fields: Field(\.queue, as: .longText),
+            Field(\.self, as: layout)
         )
     }
 
@@ -36,7 +44,7 @@ package struct KeptRecords: NodeCallHandler {
     )
     private static let level5Call = NodeCall(
         .keptRecordsAndJobs,
-        request: Request.layout,
+        request: Request.level5Layout,
         response: .results(.optional(KeptPartition.level5Layout), limit: maxPartitionsPerCall)
     )
     /// Keeps a response below the limit of payloads, whatever the partitions hide.
@@ -51,8 +59,11 @@ package struct KeptRecords: NodeCallHandler {
     }
 
     /// Per topic and partition; `nil` where no leader responds.
-    func describe(_ topics: [MetadataImage.Topic]) async -> [KafkaUUID: [KeptPartition?]] {
-        let found = await ask(topics.flatMap(\.partitions), revealing: [])
+    func describe(
+        _ topics: [MetadataImage.Topic],
+        for queue: String = ""
+    ) async -> [KafkaUUID: [KeptPartition?]] {
+        let found = await ask(topics.flatMap(\.partitions), Request(queue: queue))
         return Dictionary(topics.map { ($0.id, $0.partitions.map { found[$0.groupID] }) }) { $1 }
     }
 
@@ -60,7 +71,7 @@ package struct KeptRecords: NodeCallHandler {
     func reveal(_ acts: [Int64], in topic: MetadataImage.Topic) async -> Bool {
         for first in stride(from: 0, to: acts.count, by: HiddenRecords.maxActs) {
             let some = Array(acts[first...].prefix(HiddenRecords.maxActs))
-            let found = await ask(Array(topic.partitions), revealing: some)
+            let found = await ask(Array(topic.partitions), Request(acts: some))
             guard found.count == topic.partitions.count,
                 !found.values.contains(where: { $0.hidden.contains { some.contains($0.act) } })
             else { return false }
@@ -71,7 +82,7 @@ package struct KeptRecords: NodeCallHandler {
     /// Returns the reports of the leaders that respond, by Raft group.
     private func ask(
         _ partitions: [MetadataImage.Partition],
-        revealing acts: [Int64]
+        _ request: Request
     ) async -> [UInt64: KeptPartition] {
         let (image, leaders) = (cluster.image, cluster.environment.leaders)
         var byNode: [Int32: [UInt64]] = [:]
@@ -80,7 +91,7 @@ package struct KeptRecords: NodeCallHandler {
             byNode[node, default: []].append(partition.groupID)
         }
         let calls = byNode.sorted { $0.key < $1.key }.map { node, groups in
-            Task(executorPreference: cluster.loop) { await ask(node, groups, revealing: acts) }
+            Task(executorPreference: cluster.loop) { await ask(node, groups, request) }
         }
         var found: [UInt64: KeptPartition] = [:]
         for call in calls { found.merge(await call.value) { $1 } }
@@ -90,12 +101,13 @@ package struct KeptRecords: NodeCallHandler {
     private func ask(
         _ node: Int32,
         _ all: [UInt64],
-        revealing acts: [Int64]
+        _ request: Request
     ) async -> [UInt64: KeptPartition] {
         var found: [UInt64: KeptPartition] = [:]
         for first in stride(from: 0, to: all.count, by: Self.maxPartitionsPerCall) {
             let groups = Array(all[first...].prefix(Self.maxPartitionsPerCall))
-            let partitions = await send(Request(acts: acts, groups: groups), to: node) ?? []
+            let part = Request(acts: request.acts, groups: groups, queue: request.queue)
+            let partitions = await send(part, to: node) ?? []
             for case let (group, partition?) in zip(groups, partitions) { found[group] = partition }
             guard partitions.count >= groups.count else { break }
         }
@@ -117,7 +129,7 @@ package struct KeptRecords: NodeCallHandler {
         let tasks = request.groups.map { group in
             let shard = cluster.shards[Placement.loop(of: group, of: cluster.shards.count)]
             return Task(executorPreference: shard.loop) {
-                await Self.describe(group, revealing: request.acts, on: shard)
+                await Self.describe(group, for: request, on: shard)
             }
         }
         var partitions: [KeptPartition?] = []
@@ -127,20 +139,20 @@ package struct KeptRecords: NodeCallHandler {
 
     private static func describe(
         _ group: UInt64,
-        revealing acts: [Int64],
+        for request: Request,
         on shard: isolated PartitionShard
     ) async -> KeptPartition? {
         guard let partition = shard.partition(ofGroup: group), partition.leaderEpoch != nil else {
             return nil
         }
         // Also where the acts have hidden nothing yet: a command of theirs may be on its way.
-        if !acts.isEmpty {
+        if case let acts = request.acts, !acts.isEmpty {
             let payload = RaftPayload(PartitionCommand.hiding(.reveal(acts: acts)).encoded())
             guard (try? await partition.replica.proposeAndWait(payload)) != nil else { return nil }
         }
         var found = KeptPartition(partition.log)
         let compacted = CompactionState(partition.log.sections).upTo.rawValue
-        if partition.log.shares.losesKeptJobs(compactedBefore: compacted) {
+        if compacted > partition.log.shares.keptJobs[request.queue]?.compactionLimit ?? 0 {
             found.jobsCompactedBefore = compacted
         }
         // An uncommitted batch may open a transaction.
