@@ -20,6 +20,8 @@ final class DecisionQueue {
     private var writing: Set<String> = []
     /// The groups whose write in flight removes all members.
     private var fenced: Set<String> = []
+    /// The consumer groups whose removed classic members may still commit without their ids.
+    private var emptied: [String: (epoch: Int32, until: Int64)] = [:]
     private var waiting: [String: ArraySlice<(caller: Caller?, decision: Decision)>] = [:]
 
     init(_ writes: GroupContext.Writes) { self.writes = writes }
@@ -29,8 +31,16 @@ final class DecisionQueue {
     /// Refuses the members' commits, which wait in no queue, until the write in flight has ended.
     func fenceMembers(of group: String) { if isWriting(group) { fenced.insert(group) } }
 
-    func fences(_ committer: Committer) -> Bool {
-        committer.epoch >= 0 && fenced.contains(committer.group)
+    /// Refuses commits without a member id while the group has this epoch, for a session timeout.
+    func expectRemovedMembers(of group: String, epoch: Int32, now: Int64) {
+        emptied = emptied.filter { $1.until > now }
+        emptied[group] = (epoch, now + ClassicGroup.removalNoticeTime)
+    }
+
+    func fences(_ committer: Committer, groupEpoch: Int32?, now: Int64) -> Bool {
+        guard committer.epoch < 0 else { return fenced.contains(committer.group) }
+        guard let (epoch, until) = emptied[committer.group] else { return false }
+        return epoch == groupEpoch && now < until && !committer.isAnonymousProducer
     }
 
     /// Makes the decision now, or once the earlier ones on the group are committed.

@@ -376,8 +376,11 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     /// Why the committer may not commit to its group.
     func checkCommit(of committer: Committer, now: Int64) -> ErrorCode? {
         guard shareGroups[committer.group] == nil else { return .groupIdNotFound }
-        if context.decisions.fences(committer) { return .unknownMemberId }
-        if let group = reconciledGroup(committer.group) { return group.checkCommit(of: committer) }
+        let group = reconciledGroup(committer.group)
+        if context.decisions.fences(committer, groupEpoch: group?.epoch, now: now) {
+            return .unknownMemberId
+        }
+        if let group { return group.checkCommit(of: committer) }
         if let group = classicGroups[committer.group] {
             return classic.checkCommit(of: committer, in: group, now: now)
         }

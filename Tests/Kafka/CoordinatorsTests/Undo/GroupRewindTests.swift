@@ -1,3 +1,4 @@
+import Bytes
 import KafkaMessages
 import KafkaProtocol
 import TestSupport
@@ -116,6 +117,26 @@ import Testing
         log.failOver()
         expectEqual(log.commit(120), .unknownMemberId)
         log.wall += 45_000
+        expectEqual(log.commit(120), ErrorCode.none)
+    }
+
+    @Test func `a removed classic member of a consumer group cannot commit as a tool`() {
+        log.commit(30)
+        _ = join()
+        var request = JoinGroupRequest()
+        (request.groupId, request.protocolType, request.protocols) = ("g", "consumer", [.init()])
+        (request.sessionTimeoutMs, request.protocols[0].name) = (10_000, "range")
+        // A subscription of version 0, without topics or user data.
+        request.protocols[0].metadata = ByteSlice([UInt8](repeating: 0, count: 10))
+        let client = GroupClient(clientID: "c", host: "/h", version: 1)
+        log.run { $0.join(request, client, token: $1, now: 0) }
+        expectEqual(log.shard.summary(of: "g")?.members, 2)
+        rewind(hide(before: 100))
+        expectEqual(log.commit(120), .unknownMemberId)
+        expectEqual(log.offsets(), [30])
+        // The refusal ends once a member has joined.
+        _ = join()
+        rewind(hide(before: 100))
         expectEqual(log.commit(120), ErrorCode.none)
     }
 

@@ -78,7 +78,7 @@ final class ClassicGroup {
     }
 
     /// The clients' default session timeout, in milliseconds.
-    private static let removalNoticeTime: Int64 = 45_000
+    static let removalNoticeTime: Int64 = 45_000
 
     let id: String
     var state = State.empty

@@ -150,7 +150,11 @@ extension ReconciledGroups {
         then completion: @escaping DecisionQueue.Decision
     ) {
         var draft = draft(of: id)
-        draft.remove(draft.group.members.all.keys.sorted(), wallTime: context.wallMilliseconds())
+        let members = draft.group.members.all
+        draft.remove(members.keys.sorted(), wallTime: context.wallMilliseconds())
+        if members.values.contains(where: \.isClassic) {
+            context.decisions.expectRemovedMembers(of: id, epoch: draft.group.epoch, now: now)
+        }
         commit(draft, for: caller, now: now, &effects, then: completion)
     }
 
