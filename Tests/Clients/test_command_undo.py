@@ -1,5 +1,6 @@
 """`chronik undo` and its routes on one node: plans, ACLs, the audit log, and who may call them."""
 
+import base64
 import http.server
 import json
 import re
@@ -360,6 +361,20 @@ def test_undo_and_purge_go_by_the_acls_and_are_audited(start, tmp_path):
         grant(operation, *resource)
     clerk.run("undo", "group", "g", "--yes")
     assert positions(admin, "g") == [1]
+
+    def forecast(change, topic):
+        login = base64.b64encode(f"clerk:{PASSWORD}".encode()).decode()
+        return Caller(broker.admin_address).request(
+            "POST", "/admin/undo/forecast", {"change": change, "names": [topic]},
+            {"Authorization": f"Basic {login}"})[0]
+
+    admin.run("topic", "create", "final", "-c", "undo.enable=false")
+    assert forecast("delete_topics", "final") == 403
+    grant("describe", "--topic", "final")
+    assert forecast("delete_topics", "final") == 200
+    assert forecast("configure_topic", "final") == 403
+    admin.run("topic", "delete", "final", "--yes")
+    assert is_refused("purge", "--topic", "final")
 
     assert broker.stop() == 0
     lines = re.findall(r'(\w+) +principal=User:clerk .* request="POST /admin/undo/(\w+)" (.*)',
