@@ -137,7 +137,8 @@ extension ShardEnvironment {
             raft: raft,
             transport: boot.network?.transport,
             budget: MemoryBudget(limit: broker.options.memoryBytes),
-            cacheBytesPerLoop: max(1 << 20, broker.options.memoryBytes / 2 / platform.loops.count),
+            cacheBytesPerLoop: broker.cacheBytesPerLoop
+                ?? max(1 << 20, broker.options.memoryBytes / 2 / platform.loops.count),
             leaders: LeaderTable(nodeID: broker.nodeID),
             published: boot.published,
             clusterClock: ClusterClock(platform.clock),

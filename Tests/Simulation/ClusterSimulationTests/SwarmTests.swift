@@ -65,6 +65,10 @@ import Testing
         }
         expectNil(growth { 7 + $0 % 7 })
         expectEqual(growth { $0 }, "disk grew from 19 to 26 bytes in the last week")
+        expectEqual(
+            UsageSeries(days: (0..<30).map { [1, 1, $0] }).growth,
+            "bucket grew from 19 to 26 bytes in the last week"
+        )
         expectEqual(growth { _ in nil }, "disk cannot be measured")
     }
 }

@@ -34,6 +34,8 @@ package struct BrokerSettings: Sendable {
     /// Set by a node that belongs to a cluster.
     package var configuredNodes = 1
     package var maxPartitions = 100_000
+    /// Memory for the newest batches of each loop; `nil` for its share of `options.memoryBytes`.
+    package var cacheBytesPerLoop: Int?
     /// Memory for small WAL entries during recovery; `nil` for half of `options.memoryBytes`.
     package var recoveryBytes: Int?
     /// The file descriptors available for connections; this also caps a dynamic `max.connections`.

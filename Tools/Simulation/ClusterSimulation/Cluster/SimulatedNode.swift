@@ -282,8 +282,11 @@ struct ClusterShape {
     var overlapsCommits = false
     var offsetsPartitions: Int32 = 2
     var groupSnapshotRecords: Int64 = 10_000
+    var metadataSnapshotRecords: Int64 = 10_000
     var groupSessionMilliseconds: Int64 = 2_000
     var memoryBytes = 32 << 20
+    /// `nil` for the default.
+    var cacheBytesPerLoop: Int?
     var raft = RaftConfig()
     /// `nil` for the default.
     var keepAlive: Int64?
@@ -380,6 +383,8 @@ struct ClusterShape {
         broker.options.offsetsPartitions = offsetsPartitions
         broker.options.transactionPartitions = min(2, offsetsPartitions)
         broker.options.memoryBytes = memoryBytes
+        broker.metadataSnapshotRecords = metadataSnapshotRecords
+        broker.cacheBytesPerLoop = cacheBytesPerLoop
         broker.checksSkippedReads = true
         // After a start one node reads all its entries back, one some of them, and one the large.
         broker.recoveryBytes = [0, 16 << 10, nil][Int(id) % 3]

@@ -191,15 +191,15 @@ final class SwarmMistake: @unchecked Sendable {
 
     /// The records that compaction has removed return as a new topic, which no group reads.
     private func checkCopy() async throws(Abandoned) {
-        let copy = try await site.obtain("listing topics", site.requests.topics)
-            .first { $0.name == copyName }
+        // One node's metadata may lag.
+        let exists = site.world.nodes.contains { $0.image.topic(copyName) != nil }
         var found: [Int: Int64] = [:]
-        if let copy {
+        if exists {
+            let copy = try await site.obtain("listing \(copyName)") { await site.topic(copyName) }
             found = try await SwarmAudit(of: site).read([copyName])
             // It also has the aborted records.
             site.swarm.copied.formUnion(site.swarm.ledger.entries.keys)
-            site.world.deletes(copyName)
-            _ = await site.requests.delete(copy, byID: true)
+            try await site.delete(copy)
         }
         site.swarm.ledger.excuse {
             act.covers($0) && (found[$0.id] != nil || $0.id >= firstLaterID)
@@ -239,11 +239,13 @@ final class SwarmMistake: @unchecked Sendable {
             guard let id = listed.last?.summary.id else { return nil }
             let progress = await site.calls.purge(act: id)
             site.calls.clearQuarantine(namedIn: progress)
-            // The default of the time that it waits for outlasts a round.
+            // By default, that time is a day.
             if site.plan.days != nil, site.world.isHealed,
                 progress.firstRange(of: "takeover.silence.ms") != nil
             {
-                site.world.simulation.skip(.seconds(300))
+                site.world.simulation.skip(SwarmPlan.day)
+                await site.client.loop.sleep(nanoseconds: .milliseconds(1))
+                await site.client.loop.sleep(nanoseconds: .seconds(10))
             }
             return "act \(id) is not purged: \(progress)"
         }

@@ -172,9 +172,12 @@ struct SwarmPlan {
             shape.backupPlan = ObjectStoragePlan(run, [], &generator)
         } else {
             shape.retentionCheckMilliseconds = BrokerOptions().retentionCheckMilliseconds
-            (shape.cleaner, shape.groupSnapshotRecords) = (.init(), 200)
-            // The caches must be full before growth is measured.
-            shape.memoryBytes = 4 << 20
+            shape.cleaner = .init()
+            // A pass that is running when the heap is measured must not outweigh all the rest.
+            shape.cleaner.keyMapBytes = 16 << 10
+            // The caches and the internal logs must reach their limits before growth is measured.
+            (shape.memoryBytes, shape.cacheBytesPerLoop) = (2 << 20, 128 << 10)
+            (shape.groupSnapshotRecords, shape.metadataSnapshotRecords) = (200, 200)
         }
         return ClusterWorld(shape, run, in: simulation, faults: faults, clients: clients)
     }

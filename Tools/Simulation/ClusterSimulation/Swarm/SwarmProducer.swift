@@ -48,8 +48,7 @@ struct SwarmProducer: SwarmProcess {
     func close() {}
 
     private mutating func transact() async {
-        // Each day has an id of its own, which must expire.
-        let name = "payments-\(site.now / SwarmPlan.day)"
+        let name = ExpiryAudit.name(ofDay: site.day)
         let application = TransactionPlan.Application(version: .v2, consumes: false)
         var requests = TransactionRequests(transactionalID: name, application: application)
         if let last = transactions.take(), last.transactionalID == name {

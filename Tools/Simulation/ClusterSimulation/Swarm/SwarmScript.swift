@@ -172,16 +172,18 @@ final class SwarmScript: @unchecked Sendable {
 
     /// Each day has a round, an audit, and a few seconds of work in each hour.
     private func play(days: Int, with acts: [Mistake]) async throws(Abandoned) {
+        var expiry = ExpiryAudit()
         for day in 0..<days {
-            // A restart would hide a leak, so the processes of the measured days keep running.
-            let faults: ClusterFaults = day < UsageSeries.warmUpDays ? .ofSwarm : .sparingProcesses
+            let faults: ClusterFaults = day < UsageSeries.restartDays ? .ofSwarm : .sparingProcesses
             // All weeks have the same acts, so that their sizes compare.
             try await playRound(acts.dropFirst(day % 7).first, faults: faults)
-            try await site.leaveScratchState(named: "scratch-\(day)")
+            try await expiry.leaveState(at: site)
             applications.start()
-            while site.now < Int64(day + 1) * Self.day { try await skip(Self.hour) }
+            let today = site.day
+            while site.day == today { try await skip(Self.hour) }
             try await awaitRecovery()
             try await audit()
+            for site in sites { try await expiry.check(site) }
             site.swarm.ledger.forgetExpired(at: site.now)
             site.swarm.copied.formIntersection(site.swarm.ledger.entries.keys)
             usage.sample(sites)

@@ -48,6 +48,7 @@ final class SwarmSite: @unchecked Sendable {
     var client: SimulatedClient { requests.client }
     var calls: UndoCalls { UndoCalls(client: client) }
     var now: Int64 { world.simulation.clock.now }
+    var day: Int { Int(now / SwarmPlan.day) }
     var store: SimulatedObjectStore? { world.shape.backupStore as? SimulatedObjectStore }
 
     func chance(oneIn count: Int) -> Bool { client.generator.chance(1, in: count) }
@@ -99,6 +100,15 @@ final class SwarmSite: @unchecked Sendable {
         }
     }
 
+    func delete(_ topic: UndoRequests.Topic) async throws(Abandoned) {
+        world.deletes(topic.name)
+        try await eventually {
+            _ = await requests.delete(topic, byID: true)
+            let exists = world.nodes.contains { $0.image.topic(topic.id) != nil }
+            return exists ? "\(topic.name) is not deleted" : nil
+        }
+    }
+
     func configure(
         _ type: ConfigResourceType,
         _ name: String,
@@ -145,14 +155,6 @@ final class SwarmSite: @unchecked Sendable {
         let replicas = Array(world.nodes.map(\.id).shuffled(using: &client.generator).prefix(3))
         await Operator.reassign(partition, to: replicas, by: client, in: world)
         if world.counts.moves > 0, world.nodes.count > 3 { SwarmFeature.moves.mark.hit() }
-    }
-
-    /// Leaves a deleted topic and an abandoned group, which only expiry removes.
-    func leaveScratchState(named name: String) async throws(Abandoned) {
-        let topic = try await create(name)
-        try await seekToStart(name, in: SwarmPlan.orders)
-        world.deletes(name)
-        _ = await requests.delete(topic, byID: true)
     }
 
     // MARK: Faults

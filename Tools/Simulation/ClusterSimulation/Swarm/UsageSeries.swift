@@ -6,7 +6,10 @@ import Simulator
 /// The memory, disk space and bucket space of a long run, once a day.
 struct UsageSeries {
     /// At the defaults a segment is open for a week, and then kept for another.
-    static let warmUpDays = 14
+    private static let warmUpDays = 14
+    /// Processes end only on these first days: a restart would hide a leak, and the caches take
+    /// the rest of the warm-up to fill again.
+    static let restartDays = 10
     private static let week = 7
     /// The percentage by which the last week's mean may exceed that of the week before.
     private static let tolerance = 10
@@ -45,7 +48,9 @@ struct UsageSeries {
             let last = bytes.suffix(Self.week).reduce(0, +) / Self.week
             // The heap also has what the killed processes left, which must not widen the tolerance.
             let base = name == "memory" ? min(before, days[0][index] ?? 0) : before
-            if (last - before) * 100 > base * Self.tolerance {
+            // A bucket has one to three weeks of records, depending on when its segments began.
+            let isUsual = name == "bucket" && bytes.prefix(Self.week).contains { $0 >= last }
+            if (last - before) * 100 > base * Self.tolerance, !isUsual {
                 return "\(name) grew from \(before) to \(last) bytes in the last week"
             }
         }

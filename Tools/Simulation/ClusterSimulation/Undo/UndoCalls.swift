@@ -74,14 +74,10 @@ struct UndoCalls {
 
     /// Returns a description of the purge's progress.
     func purge(act id: String) async -> String {
-        await call { node -> String in
-            do throws(MetadataError) {
-                let plan = try await node.undo.planPurge(act: id)
-                return "\(try await node.undo.purge(plan, within: Self.wait))"
-            } catch {
-                return "\(error)"
-            }
-        } ?? "no response"
+        let progress = await attempt { node throws(MetadataError) in
+            try await node.undo.purge(node.undo.planPurge(act: id), within: Self.wait)
+        }
+        return "\(progress)"
     }
 
     /// Deletes the entries of the quarantine that a purge says it waits for, as an operator would.

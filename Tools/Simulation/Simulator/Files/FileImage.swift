@@ -4,6 +4,8 @@ import Platform
 /// The bytes of a simulated file: those that readers see, those that are durable, and the unsynced
 /// changes.
 final class FileImage {
+    struct Reference { weak var image: FileImage? }
+
     private enum Change {
         case write(offset: Int, bytes: [UInt8])
         case resize(Int)

@@ -100,6 +100,10 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
 
     /// Releases the ended process's locks and handles; its writes stay in the cache.
     func processEnded() {
+        for file in tree.files where file.image.handles[processes, default: 0] > 0 {
+            leftOpen.append(.init(image: file.image))
+        }
+
         processes += 1
         hasProcess = false
         changesUntilKill = .max
@@ -117,8 +121,15 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
 
     package var usedBytes: Int { tree.files.reduce(0) { $0 + $1.image.count } }
 
-    /// The heap that the files take once they are synced.
-    package var memoryBytes: Int { tree.files.reduce(0) { $0 + $1.image.memoryBytes } }
+    /// The heap that the files take once they are synced, with those that killed processes hold.
+    package var memoryBytes: Int {
+        let images = tree.files.map(\.image) + leftOpen.compactMap(\.image)
+        return Dictionary(images.map { (ObjectIdentifier($0), $0.memoryBytes) }) { $1 }.values
+            .reduce(0, +)
+    }
+
+    /// The files that were open when a process ended; a killed one never releases its handles.
+    private var leftOpen: [FileImage.Reference] = []
 
     package func contents(_ path: String) -> [UInt8] { tree.file(path)?.bytes ?? [] }
 
