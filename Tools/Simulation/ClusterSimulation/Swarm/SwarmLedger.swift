@@ -40,6 +40,7 @@ struct SwarmLedger {
     private let groups: [String]
     private(set) var entries: [Int: Entry] = [:]
     private(set) var nextID = 0
+    private(set) var excusedCount = 0
 
     init(groups: [String]) { self.groups = groups }
 
@@ -77,6 +78,7 @@ struct SwarmLedger {
     /// The product has named the loss of these records, for one group or altogether.
     mutating func excuse(for group: String? = nil, where isLost: (Entry) -> Bool) {
         for entry in entries.values.filter(isLost) where entry.state != .aborted {
+            excusedCount += 1
             if let group { deliver(entry.id, to: group) } else { entries[entry.id]?.state = .lost }
         }
     }

@@ -119,6 +119,11 @@ final class SwarmMistake: @unchecked Sendable {
         }
         try await site.awaitRecovery()
         let mayBeFinal = try await hasEndedEarly() || !isGuaranteed
+        // A queue's plan also names the jobs that it lost before the act. That excuses nothing, so
+        // the ledger still requires all others.
+        if !mayBeFinal, act is GroupChange, site.swarm.ledger.excusedCount > 0 {
+            missing.removeAll { $0.kind == .records }
+        }
         // Only a fault can keep positions from being saved.
         let lost = missing.first {
             $0.kind == .records || $0.kind == .positions && site.world.faults.isEmpty
