@@ -9,6 +9,8 @@ final class BatchClient {
     struct Entry<Key, Value> {
         let key: Key
         let result: Result<Value, ClientError>
+        /// A part of the value has a transient error, so the item is retried; the last value counts.
+        var isPartial = false
 
         /// `subject` names the item in an error.
         init(
@@ -108,13 +110,14 @@ final class BatchClient {
                 }
                 for (batch, response) in zip(batches, responses) {
                     let found = response.map {
-                        Dictionary(entries($0, batch.keys).map { ($0.key, $0.result) }) { $1 }
+                        Dictionary(entries($0, batch.keys).map { ($0.key, $0) }) { $1 }
                     }
                     let absent = ClientError.malformedResponse("it lacks an item of the request")
                     for key in batch.keys {
-                        let result = found.flatMap { $0[key] ?? .failure(absent) }
+                        let result = found.flatMap { $0[key]?.result ?? .failure(absent) }
                         results[key] = result
-                        if result.isTransient { again.append(key) }
+                        let isPartial = (try? found.get())?[key]?.isPartial == true
+                        if result.isTransient || isPartial { again.append(key) }
                     }
                 }
                 if !queues.isEmpty {

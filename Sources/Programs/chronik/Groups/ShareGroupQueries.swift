@@ -32,11 +32,16 @@ struct ShareGroupQueries {
     func progress(
         of ids: [String]
     ) async throws(ClientError) -> [String: Result<Partitions, ClientError>] {
-        try await client.ask(about: ids, .coordinator(.group, \.self)) {
+        var errors: [String: [ClientError]] = [:]
+        let found: [String: Result<Partitions, ClientError>] = try await client.ask(
+            about: ids,
+            .coordinator(.group, \.self)
+        ) {
             DescribeShareGroupOffsetsRequest(groups: $0)
         } entries: { response, _ in
             response.groups.map { group in
                 var partitions: Partitions = [:]
+                var failed: [ClientError] = []
                 let subject = "group \(group.groupId)"
                 for topic in group.topics {
                     for entry in topic.partitions {
@@ -44,8 +49,11 @@ struct ShareGroupQueries {
                             topic: topic.topicName,
                             partition: entry.partitionIndex
                         )
-                        let isValid = client.failures.passes {
-                            try ClientError.check(entry.errorCode, "\(subject), partition \(id)")
+                        let isValid = entry.errorCode == 0
+                        if !isValid {
+                            failed.append(
+                                .errorCode(entry.errorCode, "\(subject), partition \(id)")
+                            )
                         }
                         partitions[id] = ShareFigures(
                             hasFailed: !isValid,
@@ -54,9 +62,16 @@ struct ShareGroupQueries {
                         )
                     }
                 }
-                return .init(group.groupId, partitions, group, subject)
+                errors[group.groupId] = failed
+                var entry = BatchClient.Entry(group.groupId, partitions, group, subject)
+                entry.isPartial = failed.contains { $0.code?.isTransient == true }
+                return entry
             }
         }
+        for error in ids.flatMap({ errors[$0] ?? [] }) {
+            client.failures.add(error)
+        }
+        return found
     }
 
     /// Adds the figures that only Chronik's admin port has, or prints a note on why they are missing.
