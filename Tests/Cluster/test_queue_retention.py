@@ -125,6 +125,8 @@ def test_every_replica_keeps_the_jobs_through_a_failover_and_a_restart(cluster_f
 
     old = cluster.wait_leader("jobs")
     old.kill()
+    # The command waits for the next leader.
+    assert queues.chronik.json("group", "describe", "jobs")["offsets"][0]["topic"] == "jobs"
     cluster.wait_leader("jobs", among=cluster.others(old))
     old.start()
     site.wait_healthy()

@@ -47,7 +47,7 @@ class Level4Nodes(Level3Nodes):
 
     def waiting(self):
         """The number of waiting jobs of each queue."""
-        # The command fails while a partition changes its leader.
+        # The command fails if a partition stays without a leader.
         described = self.run(f"group describe {WORKERS} --format json", code=None)
         partitions = json.loads(described or "{}").get("offsets", [])
         return {row["topic"]: row["waiting"] for row in partitions}

@@ -64,7 +64,10 @@ struct ShareGroupQueries {
                 }
                 errors[group.groupId] = failed
                 var entry = BatchClient.Entry(group.groupId, partitions, group, subject)
-                entry.isPartial = failed.contains { $0.code?.isTransient == true }
+                // The coordinator reports a leader that has died as a timeout.
+                entry.isPartial = failed.compactMap(\.code).contains {
+                    $0.isTransient || $0 == .requestTimedOut
+                }
                 return entry
             }
         }
