@@ -107,9 +107,9 @@ struct SeriesSet: Sendable {
 
     fileprivate mutating func add(_ disk: DiskSpace) {
         addBeyondLimit([
-            (.diskTotal, .init([], Double(disk.totalBytes))),
-            (.diskFree, .init([], Double(disk.freeBytes))),
-            (.diskUsed, .init([], Double(disk.usedBytes))),
+            (.diskTotal, .init([], Double(disk.total))),
+            (.diskFree, .init([], Double(disk.free))),
+            (.diskUsed, .init([], Double(disk.used))),
         ])
     }
 

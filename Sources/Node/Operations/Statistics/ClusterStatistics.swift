@@ -68,10 +68,7 @@ package final class ClusterStatistics: NodeCallHandler {
     func diskSpace() async -> DiskSpace? {
         let (files, path) = (environment.files, environment.dataDirectory)
         _ = await disk.run(timeout: .milliseconds(50)) { [self] in
-            let found = try? DiskSpace(
-                totalBytes: files.totalBytes(path),
-                freeBytes: files.availableBytes(path)
-            )
+            let found = try? DiskSpace(at: path, in: files)
             space.withLock { $0 = found }
         }
         return space.withLock { $0 }

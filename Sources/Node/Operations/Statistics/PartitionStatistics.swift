@@ -10,12 +10,3 @@ struct PartitionStatistics: Sendable, Equatable {
             .max { $0.leaderEpoch ?? -1 < $1.leaderEpoch ?? -1 }
     }
 }
-
-/// The size of a volume.
-struct DiskSpace: Sendable, Equatable {
-    let totalBytes: Int
-    /// The space that the node may still write to, without the blocks that are reserved for root.
-    let freeBytes: Int
-
-    var usedBytes: Int { totalBytes - freeBytes }
-}

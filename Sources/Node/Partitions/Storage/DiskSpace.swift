@@ -1,22 +1,37 @@
 import Platform
 
-/// The free space of the disk that has the segments.
-package struct DiskSpace: Sendable {
+/// The size and the free space of a volume, in bytes.
+package struct DiskSpace: Sendable, Equatable {
+    /// 0 if the volume could not be measured; it then counts as empty.
+    package let total: Int
+    /// The space that the node may still write to, without the blocks that are reserved for root.
     package let free: Int
-    /// Below this much free space, data that is kept beyond retention is deleted.
-    package let reserve: Int
 
-    /// A disk that cannot be measured counts as empty.
+    package init(total: Int, free: Int) {
+        self.total = total
+        self.free = free
+    }
+
+    /// Measures the volume that has `path`, and may block.
+    package init(at path: String, in files: FileSystem) throws(FileError) {
+        self.init(total: try files.totalBytes(path), free: try files.availableBytes(path))
+    }
+
+    package var used: Int { max(0, total - free) }
+
+    /// Below this much free space, data that is kept beyond retention is deleted.
+    package var reserve: Int { max(total / 20, min(total / 4, 2 << 30)) }
+
+    /// Measures the volume that has the segments.
     package static func measure(in environment: ShardEnvironment, on worker: Worker) async -> Self {
         let (files, directory) = (environment.files, environment.dataDirectory)
-        return await worker.run {
-            // The topics directory may be a separate volume, and is created by the first flush.
-            let topics = directory + "/topics"
-            let path = files.exists(topics) ? topics : directory
-            guard let free = try? files.availableBytes(path),
-                let total = try? files.totalBytes(path)
-            else { return Self(free: .max, reserve: 0) }
-            return Self(free: free, reserve: max(total / 20, min(total / 4, 2 << 30)))
-        }
+        return await worker.run { ofSegments(under: directory, in: files) }
+    }
+
+    static func ofSegments(under dataDirectory: String, in files: FileSystem) -> Self {
+        // The topics directory may be a separate volume, and is created by the first flush.
+        let topics = dataDirectory + "/topics"
+        let measured = try? Self(at: files.exists(topics) ? topics : dataDirectory, in: files)
+        return measured ?? Self(total: 0, free: .max)
     }
 }
