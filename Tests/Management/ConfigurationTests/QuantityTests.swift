@@ -33,6 +33,7 @@ import Testing
 
     @Test(arguments: [
         (TimeUnit.milliseconds, "100", 100), (.milliseconds, "5s", 5_000),
+        (.milliseconds, "1w", 604_800_000), (.hours, "2 weeks", 336), (.hours, "1w1d", 192),
         (.milliseconds, "7d", 604_800_000), (.hours, "7d", 168), (.hours, "168", 168),
         (.minutes, "2h", 120), (.milliseconds, "1.5s", 1500), (.milliseconds, "-1", -1),
         (.minutes, "1h30m", 90), (.minutes, "1h 30 min", 90), (.hours, "7 Days", 168),

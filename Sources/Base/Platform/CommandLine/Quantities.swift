@@ -47,6 +47,7 @@ package enum TimeUnit: Int, Sendable {
         (["m", "min", "mins", "minute", "minutes"], 60_000),
         (["h", "hr", "hrs", "hour", "hours"], 3_600_000),
         (["d", "day", "days"], 86_400_000),
+        (["w", "week", "weeks"], 604_800_000),
     ]
 
     /// Parses `90s`, `7d` or a number without a unit into a count of this unit.
