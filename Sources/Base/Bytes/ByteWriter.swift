@@ -10,6 +10,9 @@ public struct ByteWriter: ~Copyable {
     @usableFromInline var finished = ByteRope()
     private var limit = Int.max
     private var discarded = 0
+    /// The error codes that an encoder has written, so that they can be counted without a second
+    /// pass over the message; `nil` if there are none.
+    package var errorCodes: [Int16]?
 
     public init(capacity: Int = 256) {
         storage = ByteBlock(capacity: max(capacity, 64))

@@ -22,6 +22,18 @@ extension ByteWriter {
         writeLength(count, flexible: flexible)
     }
 
+    /// Writes an error code, and adds it to `errorCodes` unless it means success.
+    package mutating func writeErrorCode(_ code: Int16) {
+        write(code)
+        if code != 0 { recordErrorCode(code) }
+    }
+
+    @inline(never)
+    private mutating func recordErrorCode(_ code: Int16) {
+        if errorCodes == nil { errorCodes = [] }
+        errorCodes?.append(code)
+    }
+
     package mutating func writeString(_ text: String, flexible: Bool) throws(EncodingError) {
         let unescaped = text.mayHaveEscapes ? text.wireBytes : nil
         let length = unescaped?.count ?? text.utf8.count

@@ -333,6 +333,10 @@ struct MessageWriter {
         let property = SwiftName.member(field.name)
         let flexible = field.flexible == nil ? "flexible" : "false"
         let mayBeNull = nullability(field, versions)
+        if case .int16 = field.type, field.name.hasSuffix("ErrorCode"), field.tagged.isEmpty {
+            out.line("\(writer).writeErrorCode(\(property))")
+            return
+        }
         let optional = !field.nullable.isEmpty
         guard optional else {
             encodeValue(property, field.type, writer, flexible, &out)

@@ -47,7 +47,7 @@ package struct AddPartitionsToTxnResponse: KafkaMessage, Equatable, Sendable {
         let flexible = version >= 3
         writer.write(throttleTimeMs)
         if version >= 4 {
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
         }
         if version >= 4 {
             writer.writeCount(resultsByTransaction.count, flexible: flexible)
@@ -119,7 +119,7 @@ package struct AddPartitionsToTxnResponse: KafkaMessage, Equatable, Sendable {
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 3
             writer.write(partitionIndex)
-            writer.write(partitionErrorCode)
+            writer.writeErrorCode(partitionErrorCode)
             if flexible {
                 writer.writeTaggedFields(unknownTaggedFields)
             }

@@ -62,7 +62,7 @@ package struct AlterConfigsResponse: KafkaMessage, Equatable, Sendable {
 
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 2
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if let value = errorMessage {
                 try writer.writeString(value, flexible: flexible)
             }

@@ -42,7 +42,7 @@ package struct AlterPartitionReassignmentsResponse: KafkaMessage, Equatable, Sen
         if version == 1 {
             writer.write(Int8(allowReplicationFactorChange ? 1 : 0))
         }
-        writer.write(errorCode)
+        writer.writeErrorCode(errorCode)
         if let value = errorMessage {
             try writer.writeString(value, flexible: flexible)
         }
@@ -113,7 +113,7 @@ package struct AlterPartitionReassignmentsResponse: KafkaMessage, Equatable, Sen
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(partitionIndex)
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if let value = errorMessage {
                 try writer.writeString(value, flexible: flexible)
             }

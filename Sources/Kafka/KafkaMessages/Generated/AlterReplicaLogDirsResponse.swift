@@ -93,7 +93,7 @@ package struct AlterReplicaLogDirsResponse: KafkaMessage, Equatable, Sendable {
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 2
             writer.write(partitionIndex)
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if flexible {
                 writer.writeTaggedFields(unknownTaggedFields)
             }

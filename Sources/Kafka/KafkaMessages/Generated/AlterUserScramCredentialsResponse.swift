@@ -61,7 +61,7 @@ package struct AlterUserScramCredentialsResponse: KafkaMessage, Equatable, Senda
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(user, flexible: flexible)
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if let value = errorMessage {
                 try writer.writeString(value, flexible: flexible)
             }

@@ -68,7 +68,7 @@ package struct ApiVersionsResponse: KafkaMessage, Equatable, Sendable {
 
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 3
-        writer.write(errorCode)
+        writer.writeErrorCode(errorCode)
         writer.writeCount(apiKeys.count, flexible: flexible)
         for place in apiKeys.indices {
             try apiKeys[place].encode(into: &writer, version: version)

@@ -61,7 +61,7 @@ package struct CreatePartitionsResponse: KafkaMessage, Equatable, Sendable {
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 2
             try writer.writeString(name, flexible: flexible)
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if let value = errorMessage {
                 try writer.writeString(value, flexible: flexible)
             }

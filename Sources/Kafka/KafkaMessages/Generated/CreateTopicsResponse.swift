@@ -101,7 +101,7 @@ package struct CreateTopicsResponse: KafkaMessage, Equatable, Sendable {
             if version == 7 {
                 writer.write(topicId)
             }
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if version >= 1 {
                 if let value = errorMessage {
                     try writer.writeString(value, flexible: flexible)

@@ -96,7 +96,7 @@ package struct DeleteRecordsResponse: KafkaMessage, Equatable, Sendable {
             let flexible = version == 2
             writer.write(partitionIndex)
             writer.write(lowWatermark)
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if flexible {
                 writer.writeTaggedFields(unknownTaggedFields)
             }

@@ -35,7 +35,7 @@ package struct DeleteShareGroupOffsetsResponse: KafkaMessage, Equatable, Sendabl
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
-        writer.write(errorCode)
+        writer.writeErrorCode(errorCode)
         if let value = errorMessage {
             try writer.writeString(value, flexible: flexible)
         }
@@ -75,7 +75,7 @@ package struct DeleteShareGroupOffsetsResponse: KafkaMessage, Equatable, Sendabl
             let flexible = true
             try writer.writeString(topicName, flexible: flexible)
             writer.write(topicId)
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if let value = errorMessage {
                 try writer.writeString(value, flexible: flexible)
             }

@@ -80,7 +80,7 @@ package struct DeleteTopicsResponse: KafkaMessage, Equatable, Sendable {
             if version == 6 {
                 writer.write(topicId)
             }
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if version >= 5 {
                 if let value = errorMessage {
                     try writer.writeString(value, flexible: flexible)

@@ -35,7 +35,7 @@ package struct DescribeAclsResponse: KafkaMessage, Equatable, Sendable {
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 2
         writer.write(throttleTimeMs)
-        writer.write(errorCode)
+        writer.writeErrorCode(errorCode)
         if let value = errorMessage {
             try writer.writeString(value, flexible: flexible)
         }

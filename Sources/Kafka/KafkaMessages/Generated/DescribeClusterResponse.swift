@@ -45,7 +45,7 @@ package struct DescribeClusterResponse: KafkaMessage, Equatable, Sendable {
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
-        writer.write(errorCode)
+        writer.writeErrorCode(errorCode)
         if let value = errorMessage {
             try writer.writeString(value, flexible: flexible)
         }

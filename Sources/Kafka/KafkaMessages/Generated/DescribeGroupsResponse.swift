@@ -83,7 +83,7 @@ package struct DescribeGroupsResponse: KafkaMessage, Equatable, Sendable {
 
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 5
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if version == 6 {
                 if let value = errorMessage {
                     try writer.writeString(value, flexible: flexible)

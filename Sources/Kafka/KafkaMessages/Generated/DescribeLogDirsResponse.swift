@@ -36,7 +36,7 @@ package struct DescribeLogDirsResponse: KafkaMessage, Equatable, Sendable {
         let flexible = version >= 2
         writer.write(throttleTimeMs)
         if version >= 3 {
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
         }
         writer.writeCount(results.count, flexible: flexible)
         for place in results.indices {
@@ -84,7 +84,7 @@ package struct DescribeLogDirsResponse: KafkaMessage, Equatable, Sendable {
 
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 2
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             try writer.writeString(logDir, flexible: flexible)
             writer.writeCount(topics.count, flexible: flexible)
             for place in topics.indices {

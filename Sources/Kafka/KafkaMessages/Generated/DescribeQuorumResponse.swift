@@ -43,7 +43,7 @@ package struct DescribeQuorumResponse: KafkaMessage, Equatable, Sendable {
 
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
-        writer.write(errorCode)
+        writer.writeErrorCode(errorCode)
         if version == 2 {
             if let value = errorMessage {
                 try writer.writeString(value, flexible: flexible)
@@ -191,7 +191,7 @@ package struct DescribeQuorumResponse: KafkaMessage, Equatable, Sendable {
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(partitionIndex)
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if version == 2 {
                 if let value = errorMessage {
                     try writer.writeString(value, flexible: flexible)

@@ -72,7 +72,7 @@ package struct DescribeShareGroupOffsetsResponse: KafkaMessage, Equatable, Senda
             for place in topics.indices {
                 try topics[place].encode(into: &writer, version: version)
             }
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if let value = errorMessage {
                 try writer.writeString(value, flexible: flexible)
             }
@@ -156,7 +156,7 @@ package struct DescribeShareGroupOffsetsResponse: KafkaMessage, Equatable, Senda
             if version == 1 {
                 writer.write(lag)
             }
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if let value = errorMessage {
                 try writer.writeString(value, flexible: flexible)
             }

@@ -82,7 +82,7 @@ package struct DescribeTopicPartitionsResponse: KafkaMessage, Equatable, Sendabl
 
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if let value = name {
                 try writer.writeString(value, flexible: flexible)
             }
@@ -161,7 +161,7 @@ package struct DescribeTopicPartitionsResponse: KafkaMessage, Equatable, Sendabl
 
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             writer.write(partitionIndex)
             writer.write(leaderId)
             writer.write(leaderEpoch)

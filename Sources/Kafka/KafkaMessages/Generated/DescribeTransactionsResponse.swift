@@ -75,7 +75,7 @@ package struct DescribeTransactionsResponse: KafkaMessage, Equatable, Sendable {
 
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             try writer.writeString(transactionalId, flexible: flexible)
             try writer.writeString(transactionState, flexible: flexible)
             writer.write(transactionTimeoutMs)

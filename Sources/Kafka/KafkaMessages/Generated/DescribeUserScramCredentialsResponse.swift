@@ -35,7 +35,7 @@ package struct DescribeUserScramCredentialsResponse: KafkaMessage, Equatable, Se
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
-        writer.write(errorCode)
+        writer.writeErrorCode(errorCode)
         if let value = errorMessage {
             try writer.writeString(value, flexible: flexible)
         }
@@ -79,7 +79,7 @@ package struct DescribeUserScramCredentialsResponse: KafkaMessage, Equatable, Se
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(user, flexible: flexible)
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if let value = errorMessage {
                 try writer.writeString(value, flexible: flexible)
             }

@@ -36,7 +36,7 @@ package struct ElectLeadersResponse: KafkaMessage, Equatable, Sendable {
         let flexible = version == 2
         writer.write(throttleTimeMs)
         if version >= 1 {
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
         }
         writer.writeCount(replicaElectionResults.count, flexible: flexible)
         for place in replicaElectionResults.indices {
@@ -102,7 +102,7 @@ package struct ElectLeadersResponse: KafkaMessage, Equatable, Sendable {
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 2
             writer.write(partitionId)
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if let value = errorMessage {
                 try writer.writeString(value, flexible: flexible)
             }

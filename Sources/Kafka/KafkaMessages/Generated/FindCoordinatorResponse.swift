@@ -58,7 +58,7 @@ package struct FindCoordinatorResponse: KafkaMessage, Equatable, Sendable {
             writer.write(throttleTimeMs)
         }
         if version <= 3 {
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
         }
         if version >= 1 && version <= 3 {
             if let value = errorMessage {
@@ -118,7 +118,7 @@ package struct FindCoordinatorResponse: KafkaMessage, Equatable, Sendable {
             writer.write(nodeId)
             try writer.writeString(host, flexible: flexible)
             writer.write(port)
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if let value = errorMessage {
                 try writer.writeString(value, flexible: flexible)
             }

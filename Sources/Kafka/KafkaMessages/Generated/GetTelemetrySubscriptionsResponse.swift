@@ -50,7 +50,7 @@ package struct GetTelemetrySubscriptionsResponse: KafkaMessage, Equatable, Senda
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
-        writer.write(errorCode)
+        writer.writeErrorCode(errorCode)
         writer.write(clientInstanceId)
         writer.write(subscriptionId)
         writer.writeCount(acceptedCompressionTypes.count, flexible: flexible)

@@ -30,7 +30,7 @@ package struct HeartbeatResponse: KafkaMessage, Equatable, Sendable {
         if version >= 1 {
             writer.write(throttleTimeMs)
         }
-        writer.write(errorCode)
+        writer.writeErrorCode(errorCode)
         if flexible {
             writer.writeTaggedFields(unknownTaggedFields)
         }

@@ -38,7 +38,7 @@ package struct InitProducerIdResponse: KafkaMessage, Equatable, Sendable {
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 2
         writer.write(throttleTimeMs)
-        writer.write(errorCode)
+        writer.writeErrorCode(errorCode)
         writer.write(producerId)
         writer.write(producerEpoch)
         if version == 6 {

@@ -53,7 +53,7 @@ package struct JoinGroupResponse: KafkaMessage, Equatable, Sendable {
         if version >= 2 {
             writer.write(throttleTimeMs)
         }
-        writer.write(errorCode)
+        writer.writeErrorCode(errorCode)
         writer.write(generationId)
         if version >= 7 {
             if let value = protocolType {

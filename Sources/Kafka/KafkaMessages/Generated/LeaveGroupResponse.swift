@@ -39,7 +39,7 @@ package struct LeaveGroupResponse: KafkaMessage, Equatable, Sendable {
         if version >= 1 {
             writer.write(throttleTimeMs)
         }
-        writer.write(errorCode)
+        writer.writeErrorCode(errorCode)
         if version >= 3 {
             writer.writeCount(members.count, flexible: flexible)
             for place in members.indices {
@@ -78,7 +78,7 @@ package struct LeaveGroupResponse: KafkaMessage, Equatable, Sendable {
             else {
                 writer.writeNullString(flexible: flexible)
             }
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if flexible {
                 writer.writeTaggedFields(unknownTaggedFields)
             }

@@ -33,7 +33,7 @@ package struct ListConfigResourcesResponse: KafkaMessage, Equatable, Sendable {
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
-        writer.write(errorCode)
+        writer.writeErrorCode(errorCode)
         writer.writeCount(configResources.count, flexible: flexible)
         for place in configResources.indices {
             try configResources[place].encode(into: &writer, version: version)

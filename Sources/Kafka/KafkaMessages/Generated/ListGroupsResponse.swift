@@ -37,7 +37,7 @@ package struct ListGroupsResponse: KafkaMessage, Equatable, Sendable {
         if version >= 1 {
             writer.write(throttleTimeMs)
         }
-        writer.write(errorCode)
+        writer.writeErrorCode(errorCode)
         writer.writeCount(groups.count, flexible: flexible)
         for place in groups.indices {
             try groups[place].encode(into: &writer, version: version)

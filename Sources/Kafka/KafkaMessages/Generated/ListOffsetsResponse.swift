@@ -118,7 +118,7 @@ package struct ListOffsetsResponse: KafkaMessage, Equatable, Sendable {
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 6
             writer.write(partitionIndex)
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if version == 0 {
                 writer.writeCount(oldStyleOffsets.count, flexible: flexible)
                 for element in oldStyleOffsets {

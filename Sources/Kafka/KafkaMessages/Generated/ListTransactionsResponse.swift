@@ -40,7 +40,7 @@ package struct ListTransactionsResponse: KafkaMessage, Equatable, Sendable {
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
-        writer.write(errorCode)
+        writer.writeErrorCode(errorCode)
         writer.writeCount(unknownStateFilters.count, flexible: flexible)
         for element in unknownStateFilters {
             try writer.writeString(element, flexible: flexible)

@@ -81,7 +81,7 @@ package struct MetadataResponse: KafkaMessage, Equatable, Sendable {
             writer.write(clusterAuthorizedOperations)
         }
         if version == 13 {
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
         }
         if flexible {
             writer.writeTaggedFields(unknownTaggedFields)
@@ -166,7 +166,7 @@ package struct MetadataResponse: KafkaMessage, Equatable, Sendable {
 
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 9
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if let value = name {
                 try writer.writeString(value, flexible: flexible)
             }
@@ -240,7 +240,7 @@ package struct MetadataResponse: KafkaMessage, Equatable, Sendable {
 
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 9
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             writer.write(partitionIndex)
             writer.write(leaderId)
             if version >= 7 {

@@ -108,7 +108,7 @@ package struct OffsetCommitResponse: KafkaMessage, Equatable, Sendable {
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 8
             writer.write(partitionIndex)
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if flexible {
                 writer.writeTaggedFields(unknownTaggedFields)
             }

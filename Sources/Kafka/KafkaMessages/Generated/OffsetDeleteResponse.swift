@@ -29,7 +29,7 @@ package struct OffsetDeleteResponse: KafkaMessage, Equatable, Sendable {
 
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = false
-        writer.write(errorCode)
+        writer.writeErrorCode(errorCode)
         writer.write(throttleTimeMs)
         writer.writeCount(topics.count, flexible: flexible)
         for place in topics.indices {
@@ -79,7 +79,7 @@ package struct OffsetDeleteResponse: KafkaMessage, Equatable, Sendable {
 
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             writer.write(partitionIndex)
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
         }
     }
 }

@@ -57,7 +57,7 @@ package struct OffsetFetchResponse: KafkaMessage, Equatable, Sendable {
             }
         }
         if version >= 2 && version <= 7 {
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
         }
         if version >= 8 {
             writer.writeCount(groups.count, flexible: flexible)
@@ -141,7 +141,7 @@ package struct OffsetFetchResponse: KafkaMessage, Equatable, Sendable {
             else {
                 writer.writeNullString(flexible: flexible)
             }
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if flexible {
                 writer.writeTaggedFields(unknownTaggedFields)
             }
@@ -178,7 +178,7 @@ package struct OffsetFetchResponse: KafkaMessage, Equatable, Sendable {
             for place in topics.indices {
                 try topics[place].encode(into: &writer, version: version)
             }
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if flexible {
                 writer.writeTaggedFields(unknownTaggedFields)
             }
@@ -263,7 +263,7 @@ package struct OffsetFetchResponse: KafkaMessage, Equatable, Sendable {
             else {
                 writer.writeNullString(flexible: flexible)
             }
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if flexible {
                 writer.writeTaggedFields(unknownTaggedFields)
             }

@@ -96,7 +96,7 @@ package struct OffsetForLeaderEpochResponse: KafkaMessage, Equatable, Sendable {
 
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 4
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             writer.write(partition)
             writer.write(leaderEpoch)
             writer.write(endOffset)

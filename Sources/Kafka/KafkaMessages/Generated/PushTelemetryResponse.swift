@@ -26,7 +26,7 @@ package struct PushTelemetryResponse: KafkaMessage, Equatable, Sendable {
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
-        writer.write(errorCode)
+        writer.writeErrorCode(errorCode)
         if flexible {
             writer.writeTaggedFields(unknownTaggedFields)
         }

@@ -27,7 +27,7 @@ package struct SaslHandshakeResponse: KafkaMessage, Equatable, Sendable {
 
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = false
-        writer.write(errorCode)
+        writer.writeErrorCode(errorCode)
         writer.writeCount(mechanisms.count, flexible: flexible)
         for element in mechanisms {
             try writer.writeString(element, flexible: flexible)

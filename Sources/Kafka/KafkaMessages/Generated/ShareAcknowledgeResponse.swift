@@ -46,7 +46,7 @@ package struct ShareAcknowledgeResponse: KafkaMessage, Equatable, Sendable {
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
-        writer.write(errorCode)
+        writer.writeErrorCode(errorCode)
         if let value = errorMessage {
             try writer.writeString(value, flexible: flexible)
         }
@@ -126,7 +126,7 @@ package struct ShareAcknowledgeResponse: KafkaMessage, Equatable, Sendable {
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(partitionIndex)
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if let value = errorMessage {
                 try writer.writeString(value, flexible: flexible)
             }

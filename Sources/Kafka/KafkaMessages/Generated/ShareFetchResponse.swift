@@ -44,7 +44,7 @@ package struct ShareFetchResponse: KafkaMessage, Equatable, Sendable {
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
-        writer.write(errorCode)
+        writer.writeErrorCode(errorCode)
         if let value = errorMessage {
             try writer.writeString(value, flexible: flexible)
         }
@@ -135,14 +135,14 @@ package struct ShareFetchResponse: KafkaMessage, Equatable, Sendable {
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(partitionIndex)
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if let value = errorMessage {
                 try writer.writeString(value, flexible: flexible)
             }
             else {
                 writer.writeNullString(flexible: flexible)
             }
-            writer.write(acknowledgeErrorCode)
+            writer.writeErrorCode(acknowledgeErrorCode)
             if let value = acknowledgeErrorMessage {
                 try writer.writeString(value, flexible: flexible)
             }

@@ -90,7 +90,7 @@ package struct StreamsGroupHeartbeatResponse: KafkaMessage, Equatable, Sendable 
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
-        writer.write(errorCode)
+        writer.writeErrorCode(errorCode)
         if let value = errorMessage {
             try writer.writeString(value, flexible: flexible)
         }

@@ -40,7 +40,7 @@ package struct SyncGroupResponse: KafkaMessage, Equatable, Sendable {
         if version >= 1 {
             writer.write(throttleTimeMs)
         }
-        writer.write(errorCode)
+        writer.writeErrorCode(errorCode)
         if version == 5 {
             if let value = protocolType {
                 try writer.writeString(value, flexible: flexible)

@@ -37,7 +37,7 @@ package struct UpdateFeaturesResponse: KafkaMessage, Equatable, Sendable {
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
-        writer.write(errorCode)
+        writer.writeErrorCode(errorCode)
         if let value = errorMessage {
             try writer.writeString(value, flexible: flexible)
         }
@@ -76,7 +76,7 @@ package struct UpdateFeaturesResponse: KafkaMessage, Equatable, Sendable {
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(feature, flexible: flexible)
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if let value = errorMessage {
                 try writer.writeString(value, flexible: flexible)
             }

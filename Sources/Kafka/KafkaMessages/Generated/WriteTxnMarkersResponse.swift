@@ -124,7 +124,7 @@ package struct WriteTxnMarkersResponse: KafkaMessage, Equatable, Sendable {
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(partitionIndex)
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             if flexible {
                 writer.writeTaggedFields(unknownTaggedFields)
             }

@@ -54,7 +54,7 @@ package struct FetchResponse: KafkaMessage, Equatable, Sendable {
         let flexible = version >= 12
         writer.write(throttleTimeMs)
         if version >= 7 {
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
         }
         if version >= 7 {
             writer.write(sessionId)
@@ -182,7 +182,7 @@ package struct FetchResponse: KafkaMessage, Equatable, Sendable {
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 12
             writer.write(partitionIndex)
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             writer.write(highWatermark)
             writer.write(lastStableOffset)
             if version >= 5 {

@@ -157,7 +157,7 @@ package struct ProduceResponse: KafkaMessage, Equatable, Sendable {
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 9
             writer.write(index)
-            writer.write(errorCode)
+            writer.writeErrorCode(errorCode)
             writer.write(baseOffset)
             writer.write(logAppendTimeMs)
             if version >= 5 {
