@@ -18,6 +18,9 @@ package protocol RecordHold: AnyObject, Sendable {
     /// be keeping them.
     func lacksNeededRecords(_ partition: Partition) -> Bool
 
+    /// An estimate of the visible records on this disk that only a hold keeps from being removed.
+    func heldBytes(in partition: Partition) -> (forJobs: Int, forUndo: Int)
+
     /// Reports that the leader would now compact up to `offset` if no records were held.
     func compactionIsDue(in partition: Partition, before offset: Offset)
 }

@@ -83,6 +83,12 @@ open class FileSystem: @unchecked Sendable {
         preconditionFailure("a file system without an implementation")
     }
 
+    /// The space that a file or a directory itself takes; a symbolic link is not followed.
+    package func footprint(of path: String) throws(FileError) -> FileFootprint {
+        if (try? list(path)) != nil { return FileFootprint(kind: .directory, bytes: 0) }
+        return FileFootprint(kind: .file, bytes: try open(path, .read).size())
+    }
+
     /// Returns the absolute path of an existing file or directory.
     open func absolutePath(_ path: String) throws(FileError) -> String { path }
 

@@ -122,6 +122,20 @@ final class RealFileSystem: FileSystem, @unchecked Sendable {
         return bytes.overflow ? .max : bytes.partialValue
     }
 
+    override func footprint(of path: String) throws(FileError) -> FileFootprint {
+        var status = stat()
+        guard lstat(path, &status) == 0 else {
+            throw FileError(errno: errno, operation: "measure", path: path)
+        }
+        let file: FileFootprint.Kind =
+            status.st_nlink > 1 ? .hardLinked(inode: UInt64(status.st_ino)) : .file
+        return FileFootprint(
+            kind: status.st_mode & S_IFMT == S_IFDIR ? .directory : file,
+            bytes: Int(status.st_blocks) * 512,
+            device: UInt64(status.st_dev)
+        )
+    }
+
     private func volumeStatus(_ path: String) throws(FileError) -> statvfs {
         var status = statvfs()
         guard statvfs(path, &status) == 0 else {

@@ -104,6 +104,15 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
         }
     }
 
+    func heldBytes(in partition: Partition) -> (forJobs: Int, forUndo: Int) {
+        let log = partition.log
+        guard log.shares.mayHoldRecords else { return (0, 0) }
+        let held = HeldJobs(hold(of: partition), context)
+        let local = max(log.localStartOffset, log.visibleStartOffset)..<Offset(.max)
+        let jobs = log.estimatedBytes(of: held.offsets.clamped(to: local))
+        return (jobs, max(0, log.estimatedBytes(of: held.keptForUndo.clamped(to: local)) - jobs))
+    }
+
     /// A follower that is behind may not have applied a queue's start in its partition.
     private func mayLackStarts(_ partition: Partition) -> Bool {
         guard partition.leaderEpoch == nil, !partition.replica.isAlone, !partition.isInternal

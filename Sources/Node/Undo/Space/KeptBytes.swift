@@ -6,18 +6,24 @@ import Partitions
 import Platform
 
 /// The bytes that this node's disk holds only for acts: whole kept topics, and hidden records.
-struct KeptBytes: Sendable {
+package struct KeptBytes: Sendable {
     /// An estimate, which includes hidden records that share a segment with visible ones.
-    private(set) var total = 0
+    package private(set) var byTopic: [KafkaUUID: Int] = [:]
     /// What the end of each act frees, once the earlier acts of its topic have ended.
     private(set) var byAct: [Int64: Int] = [:]
     /// The topics in which a full disk made a replica drop records of an act that is not final.
     private(set) var incomplete: Set<KafkaUUID> = []
 
+    var total: Int { byTopic.values.reduce(0, +) }
+
     /// A `planned` act counts as if it kept all that its topic's other acts do not.
-    init(on shards: [PartitionShard], in image: MetadataImage, planned: [UndoAct] = []) async {
-        let byTopic = Dictionary(grouping: planned, by: \.topicID)
-        for shard in shards { self = await adding(shard, image, byTopic) }
+    package init(
+        on shards: [PartitionShard],
+        in image: MetadataImage,
+        planned: [UndoAct] = []
+    ) async {
+        let acts = Dictionary(grouping: planned, by: \.topicID)
+        for shard in shards { self = await adding(shard, image, acts) }
     }
 
     private func adding(
@@ -65,9 +71,9 @@ struct KeptBytes: Sendable {
         }
         if let whole = acts.last(where: { !$0.movesStart }) {
             byAct[whole.id, default: 0] += log.byteCount - counted
-            total += log.byteCount
+            byTopic[partition.topicID, default: 0] += log.byteCount
         } else {
-            total += log.localByteCount(before: end)
+            byTopic[partition.topicID, default: 0] += log.localByteCount(before: end)
         }
         return log.byteCount - counted
     }
