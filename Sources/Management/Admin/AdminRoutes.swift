@@ -9,7 +9,7 @@ import Synchronization
 /// | `/livez`, `/readyz`, `/readyz/replicas` | GET | no credentials |
 /// | `/metrics`, `/admin/cluster/members`, `…/partitions`, `…/health` | GET | Describe |
 /// | `/admin/cluster/transfer-leader/{topic}/{partition}/{to_node}` | POST | Alter |
-/// | `/admin/cluster/survivors`, `…/cached-writes`, `…/connections` | GET | Describe |
+/// | `/admin/cluster/survivors`, `…/cached-writes`, `…/connections`, `…/usage` | GET | Describe |
 /// | `/admin/cluster/elect-survivor/…`, `…/elect-unclean/…`, with the parts of a transfer | POST | Alter |
 /// | `/admin/cluster/replace-node/{node}`, `…/remove-node/{node}` | POST | Alter |
 /// | `/admin/cluster/drain-node/{node}`, `…/undrain-node/{node}` | POST | Alter |
@@ -23,7 +23,8 @@ import Synchronization
 /// | `/admin/undo/restore`, `…/purge` | POST | Describe; the node checks the topic or group |
 package final class AdminRoutes: Sendable {
     private enum Route {
-        case live, metrics, members, partitions, health, cachedWrites, connections
+        case live, metrics, members, partitions, health, cachedWrites
+        case report(ClusterReport)
         case ready(withReplicas: Bool)
         case recoveryPoints, takeRecoveryPoint, takeOverBucket
         case verifyRecoveryPoint(String, Int32)
@@ -42,7 +43,7 @@ package final class AdminRoutes: Sendable {
             case .live, .ready: nil
             case .verifyRecoveryPoint, .takeOverBucket: .alter
             case .metrics, .members, .partitions, .health, .survivors, .recoveryPoints,
-                .cachedWrites, .connections:
+                .cachedWrites, .report:
                 .describe
             case .transfer, .elect, .replace, .remove, .drain, .takeRecoveryPoint: .alter
             case .link(.change): .alter
@@ -83,7 +84,7 @@ package final class AdminRoutes: Sendable {
         let console: ConsoleRoutes.Node?
         let links: (any LinkBackend)?
         let undo: (any UndoBackend)?
-        let connections: (any ConnectionsBackend)?
+        let reports: (any ClusterReports)?
     }
 
     private static let fixed: [(path: String, route: Route)] =
@@ -93,11 +94,13 @@ package final class AdminRoutes: Sendable {
             ("/admin/cluster/members", .members), ("/admin/cluster/partitions", .partitions),
             ("/admin/cluster/survivors", .survivors),
             ("/admin/cluster/cached-writes", .cachedWrites),
-            ("/admin/cluster/connections", .connections),
             ("/admin/cluster/health", .health), ("/admin/cluster/recovery-points", .recoveryPoints),
             ("/admin/cluster/recovery-point", .takeRecoveryPoint),
             ("/admin/cluster/take-over-bucket", .takeOverBucket),
-        ] + UndoRoute.allCases.map { ($0.adminPath, .undo($0)) }
+        ] + UndoRoute.allCases.map { ($0.adminPath, .undo($0)) } + reports
+    private static let reports: [(path: String, route: Route)] = ClusterReport.allCases.map {
+        ("/admin/cluster/\($0.rawValue)", .report($0))
+    }
     private static let verifyPrefix = "/admin/cluster/verify-recovery-point/"
     private static let verifyPath = verifyPrefix + "{id}/{position}"
     private static let partitionSuffix = "/{topic}/{partition}/{to_node}"
@@ -145,7 +148,7 @@ package final class AdminRoutes: Sendable {
         console backend: (any ConsoleBackend)? = nil,
         links: (any LinkBackend)? = nil,
         undo: (any UndoBackend)? = nil,
-        connections: (any ConnectionsBackend)? = nil
+        reports: (any ClusterReports)? = nil
     ) {
         precondition(access != nil || authentication.users == .none, "users, and none to check")
         let console = access.flatMap { access in
@@ -158,7 +161,7 @@ package final class AdminRoutes: Sendable {
                 console: console,
                 links: links,
                 undo: undo,
-                connections: connections
+                reports: reports
             )
         }
     }
@@ -321,9 +324,9 @@ package final class AdminRoutes: Sendable {
                 let response = await respond(published.undo, undo, request, caller)
                 return { response }
             }
-        case .connections:
+        case .report(let report):
             .asking {
-                let response = await respond(published.connections, request, caller)
+                let response = await respond(published.reports, report, request, caller)
                 return { response }
             }
         case .ready(let withReplicas):
@@ -470,15 +473,16 @@ package final class AdminRoutes: Sendable {
     }
 
     private static func respond(
-        _ connections: (any ConnectionsBackend)?,
+        _ reports: (any ClusterReports)?,
+        _ report: ClusterReport,
         _ request: AdminRequest,
         _ caller: AdminCaller
     ) async -> AdminResponse {
-        guard let connections else { return notServing }
+        guard let reports else { return notServing }
         do {
-            let names = ConsoleOperation.connections.parameterNames
+            let names = report.parameterNames
             let parameters = try ConsoleRoutes.parameters(of: request, allowed: names)
-            return .json(try await connections.list(parameters, for: ConsoleCaller(caller)))
+            return .json(try await reports.report(report, parameters, for: ConsoleCaller(caller)))
         } catch {
             return error.response
         }

@@ -178,6 +178,11 @@ package final class Node: Sendable {
                 server: clients.server,
                 worker: control.worker
             ),
+            usage: ClusterUsage(
+                control.cluster,
+                scanner: boot.platform.makeWorker(name: "disk-usage"),
+                worker: control.worker
+            ),
             registry: registry,
             cluster: control.cluster,
             metadata: control.cache,
@@ -192,6 +197,7 @@ package final class Node: Sendable {
         )
         boot.calls.register(console.service)
         boot.calls.register(console.connections)
+        boot.calls.register(console.usage)
         await control.duties?.startBalancing()
         // Listening comes last: a refused client tries another node, but a connected one waits.
         let secured = try ListenerTLS.attach(to: bound, audit: clients.audit, metrics: metrics)

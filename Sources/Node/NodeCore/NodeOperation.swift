@@ -121,4 +121,6 @@ package enum NodeOperation: UInt8, Sendable {
     case rewindPositions = 177
     /// Whether the node has the disk space or memory to keep a planned act.
     case capacityForActs = 240
+    /// What fills the node's disks.
+    case diskUsage = 251
 }

@@ -108,7 +108,7 @@ struct AdminEndpoint: Sendable {
             console: console,
             links: node.links,
             undo: node.console.undo,
-            connections: node.console.connections
+            reports: node.console
         )
     }
 

@@ -41,6 +41,8 @@ package struct ConsoleCaller: Sendable {
         self.admin = admin
     }
 
+    package func mayDescribe(topic: String) -> Bool { admin.mayDescribe(topic: topic) }
+
     /// The health as `/admin/cluster/health` shows it to this caller.
     package func json(of health: ClusterHealth) -> JSONValue {
         health.json(for: admin)
@@ -108,12 +110,13 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
     case transactions, tiering, links
     case recoveryPoints = "recovery-points"
     case users, acls
-    case clients, client, connections
+    case clients, client, connections, usage
     case node, quotas, subjects, subject
     case createTopic = "topic/create"
     case configureTopic = "topic/configure"
     case addPartitions = "topic/add-partitions"
     case deleteTopic = "topic/delete"
+    case deleteRecords = "topic/delete-records"
     case produce = "topic/produce"
     case deleteGroup = "group/delete"
     case setPassword = "user/set-password"
@@ -128,12 +131,12 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
     case undo = "undo/restore"
     case purge = "undo/purge"
 
-    /// The size limit of a body that holds a record, a schema, or the names in a plan.
+    /// The size limit of a body that holds a record, a schema, or the names or offsets in a plan.
     package static let maxDocumentBytes = 1 << 20
 
     /// `nil` where the admin port's own limit holds.
     package static func maxBodyBytes(of path: String) -> Int? {
-        let hasDocument = [Self.produce, .registerSchema].contains {
+        let hasDocument = [Self.produce, .registerSchema, .deleteRecords].contains {
             path == "/api/v1/\($0.rawValue)"
         }
         return hasDocument || path == UndoRoute.forecast.adminPath ? maxDocumentBytes : nil
@@ -159,6 +162,7 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
         case .configureTopic: change + ["topic", "configuration"]
         case .addPartitions: change + ["topic", "partitions"]
         case .deleteTopic: change + ["topic"]
+        case .deleteRecords: change + ["topic", "partitions", "before", "offset", "time_ms"]
         case .produce:
             change + [
                 "topic", "partition", "headers", "key", "key_format", "key_subject", "key_message",
@@ -188,8 +192,8 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
         case .requeue: change + ["group", "partition", "offset"]
         case .clients: page
         case .client: ["id"]
-        case .connections:
-            ["node", "user", "client_id", "address", "search", "sort", "order", "limit"]
+        case .connections: ClusterReport.connections.parameterNames
+        case .usage: ClusterReport.usage.parameterNames
         case .reset: ["group", "topic", "partitions", "to", "offset", "time_ms", "dry_run"]
         case .records:
             [

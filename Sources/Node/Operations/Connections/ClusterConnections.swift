@@ -10,7 +10,7 @@ import Platform
 ///
 /// Each node filters and sorts its connections before it applies the limit, so the first rows of
 /// the merged list are the first of the whole cluster.
-package struct ClusterConnections: ConnectionsBackend, NodeCallHandler {
+package struct ClusterConnections: NodeCallHandler {
     /// Why a node's connections are unknown.
     private enum Absence: String, Error {
         case down = "it is down"
@@ -41,12 +41,13 @@ package struct ClusterConnections: ConnectionsBackend, NodeCallHandler {
         self.worker = worker
     }
 
-    package func list(
+    func list(
         _ parameters: ConsoleParameters,
         for caller: ConsoleCaller
     ) async throws(ConsoleError) -> JSONValue {
         let query = try ConnectionQuery(parameters, for: caller.kind)
-        let responses: [Response] = await server.loop.mapInTasks(try nodes(parameters)) {
+        let nodes = try parameters.nodes(among: cluster.nodeIDs)
+        let responses: [Response] = await server.loop.mapInTasks(nodes) {
             ($0, await ask($0, query))
         }
         return await worker.run { Self.json(responses, query) }
@@ -59,17 +60,6 @@ package struct ClusterConnections: ConnectionsBackend, NodeCallHandler {
                 return await worker.run { selection.encoded() }
             }
         ]
-    }
-
-    private func nodes(_ parameters: ConsoleParameters) throws(ConsoleError) -> [Int32] {
-        let all = cluster.nodeIDs
-        guard parameters.has("node") else { return all }
-        let node = Int32(try parameters.integer("node", in: 0...Int(Int32.max)))
-        guard all.contains(node) else {
-            let known = all.map { "\($0)" }.joined(separator: ", ")
-            throw ConsoleError(404, "there is no node \(node); expected one of \(known)")
-        }
-        return [node]
     }
 
     private func select(_ query: ConnectionQuery) async -> ConnectionSelection {

@@ -201,6 +201,19 @@ struct ConsoleClient: Sendable {
 
     // MARK: Kafka's requests
 
+    /// Throws if the request cannot be forwarded to the node at the cluster's feature level.
+    func requireLevel(for api: APIKey, _ node: Int32) throws(ConsoleError) {
+        let level: FeatureLevel? =
+            switch api {
+            case .deleteRecords: .level5
+            case .offsetFetch: .level4
+            default: ForwardedRequest.writes.contains(api) ? .level3 : nil
+            }
+        if node != cluster.nodeID, let level, image.featureLevel < level {
+            throw ConsoleError(409, "node \(node) has this; use its console, or finish the upgrade")
+        }
+    }
+
     /// Sends a request as the caller, by default to this node.
     func send<Request: KafkaRequest>(
         _ request: Request,
@@ -222,10 +235,7 @@ struct ConsoleClient: Sendable {
         let forwarded = ForwardedRequest(from: caller.identity, frame: writer.finishContiguous())
         let node = node ?? cluster.nodeID
         let isChange = ForwardedRequest.writes.contains(api)
-        let level: FeatureLevel? = isChange ? .level3 : api == .offsetFetch ? .level4 : nil
-        if node != cluster.nodeID, let level, image.featureLevel < level {
-            throw ConsoleError(409, "node \(node) has this; use its console, or finish the upgrade")
-        }
+        try requireLevel(for: api, node)
         let timeout = isChange ? Self.changeCallTimeout : Self.callTimeout
         let bytes =
             node == cluster.nodeID
@@ -409,11 +419,26 @@ extension ConsoleError {
         case .groupIdNotFound, .resourceNotFound: self.init(404, text)
         case .invalidRequest, .invalidConfig, .invalidTopicException, .invalidPartitions,
             .invalidReplicationFactor, .invalidRecord, .invalidTimestamp, .messageTooLarge,
-            .recordListTooLarge, .unacceptableCredential, .unsupportedVersion:
+            .recordListTooLarge, .unacceptableCredential, .unsupportedVersion,
+            .invalidReplicaAssignment:
             self.init(400, text)
         default:
             self.init(error.isRetriable ? 503 : 500, error.isRetriable ? "\(text); retry" : text)
         }
+    }
+
+    /// Throws the first failure of a change; its status says "may have taken effect" if any part may have.
+    static func check(partitions: [Int32: Result<some Any, ConsoleError>]) throws(ConsoleError) {
+        let failures = partitions.compactMapValues { result -> ConsoleError? in
+            if case .failure(let error) = result { error } else { nil }
+        }
+        guard let (index, first) = failures.min(by: { $0.key < $1.key }) else { return }
+        let refusals = failures.values.count { $0.status < 500 }
+        throw ConsoleError(
+            refusals == partitions.count ? first.status : 503,
+            "\(failures.count) of \(counted(partitions.count, "partition")) failed; "
+                + "partition \(index): \(first.message)"
+        )
     }
 
     static func check(_ code: Int16, _ message: String? = nil) throws(ConsoleError) {

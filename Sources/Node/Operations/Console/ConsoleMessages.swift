@@ -8,8 +8,10 @@ import Security
 /// The response is the Kafka response without its length prefix, or empty if the node would close
 /// the connection, or ``loginRequired``.
 struct ForwardedRequest: Sendable, Equatable, BinaryCodable {
-    /// Nodes below feature level 3 do not accept these requests.
-    static let writes: [APIKey] = [.produce, .deleteGroups, .alterShareGroupOffsets]
+    /// Nodes below feature level 3 do not accept these requests, nor DeleteRecords below level 5.
+    static let writes: [APIKey] = [
+        .produce, .deleteGroups, .alterShareGroupOffsets, .deleteRecords,
+    ]
 
     /// All requests that the console sends to another node; none of them waits for long.
     ///

@@ -4,17 +4,19 @@ import ClusterMetadata
 import ControlPlane
 import Coordination
 import NodeCore
+import Platform
 import Registry
 import Security
 import ShareDelivery
 
 /// The services that the console's pages read from.
-package struct ConsoleSources: Sendable {
+package struct ConsoleSources: ClusterReports {
     package let service: ConsoleService
     let admin: any AdminView
     let links: any LinkBackend
     package let undo: UndoAPI
     package let connections: ClusterConnections
+    package let usage: ClusterUsage
     let registry: RegistryService
     let cluster: ClusterState
     let metadata: MetadataCache
@@ -33,6 +35,7 @@ package struct ConsoleSources: Sendable {
         links: any LinkBackend,
         undo: UndoAPI,
         connections: ClusterConnections,
+        usage: ClusterUsage,
         registry: RegistryService,
         cluster: ClusterState,
         metadata: MetadataCache,
@@ -50,6 +53,7 @@ package struct ConsoleSources: Sendable {
         self.links = links
         self.undo = undo
         self.connections = connections
+        self.usage = usage
         self.registry = registry
         self.cluster = cluster
         self.metadata = metadata
@@ -61,6 +65,17 @@ package struct ConsoleSources: Sendable {
         self.audit = audit
         self.staticConfigs = staticConfigs
         self.hasObjectStore = hasObjectStore
+    }
+
+    package func report(
+        _ report: ClusterReport,
+        _ parameters: ConsoleParameters,
+        for caller: ConsoleCaller
+    ) async throws(ConsoleError) -> JSONValue {
+        switch report {
+        case .connections: try await connections.list(parameters, for: caller)
+        case .usage: try await usage.report(parameters, for: caller)
+        }
     }
 
     func configuration(

@@ -95,6 +95,10 @@ package final class NodeConsole: ConsoleBackend {
             let caller = UndoCaller(caller, request: request, readOnlyReason: client.readOnlyReason)
             return try await sources.undo.respond(to: route, parameters, from: caller)
         }
+        func report(_ report: ClusterReport) async throws(ConsoleError) -> JSONValue {
+            try client.require(.describe, on: .cluster, for: .describeCluster)
+            return try await sources.report(report, parameters, for: caller)
+        }
         switch operation {
         case .acts: return try await undo(.list)
         case .undo: return try await undo(.restore)
@@ -103,6 +107,7 @@ package final class NodeConsole: ConsoleBackend {
         case .configureTopic: return try await run(TopicReconfiguration.self)
         case .addPartitions: return try await run(PartitionAddition.self)
         case .deleteTopic: return try await run(TopicDeletion.self)
+        case .deleteRecords: return try await run(TopicTruncation.self)
         case .produce where parameters.has("source_offset"):
             return try await scan { () throws(ConsoleError) in try await run(RecordProduction.self)
             }
@@ -136,9 +141,8 @@ package final class NodeConsole: ConsoleBackend {
         case .clients: return try await ClientPages(client: client).list(ConsolePage(parameters))
         case .client:
             return try await ClientPages(client: client).details(of: parameters.text("id"))
-        case .connections:
-            try client.require(.describe, on: .cluster, for: .describeCluster)
-            return try await sources.connections.list(parameters, for: caller)
+        case .connections: return try await report(.connections)
+        case .usage: return try await report(.usage)
         case .users: return try await SecurityPages(client: client).users(ConsolePage(parameters))
         case .acls: return try await SecurityPages(client: client).acls(ConsolePage(parameters))
         case .configureGroup: return try await run(GroupReconfiguration.self)

@@ -90,6 +90,8 @@ struct TopicPages {
             "configure": .bool(client.may(.alterConfigs, on: .topic(name))),
             "add_partitions": .bool(client.may(.alter, on: .topic(name))),
             "delete": .bool(client.mayDelete(topic: name)),
+            "delete_records": .bool(client.may(.delete, on: .topic(name))),
+            "reassign": .bool(client.may(.alter, on: .cluster)),
         ])
         return await client.worker.run { [client] in
             let partitions = figures.statuses(of: topic).map { status in

@@ -10,6 +10,7 @@ enum ClusterCommands {
             ),
             [
                 .command(HealthCommand.self), .command(MembersCommand.self),
+                .command(UsageCommand.self),
                 .command(ConnectionsCommand.self), .command(ElectCommand.self),
                 .command(TransferCommand.self), .command(ReassignCommand.self),
                 .command(RebalanceCommand.self), .command(MovesCommand.self),

@@ -5,7 +5,7 @@ import Platform
 struct MembersCommand: Command {
     static let spec = CommandSpec(
         "members",
-        "Lists the nodes, with their replicas and leaderships."
+        "Lists the nodes, with their replicas, their leaderships and how full their disks are."
     )
 
     static func run(_ context: CommandContext) async throws {
@@ -14,6 +14,7 @@ struct MembersCommand: Command {
         let partitions = try await PartitionState.all(admin).filter {
             $0.id.topic != PartitionState.metadataTopic
         }
+        let disks = await UsageCommand.fullness(admin)
         let rows: [[Cell]] = cluster.members.map { member in
             let role =
                 cluster.metadataLeader == Int64(member.id)
@@ -24,11 +25,12 @@ struct MembersCommand: Command {
                 .integer(partitions.count { $0.replicas.contains(member.id) }),
                 .integer(partitions.count { $0.leader == Int64(member.id) }),
                 .text(member.kafkaAddress), .text(member.raftAddress),
+                disks[member.id] ?? Cell.none,
             ]
         }
         let columns = [
             "node", "state", "draining", "metadata", "rack", "replicas", "leaders", "kafka_address",
-            "raft_address",
+            "raft_address", "disk",
         ]
         context.output.print(Table(columns, rows: rows))
     }

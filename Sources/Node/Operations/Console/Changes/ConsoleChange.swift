@@ -28,8 +28,13 @@ struct ChangePlan: Sendable {
         }
     }
 
+    private static func confirmedID(in parameters: ConsoleParameters) throws(ConsoleError) -> String
+    {
+        try parameters.text("plan_id", default: "", maxBytes: ConsoleOperation.maxDocumentBytes)
+    }
+
     static func confirmedScope(in parameters: ConsoleParameters) throws(ConsoleError) -> String? {
-        try parameters.text("plan_id", default: "").split(separator: ".", maxSplits: 1)
+        try confirmedID(in: parameters).split(separator: ".", maxSplits: 1)
             .dropFirst().first.map(String.init)
     }
 
@@ -49,7 +54,7 @@ struct ChangePlan: Sendable {
         audit: AuditLog,
         _ apply: () async throws(ConsoleError) -> Outcome
     ) async throws(ConsoleError) -> Outcome {
-        if let id, try parameters.text("plan_id", default: "") != id {
+        if let id, try Self.confirmedID(in: parameters) != id {
             throw ConsoleError(
                 409,
                 "nothing was changed: the plan is missing or out of date; preview the change "

@@ -41,12 +41,7 @@ struct OffsetReset: ConsoleChange {
             }
         try client.require(.read, on: .group(groupID.asWireString), for: .offsetCommit)
         let topic = try client.topic(parameters.text("topic"), for: .read, .offsetCommit)
-        let partitions =
-            parameters.has("partitions")
-            ? try parameters.partitions("partitions") : topic.partitions.map(\.index)
-        if let unknown = partitions.first(where: { topic.partitions[checked: $0] == nil }) {
-            throw ConsoleError(404, "there is no partition \(topic.name)-\(unknown)")
-        }
+        let partitions = try parameters.partitions(of: topic)
         let group = try await GroupPages(client: client).find(groupID)
         if group.summary.type == .share { try client.requireWriteAccess() }
         guard group.summary.members == 0 else { throw .groupHasMembers }

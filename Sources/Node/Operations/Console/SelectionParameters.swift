@@ -1,0 +1,26 @@
+import Admin
+import ClusterMetadata
+import NodeCore
+
+extension ConsoleParameters {
+    /// The `partitions` in ascending order; all by default.
+    func partitions(of topic: MetadataImage.Topic) throws(ConsoleError) -> [Int32] {
+        let chosen =
+            has("partitions") ? try partitions("partitions") : topic.partitions.map(\.index)
+        if let unknown = chosen.first(where: { topic.partitions[checked: $0] == nil }) {
+            throw ConsoleError(404, "there is no partition \(topic.name)-\(unknown)")
+        }
+        return chosen
+    }
+
+    /// The one `node`; all by default.
+    func nodes(among all: [Int32]) throws(ConsoleError) -> [Int32] {
+        guard has("node") else { return all }
+        let node = Int32(try integer("node", in: 0...Int(Int32.max)))
+        guard all.contains(node) else {
+            let known = all.map { "\($0)" }.joined(separator: ", ")
+            throw ConsoleError(404, "there is no node \(node); expected one of \(known)")
+        }
+        return [node]
+    }
+}
