@@ -22,6 +22,12 @@ package struct DiskSpace: Sendable, Equatable {
     /// Below this much free space, data that is kept beyond retention is deleted.
     package var reserve: Int { max(total / 20, min(total / 4, 2 << 30)) }
 
+    /// The free space that a moved replica must leave.
+    package var moveHeadroom: Int { min(reserve, total / 10) }
+
+    /// The free space that a replica must leave if its partition lacks it; the WAL needs that much.
+    package var refillHeadroom: Int { min(total / 20, 256 << 20) }
+
     /// Measures the volume that has the segments.
     package static func measure(in environment: ShardEnvironment, on worker: Worker) async -> Self {
         let (files, directory) = (environment.files, environment.dataDirectory)
