@@ -83,6 +83,9 @@ open class FileSystem: @unchecked Sendable {
         preconditionFailure("a file system without an implementation")
     }
 
+    /// The part of that size that is neither used nor available, such as the blocks kept for root.
+    package func withheldBytes(_ path: String) throws(FileError) -> Int { 0 }
+
     /// The space that a file or a directory itself takes; a symbolic link is not followed.
     package func footprint(of path: String) throws(FileError) -> FileFootprint {
         if (try? list(path)) != nil { return FileFootprint(kind: .directory, bytes: 0) }

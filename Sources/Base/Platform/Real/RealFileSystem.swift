@@ -122,6 +122,12 @@ final class RealFileSystem: FileSystem, @unchecked Sendable {
         return bytes.overflow ? .max : bytes.partialValue
     }
 
+    override func withheldBytes(_ path: String) throws(FileError) -> Int {
+        let status = try volumeStatus(path)
+        let blocks = status.f_bfree - min(status.f_bfree, status.f_bavail)
+        return Int(clamping: blocks &* status.f_frsize)
+    }
+
     override func footprint(of path: String) throws(FileError) -> FileFootprint {
         var status = stat()
         guard lstat(path, &status) == 0 else {

@@ -107,9 +107,9 @@ struct SeriesSet: Sendable {
 
     fileprivate mutating func add(_ disk: DiskSpace) {
         addBeyondLimit([
-            (.diskTotal, .init([], Double(disk.total))),
+            (.diskTotal, .init([], Double(disk.size))),
             (.diskFree, .init([], Double(disk.free))),
-            (.diskUsed, .init([], Double(disk.used))),
+            (.diskUsed, .init([], Double(disk.size - disk.free))),
         ])
     }
 

@@ -61,7 +61,7 @@ package final class ActivityRecorder: Sendable {
         let now = loop.clock.monotonicNanoseconds
         var current = activity.withLock { $0 }
         if let space = await statistics.diskSpace() {
-            (current.freeBytes, current.totalBytes) = (Int64(space.free), Int64(space.total))
+            (current.freeBytes, current.totalBytes) = (Int64(space.free), Int64(space.size))
         }
         current.uptimeMilliseconds = (now - began) / 1_000_000
         current.connections = server.connectionCount.current

@@ -2,19 +2,27 @@ import Platform
 
 /// The size and the free space of a volume, in bytes.
 package struct DiskSpace: Sendable, Equatable {
-    /// 0 if the volume could not be measured; it then counts as empty.
+    /// Used plus free space, as in the percentages of `df`; 0 if the volume could not be measured.
     package let total: Int
     /// The space that the node may still write to, without the blocks that are reserved for root.
     package let free: Int
+    /// The volume's nominal size, which includes those blocks.
+    package private(set) var size: Int
+
+    /// Counts as an empty volume.
+    package static let unknown = Self(total: 0, free: .max)
 
     package init(total: Int, free: Int) {
         self.total = total
         self.free = free
+        size = total
     }
 
     /// Measures the volume that has `path`, and may block.
     package init(at path: String, in files: FileSystem) throws(FileError) {
-        self.init(total: try files.totalBytes(path), free: try files.availableBytes(path))
+        let (size, withheld) = (try files.totalBytes(path), try files.withheldBytes(path))
+        self.init(total: max(0, size - withheld), free: try files.availableBytes(path))
+        self.size = size
     }
 
     package var used: Int { max(0, total - free) }
@@ -34,10 +42,11 @@ package struct DiskSpace: Sendable, Equatable {
         return await worker.run { ofSegments(under: directory, in: files) }
     }
 
-    static func ofSegments(under dataDirectory: String, in files: FileSystem) -> Self {
+    /// Like ``measure(in:on:)``, but may block.
+    package static func ofSegments(under dataDirectory: String, in files: FileSystem) -> Self {
         // The topics directory may be a separate volume, and is created by the first flush.
         let topics = dataDirectory + "/topics"
         let measured = try? Self(at: files.exists(topics) ? topics : dataDirectory, in: files)
-        return measured ?? Self(total: 0, free: .max)
+        return measured ?? .unknown
     }
 }
