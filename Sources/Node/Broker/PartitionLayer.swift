@@ -151,6 +151,7 @@ extension ShardEnvironment {
         )
         loops = platform.loops.count
         conditions = boot.conditions
+        incoming.report(to: conditions, boot.metrics)
         snapshotLimits = SnapshotLimits(raft)
         raftMetrics = RaftRuntimeMetrics(in: boot.metrics, nodeID: broker.nodeID)
         openFiles = OpenFileCache(limit: broker.maxOpenSegmentFiles)

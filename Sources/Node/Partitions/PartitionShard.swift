@@ -54,6 +54,7 @@ package actor PartitionShard: LoopActor {
     )
     private let firstCampaigns: FirstCampaigns
     private let diskMonitor: DiskMonitor
+    private let admission: ReplicaAdmission
     private var sweepTimer: LoopTimer?
 
     package init(loop: EventLoop, environment: ShardEnvironment) {
@@ -95,6 +96,7 @@ package actor PartitionShard: LoopActor {
         retention = RetentionCheck(environment: environment)
         evictor = ProducerEvictor(environment)
         diskMonitor = DiskMonitor(environment: environment, flusher: flusher, clock: loop.clock)
+        admission = ReplicaAdmission(loop: loop, environment: environment)
         features.add(TrimmedLeaders(loop: loop))
         manager.memory = ShardMemory(cache: cache, budget: environment.budget)
     }
@@ -104,6 +106,7 @@ package actor PartitionShard: LoopActor {
     private static let sweepInterval = Int64.milliseconds(100)
     /// The sweep interval while no produce waits and the disk has free space.
     private static let restingInterval = Int64.seconds(1)
+    private static let fullDiskRetentionInterval = Int64.seconds(5)
 
     /// Starts the periodic sweep for produce timeouts, retention and the handling of a full disk.
     package func startSweeping() {
@@ -119,6 +122,8 @@ package actor PartitionShard: LoopActor {
     }
 
     private var retentionDue = Int64.max
+    /// From this time on, a full disk makes retention due.
+    private var earlyRetentionDue = Int64.min
     /// Partitions in which a produce has begun to wait.
     private var swept: [Partition] = []
     package nonisolated let readLimiter: LogLimiter
@@ -148,13 +153,16 @@ package actor PartitionShard: LoopActor {
             partition.expireProduces(at: now)
             partition.refuseUnmet()
         }
-        if now >= retentionDue {
+        let needsSpace = status.isDiskFull && !environment.clusterClock.isStarting
+        if now >= retentionDue || needsSpace && now >= earlyRetentionDue {
+            earlyRetentionDue = now + Self.fullDiskRetentionInterval
             retentionDue = now + environment.retentionNanoseconds
             applyRetention()
         }
         evictor.check(partitions.values, at: now)
         directWriter.flushOverdue(at: now)
         diskMonitor.check(self, at: now)
+        admission.check(at: now)
         let isDiskFull = status.isDiskFull
         spareSweep.run(on: partitions.values, in: environment, isDiskFull: isDiskFull, at: now)
         let rests = swept.isEmpty && !status.isFull
@@ -169,10 +177,14 @@ package actor PartitionShard: LoopActor {
         if environment.clusterClock.isStarting {
             retentionDue = min(retentionDue, loop.clock.monotonicNanoseconds + Self.restingInterval)
         }
-        let all = partitions.values.sorted { $0.groupID < $1.groupID }
-        deletions.observe(all) {
+        applyRetention(to: partitions.values.sorted { $0.groupID < $1.groupID })
+    }
+
+    /// Applies retention to these partitions, and logs what it has deleted.
+    package func applyRetention(to due: [Partition]) {
+        deletions.observe(due) {
             retention.run(
-                on: all,
+                on: due,
                 observers: features.observers,
                 flusher: flusher,
                 isDiskFull: status.isDiskFull
@@ -240,6 +252,9 @@ package actor PartitionShard: LoopActor {
     /// Opens a partition's log and starts its replica; returns once the replica is started.
     package func start(_ start: PartitionStart) async throws -> Partition {
         let environment = environment
+        let space =
+            admission.isIncoming(start.groupID)
+            ? await DiskSpace.measure(in: environment, on: coldReader) : nil
         let recovery = PartitionRecovery(loop: loop, environment: environment, manager: manager)
         let (opened, storage) = try await recovery.recover(
             start,
@@ -261,6 +276,7 @@ package actor PartitionShard: LoopActor {
                 directory: opened.directory,
                 log: environment.log,
                 groupID: start.groupID,
+                admission: admission,
                 shard: self
             )
         )
@@ -296,6 +312,7 @@ package actor PartitionShard: LoopActor {
         }
         partitions[start.groupID] = partition
         partitionsByName[start.id] = partition
+        if let space { admission.admit(partition, in: space) }
         flusher.follow(partition)
         directWriter.follow(partition)
         if !log.damage.isEmpty { partition.announceDamage() }
@@ -375,6 +392,8 @@ package actor PartitionShard: LoopActor {
         releaseName(of: partition)
         environment.leaders.remove(partition.groupID)
         partition.log.discard()
+        admission.endWait(of: groupID)
+        deletions.forget(partition)
         directWriter.forget(partition)
         flusher.forget(partition)
         return partition
@@ -412,6 +431,7 @@ package actor PartitionShard: LoopActor {
 
     package func configure(_ id: TopicPartition, _ configuration: EffectiveTopicConfiguration) {
         guard let partition = partitionsByName[id] else { return }
+        let isShortened = configuration.retainsLess(than: partition.configuration)
         partition.configuration = configuration
         partition.log.configuration = LogConfiguration(
             configuration,
@@ -420,6 +440,8 @@ package actor PartitionShard: LoopActor {
             remoteStorage: features.remoteStorage
         )
         for observer in features.observers { observer.configurationChanged(of: partition) }
+        guard isShortened else { return }
+        for observer in features.observers { observer.retentionShortened(of: partition) }
     }
 
     package func partition(_ id: TopicPartition) -> Partition? { partitionsByName[id] }

@@ -16,6 +16,7 @@ struct SnapshotContext: Sendable {
     let directory: ClaimedDirectory
     let log: Logger
     let groupID: UInt64
+    let admission: ReplicaAdmission
     weak var shard: PartitionShard?
 }
 
@@ -78,6 +79,10 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
     private let intake: LogSnapshotIntake
     private let context: SnapshotContext
     private let limiter: LogLimiter
+    private let index: LogIndex
+    private let priority: SpaceClaims.Priority
+    private let oldBytes: Int
+    private let began: Int64
     private(set) var received: UInt64 = 0
 
     init(
@@ -88,6 +93,10 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
         self.stateMachine = stateMachine
         self.context = context
         limiter = LogLimiter(every: .seconds(10), clock: context.loop.clock)
+        (index, began) = (metadata.index, context.loop.clock.monotonicNanoseconds)
+        oldBytes = stateMachine.log.segments.reduce(0) { $0 + $1.size }
+        let isVoter = context.shard.map { metadata.membership.isVoter($0.environment.replicaID) }
+        priority = context.admission.priority(of: context.groupID, isVoter: isVoter ?? false)
         // A replicated state is loaded from all of the new log, so no part of it may be unchecked.
         let keepsPrefix = !stateMachine.wantsWholeSnapshots && stateMachine.replicatedLog == nil
         intake = LogSnapshotIntake(
@@ -104,22 +113,52 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
         isLast: Bool,
         _ completion: @escaping @Sendable (Result<Void, any Error>) -> Void
     ) {
+        // After a refused chunk the sender backs off, whereas it repeats a refused offer at once.
+        guard !context.admission.isBackingOff(context.groupID) else {
+            return completion(.failure(ReplicaAdmission.BackingOff()))
+        }
         context.writer.execute { [self] in
-            let result = Result { () throws -> UInt64 in
+            let result = Result { () throws -> (next: UInt64, hasClaim: Bool) in
                 try intake.write(bytes)
                 if isLast { try intake.checkWhole() }
-                return intake.next
+                return (intake.next, try claimSpace())
             }
             context.loop.execute { [self] in
                 switch result {
-                case .success(let next): received = next
+                case .success(let (next, hasClaim)):
+                    received = next
+                    if hasClaim { context.admission.snapshotFits(context.groupID) }
                 case .failure(let error):
                     // The kept prefix may not match the snapshot, so request the next snapshot
                     // whole.
                     if error is LogDamage { stateMachine.wantsWholeSnapshots = true }
+                    reportRefusal(error)
                 }
                 completion(result.map { _ in })
             }
+        }
+    }
+
+    /// Claims the space for the missing batches, with 1% for their indexes; false if none are known.
+    private func claimSpace() throws -> Bool {
+        guard let (missing, kept) = intake.sizes else {
+            context.admission.release(context.groupID)
+            return false
+        }
+        var claim = SpaceClaims.Claim(groupID: context.groupID, priority: priority)
+        // The sizes come from a peer, and sums of claims must not overflow.
+        claim.bytes = min(missing, 1 << 50) * 101 / 100
+        claim.freedBytes = max(0, oldBytes - kept)
+        try context.admission.claim(claim)
+        return true
+    }
+
+    private func reportRefusal(_ error: any Error) {
+        context.shard?.onLoop { [self] shard in
+            guard let partition = shard.partition(ofGroup: context.groupID),
+                partition.log === stateMachine.log
+            else { return }
+            context.admission.snapshotFailed(of: partition, at: index, began: began, error)
         }
     }
 
@@ -166,10 +205,11 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
     }
 
     func discard() {
-        context.writer.execute { [intake] in
+        context.writer.execute { [intake, context] in
             // On failure, the files are removed when the partition is next opened or another
             // snapshot arrives.
             try? intake.discard()
+            context.admission.release(context.groupID)
         }
     }
 }

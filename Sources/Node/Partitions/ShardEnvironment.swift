@@ -35,6 +35,7 @@ package struct ShardEnvironment: Sendable {
     package let published: PublishedImage
     package let clusterClock: ClusterClock
     package let deletionActs: DeletionActs
+    package let incoming: IncomingReplicas
     /// The interval between retention checks.
     package let retentionNanoseconds: Int64
     /// How long an idle idempotent producer is remembered.
@@ -98,6 +99,7 @@ package struct ShardEnvironment: Sendable {
         self.published = published
         self.clusterClock = clusterClock
         deletionActs = DeletionActs(nodeID: leaders.nodeID, published: published)
+        incoming = IncomingReplicas(log: log, clock: clusterClock)
         self.retentionNanoseconds = retentionNanoseconds
         self.producerMilliseconds = producerMilliseconds
         self.log = log

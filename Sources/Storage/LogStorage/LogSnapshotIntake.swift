@@ -78,6 +78,15 @@ package final class LogSnapshotIntake: @unchecked Sendable {
 
     // MARK: Content
 
+    /// The bytes of batches that are yet to be written, and of the kept segments.
+    ///
+    /// It is `nil` before the first needed batch is known, and after the last.
+    package var sizes: (missing: Int, kept: Int)? {
+        guard case .batches(let transfer, _, _) = stage else { return nil }
+        let end = transfer.layout.byteCount
+        return (Int(clamping: end - min(end, position)), transfer.kept.reduce(0) { $0 + $1.size })
+    }
+
     /// Consumes the next bytes.
     ///
     /// - Throws: `FileError`, or ``LogDamage`` if the bytes are invalid.

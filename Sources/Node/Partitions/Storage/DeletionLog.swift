@@ -24,7 +24,9 @@ final class DeletionLog: @unchecked Sendable {
         starts[partition.groupID]?.offset = offsets.upperBound
     }
 
-    /// Runs a check of retention on all partitions of the loop.
+    func forget(_ partition: Partition) { starts[partition.groupID] = nil }
+
+    /// Runs a check of retention on these partitions.
     func observe(_ partitions: [Partition], during check: () -> Void) {
         let led = partitions.compactMap { partition -> (Partition, Int32, Int64)? in
             guard !partition.isInternal, let epoch = partition.leaderEpoch else { return nil }
@@ -32,7 +34,6 @@ final class DeletionLog: @unchecked Sendable {
             return (partition, epoch, known ?? partition.log.visibleStartOffset.rawValue)
         }
         check()
-        starts.removeAll(keepingCapacity: true)
         for (partition, epoch, old) in led {
             let new = partition.log.visibleStartOffset.rawValue
             starts[partition.groupID] = (epoch, new)

@@ -1,3 +1,4 @@
+import ClusterMetadata
 import LogStorage
 import NodeCore
 import Platform
@@ -52,5 +53,23 @@ struct RetentionCheck {
         if isDue || flusher.isDiskFull && partition.log.hasRetiredSegments {
             flusher.requestFlush(partition)
         }
+    }
+}
+
+extension EffectiveTopicConfiguration {
+    /// False for a topic whose deletion is undone, so that its owner can still raise its limits.
+    func retainsLess(than old: Self) -> Bool {
+        !old.undo.isKept
+            && zip(retentionLimits, old.retentionLimits).contains { new, old in
+                new >= 0 && (old < 0 || new < old)
+            }
+    }
+
+    /// A negative value means no limit.
+    private var retentionLimits: [Int64] {
+        let (time, bytes) = (retentionMilliseconds, retentionBytes)
+        let kept: [Int64] = [undo.retention?.milliseconds ?? time, undo.retention?.bytes ?? bytes]
+        let own: [Int64] = [ownRetention?.milliseconds ?? time, ownRetention?.bytes ?? bytes]
+        return [time, bytes, tiering.localMilliseconds, tiering.localBytes] + kept + own
     }
 }

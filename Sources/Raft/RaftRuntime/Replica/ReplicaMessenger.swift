@@ -6,6 +6,8 @@ import WriteAheadLog
 package final class ReplicaMessenger {
     /// Whether followers get each new commit index without ``RaftConfig/commitDelayMilliseconds``.
     package var sendsCommitsAtOnce = false
+    /// While set, every message is dropped, as if the replica had not started.
+    package var ignoresPeers = false
     /// Messages that the replica refused; see `RaftStepError`.
     package private(set) var refusedMessages = 0
     /// The last commit index of a leader; `nil` if the replica has seen none since its start.
@@ -21,7 +23,9 @@ package final class ReplicaMessenger {
     ///
     /// The caller reads `pressure` once per frame.
     func receive(_ message: Message, for replica: PartitionReplica, under pressure: LoopPressure) {
-        guard replica.isRunning, !isFromStaleReplica(message, to: replica) else { return }
+        guard replica.isRunning, !ignoresPeers, !isFromStaleReplica(message, to: replica) else {
+            return
+        }
         switch message.body {
         case .propose(let proposals) where proposals.isEmpty:
             // A wake-up: the sender looks for its leader, or has failed.
