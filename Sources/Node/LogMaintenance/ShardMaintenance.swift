@@ -8,6 +8,7 @@ import Platform
 package struct MaintenanceEnvironment: Sendable {
     let cleaner: CleanerSettings
     let cleanerMetrics: CleanerMetrics
+    let backlog: CompactionBacklog
     let repairMetrics: RepairMetrics
     /// `nil` without `object.store.url`.
     package let objectStorage: NodeObjectStorage?
@@ -22,6 +23,7 @@ package struct MaintenanceEnvironment: Sendable {
         self.objectStorage = objectStorage
         cleaner = settings.cleaner
         cleanerMetrics = CleanerMetrics(in: metrics)
+        backlog = CompactionBacklog(metrics: metrics, clock: loop.clock)
         repairMetrics = RepairMetrics(in: metrics)
         configurations = CurrentConfigurations(
             nodeID: settings.nodeID,
@@ -56,6 +58,7 @@ package struct ShardMaintenance: Sendable {
         features.add(repairs)
         features.add(RemoteRetention(loop: shard.loop, configurations: environment.configurations))
         features.add(HiddenRetention(shard: shard, configurations: environment.configurations))
+        features.add(ShortenedRetention(shard: shard, configurations: environment.configurations))
         cleaner.start()
         guard let objectStorage, let uploader, let rewriter else { return }
         features.add(uploader)

@@ -12,6 +12,8 @@ struct CleanerProgress {
     var servesUntil = Int64.min
     /// From this monotonic time on, a fetch renews that lease.
     var renewsAt = Int64.max
+    /// The oldest decision that is not carried out, and the monotonic time when it was first seen.
+    var due: (upTo: Offset, since: Int64)?
     var holds = CompactionHolds()
 }
 
@@ -26,6 +28,17 @@ final class CleanerProgressTable {
     }
 
     func remove(_ partition: Partition) { byGroup[partition.groupID] = nil }
+
+    /// Notes since when the replica's compaction is due; `nil` if it is not.
+    func backlog(of partition: Partition, at now: Int64) -> CompactionBacklog.Replica? {
+        let (clean, upTo) = (reportedClean(partition), partition.log.compactionState.upTo)
+        guard clean < upTo, !partition.hasFailed else { return nil }
+        let due =
+            self[partition].due.flatMap { clean < $0.upTo ? $0 : nil } ?? (upTo: upTo, since: now)
+        self[partition].due = due
+        let dirty = partition.log.segments.filter { $0.nextOffset > clean && $0.baseOffset < upTo }
+        return .init(id: partition.id, bytes: dirty.reduce(0) { $0 + $1.size }, dueSince: due.since)
+    }
 
     /// How far the replica is clean, leaving out a pass whose checkpoint is not yet written.
     func reportedClean(_ partition: Partition) -> Offset {

@@ -23,6 +23,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
     private let environment: ShardEnvironment
     private let settings: CleanerSettings
     private let metrics: CleanerMetrics
+    private let backlog: CompactionBacklog
     private let rewriter: ExtentRewriter?
     private let progress = CleanerProgressTable()
     private let planner: CompactionPlanner
@@ -46,6 +47,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
         self.rewriter = rewriter
         settings = maintenance.cleaner
         metrics = maintenance.cleanerMetrics
+        backlog = maintenance.backlog
         self.shard = shard
         loop = shard.loop
         environment = shard.environment
@@ -136,6 +138,9 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
 
     private func check(_ compacted: [Partition]) {
         let partitions = compacted.sorted { $0.groupID < $1.groupID }
+        let now = loop.clock.monotonicNanoseconds
+        let due = partitions.compactMap { progress.backlog(of: $0, at: now) }
+        backlog.update(due, of: loop.index, in: environment.conditions, log: environment.log)
         enqueue(partitions.filter { !$0.hasFailed && $0.log.needsPass })
         downloader?.enqueue(partitions, for: self)
         rewriter?.clean(partitions)

@@ -41,7 +41,14 @@ package actor CurrentConfigurations: LoopActor {
     /// `nil` if the topic is gone for good, or the metadata leader cannot be asked.
     func configuration(ofTopic id: KafkaUUID) async -> EffectiveTopicConfiguration? {
         guard let image = await image(), let topic = image.storedTopic(id) else { return nil }
-        return image.configuration(of: topic, on: nodeID, staticBroker: staticConfigs)
+        return configuration(of: topic, in: image)
+    }
+
+    nonisolated func configuration(
+        of topic: MetadataImage.Topic,
+        in image: MetadataImage
+    ) -> EffectiveTopicConfiguration {
+        image.configuration(of: topic, on: nodeID, staticBroker: staticConfigs)
     }
 
     private func readImage() async -> MetadataImage? {

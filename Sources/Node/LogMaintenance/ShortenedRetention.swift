@@ -1,0 +1,65 @@
+import ClusterMetadata
+import NodeCore
+import Partitions
+import Platform
+
+/// Applies a shortened retention to one loop's partitions, without waiting for the periodic check.
+///
+/// A node that catches up with the metadata passes through limits that were raised again long ago.
+/// So a limit applies early only once current metadata confirms it.
+final class ShortenedRetention: PartitionObserver, @unchecked Sendable {
+    // Unchecked: confined to the shard's loop.
+    /// The changes within this time share one read of the metadata.
+    private static let delay = Int64.milliseconds(250)
+
+    private weak var shard: PartitionShard?
+    private let configurations: CurrentConfigurations
+    private var due: Set<UInt64> = []
+    private var isScheduled = false
+
+    init(shard: PartitionShard, configurations: CurrentConfigurations) {
+        self.shard = shard
+        self.configurations = configurations
+    }
+
+    func retentionShortened(of partition: Partition) {
+        due.insert(partition.groupID)
+        schedule()
+    }
+
+    func stop() { shard = nil }
+
+    private func schedule() {
+        guard !isScheduled, !due.isEmpty, let loop = shard?.loop else { return }
+        isScheduled = true
+        Task(executorPreference: loop) { [self] in
+            await loop.sleep(nanoseconds: Self.delay)
+            let groups = due.sorted()
+            if shard?.environment.clusterClock.isStarting == false,
+                let image = await configurations.image()
+            {
+                shard?.onLoop { self.apply(to: groups, confirmedBy: image, on: $0) }
+            }
+            isScheduled = false
+            schedule()
+        }
+    }
+
+    private func apply(
+        to groups: [UInt64],
+        confirmedBy image: MetadataImage,
+        on shard: isolated PartitionShard
+    ) {
+        due.subtract(groups)
+        var confirmed: [Partition] = []
+        for partition in groups.compactMap({ shard.partition(ofGroup: $0) }) {
+            guard let topic = image.storedTopic(partition.topicID) else { continue }
+            if configurations.configuration(of: topic, in: image) == partition.configuration {
+                confirmed.append(partition)
+            } else {
+                due.insert(partition.groupID)
+            }
+        }
+        shard.applyRetention(to: confirmed)
+    }
+}
