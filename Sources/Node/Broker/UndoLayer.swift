@@ -14,6 +14,7 @@ struct UndoLayer: Sendable {
     private let keeper: UndoKeeper
     private let saver: PositionSaver
     private let monitor: KeptSpaceMonitor
+    private let diskWarning: DiskWarning
 
     init(
         _ boot: NodeBoot,
@@ -69,16 +70,19 @@ struct UndoLayer: Sendable {
             worker: worker,
             metrics: boot.metrics
         )
+        diskWarning = DiskWarning(cluster: cluster, worker: worker, metrics: boot.metrics)
         for shard in cluster.shards {
             _ = await FormerMirrors(of: shard, metadata: cluster.metadata)
             _ = await KeptJobsRelease(of: shard, parts: parts)
         }
         await keeper.start()
         await monitor.start()
+        await diskWarning.start()
     }
 
     func stop() async {
         await keeper.stop()
         await monitor.stop()
+        await diskWarning.stop()
     }
 }
