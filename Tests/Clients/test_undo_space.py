@@ -10,6 +10,7 @@ from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, C
 from broker import Broker
 from command import Chronik
 from test_limits import MIB, make_topic, produce, read_all, small_disk  # noqa: F401
+from test_queue_warnings import logged, wait_for
 
 VALUE = b"x" * (64 << 10)
 
@@ -63,3 +64,18 @@ def test_a_disk_nearly_full_of_kept_data_refuses_no_produce(tmp_path, small_disk
         broker.stop()
     yielded = re.findall(r"low on free space.* topic=(\w+)", broker.log)
     assert yielded == ["truncated", "shortened", "deleted"]
+
+
+def test_the_warning_of_an_almost_full_disk_says_what_undo_keeps(tmp_path, small_disk):  # noqa: F811
+    disk = small_disk(tmp_path / "data", "64M")
+    broker = Broker(disk.path, "--set", "wal.total.bytes=8MiB", "--set", "wal.file.bytes=1MiB").start()
+    try:
+        chronik = Chronik(CHRONIK_BROKERS=broker.address)
+        make_topic(broker, "small")
+        produce(broker, "small", [VALUE])
+        chronik.run("topic", "delete", "small", "--yes")
+        (disk.path / "other").write_bytes(bytes(shutil.disk_usage(disk.path).free - 5 * MIB))
+        wait_for(chronik, "disk_almost_full", "kept for undo, now 64.1 KiB")
+        assert len(logged(broker, "`chronik undo purge --topic TOPIC` frees it")) == 1
+    finally:
+        broker.stop()
