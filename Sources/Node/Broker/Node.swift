@@ -66,6 +66,7 @@ package final class Node: Sendable {
     package var undo: UndoService { undoLayer.service }
     package var forecasts: ForecastService { undoLayer.forecasts }
     package var remains: RemainsPurge { undoLayer.remains }
+    package var conditions: NodeConditions { partitions.environment.conditions }
     package var audit: AuditLog { clients.audit }
     package var authorizer: Authorizer { control.metadata.authorizer }
     let partitions: PartitionLayer

@@ -20,7 +20,7 @@ struct AdminEndpoint: Sendable {
 
     let routes: AdminRoutes
     let server: AdminServer
-    private let tls: (any TLSAcceptor)?
+    let tls: (any TLSAcceptor)?
     private let passwordWorker: Worker?
     private let plainUsers: [PlainUsers]
     /// `nil` if the console is turned off.
@@ -115,7 +115,7 @@ struct AdminEndpoint: Sendable {
     private static func registerExpiry(of tls: any TLSAcceptor, in metrics: MetricsRegistry) {
         metrics.sampled(
             "chronik_admin_tls_certificate_expiry_timestamp_seconds",
-            "When the admin port's certificate expires, in seconds since 1970.",
+            "The earliest expiry in the admin port's certificate chain, in seconds since 1970.",
             kind: .gauge
         ) { Double(tls.certificateExpiry) }
     }

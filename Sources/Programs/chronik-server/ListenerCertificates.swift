@@ -27,6 +27,7 @@ enum ListenerCertificates {
             configured: configured,
             secret: configuration.passwordEncoderSecret,
             dataDirectory: configuration.dataDirectory,
+            worker: platform.makeWorker(name: "key-stores"),
             on: platform
         )
         settings.broker.stores = stores

@@ -4,11 +4,13 @@ import Broker
 import Configuration
 import ControlPlane
 import Glibc
+import Links
 import NodeCore
 import Operations
 import Platform
 import Security
 import ServerDefaults
+import TLS
 
 /// The lifecycle of the process's node: started once, stopped once, on the first event loop.
 actor NodeLifecycle: LoopActor, MembershipObserver {
@@ -107,6 +109,7 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
             self.node = node
             ProcessMetrics.register(in: node.metrics, version: ChronikServer.version)
             node.recordActivity(release: ChronikServer.version)
+            reportCertificates(of: node)
             admin?.publish(node, loop: loop)
             registry?.publish(node, loop: loop)
             let took = (loop.clock.monotonicNanoseconds - began) / 1_000_000
@@ -133,6 +136,20 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
         } catch {
             Self.log.error("the broker cannot start: \(Self.describe(error))")
             end(1)
+        }
+    }
+
+    private func reportCertificates(of node: Node) {
+        let health = CertificateHealth(conditions: node.conditions, clock: platform.clock)
+        if let tls = settings.cluster?.stage as? NodeTLS {
+            health.follow("TLS between nodes") { tls.status }
+        }
+        var ports = node.listeners.map { ("listener \($0.name)", $0.tlsAcceptor) }
+        // The registry's port has the admin port's files.
+        ports.append(admin.map { ("the admin port", $0.tls) } ?? ("the registry", registry?.tls))
+        for case (let use, let tls as ServerTLS) in ports { health.follow(use) { tls.status } }
+        if let directory = settings.links.options.credentialsDirectory {
+            LinkCertificates(directory: directory, of: node, health: health, on: platform).start()
         }
     }
 

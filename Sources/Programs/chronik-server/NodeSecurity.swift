@@ -43,20 +43,29 @@ struct NodeSecurity {
         }
     }
 
-    func stage(listeners: ListenerStores?, on platform: RealPlatform) throws -> any StreamStage {
-        let files = platform.files
-        let tls = try NodeTLS(
+    /// Reads and checks the files, and changes nothing.
+    func load(
+        listeners: ListenerStores?,
+        worker: Worker,
+        on platform: RealPlatform
+    ) throws -> NodeTLS {
+        try NodeTLS(
             listener.flatMap { listeners?[$0] } ?? stores,
             areOfListener: listener != nil,
             hosts: hosts,
             checking: check,
-            fileSystem: files,
-            worker: platform.makeWorker(name: "tls"),
+            fileSystem: platform.files,
+            worker: worker,
             clock: platform.clock
         )
+    }
+
+    func stage(listeners: ListenerStores?, on platform: RealPlatform) throws -> any StreamStage {
+        let worker = platform.makeWorker(name: "tls")
+        let tls = try load(listeners: listeners, worker: worker, on: platform)
         guard let listener else { return tls }
         listeners?.attach(tls, to: listener)
-        try Self.mark(marker, with: listener, files)
+        try Self.mark(marker, with: listener, platform.files)
         return tls
     }
 

@@ -114,7 +114,7 @@ enum NodeSettings {
         }
         wire.metrics.sampled(
             "raft_tls_certificate_expiry_timestamp_seconds",
-            "Until when this node's certificate is valid, in seconds since 1970.",
+            "The earliest expiry in this node's certificate chain, in seconds since 1970.",
             kind: .gauge
         ) { Double(tls.validUntil) }
         return .init(

@@ -15,6 +15,7 @@ struct RegistryServer: Sendable {
     let routes: RegistryRoutes
     let server: AdminServer
     let url: String
+    let tls: (any TLSAcceptor)?
     private let passwordWorker: Worker?
     private let plainUsers: [PlainUsers]
 
@@ -63,6 +64,7 @@ struct RegistryServer: Sendable {
                 routes: routes,
                 server: server,
                 url: "\(tls == nil ? "http" : "https")://\(server.address)",
+                tls: tls,
                 passwordWorker: configuration.adminTakesPasswords
                     ? platform.makeWorker(name: "registry-passwords") : nil,
                 plainUsers: configuration.adminPlainUsers

@@ -15,7 +15,7 @@ package protocol TLSAcceptor: Sendable {
     /// It checks signatures, so do not call it on a loop.
     func verifiedSubject(of chain: any PresentedChain) throws(TLSRefusal) -> String
 
-    /// When the certificate in use expires, in seconds since 1970.
+    /// The earliest expiry in the chain in use, in seconds since 1970.
     var certificateExpiry: Int64 { get }
 }
 

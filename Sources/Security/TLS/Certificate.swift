@@ -33,6 +33,11 @@ final class Certificate {
         X509_check_issued(issuer.x509, x509) == X509_V_OK
     }
 
+    /// Unlike ``isIssued(by:)``, it distinguishes two authorities with the same name.
+    func isSigned(by issuer: Certificate) -> Bool {
+        isIssued(by: issuer) && X509_verify(x509, X509_get0_pubkey(issuer.x509)) == 1
+    }
+
     static func isAddress(_ host: String) -> Bool {
         guard let address = a2i_IPADDRESS(host) else {
             ERR_clear_error()

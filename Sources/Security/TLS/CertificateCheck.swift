@@ -143,7 +143,7 @@ struct CertificateCheck {
         return peers.allSatisfy { Certificate.isAddress($0) == isAddress } ? hostError(host) : nil
     }
 
-    private static func text(_ seconds: Int64) -> String {
+    static func text(_ seconds: Int64) -> String {
         var (time, parts) = (time_t(seconds), tm())
         var text = [CChar](repeating: 0, count: 40)
         guard gmtime_r(&time, &parts) != nil else { return "\(seconds)" }

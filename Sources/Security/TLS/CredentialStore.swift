@@ -10,7 +10,7 @@ import Synchronization
 final class CredentialStore: Sendable {
     private struct State {
         var credentials: Credentials
-        /// The last error about unusable files, so that it is logged only once.
+        /// Why the files cannot be used, if they differ from the credentials in force.
         var refused: String?
         /// Stores that did not open, so that their keys are not derived again every second.
         var unreadable: Credentials.Contents?
@@ -22,6 +22,8 @@ final class CredentialStore: Sendable {
     private static let fewDays: Int64 = 30
 
     let worker: Worker
+    /// Why peers might refuse the credentials that were read first.
+    let initialDoubts: [String]
     private let system: FileSystem
     private let clock: any Clock
     private let state: Mutex<State>
@@ -37,7 +39,7 @@ final class CredentialStore: Sendable {
         self.worker = worker
         self.clock = clock
         let credentials = try Credentials(try Credentials.Contents(role, system), role)
-        try Self.check(credentials, role, clock, isReplacement: false)
+        initialDoubts = try Self.check(credentials, role, clock, isReplacement: false)
         state = Mutex(State(credentials: credentials))
         warn()
         lookLater()
@@ -48,19 +50,22 @@ final class CredentialStore: Sendable {
         _ role: TLSRole,
         _ clock: any Clock,
         isReplacement: Bool
-    ) throws(TLSError) {
-        let check = CertificateCheck(credentials, role, clock)
-        for reason in try check.run(isReplacement: isReplacement) {
+    ) throws(TLSError) -> [String] {
+        let doubts = try CertificateCheck(credentials, role, clock).run(
+            isReplacement: isReplacement
+        )
+        for reason in doubts {
             log.warning(
                 "other nodes may refuse this node's certificate",
                 ["file": role.certificateFile, "reason": reason]
             )
         }
+        return doubts
     }
 
     /// Schedules a periodic reload, because connections may last for months without a handshake.
     private func lookLater() {
-        worker.execute(after: role.rereadNanoseconds) { [weak self] in
+        worker.execute(after: .seconds(1)) { [weak self] in
             guard let self else { return }
             _ = reread()
             lookLater()
@@ -69,6 +74,11 @@ final class CredentialStore: Sendable {
 
     /// The credentials from the last read; never waits for the disk.
     var latest: Credentials { state.withLock { $0.credentials } }
+
+    /// As of the last read; never waits for the disk.
+    var status: CertificateStatus {
+        state.withLock { CertificateStatus(expiries: $0.credentials.expiries, refusal: $0.refused) }
+    }
 
     private var role: TLSRole { latest.role }
 
@@ -124,7 +134,7 @@ final class CredentialStore: Sendable {
             // Check only a changed certificate: removing an authority must take effect even if it
             // invalidates ours.
             if contents.certificate != old.credentials.contents.certificate {
-                try Self.check(new, role, clock, isReplacement: true)
+                _ = try Self.check(new, role, clock, isReplacement: true)
             }
             install(new, replacing: old.credentials)
             return latest
@@ -146,7 +156,7 @@ final class CredentialStore: Sendable {
         return seconds <= 0 ? 0 : seconds / 86_400 + 1
     }
 
-    /// Logs a warning once per day while the certificate is about to expire.
+    /// Logs a warning once per day while a certificate of the chain is about to expire.
     private func warn() {
         let days = state.withLock { state -> Int64? in
             let days = daysLeft(of: state.credentials)
@@ -155,11 +165,12 @@ final class CredentialStore: Sendable {
             return days
         }
         guard let days else { return }
+        let first = latest.expiries[0]
         Self.log.warning(
             days == 0
                 ? "the certificate has expired, and new connections fail; put a new one in its place"
                 : "the certificate expires soon; put a new one in its place",
-            ["file": role.certificateFile, "days-left": "\(days)"]
+            ["file": first.file, "days-left": "\(days)", "subject": first.subject]
         )
     }
 }

@@ -19,12 +19,14 @@ final class Credentials: @unchecked Sendable {
     /// `nil` only for a client.
     let identity: Identity?
     let authorities: [Certificate]
+    /// The earliest comes first; empty only for a client.
+    let expiries: [CertificateExpiry]
 
     /// The certificate chain, starting with our own certificate.
     var chain: [Certificate] { identity?.chain ?? [] }
 
-    /// The expiry of our own certificate, in seconds since 1970.
-    var validUntil: Int64 { chain[0].validUntil }
+    /// The earliest expiry in the chain, in seconds since 1970.
+    var validUntil: Int64 { expiries[0].validUntil }
 
     deinit { SSL_CTX_free(context) }
 
@@ -42,6 +44,7 @@ final class Credentials: @unchecked Sendable {
         } else {
             authorities = []
         }
+        expiries = ExpirySearch.expiries(of: identity?.chain ?? [], trusting: authorities, role)
         guard let context = chronik_tls_context(role.versions.lowerBound, role.versions.upperBound)
         else { throw .handshake(reason: "OpenSSL cannot be set up: \(ErrorQueue.take().text)") }
         self.context = context

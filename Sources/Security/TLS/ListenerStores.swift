@@ -25,6 +25,7 @@ package final class ListenerStores: DynamicStores {
         configured: [String: KeyStoreOptions],
         secret: KeyPassword?,
         dataDirectory: String,
+        worker: Worker,
         on platform: any HostPlatform
     ) throws(StoreError) {
         path = dataDirectory + "/listener-stores"
@@ -36,7 +37,7 @@ package final class ListenerStores: DynamicStores {
         )
         files = platform.files
         salts = SecureRandom(platform)
-        worker = platform.makeWorker(name: "key-stores")
+        self.worker = worker
         guard files.exists(path) else { return }
         let saved: [ListenerStoreKey: String?]
         do {

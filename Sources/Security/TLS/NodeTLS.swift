@@ -48,9 +48,14 @@ package final class NodeTLS: HostCheckingStage {
     /// Replaces the hosts at which the nodes are reached.
     package func setHosts(_ hosts: [ReplicaID: String]) { self.hosts.withLock { $0 = hosts } }
 
-    /// The expiry of this node's certificate in seconds since 1970; rereads the files
+    /// The earliest expiry in this node's chain, in seconds since 1970; rereads the files
     /// synchronously.
     package var validUntil: Int64 { store.reread().validUntil }
+
+    package var status: CertificateStatus { store.status }
+
+    /// Why peers might refuse the certificate that this object began with.
+    package var initialDoubts: [String] { store.initialDoubts }
 
     package func dialed(_ socket: Socket, to peer: ReplicaID) async throws -> Socket {
         let secured = try await secure(socket, .client)

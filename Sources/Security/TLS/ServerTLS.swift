@@ -30,6 +30,8 @@ package final class ServerTLS: TLSAcceptor {
 
     package var certificateExpiry: Int64 { store.latest.validUntil }
 
+    package var status: CertificateStatus { store.status }
+
     /// Warns if clients that verify host names will refuse the certificate at `host`.
     ///
     /// It is no error, since many deployments turn that verification off.

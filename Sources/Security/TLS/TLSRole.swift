@@ -68,12 +68,4 @@ enum TLSRole: Sendable {
         case .required: required
         }
     }
-
-    /// The interval between periodic reloads of the files.
-    ///
-    /// A node also reloads before each handshake. A listener does not, since any client can start
-    /// one.
-    var rereadNanoseconds: Int64 {
-        if case .listener = self { .seconds(1) } else { .seconds(43_200) }
-    }
 }

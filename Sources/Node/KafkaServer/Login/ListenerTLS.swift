@@ -50,7 +50,7 @@ package struct ListenerTLS: Sendable {
         )
         metrics.sampled(
             "chronik_tls_certificate_expiry_timestamp_seconds",
-            "When a listener's certificate expires, in seconds since 1970.",
+            "The earliest expiry in a listener's certificate chain, in seconds since 1970.",
             kind: .gauge,
             labels: ["listener": listener.name]
         ) { Double(acceptor.certificateExpiry) }
