@@ -13,6 +13,7 @@ import Synchronization
 /// | `/admin/cluster/elect-survivor/…`, `…/elect-unclean/…`, with the parts of a transfer | POST | Alter |
 /// | `/admin/cluster/replace-node/{node}`, `…/remove-node/{node}` | POST | Alter |
 /// | `/admin/cluster/drain-node/{node}`, `…/undrain-node/{node}` | POST | Alter |
+/// | `/admin/cluster/start-checks` | GET | Describe |
 /// | `/admin/cluster/recovery-points` | GET | Describe |
 /// | `/admin/cluster/recovery-point`, `…/verify-recovery-point/{id}/{position}` | POST | Alter |
 /// | `/admin/cluster/take-over-bucket` | POST | Alter |
@@ -29,7 +30,7 @@ package final class AdminRoutes: Sendable {
         case recoveryPoints, takeRecoveryPoint, takeOverBucket
         case verifyRecoveryPoint(String, Int32)
         case transfer(String, Int32, Int32)
-        case survivors
+        case survivors, startChecks
         case elect(String, Int32, Int32, isUnclean: Bool)
         case replace(Int32)
         case remove(Int32)
@@ -47,7 +48,7 @@ package final class AdminRoutes: Sendable {
                 .describe
             case .transfer, .elect, .replace, .remove, .drain, .takeRecoveryPoint: .alter
             case .link(.change): .alter
-            case .link(.list), .link(.status), .link(.compare), .undo: .describe
+            case .link(.list), .link(.status), .link(.compare), .undo, .startChecks: .describe
             }
         }
 
@@ -92,6 +93,7 @@ package final class AdminRoutes: Sendable {
             ("/livez", .live), ("/readyz", .ready(withReplicas: false)),
             ("/readyz/replicas", .ready(withReplicas: true)), ("/metrics", .metrics),
             ("/admin/cluster/members", .members), ("/admin/cluster/partitions", .partitions),
+            ("/admin/cluster/start-checks", .startChecks),
             ("/admin/cluster/survivors", .survivors),
             ("/admin/cluster/cached-writes", .cachedWrites),
             ("/admin/cluster/health", .health), ("/admin/cluster/recovery-points", .recoveryPoints),
@@ -401,6 +403,13 @@ package final class AdminRoutes: Sendable {
                     to: to
                 )
                 return audited(outcome.response(topic: topic, partition: partition, to: to))
+            }
+        case .startChecks:
+            .asking {
+                let checks = await node.startChecks().sorted { $0.key < $1.key }
+                return {
+                    .json(.object(["nodes": .array(checks.map { $1.json(of: $0, for: caller) })]))
+                }
             }
         case .survivors:
             .asking {

@@ -18,6 +18,8 @@ package protocol AdminView: Sendable {
     /// Whether the node is ready and its replicas have caught up, so that another node may stop.
     func replicaReadiness() async -> Readiness
     func members() async -> ClusterMembers
+    /// Has every node read the files that its next start needs.
+    func startChecks() async -> [Int32: StartCheck]
     /// Every partition of the cluster, sorted by topic and number.
     func partitions() async -> [PartitionStatus]
     func health() async -> ClusterHealth

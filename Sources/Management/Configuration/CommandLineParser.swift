@@ -32,7 +32,8 @@ package struct CommandLineParser {
     package static func parse(
         arguments: [String],
         environment: [String: String],
-        version: String
+        version: String,
+        reading read: @escaping (String) throws(ConfigurationError) -> String = TextFile.read
     ) throws(ConfigurationError) -> Invocation {
         try parse(
             arguments: arguments,
@@ -40,7 +41,7 @@ package struct CommandLineParser {
             version: version,
             memoryLimit: ControlGroupLimits.current.memoryBytes,
             addresses: RealPlatform.addresses(of:),
-            readFile: { (path) throws(ConfigurationError) in try TextFile.read(path) }
+            readFile: read
         )
     }
 

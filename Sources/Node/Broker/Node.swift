@@ -39,6 +39,7 @@ package final class Node: Sendable {
         package var credentialProtection: (any CredentialProtection)?
         package var auditSink: any AuditSink = AuditLogger()
         package var startup = StartupProgress()
+        package var startChecker: (any StartChecker)?
 
         package init(
             broker: BrokerSettings,

@@ -48,6 +48,7 @@ struct OperationsLayer: Sendable {
             control.cluster,
             clusterName: boot.directory.clusterID,
             version: boot.settings.version,
+            startChecker: boot.settings.startChecker,
             maintenance: partitions.maintenance,
             storage: partitions.features.objectStorage,
             statistics: statistics,

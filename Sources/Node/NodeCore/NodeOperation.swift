@@ -121,6 +121,8 @@ package enum NodeOperation: UInt8, Sendable {
     case rewindPositions = 177
     /// Whether the node has the disk space or memory to keep a planned act.
     case capacityForActs = 240
+    /// Whether the node could start again with its files as they are now.
+    case startCheck = 247
     /// What fills the node's disks.
     case diskUsage = 251
 }

@@ -8,6 +8,7 @@ import NodeCore
 import ObjectStorage
 import Platform
 import ServerDefaults
+import TLS
 
 /// The broker's process: reads its configuration, runs a node, and stops on a signal.
 @main
@@ -18,11 +19,7 @@ enum ChronikServer {
     static func main() {
         let invocation: CommandLineParser.Invocation
         do {
-            invocation = try CommandLineParser.parse(
-                arguments: Array(CommandLine.arguments.dropFirst()),
-                environment: ProcessEnvironment.variables(),
-                version: version
-            )
+            invocation = try Self.invocation(reading: TextFile.read)
         } catch {
             printError(error.message)
             exit(ConfigurationError.exitCode)
@@ -50,12 +47,25 @@ enum ChronikServer {
             startLogging(server, warnings)
             do {
                 let settings = try NodeSettings.make(configuration)
-                run(server, settings, securedBy: NodeSecurity(configuration))
+                let terms = try DryStart.PeerTerms(configuration)
+                run(server, settings, securedBy: NodeSecurity(configuration), terms: terms)
             } catch {
                 printError(error.message)
                 exit(ConfigurationError.exitCode)
             }
         }
+    }
+
+    /// Parses the process's arguments and environment, and the files that they name.
+    static func invocation(
+        reading read: @escaping (String) throws(ConfigurationError) -> String
+    ) throws(ConfigurationError) -> CommandLineParser.Invocation {
+        try CommandLineParser.parse(
+            arguments: Array(CommandLine.arguments.dropFirst()),
+            environment: ProcessEnvironment.variables(),
+            version: version,
+            reading: read
+        )
     }
 
     private static func startLogging(_ configuration: ServerConfiguration, _ warnings: [String]) {
@@ -85,7 +95,8 @@ enum ChronikServer {
     private static func run(
         _ configuration: ServerConfiguration,
         _ settings: Node.Settings,
-        securedBy security: NodeSecurity? = nil
+        securedBy security: NodeSecurity? = nil,
+        terms: DryStart.PeerTerms? = nil
     ) -> Never {
         var settings = settings
         let privacy = DataPrivacy(dataDirectory: configuration.dataDirectory)
@@ -137,6 +148,11 @@ enum ChronikServer {
             printError("\(error)")
             exit(ConfigurationError.exitCode)
         }
+        settings.startChecker = DryStart(
+            terms: terms,
+            tls: settings.cluster?.stage as? NodeTLS,
+            on: platform
+        )
         // A follower has a credential in its log before it learns of the commit.
         if configuration.authenticationIsOn || settings.bootstrapUser != nil
             || settings.firstUsers != nil || settings.objectStorage?.encryptionKey != nil

@@ -18,18 +18,15 @@ enum ListenerCertificates {
         if let listener = configuration.cluster.secret.passwordListener {
             try NodeSecurity.mark(configuration.nodePasswordMarker, with: listener, platform.files)
         }
-        let configured = configuration.storesByListener
-        guard !configured.isEmpty else {
-            settings.cluster?.stage = try nodes?.stage(listeners: nil, on: platform)
-            return
-        }
-        let stores = try ListenerStores(
-            configured: configured,
-            secret: configuration.passwordEncoderSecret,
-            dataDirectory: configuration.dataDirectory,
+        let found = try stores(
+            configuration,
             worker: platform.makeWorker(name: "key-stores"),
             on: platform
         )
+        guard let stores = found else {
+            settings.cluster?.stage = try nodes?.stage(listeners: nil, on: platform)
+            return
+        }
         settings.broker.stores = stores
         do {
             try load(into: &settings.broker.listeners, from: stores, on: platform)
@@ -42,6 +39,23 @@ enum ListenerCertificates {
         }
     }
 
+    /// `nil` if no listener uses TLS.
+    static func stores(
+        _ configuration: ServerConfiguration,
+        worker: @autoclosure () -> Worker,
+        on platform: RealPlatform
+    ) throws(StoreError) -> ListenerStores? {
+        let configured = configuration.storesByListener
+        guard !configured.isEmpty else { return nil }
+        return try ListenerStores(
+            configured: configured,
+            secret: configuration.passwordEncoderSecret,
+            dataDirectory: configuration.dataDirectory,
+            worker: worker(),
+            on: platform
+        )
+    }
+
     private static func load(
         into listeners: inout [ListenerSettings],
         from stores: ListenerStores,
@@ -49,8 +63,7 @@ enum ListenerCertificates {
     ) throws(TLSError) {
         let worker = platform.makeWorker(name: "client-tls")
         for (index, listener) in listeners.enumerated() {
-            guard var settings = listener.tls else { continue }
-            settings.stores = stores[listener.name] ?? settings.stores
+            guard let settings = stores.settings(of: listener) else { continue }
             let tls = try ServerTLS(
                 settings,
                 fileSystem: platform.files,

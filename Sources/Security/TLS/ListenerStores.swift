@@ -61,6 +61,13 @@ package final class ListenerStores: DynamicStores {
         options(of: listener, values.withLock { $0 })
     }
 
+    /// The listener's TLS settings with its effective stores.
+    package func settings(of listener: ListenerSettings) -> ListenerTLSSettings? {
+        guard var settings = listener.tls else { return nil }
+        settings.stores = self[listener.name] ?? settings.stores
+        return settings
+    }
+
     /// Later changes of the listener's stores reach `tls`.
     package func attach(_ tls: ServerTLS, to listener: String) {
         users.withLock { $0[listener, default: []].append(tls.store) }

@@ -60,6 +60,8 @@ final class ScriptedView: AdminView, Sendable {
 
     func replicaReadiness() async -> Readiness { ready }
 
+    func startChecks() async -> [Int32: StartCheck] { [:] }
+
     func members() async -> ClusterMembers {
         await withUnsafeContinuation { continuation in
             let waits = state.withLock { state in

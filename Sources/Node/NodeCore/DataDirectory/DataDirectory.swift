@@ -53,6 +53,38 @@ package struct DataDirectory {
             return try DataDirectory(claiming: path, for: new, isNew: true, lock: lock, files)
         }
         var known = try DirectoryProperties.read(path + "/" + metaName, files)
+        try checkOwner(of: path, known, nodeID: nodeID, clusterID: wanted)
+        // The directory predates directory ids.
+        if known.directoryID == .zero {
+            known.directoryID = newID()
+            try known.write(files)
+        }
+        return try DataDirectory(claiming: path, for: known, isNew: false, lock: lock, files)
+    }
+
+    /// Makes the checks of a start on a directory that may be in use, and changes nothing.
+    package static func check(
+        _ path: String,
+        nodeID: Int32,
+        clusterID: String?,
+        supporting level: FeatureLevel,
+        files: FileSystem
+    ) throws {
+        guard files.exists(path + "/" + metaName) else {
+            throw DataDirectoryError("\(path) has no \(metaName); set data.dir to the node's data")
+        }
+        let known = try DirectoryProperties.read(path + "/" + metaName, files)
+        try checkOwner(of: path, known, nodeID: nodeID, clusterID: clusterID)
+        try TopicsVolume(in: path, files: files).check(known)
+        try checkFeatureLevel(of: known, level)
+    }
+
+    private static func checkOwner(
+        of path: String,
+        _ known: DirectoryProperties,
+        nodeID: Int32,
+        clusterID wanted: String?
+    ) throws {
         guard wanted == nil || wanted == known.clusterID else {
             if known.hasRandomClusterID { throw DataDirectoryError(standalone: path, known) }
             throw DataDirectoryError(
@@ -65,12 +97,6 @@ package struct DataDirectory {
                 "the data directory \(path) belongs to node \(known.nodeID), not to node \(nodeID)"
             )
         }
-        // The directory predates directory ids.
-        if known.directoryID == .zero {
-            known.directoryID = newID()
-            try known.write(files)
-        }
-        return try DataDirectory(claiming: path, for: known, isNew: false, lock: lock, files)
     }
 
     private init(
@@ -109,6 +135,13 @@ package struct DataDirectory {
 
     /// Refuses a directory that may hold formats above the supported level.
     package func checkFeatureLevel(_ supported: FeatureLevel) throws(NodeError) {
+        try Self.checkFeatureLevel(of: properties, supported)
+    }
+
+    private static func checkFeatureLevel(
+        of properties: DirectoryProperties,
+        _ supported: FeatureLevel
+    ) throws(NodeError) {
         let finalized = properties.featureLevel
         guard finalized > supported else { return }
         throw .featureLevel(finalized: finalized, node: properties.nodeID, supports: supported)

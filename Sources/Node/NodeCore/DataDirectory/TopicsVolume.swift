@@ -50,8 +50,8 @@ package struct TopicsVolume {
         return try DataDirectory.holdsAnything(path, files) ? marker : nil
     }
 
-    /// Checks the volume and marks it; returns the ``DirectoryProperties/topicsID`` to keep.
-    func claim(for properties: DirectoryProperties) throws -> KafkaUUID? {
+    /// Refuses a volume that is, or may be, another node's.
+    func check(_ properties: DirectoryProperties) throws {
         try checkOwner(properties)
         if let marker = try missingMarker(properties) {
             throw DataDirectoryError(
@@ -59,6 +59,11 @@ package struct TopicsVolume {
                     + " If it is, create that file, empty"
             )
         }
+    }
+
+    /// Checks the volume and marks it; returns the ``DirectoryProperties/topicsID`` to keep.
+    func claim(for properties: DirectoryProperties) throws -> KafkaUUID? {
+        try check(properties)
         let (own, found) = (properties.topicsID ?? properties.directoryID, try owners())
         guard found != [own] else { return own }
         do throws(FileError) {

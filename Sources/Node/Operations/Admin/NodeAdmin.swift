@@ -16,6 +16,7 @@ package final class NodeAdmin: AdminView {
     let cluster: ClusterState
     let healthCheck: HealthCheck
     private let listing: MemberListing
+    private let starts: StartChecks
     private let replicas = ReplicaReadiness()
     private let sampler: MetricsSampler
     private let survivors: SurvivorRequests
@@ -30,6 +31,7 @@ package final class NodeAdmin: AdminView {
         _ cluster: ClusterState,
         clusterName: String,
         version: String,
+        startChecker: (any StartChecker)?,
         maintenance: [ShardMaintenance],
         storage: NodeObjectStorage?,
         statistics: ClusterStatistics,
@@ -56,6 +58,7 @@ package final class NodeAdmin: AdminView {
             version: version,
             health: healthCheck
         )
+        starts = StartChecks(cluster: cluster, checker: startChecker)
         sampler = MetricsSampler(
             cluster,
             statistics: statistics,
@@ -72,6 +75,7 @@ package final class NodeAdmin: AdminView {
     package func registerCalls(in router: NodeCallRouter) {
         router.register(healthCheck)
         router.register(listing)
+        router.register(starts)
     }
 
     /// Makes the node report that it is not ready.
@@ -86,6 +90,7 @@ package final class NodeAdmin: AdminView {
     package func readiness() async -> Readiness { await healthCheck.readiness() }
     package func health() async -> ClusterHealth { await healthCheck.health() }
     package func members() async -> ClusterMembers { await listing.members() }
+    package func startChecks() async -> [Int32: StartCheck] { await starts.all() }
     package func survivorPlans() async -> [SurvivorPlan] { await survivors.survivorPlans() }
     package func replaceNode(_ id: Int32) async -> NodeChangeResult {
         await removal.replaceNode(id)

@@ -5,10 +5,23 @@ import KafkaProtocol
 import Platform
 
 struct UpgradeCommand: Command {
+    /// What a node found when it read the files that its next start needs.
+    private struct StartCheck {
+        enum Outcome: String { case passed, failed, unknown }
+
+        static let unsupported = Self(
+            outcome: .unknown,
+            reason: "the responding node is to be upgraded"
+        )
+
+        let outcome: Outcome
+        let reason: String
+    }
+
     static let node = Option<Int32>(
         "--can-restart",
         .node,
-        "Exit with 1 unless this node can be restarted without interrupting a partition."
+        "Exit with 1 unless this node can stop without interrupting a partition, and could start again."
     )
     static let wait = Option<Int>("--wait", .duration(), "Wait this long until it can.")
     static let spec = CommandSpec(
@@ -25,7 +38,7 @@ struct UpgradeCommand: Command {
         }
         let client = try await context.connect()
         let admin = try AdminClient(context)
-        let (cluster, verdicts) = try await context.poll(milliseconds: milliseconds ?? 0) {
+        let (cluster, ofPartitions) = try await context.poll(milliseconds: milliseconds ?? 0) {
             let cluster = try await ClusterMembership(admin)
             if let asked { _ = try cluster.member(asked) }
             let partitions = try await partitions(admin, client)
@@ -36,18 +49,42 @@ struct UpgradeCommand: Command {
         } until: { _, verdicts in
             if case .notYet = asked.flatMap({ verdicts[$0] }) { false } else { true }
         }
-        context.output.print(report(cluster, verdicts))
-        guard let asked, let verdict = verdicts[asked], verdict != .safe else { return }
-        let remedy =
-            if case .notYet = verdict {
-                "wait for the other replicas; see `chronik cluster health`"
-            } else {
-                "give them three replicas and a lower min.insync.replicas, or accept the interruption"
+        let checks = try await startChecks(admin)
+        var verdicts = ofPartitions
+        for (id, check) in checks where check.outcome == .failed {
+            verdicts[id] = .cannotReturn(check.reason)
+        }
+        context.output.print(report(cluster, verdicts, checks))
+        guard let asked else { return }
+        if let verdict = verdicts[asked], let reason = verdict.reason {
+            throw CommandError(
+                "node \(asked) cannot be restarted: \(reason)",
+                remedy: verdict.remedy
+            )
+        }
+        // No refusal, because that would stop every rolling upgrade from a release without the check.
+        let check = checks[asked] ?? .unsupported
+        if check.outcome == .unknown {
+            context.output.warn(
+                "it is unknown whether node \(asked) could start again: \(check.reason)"
+            )
+        }
+    }
+
+    /// Empty if the responding node's release has no such checks.
+    private static func startChecks(_ admin: AdminClient) async throws -> [Int32: StartCheck] {
+        var checks: [Int32: StartCheck] = [:]
+        do {
+            for node in try await admin.get("admin/cluster/start-checks").list("nodes") {
+                checks[try node.id("id")] = StartCheck(
+                    outcome: .init(rawValue: try node.text("result")) ?? .unknown,
+                    reason: node.json["reason"]?.stringValue ?? ""
+                )
             }
-        throw CommandError(
-            "node \(asked) cannot be restarted: \(verdict.reason ?? "")",
-            remedy: remedy
-        )
+        } catch let refusal as AdminClient.Refusal where refusal.status == 404 {
+            return [:]
+        }
+        return checks
     }
 
     private static func partitions(
@@ -72,16 +109,20 @@ struct UpgradeCommand: Command {
 
     private static func report(
         _ cluster: ClusterMembership,
-        _ verdicts: [Int32: RestartVerdict]
+        _ verdicts: [Int32: RestartVerdict],
+        _ checks: [Int32: StartCheck]
     ) -> Details {
         let rows: [[Cell]] = cluster.members.map {
             [
                 .integer($0.id), .text($0.state.rawValue), .text($0.release),
                 .integer($0.maxFeatureLevel), .bool(verdicts[$0.id] == .safe),
+                .text((checks[$0.id] ?? .unsupported).outcome.rawValue),
                 .text(verdicts[$0.id]?.reason),
             ]
         }
-        let columns = ["node", "state", "release", "max_level", "can_restart", "reason"]
+        let columns = [
+            "node", "state", "release", "max_level", "can_restart", "start_check", "reason",
+        ]
         let status = finalization(
             of: cluster.featureLevel,
             nodes: cluster.members.map { ($0.id, $0.maxFeatureLevel, $0.state == .down) }

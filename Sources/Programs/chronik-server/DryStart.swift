@@ -1,0 +1,158 @@
+import Admin
+import Broker
+import Configuration
+import ControlPlane
+import Glibc
+import NodeCore
+import Operations
+import Platform
+import Security
+import TLS
+
+/// Reads what the next start would read, with this process's arguments and environment.
+///
+/// It writes nothing, binds no port, and does not read the logs.
+struct DryStart: StartChecker {
+    /// The settings in which a node must agree with its peers.
+    struct PeerTerms {
+        let transport: RaftTransportKind
+        let usesTLS: Bool
+        let secrets: Set<String>
+        let requiresSecret: Bool
+
+        init(_ configuration: ClusterConfiguration) throws(ConfigurationError) {
+            let cluster = configuration.server.cluster
+            transport = cluster.transport
+            usesTLS = configuration.tls != nil
+            secrets = Set(try cluster.secret.read())
+            requiresSecret = cluster.secret.isRequired
+        }
+    }
+
+    private static let maxReasonBytes = 2_048
+
+    /// What the running node has, and so its peers accept; `nil` on a standalone node.
+    private let terms: PeerTerms?
+    private let tls: NodeTLS?
+    private let platform: RealPlatform
+    private let worker: Worker
+    private let queue: TimedWorkers
+
+    init(terms: PeerTerms?, tls: NodeTLS?, on platform: RealPlatform) {
+        (self.terms, self.tls, self.platform) = (terms, tls, platform)
+        worker = platform.makeWorker(name: "start-check")
+        queue = TimedWorkers([worker], loop: platform.loops[0])
+    }
+
+    var obstacleForPeers: String? { tls.flatMap(expiredCertificate) }
+
+    func check(within nanoseconds: Int64) async -> StartCheck {
+        await queue.run(timeout: nanoseconds) { run() }
+            ?? .unknown(reason: "reading its files takes too long")
+    }
+
+    private func run() -> StartCheck {
+        var readsPipe = false
+        let invocation = Result {
+            try ChronikServer.invocation { (path) throws(ConfigurationError) in
+                guard Self.isPipe(path) else { return try TextFile.read(path) }
+                readsPipe = true
+                return ""
+            }
+        }
+        if readsPipe { return .unknown(reason: "its configuration comes from a pipe") }
+        do {
+            try check(invocation.get())
+            return .passed
+        } catch {
+            let text = "\(error)".split(separator: "\n").joined(separator: "; ")
+            return .failed(
+                reason: String(decoding: text.utf8.prefix(Self.maxReasonBytes), as: UTF8.self)
+            )
+        }
+    }
+
+    /// A second read of a pipe finds nothing, or blocks.
+    private static func isPipe(_ path: String) -> Bool {
+        var status = stat()
+        return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFIFO
+    }
+
+    private func check(_ invocation: CommandLineParser.Invocation) throws {
+        switch invocation {
+        case .standalone(let configuration, _):
+            guard terms == nil else {
+                throw ConfigurationError("the configuration names no cluster; set peers or join")
+            }
+            try checkDirectory(NodeSettings.make(configuration))
+            try checkCertificates(configuration, nodes: nil)
+        case .cluster(let configuration, _):
+            try checkDirectory(NodeSettings.make(configuration))
+            try checkCertificates(configuration.server, nodes: NodeSecurity(configuration))
+            try checkAgreement(PeerTerms(configuration))
+        case .directory, .restore, .recover, .print:
+            preconditionFailure("the arguments that started this node start none")
+        }
+    }
+
+    private func checkDirectory(_ settings: Node.Settings) throws {
+        try DataDirectory.check(
+            settings.broker.dataDirectory,
+            nodeID: settings.broker.nodeID,
+            clusterID: settings.cluster.flatMap { $0.seeds.isEmpty ? $0.clusterID : $0.expectedID },
+            supporting: settings.broker.maxFeatureLevel,
+            files: platform.files
+        )
+    }
+
+    private func checkCertificates(
+        _ configuration: ServerConfiguration,
+        nodes: NodeSecurity?
+    ) throws {
+        let stores = try ListenerCertificates.stores(configuration, worker: worker, on: platform)
+        var ports = configuration.listeners.compactMap { stores?.settings(of: $0) }
+        let hasHTTP = [configuration, configuration.forRegistryPort].contains {
+            if case .at = $0.adminAddress { true } else { false }
+        }
+        if hasHTTP, let admin = configuration.adminTLSOptions.tls { ports.append(admin) }
+        for port in ports {
+            _ = try ServerTLS(
+                port,
+                fileSystem: platform.files,
+                worker: worker,
+                clock: platform.clock
+            )
+        }
+        guard let new = try nodes?.load(listeners: stores, worker: worker, on: platform) else {
+            return
+        }
+        if let reason = expiredCertificate(of: new) { throw ConfigurationError(reason) }
+        // The peers have admitted this node despite the doubts of its last start.
+        if let doubt = new.initialDoubts.first(where: { tls?.initialDoubts.contains($0) != true }) {
+            throw ConfigurationError("other nodes may refuse its certificate: \(doubt)")
+        }
+    }
+
+    private func expiredCertificate(of tls: NodeTLS) -> String? {
+        let now = platform.clock.wallMilliseconds / 1_000
+        guard let first = tls.status.expiries.first, first.validUntil <= now else { return nil }
+        return "\(first.description(at: now)); replace it, so that nodes can connect"
+    }
+
+    private func checkAgreement(_ new: PeerTerms) throws(ConfigurationError) {
+        guard let terms else { return }
+        guard new.transport == terms.transport, new.usesTLS == terms.usesTLS else {
+            throw ConfigurationError(
+                "raft.transport or the use of TLS between nodes has changed; undo that, or restart"
+                    + " all nodes together"
+            )
+        }
+        guard terms.requiresSecret || new.requiresSecret,
+            new.secrets.isDisjoint(with: terms.secrets)
+        else { return }
+        throw ConfigurationError(
+            "it would share no secret with the running nodes; keep the old secret beside a new"
+                + " one, or set raft.secret.required=false for a first one, until all have restarted"
+        )
+    }
+}
