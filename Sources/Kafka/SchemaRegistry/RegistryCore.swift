@@ -34,6 +34,7 @@ package struct ResolvedSchema: Sendable {
 package final class RegistryCore {
     package struct Statistics: Sendable {
         package var subjects = 0, versions = 0, bytes = 0
+        package var contexts = (used: 0, max: RegistryContexts.maxContexts)
         package var skippedRecords = 0, parsedSchemas = 0
         /// The records and schemas that cannot be served in full, and the first few with their reasons.
         package var warnings = (count: 0, named: [String]())
@@ -76,6 +77,7 @@ package final class RegistryCore {
     package var statistics: Statistics {
         var all = Statistics()
         (all.subjects, all.versions) = (state.subjects.count, state.versionCount)
+        all.contexts.used = state.contexts.count
         all.skippedRecords = state.warnings.skippedCount
         all.warnings = state.warnings.summary(of: state, faults: index.faults)
         (all.bytes, all.parsedSchemas) = (state.byteCount, index.cache.parseCount)

@@ -150,6 +150,17 @@ package final class Node: Sendable {
             makeWorker: { [platform = boot.platform] in platform.makeWorker(name: $0) }
         )
         await registry.start(calls: boot.calls)
+        admin.limits.attach(
+            LimitSources(
+                control.cluster,
+                server: clients.server,
+                groups: coordination.groups,
+                transactions: coordination.transactions,
+                sessions: coordination.shares.sessions,
+                registry: registry,
+                maxPartitions: broker.maxPartitions
+            )
+        )
         let history = ClusterHistory(
             control.cluster,
             statistics: operations.statistics,

@@ -9,7 +9,7 @@ final class RegistryMonitor: Sendable {
     private let requests: Counter
     private let failures: Counter
     private let conditions: NodeConditions
-    private let memoryBytes: Int
+    let memoryBytes: Int
     private let latest = Mutex(RegistryCore.Statistics())
 
     init(metrics: MetricsRegistry, conditions: NodeConditions, memoryBytes: Int) {

@@ -60,6 +60,11 @@ package actor RegistryService: LoopActor {
     private var writers: [Signal] = []
     private var isStopped = false
 
+    package nonisolated var contextUsage: (used: Int, max: Int) { monitor.statistics.contexts }
+    package nonisolated var byteUsage: (used: Int, max: Int) {
+        (monitor.statistics.bytes, monitor.memoryBytes)
+    }
+
     package init(
         settings: BrokerSettings,
         clusterID: String,

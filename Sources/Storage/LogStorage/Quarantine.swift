@@ -20,6 +20,7 @@ package final class Quarantine: Sendable {
     /// Held while an entry's number is chosen.
     private let numbering = Mutex(())
     private let measuredBytes = Atomic(0)
+    private let fullest = Mutex<(used: Int, max: Int)?>(nil)
 
     package init(dataDirectory: String, files: FileSystem) {
         self.dataDirectory = dataDirectory
@@ -29,6 +30,9 @@ package final class Quarantine: Sendable {
     /// The size of all entries at the last ``measure()`` or move; does not block.
     package var bytes: Int { measuredBytes.load(ordering: .relaxed) }
 
+    /// Like ``bytes``, for the volume that is closest to its limit; `nil` without entries.
+    package var usage: (used: Int, max: Int)? { fullest.withLock { $0 } }
+
     /// The directories that may hold entries.
     package var roots: [String] {
         ["", "/topics", "/wal"].map { "\(dataDirectory)\($0)/\(Self.directoryName)" }
@@ -36,7 +40,15 @@ package final class Quarantine: Sendable {
 
     /// Updates ``bytes``, which falls when an operator deletes entries.
     package func measure() {
-        measuredBytes.store(roots.reduce(0) { $0 + size(of: $1) }, ordering: .relaxed)
+        let sizes = roots.map(size)
+        measuredBytes.store(sizes.reduce(0, +), ordering: .relaxed)
+        var usages: [(used: Int, max: Int)] = []
+        for (root, size) in zip(roots, sizes) where size > 0 {
+            if let limit = try? limit(of: root) { usages.append((size, limit)) }
+        }
+        let share = { (usage: (used: Int, max: Int)) in Double(usage.used) / Double(usage.max) }
+        let found = usages.max { share($0) < share($1) }
+        fullest.withLock { $0 = found }
     }
 
     /// Moves files and directories of one volume into a new entry, and returns its path.
@@ -126,7 +138,7 @@ package final class Quarantine: Sendable {
 
     private func makeEntry(in root: String) throws(FileError) -> String {
         try files.createDirectory(root)
-        let limit = try files.totalBytes(root) / Self.volumeShare
+        let limit = try limit(of: root)
         guard size(of: root) <= limit else {
             throw FileError(
                 .tooLarge,
@@ -142,6 +154,10 @@ package final class Quarantine: Sendable {
             try files.createDirectory(entry)
             return entry
         }
+    }
+
+    private func limit(of root: String) throws(FileError) -> Int {
+        try files.totalBytes(root) / Self.volumeShare
     }
 
     private func size(of path: String) -> Int {

@@ -24,6 +24,13 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     let shareGroups: ShareGroups
     package private(set) var unknownRecords = 0
 
+    package var groupUsage: (used: Int, max: Int) {
+        (context.names.count, context.settings.maxGroups)
+    }
+    package var memberByteUsage: (used: Int, max: Int) {
+        (context.memory.bytes, context.settings.memberBytes)
+    }
+
     /// Makes a coordinator without groups.
     ///
     /// - Parameters:

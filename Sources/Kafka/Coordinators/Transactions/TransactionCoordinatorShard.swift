@@ -44,6 +44,13 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
         self.wallMilliseconds = wallMilliseconds
     }
 
+    package var idUsage: (used: Int, max: Int) {
+        (transactions.count + uncommittedIDs.count, settings.options.maxIDs)
+    }
+    package var openUsage: (used: Int, max: Int) {
+        (open.count, settings.options.maxOpenTransactions)
+    }
+
     // MARK: The log
 
     package func replay(_ record: CoordinatorRecord, from origin: RecordOrigin, isLoading: Bool) {

@@ -61,6 +61,11 @@ package actor SocketServer: LoopActor {
         sweepIdle()
     }
 
+    /// The connections that count towards the limit, which includes those in a TLS handshake.
+    package var usage: (used: Int, max: Int) {
+        (openCount, AcceptLimits(settings, published).connections)
+    }
+
     /// Stops listening and closes all open connections.
     package func stop() async {
         for listener in listeners { listener.socket.close() }

@@ -16,6 +16,7 @@ final class HealthCheck: NodeCallHandler {
     private let cluster: ClusterState
     private let objectStore: ObjectStoreHealth
     private let recoveryPoints: RecoveryPointService?
+    private let limits: LimitMonitor
     private let worker: Worker
     private let wal: GroupCommitWAL
     private let isStopping = Atomic(false)
@@ -24,11 +25,13 @@ final class HealthCheck: NodeCallHandler {
         _ cluster: ClusterState,
         objectStore: ObjectStoreHealth,
         recoveryPoints: RecoveryPointService?,
+        limits: LimitMonitor,
         worker: Worker
     ) {
         self.cluster = cluster
         self.objectStore = objectStore
         self.recoveryPoints = recoveryPoints
+        self.limits = limits
         self.worker = worker
         wal = cluster.environment.wal
     }
@@ -125,6 +128,7 @@ final class HealthCheck: NodeCallHandler {
     }
 
     private func replicaReport() async -> ReplicaReport {
+        await limits.refresh()
         let damage = await DamagedRecords.all(on: cluster.shards)
         let groups = cluster.environment.leaders.groups
         var report = ReplicaReport(led: groups.led, offline: groups.abandoned, damage: damage)

@@ -13,6 +13,7 @@ import Platform
 /// The admin API of a node; it passes each request to the part that serves it.
 package final class NodeAdmin: AdminView {
     package let metrics: MetricsRegistry
+    package let limits: LimitMonitor
     let cluster: ClusterState
     let healthCheck: HealthCheck
     private let listing: MemberListing
@@ -46,10 +47,12 @@ package final class NodeAdmin: AdminView {
         self.metrics = metrics
         bucket = storage?.bucket
         points = recoveryPoints
+        limits = LimitMonitor(conditions: cluster.environment.conditions, metrics: metrics)
         healthCheck = HealthCheck(
             cluster,
             objectStore: ObjectStoreHealth(maintenance: maintenance, storage: storage),
             recoveryPoints: recoveryPoints,
+            limits: limits,
             worker: worker
         )
         listing = MemberListing(
@@ -107,6 +110,7 @@ package final class NodeAdmin: AdminView {
 
     package func sampleMetrics() async {
         await points?.sampleMetrics()
+        await limits.refresh()
         await sampler.sample()
     }
 

@@ -61,10 +61,7 @@ package enum NodeMetrics {
             Double(published.current.topicCount)
         }
         registry.sampled("chronik_partitions", "Partitions in the cluster.", kind: .gauge) {
-            let image = published.current
-            return Double(
-                image.keptTopics.reduce(image.partitionCount) { $0 - $1.partitions.count }
-            )
+            Double(published.current.livePartitionCount)
         }
         registry.sampled(
             "chronik_leader_partitions",

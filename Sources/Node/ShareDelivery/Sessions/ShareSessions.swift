@@ -91,6 +91,8 @@ package final class ShareSessions: Sendable {
         var sessions: [Key: Session] = [:]
         var lastNumber: UInt32 = 0
         let charge: MemoryCharge
+
+        var maxBytes: Int { charge.share.limit / 2 }
     }
 
     package static let openingEpoch: Int32 = 0
@@ -108,6 +110,11 @@ package final class ShareSessions: Sendable {
         metrics.sampled("chronik_share_sessions", "Share sessions on this node.", kind: .gauge) {
             [weak self] in Double(self?.state.withLock { $0.sessions.count } ?? 0)
         }
+    }
+
+    package var usage: (used: Int, max: Int) { (state.withLock { $0.sessions.count }, limit) }
+    package var byteUsage: (used: Int, max: Int) {
+        state.withLock { ($0.charge.bytes, $0.maxBytes) }
     }
 
     /// Opens a session in place of the member's last one, whose locks it keeps.
@@ -199,7 +206,7 @@ package final class ShareSessions: Sendable {
                 + session.partitions.count * MemoryLayout<SharePartitionID>.stride
         }
         let growth = bytes(session) - bytes(state.sessions[key])
-        guard growth <= 0 || state.charge.bytes + growth <= state.charge.share.limit / 2 else {
+        guard growth <= 0 || state.charge.bytes + growth <= state.maxBytes else {
             throw ShareError(
                 .shareSessionLimitReached,
                 "the memory for share sessions is full; close consumers, or raise memory.bytes"
