@@ -149,13 +149,15 @@ struct ConfigurationLayers {
         nodes.errors.isEmpty && refusedKeys.isDisjoint(with: ["node.id", "peers", "join"])
     }
 
+    static let oneDirectory =
+        "expected one directory, since all partitions share one log; stripe the disks into one"
+        + " volume (RAID 0 or LVM), or run one node per disk with the host's name as broker.rack"
+
     private mutating func path(_ given: Assignment) throws(ConfigurationError) -> String {
         var written = given.value.unquoted
         if given.name.lowercased().hasSuffix("dirs"), written.contains(",") {
             guard Set(written.listItems).count == 1 else {
-                throw ConfigurationError(
-                    "expected one directory, since all partitions share one log"
-                )
+                throw ConfigurationError(Self.oneDirectory)
             }
             written = written.listItems[0]
         }

@@ -124,7 +124,7 @@ enum ReferencePage {
         | a key that asks for [another protection](../operate/protections.md#keys-of-kafka) that the node would not give | An error on a new node if data or a login is at stake, else a warning. One that has data starts, and the health names the key. |
         | other `ssl.*`, `sasl.*` and ACL keys | An error if a listener uses SSL or SASL, and the key may protect something in Kafka or resembles a setting. Else they are ignored, with a warning of their own. |
         | `controller.quorum.voters` | Voters that are brokers too [form a cluster](../start/kafka-configuration.md#clusters). Otherwise it is ignored. |
-        | several `log.dirs` | An error. |
+        | several `log.dirs` | An error. Stripe the disks into one volume, or run one node per disk with the host as its `broker.rack`. |
         | `default.replication.factor` or `min.insync.replicas` on a standalone node | 1 is accepted, more is an error. |
 
         """

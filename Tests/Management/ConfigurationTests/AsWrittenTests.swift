@@ -30,7 +30,11 @@ import Testing
         try expectEqual(Parsed(toml: "log.dirs = ['/a']").server.dataDirectory, "/a")
         expectEqual(
             Parsed.refusal { try Parsed(toml: "log.dirs = ['/a', '/b', '/c']") },
-            "c.toml:1: log.dirs is an array; expected one value"
+            "c.toml:1: log.dirs is an array; " + ConfigurationLayers.oneDirectory
+        )
+        expectEqual(
+            Parsed.refusal { try Parsed(toml: "node.id = [1, 2]") },
+            "c.toml:1: node.id is an array; expected one value"
         )
     }
 

@@ -270,7 +270,9 @@ private func errors(
         expectEqual(
             errors("standalone", "--set", "log.dirs=/a,/b"),
             [
-                "--set log.dirs is '/a,/b'; expected one directory, since all partitions share one log"
+                "--set log.dirs is '/a,/b'; expected one directory, since all partitions share one log;"
+                    + " stripe the disks into one volume (RAID 0 or LVM), or run one node per disk"
+                    + " with the host's name as broker.rack"
             ]
         )
     }

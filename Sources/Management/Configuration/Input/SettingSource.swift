@@ -137,9 +137,10 @@ struct SettingSource {
             } else if setting.form == .list || setting.form == .listeners {
                 joined[joined.count - 1].value += "," + entry.value
             } else if index == 1 {
-                errors.append(
-                    "\(file.path):\(entry.line): \(key) is an array; expected one value"
-                )
+                let expected =
+                    setting.key == "data.dir"
+                    ? ConfigurationLayers.oneDirectory : "expected one value"
+                errors.append("\(file.path):\(entry.line): \(key) is an array; \(expected)")
             }
         }
         return joined
