@@ -67,18 +67,29 @@ class Authority:
         self.certificate = str(self.folder / "ca.pem")
         self.key = str(self.folder / "ca.key")
         self.subject, self.private_key = name_of(f"/CN={name}"), new_key(self.key)
-        constraints = x509.BasicConstraints(ca=True, path_length=None)
-        text = (parent or self).sign(
-            self.subject, self.private_key, 90, constraints, SIGNS_CERTIFICATES
-        )
+        text = (parent or self).certify(self, 90)
         pathlib.Path(self.certificate).write_text(text)
         self.chain: str = text + parent.chain if parent else ""
 
-    def sign(self, subject: x509.Name, key: Key, days: int, *extensions: x509.ExtensionType) -> str:
+    def certify(self, other: "Authority", days: float, age: int = 0) -> str:
+        """Another certificate for an authority's name and key: a renewal, or a cross-signing."""
+        usage = x509.BasicConstraints(ca=True, path_length=None), SIGNS_CERTIFICATES
+        return self.sign(other.subject, other.private_key, days, *usage, age=age)
+
+    def sign(
+        self,
+        subject: x509.Name,
+        key: Key,
+        days: float,
+        *extensions: x509.ExtensionType,
+        age: int = 0,
+    ) -> str:
+        """Valid from `age` days ago until `days` from now."""
         now = datetime.datetime.now(datetime.UTC)
         end = now + datetime.timedelta(days)
+        start = min(now - datetime.timedelta(age), end)
         builder = x509.CertificateBuilder(
-            self.subject, subject, key.public_key(), x509.random_serial_number(), min(now, end), end
+            self.subject, subject, key.public_key(), x509.random_serial_number(), start, end
         )
         for one in (
             x509.SubjectKeyIdentifier.from_public_key(key.public_key()),

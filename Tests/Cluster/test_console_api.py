@@ -173,6 +173,8 @@ def test_the_document_describes_the_server(tmp_path):
                    "node 3 is fenced")
         plans = caller.request("GET", "/admin/cluster/survivors")[1]["partitions"]
         assert ("shop.orders", 2) in [(plan["topic"], plan["partition"]) for plan in plans]
+        checks = caller.request("GET", "/admin/cluster/start-checks")[1]["nodes"]
+        assert "passed" in {check["result"] for check in checks}
         assert caller.request("GET", "/admin/cluster/cached-writes") == (200, {"partitions": []})
         for route in ["elect-survivor", "elect-unclean"]:
             assert caller.request("POST", f"/admin/cluster/{route}/shop.orders/2/1")[0] == 409
