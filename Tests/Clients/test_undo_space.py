@@ -68,7 +68,8 @@ def test_a_disk_nearly_full_of_kept_data_refuses_no_produce(tmp_path, small_disk
 
 def test_the_warning_of_an_almost_full_disk_says_what_undo_keeps(tmp_path, small_disk):  # noqa: F811
     disk = small_disk(tmp_path / "data", "64M")
-    broker = Broker(disk.path, "--set", "wal.total.bytes=8MiB", "--set", "wal.file.bytes=1MiB").start()
+    options = ["--set", "wal.total.bytes=8MiB", "--set", "wal.file.bytes=1MiB"]
+    broker = Broker(disk.path, *options).start()
     try:
         chronik = Chronik(CHRONIK_BROKERS=broker.address)
         make_topic(broker, "small")
