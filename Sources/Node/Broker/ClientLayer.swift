@@ -77,6 +77,7 @@ struct ClientLayer: Sendable {
                 on: platform
             ),
             accessControl: accessControl,
+            published: boot.published,
             metrics: metrics
         )
         server = SocketServer(

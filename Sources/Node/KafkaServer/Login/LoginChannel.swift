@@ -181,7 +181,7 @@ final class LoginChannel {
                 version: version,
                 headerVersion: api?.responseHeaderVersion(for: version) ?? 0,
                 correlationID: request.correlationId
-            )
+            ) { traffic.errors.count($0, api: request.requestApiKey) }
         )
     }
 

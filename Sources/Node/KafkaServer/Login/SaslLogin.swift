@@ -122,6 +122,7 @@ struct SaslLogin {
             throw .refused("\(error)", pending.origin)
         }
         await owner.signal.wait()
+        router.countErrors(of: pending)
         try await channel.write(pending.outcome ?? .noResponse)
     }
 

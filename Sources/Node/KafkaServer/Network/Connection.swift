@@ -1,5 +1,6 @@
 import Bytes
 import KafkaMessages
+import KafkaProtocol
 import NodeCore
 import Platform
 import ServerDefaults
@@ -196,6 +197,8 @@ actor Connection: LoopActor, ResponseOwner {
             inFlightBytes -= frame.count
             router.budget.add(-frame.count)
             client.reportBadInput("\(error)", in: response.origin)
+            response.errors = response.errors ?? ResponseErrors([ErrorCode.invalidRequest.rawValue])
+            router.countErrors(of: response)
             return false
         }
     }
@@ -233,6 +236,7 @@ actor Connection: LoopActor, ResponseOwner {
     private func finish(_ response: PendingResponse) {
         router.budget.add(-response.requestBytes)
         response.latency?.record(loop.clock.monotonicNanoseconds - response.arrived)
+        if response.errors != nil { router.countErrors(of: response) }
         exhaustedChecks = 0
         admit(response)
         while firstSlot < slots.count, let done = slots[firstSlot].outcome {

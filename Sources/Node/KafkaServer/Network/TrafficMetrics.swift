@@ -4,8 +4,10 @@ import Platform
 package struct TrafficMetrics: Sendable {
     package let received: Counter
     package let sent: Counter
+    package let errors: RequestErrors
 
     init(in registry: MetricsRegistry) {
+        errors = RequestErrors(in: registry)
         received = registry.counter(
             "chronik_network_received_bytes_total",
             "Bytes of requests received from Kafka clients."

@@ -38,6 +38,8 @@ package final class PendingResponse: @unchecked Sendable {
     private(set) var arrived: Int64
     /// The histogram that records the request's latency.
     var latency: LatencyHistogram?
+    /// Set before a request with errors ends, and taken when they are counted.
+    package var errors: ResponseErrors?
     package private(set) var outcome: RequestOutcome?
     /// `nil` once the request has ended.
     private var owner: (any ResponseOwner)?

@@ -10,6 +10,7 @@ package final class RequestRouter: Sendable {
     let budget: MemoryBudget
     package let traffic: TrafficMetrics
     let stalledReaders: Counter
+    private let refusals: ProduceRefusals?
     let quotas: ClientQuotas?
     /// `nil` on a node without a SASL listener.
     let authenticator: Authenticator?
@@ -24,6 +25,7 @@ package final class RequestRouter: Sendable {
         quotas: ClientQuotas? = nil,
         authenticator: Authenticator? = nil,
         accessControl: AccessControl? = nil,
+        published: PublishedImage? = nil,
         metrics: MetricsRegistry
     ) {
         let highest = registered.map { Int($0.api.rawValue) }.max() ?? 0
@@ -45,6 +47,7 @@ package final class RequestRouter: Sendable {
         self.latencies = latencies
         self.budget = budget
         traffic = TrafficMetrics(in: metrics)
+        refusals = published.map { ProduceRefusals(in: metrics, published: $0) }
         stalledReaders = metrics.counter(
             "chronik_stalled_readers_closed_total",
             "Connections closed because they did not read their responses while memory was short."
@@ -66,6 +69,13 @@ package final class RequestRouter: Sendable {
 
     package func latency(of api: APIKey) -> LatencyHistogram? {
         latencies[checked: Int32(api.rawValue)] ?? nil
+    }
+
+    /// Counts the errors of a client's request that has ended.
+    func countErrors(of response: PendingResponse) {
+        guard let errors = response.errors.take(), let origin = response.origin else { return }
+        traffic.errors.count(errors.codes, api: origin.apiKey)
+        refusals?.count(errors.topics)
     }
 
     /// Whether a request may start while earlier ones of the same API are in progress.
@@ -103,6 +113,7 @@ package final class RequestRouter: Sendable {
             )
             pending.origin = origin
             guard let handler else { throw RequestError.unknownAPI(key) }
+            pending.errors = ResponseErrors([ErrorCode.unsupportedVersion.rawValue])
             return pending.end(try refuse(origin, correlationID, &reader, handler, from: client))
         }
         let header = try RequestHeader(
@@ -161,7 +172,7 @@ package final class RequestRouter: Sendable {
                 version: 0,
                 headerVersion: 0,
                 correlationID: correlationID
-            )
+            ) { _ in }
         }
         let failure = RequestError.unsupportedVersion(served: handler.versions)
         guard let retired = RetiredVersion(of: handler.api, request.version) else { throw failure }

@@ -4,13 +4,16 @@ import KafkaMessages
 /// The bytes of a response: length, header, body.
 package enum ResponseFrame {
     /// Encodes a response in at most `limit` bytes of memory, however large the message is.
+    ///
+    /// `onErrors` gets the message's error codes, if it has any.
     package static func encode<M: KafkaMessage>(
         _ message: M,
         version: Int16,
         headerVersion: Int16,
         correlationID: Int32,
         copiedBytes: Int = 0,
-        limit: Int = .max
+        limit: Int = .max,
+        onErrors: ([Int16]) -> Void
     ) -> RequestOutcome {
         let limit = min(limit, Int(Int32.max))
         let capacity = min(256 + copiedBytes, limit)
@@ -22,6 +25,7 @@ package enum ResponseFrame {
         } catch {
             return .close("\(M.name) v\(version) cannot be encoded: \(error)")
         }
+        if let codes = writer.errorCodes { onErrors(codes) }
         return finish(writer, limit: limit)
     }
 

@@ -36,7 +36,7 @@ package enum Authorization<Request: KafkaRequest> {
     /// This response is sent, and the handler does not run.
     case refused(Request.Response)
     /// The connection is closed, for a request that has no response.
-    case disconnected(ConnectionEnd)
+    case disconnected(ConnectionEnd, insteadOf: Request.Response)
     /// The handler gets this reduced request, and its response is amended to add the refused items
     /// or remove what the client may not see.
     case restricted(Request, Amendment)
@@ -63,7 +63,7 @@ extension AuthorizedRequest {
             }
             return rest
         case .refused(let response): reply.send(response)
-        case .disconnected(let end): reply.close(end)
+        case .disconnected(let end, let response): reply.close(end, insteadOf: response)
         }
         return nil
     }

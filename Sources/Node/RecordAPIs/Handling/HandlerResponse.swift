@@ -33,7 +33,16 @@ package struct HandlerResponse<Request: KafkaRequest>: Sendable {
             correlationID: correlationID,
             copiedBytes: pending.copiedBytes,
             limit: maxResponseBytes + pending.recordBytes
-        )
+        ) { pending.errors = ResponseErrors($0, in: response) }
+    }
+
+    /// Closes the connection of a request that takes no response, and counts the errors that
+    /// `response` would have reported.
+    func close(_ end: ConnectionEnd, insteadOf response: Request.Response) {
+        var response = response
+        amendment?(&response)
+        _ = encode(response)
+        close(end)
     }
 
     /// Closes the connection, for a failure that cannot be reported in any other way.

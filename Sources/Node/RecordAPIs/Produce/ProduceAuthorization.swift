@@ -41,7 +41,9 @@ extension ProduceRequest: AuthorizedRequest {
             }
         }
         #endif
-        if acks == 0, case .refused = outcome { outcome = .disconnected(.refusedWithoutResponse) }
+        if acks == 0, case .refused(let response) = outcome {
+            outcome = .disconnected(.refusedWithoutResponse, insteadOf: response)
+        }
         return outcome
     }
 

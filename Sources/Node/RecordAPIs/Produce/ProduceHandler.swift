@@ -102,7 +102,9 @@ enum ProduceSender {
                 if reply.version < 4 { response.translateErrors() }
                 reply.send(response)
             } else if let failure = plan.firstFailure {
-                reply.close(ConnectionEnd(reason: failure))
+                reply.close(ConnectionEnd(reason: failure), insteadOf: plan.response(nil))
+            } else if reply.amendment != nil {
+                reply.close(.refusedWithoutResponse, insteadOf: plan.response(nil))
             } else {
                 reply.send(nil)
             }
