@@ -1,4 +1,4 @@
-// Health with its reasons, totals, recent load, and where to look first.
+// Health with its reasons, totals, recent load and errors, and where to look first.
 
 import { request } from "../api.js";
 import { h } from "../dom.js";
@@ -28,6 +28,10 @@ export function overviewPage(visit) {
             { label: "Median", value: (sample) => sample.produce_p50_ms },
             { label: "p99", value: (sample) => sample.produce_p99_ms },
         ], format.milliseconds, 1000, visit.redraw),
+        new Plot("Errors", [
+            { label: "Refused", value: (sample) => sample.refused_per_second },
+            { label: "Failed", value: (sample) => sample.failed_per_second },
+        ], format.rate, 1000, visit.redraw),
     ];
     return () => [
         heading("Overview", ["The cluster ", h("b", {}, name(visit.session.cluster_id)),
@@ -37,6 +41,7 @@ export function overviewPage(visit) {
             totals(data),
             h("div.columns", {},
                 plots.map((plot) => plot.view(data.history)),
+                card("Most frequent errors", frequent(data)),
                 card("Busiest topics", show(topics, (list) => busiest(list.topics))),
                 card("Groups furthest behind", show(groups, (list) => behind(list.groups)))),
         ]),
@@ -96,6 +101,26 @@ function totals(data) {
         ["Groups", format.count(data.groups)],
         ["Size", format.bytes(data.size_bytes), "before replication"],
         ["Records in", recordsIn(data)],
+    ]);
+}
+
+/** @param {Api.Overview} data */
+function frequent({ errors, errors_complete: isComplete }) {
+    if (errors.length === 0) {
+        return isComplete
+            ? placeholder("empty", "No recent errors", "Redirects and rebalances do not count.")
+            : placeholder("empty", "No errors known", "Not every node has reported its errors.");
+    }
+    const bound = isComplete ? "" : "≥ ";
+    return table("Most frequent errors", errors.slice(0, TOP_ROWS), (one) => one.api + one.error, [
+        {
+            title: "Error",
+            cell: (one) =>
+                badge(format.words(one.error), one.class === "failed" ? "bad" : "warning"),
+        },
+        { title: "Request", cell: (one) => format.words(one.api) },
+        { title: "Count", kind: "number", cell: (one) => bound + format.count(one.count) },
+        { title: "Last", kind: "number", cell: (one) => format.clock(one.last_time_ms) },
     ]);
 }
 

@@ -119,6 +119,8 @@ package enum NodeOperation: UInt8, Sendable {
     case keptRecordsAndJobs = 171
     /// Saves the positions that a log start passes, or takes groups back to them.
     case rewindPositions = 177
+    /// The errors that the node's clients got in the last minutes.
+    case recentErrors = 249
     /// Whether the node has the disk space or memory to keep a planned act.
     case capacityForActs = 240
     /// Whether the node could start again with its files as they are now.

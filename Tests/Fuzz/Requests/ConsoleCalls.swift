@@ -34,6 +34,10 @@ enum ConsoleCalls {
         if let activity = try? NodeActivity(decoding: payload) {
             require((try? NodeActivity(decoding: activity.encoded())) == activity, "\(activity)")
         }
+        if let samples = try? ErrorSample.list.decode(payload) {
+            let kinds = ErrorHistory(of: [samples], among: 1).mostFrequent
+            require(kinds.count <= ErrorSample.maxKinds, "\(samples)")
+        }
         if let call = try? MirrorCall(decoding: payload) {
             require((try? MirrorCall(decoding: call.encoded())) == call, "\(call)")
         }

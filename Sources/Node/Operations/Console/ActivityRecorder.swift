@@ -5,7 +5,7 @@ import Partitions
 import Platform
 import Synchronization
 
-/// Keeps the last minutes of a node's throughput and latency, for the console's plots.
+/// Keeps the last minutes of a node's throughput, latency and errors, for the console's plots.
 ///
 /// Its ticks also end the intervals of the ``ClusterHistory``.
 package final class ActivityRecorder: Sendable {
@@ -15,6 +15,7 @@ package final class ActivityRecorder: Sendable {
         let bytesOut: UInt64
         let records: UInt64
         let latencies: [UInt64]
+        let errors: [RequestErrors.Kind: Int64]
     }
 
     private let router: RequestRouter
@@ -25,6 +26,7 @@ package final class ActivityRecorder: Sendable {
     private let history: ClusterHistory
     private let began: Int64
     private let activity = Mutex(NodeActivity())
+    private let errors = Mutex<[ErrorSample]>([])
 
     init(
         router: RequestRouter,
@@ -68,13 +70,16 @@ package final class ActivityRecorder: Sendable {
         return current
     }
 
+    var recentErrors: [ErrorSample] { errors.withLock { $0 } }
+
     private var totals: Totals {
         Totals(
             nanoseconds: loop.clock.monotonicNanoseconds,
             bytesIn: router.traffic.received.current,
             bytesOut: router.traffic.sent.current,
             records: records.current,
-            latencies: router.latency(of: .produce)?.counts ?? []
+            latencies: router.latency(of: .produce)?.counts ?? [],
+            errors: router.traffic.errors.totals
         )
     }
 
@@ -99,6 +104,10 @@ package final class ActivityRecorder: Sendable {
             median: microseconds(0.5),
             p99: microseconds(0.99)
         )
+        errors.withLock {
+            $0 = $0.filter { $0.time < time }.suffix(NodeActivity.maxSamples - 1)
+            $0.append(.growth(from: before.errors, to: now.errors, at: time, intervals: intervals))
+        }
         activity.withLock {
             // The clock may have been set back.
             $0.samples = $0.samples.filter { $0.time < time }.suffix(NodeActivity.maxSamples - 1)

@@ -24,8 +24,13 @@ struct ClusterPages {
             admin.health(), client.statistics.partitions(), client.statistics.groups(.summaries)
         )
         let activities = await client.activities()
-        let (health, partitions, groups) = await asked
         let nodes = client.cluster.nodeIDs
+        // Asked second, so that each sample of the activities has its errors.
+        let errors = ErrorHistory(
+            of: await recentErrors(on: activities.keys.sorted()),
+            among: nodes.count
+        )
+        let (health, partitions, groups) = await asked
         let alive = nodes.count(where: client.cluster.isLive)
         return await client.worker.run { [client] in
             let topics = client.image.sortedTopics.filter { !$0.isInternal }
@@ -36,13 +41,31 @@ struct ClusterPages {
                 "partitions": .integer(topics.reduce(0) { $0 + $1.partitions.count }),
                 "groups": .integer(groups.groups.count), "size_bytes": .integer(size),
                 "interval_ms": .integer(NodeActivity.intervalMilliseconds),
-                "history": .array(Self.history(of: Array(activities.values), among: nodes.count)),
+                "history": .array(
+                    Self.history(of: Array(activities.values), errors, among: nodes.count)
+                ),
+                "errors": .array(errors.mostFrequent), "errors_complete": .bool(errors.isComplete),
                 "missing_nodes": .integers(nodes.filter { activities[$0] == nil }),
             ])
         }
     }
 
-    private static func history(of nodes: [NodeActivity], among count: Int) -> [JSONValue] {
+    /// Below feature level 5, only this node's errors are known.
+    private func recentErrors(on nodes: [Int32]) async -> [[ErrorSample]] {
+        let others =
+            client.image.featureLevel >= .level5 ? nodes.filter { $0 != client.cluster.nodeID } : []
+        let results = await client.concurrently(others) { [client] in
+            try await client.send(ConsoleService.errorsCall, (), to: $0)
+        }
+        return [client.sources.service.activity.recentErrors]
+            + results.compactMap { try? $0.result.get() }
+    }
+
+    private static func history(
+        of nodes: [NodeActivity],
+        _ errors: ErrorHistory,
+        among count: Int
+    ) -> [JSONValue] {
         let end = NodeActivity.commonEnd(of: nodes.compactMap { $0.samples.last?.time })
         let byTime = Dictionary(
             grouping: nodes.flatMap(\.samples).filter { $0.time <= end },
@@ -61,6 +84,8 @@ struct ClusterPages {
                 "bytes_out_per_second": rate(samples, \.bytesOut),
                 "records_in_per_second": rate(samples, \.recordsIn),
                 "produce_p50_ms": slowest(\.median), "produce_p99_ms": slowest(\.p99),
+                "refused_per_second": errors.rate(at: time, \.refused),
+                "failed_per_second": errors.rate(at: time, \.failed),
                 "partial": .bool(samples.count < count),
             ])
         }

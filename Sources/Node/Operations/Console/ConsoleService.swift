@@ -29,6 +29,7 @@ package final class ConsoleService: NodeCallHandler {
         request: .nothing,
         response: NodeActivity.layout
     )
+    static let errorsCall = NodeCall(.recentErrors, request: .nothing, response: ErrorSample.list)
 
     package let activity: ActivityRecorder
     let history: ClusterHistory
@@ -66,6 +67,7 @@ package final class ConsoleService: NodeCallHandler {
         [
             Self.requestCall.route { request, _ in await self.respondToPeer(request) },
             Self.activityCall.route { _, _ in await self.activity.current() },
+            Self.errorsCall.route { _, _ in self.activity.recentErrors },
         ]
     }
 
