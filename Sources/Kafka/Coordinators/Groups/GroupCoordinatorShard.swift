@@ -68,7 +68,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
 
     package var shares: ShareCoordinator { ShareCoordinator(groups: shareGroups) }
 
-    private func reconciledGroup(_ id: String) -> (any ReconciledGroup)? {
+    func reconciledGroup(_ id: String) -> (any ReconciledGroup)? {
         for groups in reconciled {
             if let group = groups.group(id) { return group }
         }

@@ -43,6 +43,16 @@ package struct GroupSummary: Sendable, Equatable {
 }
 
 /// A group's membership protocol.
-package enum GroupType: String, Sendable {
+package enum GroupType: String, Sendable, CaseIterable {
     case classic, consumer, streams, share
+
+    /// The states that such a group can have while it exists.
+    package var states: [GroupState] {
+        switch self {
+        case .classic: [.empty, .preparingRebalance, .completingRebalance, .stable]
+        case .consumer: [.empty, .assigning, .reconciling, .stable]
+        case .streams: [.empty, .notReady, .assigning, .reconciling, .stable]
+        case .share: [.empty, .stable]
+        }
+    }
 }

@@ -42,13 +42,7 @@ final class MetricsSampler: Sendable {
     func sample() async {
         async let disk = statistics.diskSpace()
         async let health = healthCheck.healthForMetrics()
-        // A share group's series come from the leaders of its partitions.
-        async let lags =
-            topicsAndGroups.isEnabled
-            ? statistics.lag(
-                of: statistics.localGroups(.all).groups.filter { $0.summary.type != .share }
-            )
-            : []
+        async let lags = topicsAndGroups.isEnabled ? scrapeGroups() : []
         let began = cluster.loop.clock.monotonicNanoseconds
         let readings = await cluster.readings()
         let now = cluster.loop.clock.monotonicNanoseconds
@@ -86,6 +80,20 @@ final class MetricsSampler: Sendable {
             samples.set(values)
             clientSeries.update()
         }
+    }
+
+    /// Ranks the groups first, so that the lag of live groups is read before the time runs out.
+    private func scrapeGroups() async -> [ScrapedGroup] {
+        let local = await statistics.localGroups(.all).groups
+        let counters = await statistics.localCounters()
+        let (now, limit) = (cluster.loop.clock.wallMilliseconds, topicsAndGroups.maxSeries)
+        var groups = await worker.run {
+            ScrapedGroup.ranked(local, counters: counters, now: now, maxSeries: limit)
+        }
+        let indices = groups.indices.filter { groups[$0].source.summary.type != .share }
+        let lags = await statistics.lag(of: indices.map { groups[$0].source })
+        for (index, lag) in zip(indices, lags) { groups[index].partitions = lag.partitions }
+        return groups
     }
 
     private func values(

@@ -7,7 +7,7 @@ enum SeriesFamily: Int, CaseIterable, Sendable {
     case partitionEnd, partitionStart, partitionSize, partitionLeader, partitionLeaderIsPreferred
     case partitionReplicas, partitionInSync, partitionUnderReplicated
     case groupMembers, groupOffset, groupOffsetSum, groupLag, groupLagSum
-    case groupReadableLag, groupLagSeconds, groupMaxLagSeconds
+    case groupReadableLag, groupLagSeconds, groupMaxLagSeconds, groupRebalances, groupsInState
 
     /// Prometheus reserves `_sum` for histograms, so kafka_exporter's gauges of that name are untyped.
     var definition: (name: String, kind: MetricsRegistry.Kind?, labels: [String], help: String) {
@@ -96,6 +96,13 @@ enum SeriesFamily: Int, CaseIterable, Sendable {
             )
         case .groupMembers:
             ("kafka_consumergroup_members", .gauge, ["consumergroup"], "Members of the group.")
+        case .groupRebalances:
+            (
+                "chronik_consumergroup_rebalances_total", .counter, ["consumergroup"],
+                "Generation or epoch of the group, which each rebalance raises."
+            )
+        case .groupsInState:
+            ("chronik_groups", .gauge, ["type", "state"], "Groups that this node coordinates.")
         case .groupOffset:
             (
                 "kafka_consumergroup_current_offset", .gauge,

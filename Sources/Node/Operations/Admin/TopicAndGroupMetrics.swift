@@ -27,11 +27,11 @@ final class TopicAndGroupMetrics: Sendable {
         let replicas: [(id: TopicPartition, statistics: ReplicaStatistics)]
         /// The monotonic time from before the first replica was read until after the last.
         let readDuring: ClosedRange<Int64>
-        let groups: [GroupLag]
+        let groups: [ScrapedGroup]
         let disk: DiskSpace?
     }
 
-    private let maxSeries: Int
+    let maxSeries: Int
     private let series = Mutex(SeriesSet(limit: 0))
     private let traffic = Mutex(TopicTraffic())
 
@@ -55,7 +55,8 @@ final class TopicAndGroupMetrics: Sendable {
 
     /// Rebuilds the series.
     ///
-    /// Sums are added before the series of partitions, so the limit drops the details first.
+    /// The limit drops what is added last: abandoned groups, then the series of partitions, then
+    /// sums.
     func update(_ sources: Sources) {
         var set = SeriesSet(limit: maxSeries)
         let leadsMetadata = sources.view.metadataLeader == sources.view.nodeID
@@ -63,21 +64,21 @@ final class TopicAndGroupMetrics: Sendable {
         let replicas = sources.replicas.filter { $0.id != MetadataPartition.id }
         let totals = traffic.withLock { $0.add(replicas, readDuring: sources.readDuring) }
         let topics = replicas.runs { $0.id.topic }
-        let groups = sources.groups.map { group in
-            (GroupLabel.text(of: group.summary.id), group, group.partitions.runs { $0.id.topic })
-        }
+        let groups = sources.groups
         if let disk = sources.disk { set.add(disk) }
         if leadsMetadata { set.add(brokers: sources.view.image.brokers) }
-        for (label, group, topics) in groups { set.add(sumsOf: group, label, topics) }
+        if isEnabled { set.add(statesOf: groups) }
+        for group in groups where group.use == .hasMembers { set.add(sumsOf: group) }
         for (topic, replicas) in topics { set.add(sumsOf: topic, replicas, totals[topic]) }
         for (topic, partitions) in statuses {
             set.add([(.topicPartitions, .init([topic], Double(partitions.count)))])
         }
+        for group in groups where group.use == .committedRecently { set.add(sumsOf: group) }
         for (_, replicas) in topics { set.add(offsetsOf: replicas) }
-        for (label, _, topics) in groups {
-            for (_, partitions) in topics { set.add(partitions, ofGroup: label) }
-        }
+        for group in groups where group.use != .abandoned { set.add(partitionsOf: group) }
         for (_, partitions) in statuses { set.add(replicationOf: partitions) }
+        for group in groups where group.use == .abandoned { set.add(sumsOf: group) }
+        for group in groups where group.use == .abandoned { set.add(partitionsOf: group) }
         series.withLock { [set] in $0 = set }
     }
 }
@@ -124,13 +125,29 @@ struct SeriesSet: Sendable {
         }
     }
 
-    fileprivate mutating func add(
-        sumsOf group: GroupLag,
-        _ label: String,
-        _ topics: [(String, ArraySlice<PartitionLag>)]
-    ) {
-        var series: [Series] = [(.groupMembers, .init([label], Double(group.summary.members)))]
-        for (topic, partitions) in topics {
+    fileprivate mutating func add(statesOf groups: [ScrapedGroup]) {
+        var counts: [GroupType: [GroupState: Double]] = [:]
+        for summary in groups.lazy.map(\.source.summary) {
+            counts[summary.type, default: [:]][summary.state, default: 0] += 1
+        }
+        for type in GroupType.allCases {
+            for state in type.states {
+                let count = counts[type]?[state] ?? 0
+                addBeyondLimit([(.groupsInState, .init([type.rawValue, state.rawValue], count))])
+            }
+        }
+    }
+
+    fileprivate mutating func add(sumsOf group: ScrapedGroup) {
+        let (label, summary) = (group.label, group.source.summary)
+        var series: [Series] = []
+        if summary.type != .share {
+            series.append((.groupMembers, .init([label], Double(summary.members))))
+        }
+        if group.counters.epoch > 0 {
+            series.append((.groupRebalances, .init([label], Double(group.counters.epoch))))
+        }
+        for (topic, partitions) in group.partitions.runs(by: { $0.id.topic }) {
             let labels = [label, topic]
             let committed = partitions.reduce(0) { $0 + Double($1.committedOffset) }
             series.append((.groupOffsetSum, .init(labels, committed)))
@@ -146,7 +163,13 @@ struct SeriesSet: Sendable {
         add(series)
     }
 
-    fileprivate mutating func add(_ partitions: ArraySlice<PartitionLag>, ofGroup label: String) {
+    fileprivate mutating func add(partitionsOf group: ScrapedGroup) {
+        for (_, partitions) in group.partitions.runs(by: { $0.id.topic }) {
+            add(partitions, ofGroup: group.label)
+        }
+    }
+
+    private mutating func add(_ partitions: ArraySlice<PartitionLag>, ofGroup label: String) {
         var series: [Series] = []
         for lag in partitions {
             let labels = [label, lag.id.topic, String(lag.id.partition)]

@@ -201,6 +201,16 @@ package final class ClusterStatistics: NodeCallHandler {
         }
     }
 
+    /// The counters of the groups that this node coordinates, per coordinator partition.
+    func localCounters() async -> [[String: GroupCounters]] {
+        var parts: [[String: GroupCounters]] = []
+        for leader in await coordinators.currentLeaders() {
+            let part = await leader.runtime.read(partition: leader.partition) { $0.counters }
+            if let part { parts.append(part) }
+        }
+        return parts
+    }
+
     /// The lag of groups, from the leaders of their partitions.
     func lag(of groups: [GroupOffsets]) async -> [GroupLag] {
         let image = published.current
