@@ -45,6 +45,8 @@ final class GroupContext {
         decisions = DecisionQueue(writes)
     }
 
+    var featureLevel: FeatureLevel { image().featureLevel }
+
     /// The id must fit into a string field of the log, however long the prefix.
     func memberID(prefix: String) -> String {
         let start = String(String.UnicodeScalarView(prefix.wireText.unicodeScalars.prefix(255)))

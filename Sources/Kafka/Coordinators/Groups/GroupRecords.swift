@@ -1,4 +1,5 @@
 import Bytes
+import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 
@@ -51,8 +52,11 @@ enum GroupRecords {
         )
     }
 
-    static func group(_ group: ClassicGroup, assignments: [String: ByteSlice]) -> CoordinatorRecord
-    {
+    static func group(
+        _ group: ClassicGroup,
+        assignments: [String: ByteSlice],
+        level: FeatureLevel
+    ) -> CoordinatorRecord {
         var value = GroupMetadataValue()
         value.protocolType = group.protocolType ?? ""
         value.generation = group.generation
@@ -71,12 +75,31 @@ enum GroupRecords {
             entry.assignment = assignments[member.id] ?? ByteSlice()
             return entry
         }
-        return Self.group(group.id, value)
+        return Self.group(group.id, value, level: level)
     }
 
-    static func group(_ id: String, _ value: GroupMetadataValue) -> CoordinatorRecord {
-        CoordinatorRecord(key: groupKey(id), value: value.versionPrefixed(3))
+    /// Prefers version 1, the newest that Burrow 1.2.1 reads, and keeps the state's time in a header.
+    ///
+    /// Only version 3 has static members, and nodes below feature level 5 ignore the header.
+    static func group(
+        _ id: String,
+        _ value: GroupMetadataValue,
+        level: FeatureLevel
+    ) -> CoordinatorRecord {
+        guard level >= .level5, value.members.allSatisfy({ $0.groupInstanceId == nil }) else {
+            return CoordinatorRecord(key: groupKey(id), value: value.versionPrefixed(3))
+        }
+        var time = ByteWriter(capacity: 8)
+        time.write(value.currentStateTimestamp)
+        return CoordinatorRecord(
+            key: groupKey(id),
+            value: value.versionPrefixed(1),
+            headers: [Record.Header(key: stateTimeName, value: time.finishContiguous())]
+        )
     }
+
+    /// The header with the time at which a group entered its state, an i64.
+    private static let stateTimeName = "state.timestamp"
 
     static func groupRemoved(_ id: String) -> CoordinatorRecord {
         CoordinatorRecord(key: groupKey(id), value: nil)
@@ -103,7 +126,12 @@ enum GroupRecords {
             )
         case 2:
             let key = try GroupMetadataKey(from: &reader, version: 2)
-            return .group(id: key.group, try record.value.map(decodeGroup))
+            var value = try record.value.map(decodeGroup)
+            if let time = record.headers.first(where: { $0.key == stateTimeName })?.value {
+                var reader = ByteReader(time)
+                value?.currentStateTimestamp = try reader.readInt64()
+            }
+            return .group(id: key.group, value)
         case PositionAct.keyType:
             let (group, number, act) = try PositionAct.decode(key: &reader, value: record.value)
             return .act(group: group, number: number, act)

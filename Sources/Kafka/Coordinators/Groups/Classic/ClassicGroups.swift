@@ -96,7 +96,8 @@ final class ClassicGroups {
     }
 
     func records(of id: String) -> [CoordinatorRecord] {
-        groups[id]?.committed.map { [GroupRecords.group(id, $0)] } ?? []
+        groups[id]?.committed.map { [GroupRecords.group(id, $0, level: context.featureLevel)] }
+            ?? []
     }
 
     // MARK: Leadership

@@ -205,7 +205,11 @@ struct ClassicJoin {
         let assignments = Dictionary(
             uniqueKeysWithValues: group.members.map { ($0.id, $0.assignment) }
         )
-        let record = GroupRecords.group(group, assignments: assignments)
+        let record = GroupRecords.group(
+            group,
+            assignments: assignments,
+            level: context.featureLevel
+        )
         let token = joining.token
         let knowsSkip = joining.client.version >= 9
         context.write([record], &effects) { code, effects, _ in

@@ -70,7 +70,11 @@ struct ClassicMembership {
             assignments[entry.memberId] = entry.assignment.copied()
         }
         let generation = group.generation
-        let record = GroupRecords.group(group, assignments: assignments)
+        let record = GroupRecords.group(
+            group,
+            assignments: assignments,
+            level: context.featureLevel
+        )
         let id = context.write([record], &effects) { code, effects, now in
             guard group.state == .completingRebalance, group.generation == generation else {
                 // Static members may have restarted since.

@@ -34,7 +34,8 @@ struct ClassicRebalance {
         }
         guard hasChanged else { return }
         group.isWritingReplacements = true
-        context.write([GroupRecords.group(group.id, value)], &effects) {
+        context.write([GroupRecords.group(group.id, value, level: context.featureLevel)], &effects)
+        {
             code,
             effects,
             now in
@@ -154,7 +155,7 @@ struct ClassicRebalance {
         beginGeneration(of: group)
         // See `expectsRemovedMembers`.
         group.protocolName = name
-        return GroupRecords.group(group, assignments: [:])
+        return GroupRecords.group(group, assignments: [:], level: context.featureLevel)
     }
 
     private func failRequests(of member: ClassicMember, _ effects: inout GroupEffects) {
@@ -238,7 +239,7 @@ struct ClassicRebalance {
         }
         beginGeneration(of: group)
         guard !group.isEmpty else {
-            let record = GroupRecords.group(group, assignments: [:])
+            let record = GroupRecords.group(group, assignments: [:], level: context.featureLevel)
             context.write([record], &effects) { _, _, _ in }
             return
         }

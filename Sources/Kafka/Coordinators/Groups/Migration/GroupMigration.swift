@@ -149,7 +149,8 @@ struct GroupMigration {
             !context.decisions.isWriting(id),
             let value = classicRecord(of: group)
         else { return }
-        let records = group.tombstones + [GroupRecords.group(id, value)]
+        let records =
+            group.tombstones + [GroupRecords.group(id, value, level: context.featureLevel)]
         guard Self.isAtomic(records) else { return }
         CoverageMark.groupDowngraded.hit()
         context.decisions.write(records, of: id, &effects) { _, effects, now in
