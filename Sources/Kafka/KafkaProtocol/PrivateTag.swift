@@ -17,4 +17,9 @@ package enum PrivateTag {
     /// Each offset of the response then has its commit time under the same tag, in milliseconds
     /// since 1970, as an i64.
     package static let commitTime: UInt32 = 10_090
+    /// Empty in a DescribeProducers request.
+    ///
+    /// Each producer with an open transaction then has the time of its last write under the same
+    /// tag, by the replica's clock, in milliseconds since 1970, as an i64.
+    package static let writeTime: UInt32 = 10_124
 }

@@ -116,6 +116,7 @@ package struct ShardEnvironment: Sendable {
     /// The format that the feature level allows logs to write and send.
     package func logFormat() -> LogFormat {
         let level = featureLevel()
+        if level >= .level5 { return .level5 }
         return level >= .level3 ? .level3 : level >= .level2 ? .level2 : .initial
     }
 

@@ -183,6 +183,12 @@ package struct Checkpoint: Sendable, Equatable {
                 unless: RecordBatch.noTimestamp
             )
         }
+        if format >= .level5, hasProducerTimestamps {
+            sections[.producerTimestamps] = Self.section(
+                producers.map(\.value.lastTimestamp),
+                unless: .min
+            )
+        }
         var out = ByteWriter(capacity: 1024)
         out.write(Self.magic)
         out.write(sections.isEmpty ? Self.versionWithoutSections : Self.version)
@@ -231,6 +237,10 @@ package struct Checkpoint: Sendable, Equatable {
         body.withUnsafeBytes { whole.write(contentsOf: $0) }
         whole.write(body.withUnsafeBytes { CRC32C.checksum($0) })
         return whole.finishContiguous()
+    }
+
+    var hasProducerTimestamps: Bool {
+        producers.values.contains { $0.lastTimestamp != $0.lastActive }
     }
 
     /// One number per element of a list; `nil` if all have the usual value.
@@ -386,6 +396,10 @@ package struct Checkpoint: Sendable, Equatable {
                 }
                 producers[id] = producer
             }
+        }
+        if let section = sections[.producerTimestamps].take() {
+            var reader = ByteReader(section)
+            for id in producers.keys.sorted() { producers[id]?.lastTimestamp = try reader.read() }
         }
         if let section = sections[.remote] { remote = try RemoteLog(decoding: section) }
         if let section = sections[.extentFiles] { extentFiles = try ExtentFiles(decoding: section) }

@@ -23,6 +23,8 @@ package struct CheckpointSections: Sendable, Equatable {
         case hidden = 130
         /// ``TrimmedRecords``. From feature level 4 on.
         case trimmed = 140
+        /// An i64 per producer, in their order. From feature level 5 on.
+        case producerTimestamps = 150
     }
 
     private var contents: [UInt16: ByteSlice] = [:]

@@ -5,6 +5,7 @@ package enum LogFormat: Sendable, Comparable {
     case initial
     case level2
     case level3
+    case level5
 }
 
 /// The part of a topic's configuration that governs its partitions' files.

@@ -140,7 +140,8 @@ package final class LogSnapshotIntake: @unchecked Sendable {
         }
         let transfer = Transfer(
             checkpoint: checkpoint,
-            format: format,
+            // The header's version says only that the sender has level 2.
+            format: checkpoint.hasProducerTimestamps ? .level5 : format,
             layout: SnapshotLayout(checkpoint.segments, headerBytes: count, format: format),
             kept: try link(own.kept(in: checkpoint)),
             writer: SegmentWriter(in: home, configuration: configuration, created: 0)

@@ -37,8 +37,10 @@ package struct ProducerTable: Sendable, Equatable {
         package var epoch: Int16
         /// Oldest first, five at the most.
         package var recent: [Batch] = []
-        /// The time of the last batch, in milliseconds since 1970.
+        /// When this replica got the last batch, in milliseconds since 1970.
         package var lastActive: Int64
+        /// The largest timestamp of its last batch or marker, or ``lastActive`` if that was not stored.
+        package var lastTimestamp: Int64
         /// The first offset of its open transaction.
         package var transactionStart: Offset?
         package var lastMarker: Marker?
@@ -47,6 +49,7 @@ package struct ProducerTable: Sendable, Equatable {
             self.epoch = epoch
             self.recent = recent
             self.lastActive = lastActive
+            lastTimestamp = lastActive
         }
 
         fileprivate mutating func commit(_ batch: RecordBatch, at time: Int64) {
@@ -54,6 +57,7 @@ package struct ProducerTable: Sendable, Equatable {
                 (epoch, recent, lastActive) = (batch.producerEpoch, [], time)
             }
             lastActive = max(lastActive, time)
+            lastTimestamp = batch.maxTimestamp
             guard batch.hasSequence else { return }
             if recent.count == batchesKept { recent.remove(at: 0) }
             recent.append(summary(batch))

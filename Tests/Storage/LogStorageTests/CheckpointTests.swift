@@ -28,6 +28,16 @@ import Testing
         try expectEqual(version(fixture), (format == .initial ? 3 : 4))
     }
 
+    @Test(arguments: [LogFormat.level3, .level5])
+    func `a producer's last timestamp is kept from level 5 on`(format: LogFormat) throws {
+        var checkpoint = Checkpoint()
+        checkpoint.producers[3] = .init(epoch: 0, lastActive: 50)
+        checkpoint.producers[3]?.lastTimestamp = 7
+        let decoded = try Checkpoint(decoding: checkpoint.encoded(format), in: nil)
+        expectEqual(decoded.producers[3]?.lastTimestamp, format == .level5 ? 7 : 50)
+        #expect(decoded.sections.isEmpty)
+    }
+
     @Test func `a changed section makes a flush due, and comes back`() throws {
         let fixture = try LogFixture()
         fixture.append()

@@ -1,3 +1,4 @@
+import Bytes
 import ClusterMetadata
 import ControlPlane
 import KafkaMessages
@@ -26,6 +27,7 @@ struct DescribeProducersHandler: RequestHandler {
         let image = cache.image
         var response = DescribeProducersResponse()
         var size = ResponseSize(limit: context.limits.maxResponseBytes)
+        let wantsTimes = request.unknownTaggedFields.contains { $0.tag == PrivateTag.writeTime }
         var seen: Set<TopicPartition> = []
         for topic in request.topics {
             var entry = DescribeProducersResponse.TopicResponse()
@@ -33,7 +35,7 @@ struct DescribeProducersHandler: RequestHandler {
             for index in topic.partitionIndexes {
                 let id = TopicPartition(topic: topic.name, partition: index)
                 guard seen.insert(id).inserted else { continue }
-                let partition = await describe(id, in: image)
+                let partition = await describe(id, in: image, wantsTimes: wantsTimes)
                 try size.add(partition.activeProducers.count * Self.bytesPerProducer)
                 entry.partitions.append(partition)
             }
@@ -42,8 +44,11 @@ struct DescribeProducersHandler: RequestHandler {
         return response
     }
 
-    private func describe(_ id: TopicPartition, in image: MetadataImage) async -> PartitionResponse
-    {
+    private func describe(
+        _ id: TopicPartition,
+        in image: MetadataImage,
+        wantsTimes: Bool
+    ) async -> PartitionResponse {
         var response = PartitionResponse()
         response.partitionIndex = id.partition
         guard let partition = image.topic(id.topic)?.partitions[checked: id.partition] else {
@@ -60,9 +65,16 @@ struct DescribeProducersHandler: RequestHandler {
             state.producerId = id
             state.producerEpoch = Int32(producer.epoch)
             state.lastSequence = producer.recent.last?.lastSequence ?? -1
-            state.lastTimestamp = producer.lastActive
+            state.lastTimestamp = producer.lastTimestamp
             state.coordinatorEpoch = producer.lastMarker?.coordinatorEpoch ?? -1
             state.currentTxnStartOffset = producer.transactionStart?.rawValue ?? -1
+            if wantsTimes, producer.transactionStart != nil {
+                var time = ByteWriter(capacity: 8)
+                time.write(producer.lastActive)
+                state.unknownTaggedFields = [
+                    TaggedField(tag: PrivateTag.writeTime, data: time.finishContiguous())
+                ]
+            }
             return state
         }
         return response

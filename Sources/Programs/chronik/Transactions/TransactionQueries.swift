@@ -1,3 +1,4 @@
+import Bytes
 import KafkaClient
 import KafkaMessages
 import KafkaProtocol
@@ -7,6 +8,13 @@ import Platform
 struct OpenTransaction {
     let partition: TopicPartition
     let producer: DescribeProducersResponse.ProducerState
+
+    /// By the broker's clock where it says so, because a producer can give its records any time.
+    var lastWrite: Int64 {
+        let field = producer.unknownTaggedFields.first { $0.tag == PrivateTag.writeTime }
+        var reader = ByteReader(field?.data ?? ByteSlice())
+        return (try? reader.read(Int64.self)) ?? producer.lastTimestamp
+    }
 
     func isSame(as other: OpenTransaction) -> Bool {
         partition == other.partition && producer.producerId == other.producer.producerId
@@ -20,7 +28,7 @@ struct OpenTransaction {
                 [
                     .name($0.partition.topic), .integer($0.partition.partition),
                     .integer($0.producer.currentTxnStartOffset), .integer($0.producer.producerId),
-                    .integer($0.producer.producerEpoch), .moment($0.producer.lastTimestamp),
+                    .integer($0.producer.producerEpoch), .moment($0.lastWrite),
                 ]
             }
         )
@@ -85,7 +93,11 @@ struct TransactionQueries {
     /// The open transactions of these partitions; a partition with an error is reported.
     func open(in partitions: [TopicPartition]) async throws(ClientError) -> [OpenTransaction] {
         let results = try await client.ask(about: partitions, .leader(\.self)) {
-            DescribeProducersRequest($0)
+            var request = DescribeProducersRequest($0)
+            request.unknownTaggedFields = [
+                TaggedField(tag: PrivateTag.writeTime, data: ByteSlice())
+            ]
+            return request
         } entries: { response, _ in
             response.topics.flatMap { topic in
                 topic.partitions.map {

@@ -75,7 +75,7 @@ enum TxnHanging: Command {
     /// The default age is that of `transaction.max.timeout.ms`.
     static func isOld(_ transaction: OpenTransaction, _ context: CommandContext) -> Bool {
         let age = Int64(context.arguments[age] ?? 900_000)
-        return transaction.producer.lastTimestamp <= context.loop.clock.wallMilliseconds - age
+        return transaction.lastWrite <= context.loop.clock.wallMilliseconds - age
     }
 
     static func run(_ context: CommandContext) async throws {
