@@ -122,13 +122,14 @@ def send_batch(broker, topic, producer, sequence):
 OUT_OF_ORDER = 45
 
 
-def test_an_idle_producer_is_forgotten_after_its_time(tmp_path):
+@pytest.mark.parametrize("check", ["log.retention", "producer.id.expiration"])
+def test_an_idle_producer_is_forgotten_after_its_time(tmp_path, check):
     broker = Broker(
         tmp_path / "data",
         "--set",
         "producer.id.expiration.ms=1500",
         "--set",
-        "log.retention.check.interval.ms=100",
+        f"{check}.check.interval.ms=100",
     ).start()
     try:
         make_topic(broker, "p")

@@ -24,6 +24,7 @@ package struct BrokerOptions: Sendable {
 
     // Idempotent producers.
     package var producerExpirationMilliseconds: Int64 = 86_400_000
+    package var producerCheckMilliseconds: Int64?
     package var producerEvictionIdleMilliseconds: Int64 = 900_000
 
     // Metrics.

@@ -420,6 +420,12 @@ package enum ServerSettings {
                 "How long an idle idempotent producer is remembered."
             ),
             Setting(
+                "producer.id.expiration.check.interval.ms",
+                optional: \.broker.producerCheckMilliseconds,
+                .duration(.milliseconds, 1...Int(Int32.max)),
+                "Idle producers expire in the check of retention, which runs at least this often."
+            ),
+            Setting(
                 "producer.id.eviction.idle.ms",
                 \.broker.producerEvictionIdleMilliseconds,
                 .duration(.milliseconds, 1_000...Int(Int32.max)),

@@ -143,7 +143,13 @@ extension ShardEnvironment {
             published: boot.published,
             clusterClock: ClusterClock(platform.clock),
             retentionNanoseconds: .milliseconds(
-                max(100, broker.options.retentionCheckMilliseconds)
+                max(
+                    100,
+                    min(
+                        broker.options.retentionCheckMilliseconds,
+                        broker.options.producerCheckMilliseconds ?? .max
+                    )
+                )
             ),
             producerMilliseconds: broker.options.producerExpirationMilliseconds,
             log: boot.log,
