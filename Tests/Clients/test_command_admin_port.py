@@ -10,7 +10,7 @@ TOKEN = "a-token-of-these-tests"
 
 def test_the_admin_port_takes_a_token_or_a_user_over_tls(tmp_path):
     (tmp_path / "user").write_text("admin:a password")
-    (tmp_path / "token").write_text(TOKEN + "\n")
+    (tmp_path / "token").write_text(TOKEN + "\r\r")
     authority = Authority(tmp_path)
     certificate, key = authority.server()
     address = free_address()

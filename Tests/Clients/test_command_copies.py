@@ -61,6 +61,8 @@ def test_json_is_produced_again_unchanged(broker, chronik, topic):
         ('{"value":"v","vaule":1}', "has the unknown member vaule"),
         ('{"value":"?","value_encoding":"base64"}', "has a value_encoding"),
         ('{"value":"v","timestamp":-2}', "has a timestamp"),
+        ('{"value":"v","timestamp":1740830400}', "has a timestamp that is refused"),
+        ('{"value":"v","timestamp":1740830400000000}', "has a timestamp that is refused"),
         ('{"value":"v","partition":4294967296}', "has a partition"),
         ('{"value":"v","headers":[{"value":"h"}]}', "has a header without a key"),
         ('{"value_decoded":1}', "names no schema"),
@@ -73,6 +75,20 @@ def test_a_wrong_line_ends_the_input(chronik, topic, line, message):
         in chronik.run("produce", topic, "-i", "json", input=lines, code=1).stderr
     )
     assert chronik.run("consume", topic).stdout == '{"n":1.10}\n'
+
+
+def test_a_copy_keeps_a_time_that_looks_like_seconds(chronik, topic):
+    line = '{"offset":7,"timestamp":1740830400,"value":1}'
+    chronik.run("produce", topic, "-i", "json", input=line)
+    assert chronik.run("consume", topic, "-t", "%T").stdout == "1740830400"
+
+
+def test_cr_ends_lines_only_where_no_lf_does(chronik, topic):
+    chronik.run("produce", topic, input=b"a\rb\r")
+    chronik.run("produce", topic, "-i", "json", input=b'{"value":1}\r{"value":2}')
+    assert b"line 1 holds a CR" in chronik.run("produce", topic, input=b"c\rd\n").stderr
+    chronik.run("produce", topic, "--raw", input=b"e\rf")
+    assert chronik.run("consume", topic, "-t", "%v|", input=b"").stdout == b"a|b|1|2|c\rd|e\rf|"
 
 
 def test_binary_records(chronik, topic):

@@ -19,12 +19,7 @@ extension ServerConfiguration {
             throw ConfigurationError("admin.token.file: \(error.message)")
         }
         // Split as bytes, because "\r\n" is one character of a Swift string.
-        let lines = text.utf8.split(
-            separator: UInt8(ascii: "\n"),
-            omittingEmptySubsequences: false
-        )
-        let line = lines[0]
-        let token = line.last == UInt8(ascii: "\r") ? line.dropLast() : line
+        let token = text.utf8.prefix { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") }
         guard (16...1024).contains(token.count), token.allSatisfy({ $0 > 0x20 && $0 < 0x7f })
         else {
             // The line itself is a secret, and is not shown.

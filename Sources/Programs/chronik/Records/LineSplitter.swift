@@ -2,20 +2,35 @@ import Bytes
 import Glibc
 
 /// Cuts a stream into lines, which share the memory of its chunks.
+///
+/// CR alone ends the lines of a stream that has no LF within ``maxLineBytes``. In any other stream
+/// it is part of a line.
 struct LineSplitter {
     /// The maximum size of a batch.
     static let maxLineBytes = 64 << 20
 
+    private enum Ending: UInt8 { case lineFeed = 0x0a, carriageReturn = 0x0d }
+
+    /// `nil` until the first line has ended.
+    private var ending: Ending?
     private var unfinished: [UInt8] = []
     private var text: SavedText?
 
-    /// Unless `isRaw`, a byte order mark sets the encoding, and CR LF ends a line as LF does.
-    init(isRaw: Bool = false) { text = isRaw ? nil : SavedText() }
+    /// Unless `isRaw`, a byte order mark sets the encoding, and CR LF or CR can end a line.
+    init(isRaw: Bool = false) {
+        if isRaw { ending = .lineFeed } else { text = SavedText() }
+    }
 
     /// The lines that `chunk` ends, without their endings; an empty chunk ends the stream.
     mutating func lines(in chunk: ByteSlice) throws(CommandError) -> [ByteSlice] {
         var (lines, rest): ([ByteSlice], ByteSlice) = ([], try text?.decode(chunk) ?? chunk)
-        while let end = rest.firstIndex(of: [0x0a]) {
+        if ending == nil, rest.firstIndex(of: [Ending.lineFeed.rawValue]) != nil {
+            ending = .lineFeed
+        } else if ending == nil, chunk.isEmpty || unfinished.count + rest.count > Self.maxLineBytes
+        {
+            (ending, rest, unfinished) = (.carriageReturn, ByteSlice(unfinished + rest.array), [])
+        }
+        while let ending, let end = rest.firstIndex(of: [ending.rawValue]) {
             let line = try finish(rest.prefix(end))
             let hasReturn = text != nil && !line.isEmpty && line[line.count - 1] == 0x0d
             lines.append(hasReturn ? line.prefix(line.count - 1) : line)

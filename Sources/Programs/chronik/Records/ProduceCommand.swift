@@ -37,7 +37,7 @@ enum ProduceCommand: Command {
         "--tombstones",
         "Send an empty value as null, which deletes its key."
     )
-    static let raw = Flag("--raw", "Keep a byte order mark, and a CR before a line's LF.")
+    static let raw = Flag("--raw", "Keep a byte order mark, and every CR.")
     static let form = Option<RecordInput.Form>(
         "--input",
         short: "-i",
@@ -75,7 +75,8 @@ enum ProduceCommand: Command {
             exit code is 0 only if every record was acknowledged. A topic that does not exist is \
             created if the broker has auto.create.topics.enable.
 
-            A line ends with LF or CR LF. A byte order mark is dropped, and UTF-16 after one becomes UTF-8. \
+            A line ends with LF or CR LF, or with CR if the input has no LF. \
+            A byte order mark is dropped, and UTF-16 after one becomes UTF-8. \
             A blank line is skipped where JSON or a key separator is expected. At a line that is \
             refused the command ends: the lines before it are stored, and no others.
 
@@ -206,6 +207,14 @@ enum ProduceCommand: Command {
             {
                 context.output.warn(
                     "each whole line becomes a value; --input json copies the records"
+                )
+            }
+            if linesDone == 0, !isWhole, !context.arguments[raw],
+                lines.first?.firstIndex(of: [0x0d]) != nil
+            {
+                context.output.warn(
+                    "line 1 holds a CR, which ends no line in input that has an LF; "
+                        + #"to split there, pipe it through tr '\r' '\n'"#
                 )
             }
             var (drafts, unreadable): ([RecordDraft], CommandError?) = ([], nil)
