@@ -11,8 +11,16 @@ struct AdminClient {
         /// Whether the same request may succeed once the cluster has settled.
         var isTransient: Bool { status == 503 || status == 504 }
 
+        /// Whether the node lacks the route, rather than what it names; all releases say it so.
+        var isUnknownRoute: Bool { status == 404 && message.hasPrefix("no such path") }
+
         var commandError: CommandError {
             switch status {
+            case _ where isUnknownRoute:
+                CommandError(
+                    "the node that was asked does not know this request",
+                    remedy: "upgrade it to this command's release, or name another with --admin"
+                )
             case 401:
                 CommandError(
                     "the admin port refuses the request: \(message)",

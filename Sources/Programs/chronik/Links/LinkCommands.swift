@@ -57,7 +57,9 @@ struct LinkClient {
     func read() async throws -> LinkView {
         do {
             return try LinkView(await admin.get("admin/links/\(name)"))
-        } catch let refusal as AdminClient.Refusal where refusal.status == 404 {
+        } catch let refusal as AdminClient.Refusal
+            where refusal.status == 404 && !refusal.isUnknownRoute
+        {
             throw CommandError(refusal.message, remedy: "see `chronik link list`")
         }
     }
