@@ -179,6 +179,13 @@ def test_each_ninth_of_the_series_limit_is_a_group_in_a_partition(cluster_factor
     grow(site, "jobs", 3)
     eventually(lambda: len(site.chronik.json("group", "lag", "jobs")) == 3, "all have started")
     eventually(lambda: len(series(site, "jobs", "ready")) == pairs, "the limit is reached")
+    with share_consumer(site.bootstrap, "working", "jobs") as worker:
+
+        def has_all_series():
+            share_groups.receive(worker)
+            return len(series(site, "working", "backlog")) == pairs
+
+        eventually(has_all_series, "a group with a worker comes first")
 
 
 def test_describe_names_what_a_group_has_lost_and_owes(cluster_factory):

@@ -23,6 +23,12 @@ final class ShareMetrics: Sendable {
         }
     }
 
+    /// The limit drops the groups without workers first.
+    struct Samples {
+        var inUse: [Sample] = []
+        var unused: [Sample] = []
+    }
+
     private typealias Family = (
         name: String, kind: MetricsRegistry.Kind, help: String,
         value: @Sendable (Sample) -> Int64?
@@ -67,7 +73,7 @@ final class ShareMetrics: Sendable {
     /// Pairs of a group and a partition; further ones have no series.
     let maxSamples: Int
     /// By event loop.
-    private let samples = Mutex<[Int: [Sample]]>([:])
+    private let samples = Mutex<[Int: Samples]>([:])
 
     init(in registry: MetricsRegistry, maxSeries: Int) {
         maxSamples = maxSeries / Self.seriesPerSample
@@ -85,11 +91,12 @@ final class ShareMetrics: Sendable {
         }
     }
 
-    func set(_ new: [Sample], of loop: Int) { samples.withLock { $0[loop] = new } }
+    func set(_ new: Samples, of loop: Int) { samples.withLock { $0[loop] = new } }
 
     private var all: [Sample] {
         let byLoop = samples.withLock { $0 }.sorted { $0.key < $1.key }
+        let ranked = byLoop.flatMap(\.value.inUse) + byLoop.flatMap(\.value.unused)
         // A topic that was created again may be in the samples of two loops.
-        return Array(byLoop.flatMap(\.value).distinct(by: \.labels).prefix(maxSamples))
+        return Array(ranked.distinct(by: \.labels).prefix(maxSamples))
     }
 }

@@ -95,6 +95,9 @@ final class SharePartition: @unchecked Sendable {
 
     private var clock: Int64 { context.loop.clock.monotonicNanoseconds }
 
+    /// Whether a member has used it; without members it retires after a minute.
+    var isInUse: Bool { lastUse != nil || !fetches.isEmpty }
+
     private var isIdle: Bool {
         fetches.isEmpty && lastUse.map { clock - $0 > Self.idleAfter } ?? true
     }

@@ -170,17 +170,19 @@ package actor ShareShard: LoopActor {
     }
 
     private func sample() async {
-        var samples: [ShareMetrics.Sample] = []
+        var samples = ShareMetrics.Samples()
         var readings: [QueueMonitor.Reading] = []
         let now = context.environment.clusterClock.now
         for led in sorted {
             var expired: [String: Int64] = [:]
+            let inUse = Set(led.active.filter(\.isInUse).map(\.group))
             for group in led.partition.log.shares.groups.keys.sorted() {
                 let (summary, ready) = await led.figures(of: group)
                 readings.append(.init(group, in: led.partition, summary, now: now))
                 expired[group] = summary.expired
-                guard samples.count < metrics.maxSamples else { continue }
-                samples.append(.init(group, led.partition.id, summary, ready: ready))
+                let list = inUse.contains(group) ? \ShareMetrics.Samples.inUse : \.unused
+                guard samples[keyPath: list].count < metrics.maxSamples else { continue }
+                samples[keyPath: list].append(.init(group, led.partition.id, summary, ready: ready))
             }
             JobLosses.record(expired, in: led.partition, context.environment)
         }
