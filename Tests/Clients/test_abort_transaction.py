@@ -9,6 +9,7 @@ from kafka.admin import AbortTransactionSpec
 from kafka.errors import InvalidProducerEpochError
 
 ORDERS = TopicPartition("orders", 0)
+EVENT_TIME = 1_700_000_000_000
 
 
 def test_an_aborted_transaction_no_longer_holds_up_consumers(broker):
@@ -19,7 +20,7 @@ def test_an_aborted_transaction_no_longer_holds_up_consumers(broker):
     stuck = Producer(settings)
     stuck.init_transactions(60)
     stuck.begin_transaction()
-    stuck.produce(ORDERS.topic, b"never committed", partition=0)
+    stuck.produce(ORDERS.topic, b"never committed", partition=0, timestamp=EVENT_TIME)
     assert stuck.flush(60) == 0
     plain = Producer(servers)
     plain.produce(ORDERS.topic, b"behind it", partition=0)
@@ -34,6 +35,7 @@ def test_an_aborted_transaction_no_longer_holds_up_consumers(broker):
     with contextlib.closing(admin), contextlib.closing(consumer):
         (state,) = admin.describe_producers([ORDERS])[ORDERS].active_producers
         assert state.current_transaction_start_offset == 0
+        assert state.last_timestamp == EVENT_TIME
         spec = AbortTransactionSpec(ORDERS, state.producer_id, state.producer_epoch)
         with pytest.raises(InvalidProducerEpochError):
             admin.abort_transaction(spec._replace(producer_epoch=0))

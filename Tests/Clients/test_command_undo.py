@@ -296,7 +296,8 @@ def test_no_undo_is_promised_where_it_is_off(start, setting):
     chronik.run("undo", "topic", "t", "--yes", code=1)
 
 
-def test_a_node_without_the_routes_of_undo_is_to_be_upgraded(node, chronik):
+def test_a_node_without_a_command_s_route_is_to_be_upgraded(node, chronik):
+    unknown = Caller(node.admin_address).request("GET", "/admin/of-a-later-release")[1]
     members = Caller(node.admin_address).request("GET", "/admin/cluster/members")[1]
 
     class Old(http.server.BaseHTTPRequestHandler):
@@ -304,13 +305,16 @@ def test_a_node_without_the_routes_of_undo_is_to_be_upgraded(node, chronik):
             is_known = self.path.endswith("/members")
             self.send_response(200 if is_known else 404)
             self.end_headers()
-            self.wfile.write(json.dumps(members if is_known else {"error": "no route"}).encode())
+            self.wfile.write(json.dumps(members if is_known else unknown).encode())
 
     with http.server.HTTPServer(("127.0.0.1", 0), Old) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
-        done = chronik.run("undo", "list", "--admin", f"127.0.0.1:{server.server_port}", code=1)
+        said = [
+            chronik.run(*words.split(), "--admin", f"127.0.0.1:{server.server_port}", code=1).stderr
+            for words in ["undo list", "backup list", "link list", "link status old"]
+        ]
         server.shutdown()
-    assert "upgrade it" in done.stderr
+    assert all("upgrade it" in text and "/admin/" not in text for text in said), said
 
 
 def test_undo_and_purge_go_by_the_acls_and_are_audited(start, tmp_path):

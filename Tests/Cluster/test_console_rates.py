@@ -206,6 +206,27 @@ def test_a_groups_history_leaves_out_the_topics_that_the_caller_may_not_describe
     assert clerk.status("topics/secrets") == 403
 
 
+def test_the_overview_plots_the_errors_of_all_nodes_but_no_routine_ones(shop, browser):
+    create(shop.plain, NewTopic("table", 2, replica_assignment=[[1], [2]],
+                                config={"cleanup.policy": "compact"}))
+    for partition in (0, 0, 1):
+        shop.produce("table", partition, 1)
+    browser.open(shop.node(3).admin_address, "overview")
+    browser.until(
+        lambda: {"Error": "Invalid record", "Request": "Produce", "Count": "3"} in [
+            {title: row[title] for title in ["Error", "Request", "Count"]}
+            for row in browser.rows("Most frequent errors")],
+        "the records without a key are listed")
+    browser.until(lambda: "Errors" in browser.texts(".plot:has(path.line[d^=M]) h2"), "the plot")
+    inspect(browser, "overview-errors")
+    assert browser.errors() == []
+    caller = Caller(shop.node(3).admin_address)
+    eventually(lambda: any(one["refused_per_second"] for one in caller.get("overview")["history"]),
+               "the history has the refusals")
+    assert any("MEMBER_ID_REQUIRED" in node.ask("/metrics")[1] for node in shop.nodes)
+    assert "MEMBER_ID_REQUIRED" not in [one["error"] for one in caller.get("overview")["errors"]]
+
+
 def test_the_pages_plot_the_history_and_show_lag_first(shop, browser):
     def plots(*titles):
         browser.until(lambda: browser.texts(".plot:has(path.line[d^=M]) h2") == list(titles),
