@@ -96,7 +96,7 @@ enum ReferencePage {
         | kind | how it is written |
         |---|---|
         | size | `65536`, `64KiB`, `1.5GiB`. `2GiB`, `2Gi` and `2G` are powers of 1024, `2GB` is a power of 1000. |
-        | duration | `500ms`, `30s`, `5m`, `1h30m`, `7 days`. A bare number counts in the unit that the key ends in; `log.retention.hours = "90m"` is 90 minutes. |
+        | duration | `500ms`, `30s`, `5m`, `1h30m`, `7 days`, `2w`. A bare number counts in the unit that the key ends in; `log.retention.hours = "90m"` is 90 minutes. |
         | path | `~` and `$HOME` at the start are the home directory; any other variable is an error. If the path as written is already in use, it is kept, with a warning. |
         | list | Commas between the items, a TOML array, or the option repeated. |
 

@@ -525,7 +525,7 @@ package enum ServerSettings {
                 "metrics.max.series",
                 \.broker.maxMetricSeries,
                 .count(0...10_000_000),
-                "Series of topics and groups in one scrape; those of partitions are left out first. The other metrics do not count."
+                "Series of topics and groups in one scrape; those of abandoned groups, then of partitions, are left out first. The other metrics do not count."
             ),
             Setting(
                 "metrics.max.client.series",
