@@ -6,6 +6,7 @@ import signal
 import socket
 import socketserver
 import threading
+import time
 
 import pytest
 from confluent_kafka import Consumer, KafkaException, Producer
@@ -239,7 +240,8 @@ def open_transaction(broker, name):
     producer = Producer(settings | {"transactional.id": name, "transaction.timeout.ms": 600_000})
     producer.init_transactions(SECONDS)
     producer.begin_transaction()
-    producer.produce(name, b"never committed")
+    # The age of a transaction must not go by the time of its records.
+    producer.produce(name, b"never committed", timestamp=int(time.time() - 3600) * 1000)
     assert producer.flush(SECONDS) == 0
     yield producer
     plain = Producer(settings)

@@ -12,7 +12,7 @@ import share_groups
 import streams_member
 from cluster import Cluster, eventually, stand_alone
 from command import Chronik
-from kafka_wire import Fields
+from kafka_wire import Closed, Fields
 from raw_requests import array, blob, of_topic, pack, string
 from test_monitoring import create, promtool, series, wait_for
 
@@ -50,7 +50,7 @@ def produce(site, *topics, size=1, acks=-1):
     """A batch for each of two partitions; with acks=0, the node must close the connection."""
     batches = [pack("i", n) + blob(record_batches.encode(0, [bytes(size)])) for n in range(2)]
     body = pack("hhi", -1, acks, 60_000) + array(string(name) + array(batches) for name in topics)
-    with pytest.raises(OSError) if acks == 0 else contextlib.nullcontext():
+    with pytest.raises(Closed) if acks == 0 else contextlib.nullcontext():
         call(site, PRODUCE, 7, body)
 
 
@@ -91,7 +91,7 @@ def test_an_error_is_classed_by_its_api(site):
     call(site, LIST_OFFSETS, 1, pack("i", -1) + of_topic("missing", [pack("iq", 0, -1)]))
     call(site, API_VERSIONS, 99, b"")
     for key, version in [(JOIN_GROUP, 99), (JOIN_GROUP, 2), (9999, 0)]:
-        with pytest.raises(OSError):
+        with pytest.raises(Closed):
             call(site, key, version, b"")
     assert {key for key, count in series(site, ERRORS).items() if count != before.get(key)} == {
         ("metadata", "routine", "UNKNOWN_TOPIC_OR_PARTITION"),

@@ -52,6 +52,12 @@ package struct ProducerTable: Sendable, Equatable {
             lastTimestamp = lastActive
         }
 
+        /// Ignores ``lastTimestamp``, which decides nothing and which not every format stores.
+        package static func == (a: Producer, b: Producer) -> Bool {
+            a.epoch == b.epoch && a.recent == b.recent && a.lastActive == b.lastActive
+                && a.transactionStart == b.transactionStart && a.lastMarker == b.lastMarker
+        }
+
         fileprivate mutating func commit(_ batch: RecordBatch, at time: Int64) {
             if epoch != batch.producerEpoch {
                 (epoch, recent, lastActive) = (batch.producerEpoch, [], time)
