@@ -1,5 +1,6 @@
 """Settings and flags. Each recorded line is a call of a program, which is made again."""
 
+import collections
 import concurrent.futures
 import functools
 import os
@@ -10,6 +11,7 @@ import tempfile
 
 from broker import ENVIRONMENT, SERVER
 from releases import QUICK_BUILD
+from sizes import sized
 
 # Under what the settings of a cluster are tried; a tried setting replaces its line.
 CLUSTER = {"node.id": "1", "raft.addr": "127.0.0.1:1", "peers": "2@127.0.0.1:2,3@127.0.0.1:3"}
@@ -91,6 +93,8 @@ KAFKA_SETTINGS = [
     ("num.partitions", "2", "num.partitions"),
 ]
 NO_FLAG = "--no-such-flag"
+# How many recorded calls, each of another setting, share one start of the server.
+CALLS_PER_START = sized(16, full=1)
 
 
 def run(*command, **options):
@@ -110,44 +114,56 @@ def in_parallel(function, items):
 
 def effect(call, key):
     """What `--config-check` shows for a key after a call; None when the call is refused."""
-    output = checked(call, None if call.endswith(" default") else key)
+    return shown(checked((call, None if call.endswith(" default") else key)), key)
+
+
+def shown(output, key):
     if f"\n# {key} is set, and not shown" in output:
         return "a secret"
-    shown = re.search(rf'^"?{re.escape(key)}"? = (.*?)  # ', output, re.M)
-    return shown.group(1) if shown else None
+    found = re.search(rf'\n"?{re.escape(key)}"? = (.*?)  # ', output)
+    return found.group(1) if found else None
 
 
 @functools.cache
-def checked(call, key):
-    """The output of `--config-check` for a call that sets `key`; empty when it is refused."""
-    command, way, *given = call.split(" ")
-    name, _, value = " ".join(given).partition("=")
+def checked(*calls):
+    """The output of one `--config-check` with all calls; empty when it is refused.
+
+    Each is a call and the key that it sets. They have the same command and way.
+    """
+    command, way = calls[0][0].split(" ")[:2]
+    given = dict(" ".join(call.split(" ")[2:]).partition("=")[::2] for call, _ in calls)
+    pairs = [f"{name}={value}" for name, value in given.items()]
     context = dict(CLUSTER) if command == "cluster" and way != "nodes" else {}
-    for files in (TLS_FILES, ADMIN_TLS_FILES):
-        if key in files:
-            context |= dict.fromkeys(files, "./file")
-    if key == "raft.tls.listener":
-        context |= dict.fromkeys(LISTENER_FILES, "./file") | {"listen.addr": "SSL://127.0.0.1:7"}
-    context.pop("peers" if key == "join" else key, None)
+    content = "a-token-of-these-tests"
+    for _, key in calls:
+        for files in (TLS_FILES, ADMIN_TLS_FILES):
+            if key in files:
+                context |= dict.fromkeys(files, "./file")
+        if key == "raft.tls.listener":
+            context |= dict.fromkeys(LISTENER_FILES, "./file")
+            context["listen.addr"] = "SSL://127.0.0.1:7"
+        content = FILE_CONTENTS.get(key, content)
+    for _, key in calls:
+        context.pop("peers" if key == "join" else key, None)
     arguments = [word for pair in context.items() for word in ("--set", "=".join(pair))]
     environment = dict(ENVIRONMENT)
     with tempfile.TemporaryDirectory() as folder:
         file = pathlib.Path(folder) / "chronik.toml"
-        (file.parent / "file").write_text(FILE_CONTENTS.get(key, "a-token-of-these-tests") + "\n")
+        (file.parent / "file").write_text(content + "\n")
         if way == "set":
-            arguments += ["--set", f"{name}={value}"]
+            arguments += [word for pair in pairs for word in ("--set", pair)]
         elif way == "flag":
-            arguments += [f"{name}={value}"]
+            arguments += pairs
         elif way == "variable":
-            environment[name] = value
+            environment |= given
         elif way == "file":
-            file.write_text(f'{name} = "{value}"\n')
+            file.write_text("".join(f'{name} = "{value}"\n' for name, value in given.items()))
             arguments += ["--config", file.name]
         elif way == "properties":
-            file.with_suffix(".properties").write_text(f"{name}={value}\n")
+            file.with_suffix(".properties").write_text("\n".join(pairs) + "\n")
             arguments += ["--config", "chronik.properties"]
         elif way == "kafka-variable":
-            environment |= {name: value, "CHRONIK_KAFKA_ENV_ENABLE": "true"}
+            environment |= given | {"CHRONIK_KAFKA_ENV_ENABLE": "true"}
         elif way == "nodes":
             file.write_text(NODES)
             arguments += ["--node-id", "1"]
@@ -210,12 +226,31 @@ def record_settings():
 
 
 def broken_settings(recorded):
-    def change(line):
+    rounds, seen = collections.defaultdict(list), collections.Counter()
+    for line in sorted(recorded):
         call, key, expected = re.fullmatch(r"(.*) -> (\S+) = (.*)", line).groups()
-        result = effect(call, key)
-        return result != expected and f"{line}, but now: {result or 'refused'}"
+        command, way = call.split(" ")[:2]
+        seen[command, way, key] += 1
+        rounds[command, way, seen[command, way, key]].append((call, key, expected))
+    batches = []
+    for (_, way, _), lines in rounds.items():
+        count = len(lines) if way == "default" else -(-len(lines) // CALLS_PER_START)
+        # Neighbours in the alphabet often bound each other, so they go to different batches.
+        batches += [tuple(lines[first::count]) for first in range(count)]
+    return set().union(*in_parallel(changes, batches).values())
 
-    return set(filter(None, in_parallel(change, recorded).values()))
+
+def changes(lines):
+    """Settings may exclude each other, so only a call that fails alone has changed."""
+    if len(lines) > 1:
+        output = checked(*((call, key) for call, key, _ in lines))
+        left = [line for line in lines if shown(output, line[1]) != line[2]]
+        return changes(left[::2]) | changes(left[1::2])
+    return {
+        f"{call} -> {key} = {expected}, but now: {result or 'refused'}"
+        for call, key, expected in lines
+        if (result := effect(call, key)) != expected
+    }
 
 
 # Flags: "PROGRAM COMMAND [FLAG]"; those of the server's settings are among the settings.

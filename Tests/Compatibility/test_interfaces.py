@@ -78,7 +78,9 @@ def test_the_command_and_the_described_routes(tmp_path):
     ],
 )
 def test_a_setting_that_is_gone_or_changed_is_noticed(line):
-    assert len(command_lines.broken_settings({line})) == 1
+    sound = "standalone set num.partitions=3 -> num.partitions = 3"
+    [broken] = command_lines.broken_settings({line, sound})
+    assert broken.startswith(line)
 
 
 @pytest.mark.parametrize(
