@@ -33,7 +33,7 @@ struct ArgumentParser {
     /// An option and the value that is attached to it, as in `--count=1`, `-n=1` and `-n1`.
     private func split(_ word: String) -> (name: String, value: String?) {
         let (short, rest) = (String(word.prefix(2)), word.dropFirst(2))
-        var options: [ParameterSpec] { path.tree.flatMap(\.options) }
+        var options: [ParameterSpec] { path.optionsInTree }
         if short != "--", !rest.isEmpty, rest.first != "=",
             Self.find(short, before: String(rest), in: options)?.form == .option
         {
@@ -84,7 +84,7 @@ struct ArgumentParser {
             if Self.isOption(words[index]) {
                 let (name, attached) = split(words[index])
                 let next = attached ?? operand(after: index)
-                let option = Self.find(name, before: next, in: path.tree.flatMap(\.options))
+                let option = Self.find(name, before: next, in: path.optionsInTree)
                 if attached == nil, let option, value(of: option, at: index) != nil { index += 1 }
             } else if let child = command(named: words[index]) {
                 path = child

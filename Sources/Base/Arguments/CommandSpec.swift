@@ -65,6 +65,9 @@ struct CommandPath {
     /// The command's own options first, since they hide an inherited option of the same name.
     var options: [ParameterSpec] { commands.reversed().flatMap(\.options) }
 
+    /// These options, and then those of the commands below.
+    var optionsInTree: [ParameterSpec] { options + tree.dropFirst().flatMap { $0.command.options } }
+
     var children: [CommandPath] {
         command.subcommands.map { CommandPath(commands: commands + [$0]) }
     }
