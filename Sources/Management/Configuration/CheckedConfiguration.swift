@@ -56,9 +56,13 @@ enum CheckedConfiguration {
         return text
     }
 
+    private static let names = Set(ServerSettings.names)
+
     /// Quotes a key that extends another key: a TOML key cannot be both a value and a table.
     private static func tomlKey(_ key: String) -> String {
-        ServerSettings.names.contains { key.hasPrefix($0 + ".") } ? literal(key) : key
+        let parts = key.split(separator: ".")
+        let tables = parts.indices.dropFirst().map { parts[..<$0].joined(separator: ".") }
+        return tables.contains(where: names.contains) ? literal(key) : key
     }
 
     private static func literal(_ value: String) -> String {
