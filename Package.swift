@@ -209,7 +209,10 @@ let package = Package(
             ["S3", "KeyStores", "PrincipalMapping", "CTOML", "Arguments", "ServerDefaults"]
         ),
 
-        program("chronik", ["KafkaTLS", "Configuration", "ClusterMetadata", "SchemaRegistry"]),
+        program(
+            "chronik",
+            ["KafkaTLS", "Configuration", "ClusterMetadata", "SchemaRegistry", "ConsoleAssets"]
+        ),
         program(
             "chronik-server",
             [

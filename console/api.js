@@ -39,8 +39,8 @@ export async function request(operation, parameters, body) {
         if (template.includes(`{${name}}`)) path = path.replace(`{${name}}`, encoded);
         else query.push(`${name}=${encoded}`);
     }
-    const { status, text } = await send(method, query.length ? `${path}?${query.join("&")}` : path,
-        body);
+    const search = query.length ? `?${query.join("&")}` : "";
+    const { status, text } = await send(method, `api/v1/${path}${search}`, body);
     let content;
     try {
         content = JSON.parse(text);
@@ -52,6 +52,13 @@ export async function request(operation, parameters, body) {
     throw new Failure(status, sentence(String(content.error)));
 }
 
+/** The text of one of the console's own files. */
+export async function requestFile(/** @type {string} */ name) {
+    const { status, text } = await send("GET", `console/${name}`, null);
+    if (status !== 200) throw new Failure(status, `The node does not serve ${name}.`);
+    return text;
+}
+
 /** @param {string} method @param {string} path @param {unknown} body */
 async function send(method, path, body) {
     // Another origin cannot send this header, and the session's cookie counts only with it.
@@ -60,7 +67,7 @@ async function send(method, path, body) {
     const abort = new AbortController();
     const timer = setTimeout(() => abort.abort(), TIMEOUT_MS);
     try {
-        const response = await fetch(`api/v1/${path}`, {
+        const response = await fetch(path, {
             method, headers, body: body ? JSON.stringify(body) : null, signal: abort.signal,
         });
         return { status: response.status, text: await response.text() };

@@ -11,6 +11,7 @@ import { loginPage } from "./pages/login.js";
 import { nodePage, nodesPage } from "./pages/nodes.js";
 import { overviewPage } from "./pages/overview.js";
 import { quotasPage } from "./pages/quotas.js";
+import { runbookPage, runbooksPage } from "./pages/runbooks.js";
 import { schemasPage, subjectPage } from "./pages/schemas.js";
 import { aclsPage, usersPage } from "./pages/security.js";
 import { tieringPage } from "./pages/tiering.js";
@@ -55,6 +56,10 @@ const SECTIONS = [
     { id: "users", title: "Users", page: usersPage, needs: "describe_security" },
     { id: "acls", title: "ACLs", page: aclsPage, needs: "describe_security" },
     { id: "quotas", title: "Quotas", page: quotasPage, needs: "describe_configuration" },
+    {
+        id: "runbooks", title: "Runbooks", page: runbooksPage, item: runbookPage,
+        needs: "describe_cluster",
+    },
 ];
 
 const root = /** @type {HTMLElement} */ (document.getElementById("app"));

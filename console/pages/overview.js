@@ -8,6 +8,7 @@ import {
 } from "../parts.js";
 import { Plot } from "../plot.js";
 import { table } from "../table.js";
+import { address } from "../visit.js";
 import { topicRate } from "./history.js";
 
 const TOP_ROWS = 5;
@@ -70,11 +71,12 @@ function health({ healthy, counts, grouped: { error_count: total, errors, warnin
  * @param {string} label
  * @param {Api.HealthGroup} group
  */
-function reason(label, { message, consequences, remedy }) {
+function reason(label, { kind, message, consequences, remedy }) {
     return h("li", {}, h("b", {}, label), h("div", {},
         h("p", {}, withCommands(message)),
         consequences.map((one) => h("p.consequence", {}, withCommands(one.message))),
-        remedy && h("p.remedy", {}, "Remedy: ", withCommands(remedy))));
+        remedy && h("p.remedy", {}, "Remedy: ", withCommands(remedy)),
+        h("p", {}, h("a", { href: address("runbooks", kind) }, "Open the runbook"))));
 }
 
 /** The node puts commands between backquotes. */

@@ -92,6 +92,9 @@ static const console_file files[] = {
     {"pages/reset.js", (const unsigned char[]){
 #embed "../../../console/pages/reset.js" suffix(, 0)
     }},
+    {"pages/runbooks.js", (const unsigned char[]){
+#embed "../../../console/pages/runbooks.js" suffix(, 0)
+    }},
     {"pages/schemas.js", (const unsigned char[]){
 #embed "../../../console/pages/schemas.js" suffix(, 0)
     }},
@@ -130,6 +133,9 @@ static const console_file files[] = {
     }},
     {"position.js", (const unsigned char[]){
 #embed "../../../console/position.js" suffix(, 0)
+    }},
+    {"runbooks.md", (const unsigned char[]){
+#embed "../../../docs/operate/runbooks.md" suffix(, 0)
     }},
     {"table.js", (const unsigned char[]){
 #embed "../../../console/table.js" suffix(, 0)

@@ -57,8 +57,12 @@ struct HealthCause {
         .object([
             "kind": .string(issues[0].kind), "node": .optional(issues[0].node),
             "count": .integer(issues.count), "message": .string(message),
+            "runbook": Self.runbook(of: issues[0].kind),
         ])
     }
+
+    /// The address of a kind's runbook in the console, relative to the admin port.
+    static func runbook(of kind: String) -> JSONValue { .string("/#/runbooks/" + kind) }
 
     private var message: String {
         guard issues.count > 1, let predicate = issues[0].member?.predicate else {

@@ -165,6 +165,7 @@ struct HealthGroup {
             "kind": .string(summary.kind), "nodes": .array(nodes.map { .integer($0) }),
             "message": .string(summary.message),
             "remedy": .optional(summary.remedy),
+            "runbook": HealthCause.runbook(of: summary.kind),
             "consequences": .array(consequences),
         ])
     }

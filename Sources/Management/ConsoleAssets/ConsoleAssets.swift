@@ -1,6 +1,6 @@
 import CConsoleFiles
 
-/// The files of the folder `console`, as the admin port serves them.
+/// The files of the folder `console` and the runbooks, as the admin port serves them.
 package enum ConsoleAssets {
     package struct File: Sendable {
         package let contentType: String
@@ -19,12 +19,16 @@ package enum ConsoleAssets {
         }
     )
 
+    /// The text of docs/operate/runbooks.md.
+    package static var runbooks: String { files["/console/runbooks.md"]?.text ?? "" }
+
     private static func contentType(of name: String) -> String {
         switch name.split(separator: ".").last {
         case "html": "text/html; charset=utf-8"
         case "css": "text/css; charset=utf-8"
         case "js": "text/javascript; charset=utf-8"
         case "json": "application/json"
+        case "md": "text/plain; charset=utf-8"
         case "svg": "image/svg+xml"
         default: preconditionFailure("console/\(name) has no known content type")
         }

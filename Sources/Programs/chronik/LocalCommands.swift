@@ -2,6 +2,6 @@
 enum LocalCommands {
     static let all: [CommandNode] = [
         .command(DevCommand.self), .command(DoctorCommand.self), .command(BundleCommand.self),
-        .command(InventoryCommand.self),
+        .command(InventoryCommand.self), .command(RunbookCommand.self),
     ]
 }

@@ -162,9 +162,8 @@ import Testing
         view.health = ClusterHealth(warnings: [.condition(node: 2, kind: "odd", message: "m")])
         let body = await get("/admin/cluster/health").body
         #expect(body.hasPrefix(#"{"healthy":true,"#))
-        #expect(
-            body.contains(#""warnings":[{"kind":"odd","node":2,"count":1,"message":"node 2: m"}]"#)
-        )
+        let warning = #""warnings":[{"kind":"odd","node":2,"count":1,"message":"node 2: m","#
+        #expect(body.contains(warning + #""runbook":"/#/runbooks/odd"}]"#))
     }
 
     @Test func `many reasons are counted, and not all written`() async {

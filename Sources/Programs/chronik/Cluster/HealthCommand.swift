@@ -47,6 +47,7 @@ struct HealthCommand: Command {
                 lines.append("  - " + (consequence["message"]?.stringValue ?? ""))
             }
             if let remedy = group["remedy"]?.stringValue { lines.append("  remedy: " + remedy) }
+            lines.append("  runbook: `chronik runbook \(kind)`")
             return lines.map { TerminalText.escaped($0) + "\n" }.joined()
         }
     }
