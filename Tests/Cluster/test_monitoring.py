@@ -4,7 +4,6 @@ import json
 import pathlib
 import re
 import subprocess
-import sys
 import time
 
 import pytest
@@ -14,17 +13,18 @@ from prometheus_client.parser import text_string_to_metric_families
 
 import group_offsets
 import record_batches
+from alerts import PROMTOOL
 from cluster import SECONDS, Cluster, eventually, stand_alone
 from console_api import Caller
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 MONITORING = ROOT / "deploy/monitoring"
-PROMTOOL = pathlib.Path(sys.executable).parent / "promtool"
 METRIC = re.compile(r"\b(?:chronik|kafka|raft|process)_[a-z_]+")
 # A node has these only with TLS or an object store, so they are looked up in the sources.
 OPTIONAL = {
     "chronik_tls_certificate_expiry_timestamp_seconds",
     "chronik_admin_tls_certificate_expiry_timestamp_seconds",
+    "chronik_link_tls_certificate_expiry_timestamp_seconds",
     "raft_tls_certificate_expiry_timestamp_seconds",
     "chronik_recovery_point_age_seconds",
 }
@@ -131,9 +131,6 @@ def test_promtool_accepts_the_rules_and_each_alert_has_a_test():
     alerts = set(re.findall(r"alert: (\w+)", (MONITORING / "alerts.yaml").read_text()))
     assert alerts == set(
         re.findall(r"- alertname: (\w+)", (MONITORING / "alerts.test.yaml").read_text())
-    )
-    assert alerts == set(
-        re.findall(r"`(Chronik[A-Z]\w+)`", (ROOT / "docs/operate/monitoring.md").read_text())
     )
 
 

@@ -20,6 +20,7 @@ tests:
             exp_annotations:
               summary: "Node a cannot be scraped."
               remedy: "Check its process, its log and /readyz."
+              runbook: "chronik runbook ChronikNodeDown"
 
   - interval: 1m
     input_series:
@@ -36,6 +37,7 @@ tests:
             exp_annotations:
               summary: "Node a knows no metadata leader."
               remedy: "Bring back a majority of the nodes; /readyz names those that are unreachable."
+              runbook: "chronik runbook ChronikNoMetadataLeader"
 
   - interval: 1m
     input_series:
@@ -52,6 +54,7 @@ tests:
             exp_annotations:
               summary: "3 partitions cannot serve."
               remedy: "Run chronik cluster health, and bring back the nodes that it names."
+              runbook: "chronik runbook ChronikLeaderlessPartitions"
 
   - interval: 1m
     input_series:
@@ -68,6 +71,7 @@ tests:
             exp_annotations:
               summary: "7 partitions have replicas that are not in sync."
               remedy: "Run chronik cluster health, and check the disk and network of the nodes that it names."
+              runbook: "chronik runbook ChronikUnderReplicatedPartitions"
 
   - interval: 1m
     input_series:
@@ -88,6 +92,7 @@ tests:
             exp_annotations:
               summary: "Node a has 5% of its disk free."
               remedy: "Enlarge the disk, add a node and rebalance, shorten retention or delete a topic. After the last two, free the space with chronik undo purge --topic TOPIC, which cannot be undone."
+              runbook: "chronik runbook ChronikDiskAlmostFull"
 
   - interval: 1m
     input_series:
@@ -108,6 +113,7 @@ tests:
             exp_annotations:
               summary: "The disk of node a will be full within six hours."
               remedy: "Find the growing topic in chronik_topic_size_bytes, and shorten its retention. Then free the space with chronik undo purge --topic TOPIC, which cannot be undone."
+              runbook: "chronik runbook ChronikDiskFillingUp"
 
   - interval: 1m
     input_series:
@@ -132,6 +138,7 @@ tests:
             exp_annotations:
               summary: "A WAL commit on node a takes over 250 ms at the 99th percentile."
               remedy: "Check the device, and what else writes to it."
+              runbook: "chronik runbook ChronikSlowDisk"
 
   - interval: 1m
     input_series:
@@ -148,6 +155,7 @@ tests:
             exp_annotations:
               summary: "Node a has damaged segments that are not repaired."
               remedy: "Its log names the files; check the disk, and that another replica is up."
+              runbook: "chronik runbook ChronikDamagedSegments"
 
   - interval: 1m
     input_series:
@@ -172,6 +180,7 @@ tests:
             exp_annotations:
               summary: "Group slow is 10m 0s behind in t."
               remedy: "Check that its consumers commit, or add consumers."
+              runbook: "chronik runbook ChronikConsumerGroupLag"
 
   - interval: 1m
     input_series:
@@ -188,6 +197,7 @@ tests:
             exp_annotations:
               summary: "A transaction in t-0 has been open for over 20 minutes."
               remedy: "It blocks read_committed consumers; find and abort it with chronik txn."
+              runbook: "chronik runbook ChronikHangingTransaction"
 
   - interval: 1m
     input_series:
@@ -204,6 +214,7 @@ tests:
             exp_annotations:
               summary: "The newest recovery point is over an hour old."
               remedy: "Run chronik cluster health; it says why the object store cannot be used."
+              runbook: "chronik runbook ChronikRecoveryPointOld"
 
   - interval: 1m
     input_series:
@@ -218,6 +229,7 @@ tests:
             exp_annotations:
               summary: "Deleted data was dropped before its time, and cannot be brought back."
               remedy: "The nodes' logs name the acts and the cause; add disk space, or lower undo.retention.ms."
+              runbook: "chronik runbook ChronikUndoYielded"
       - {alertname: ChronikUndoYielded, eval_time: 75m}
 
   - interval: 1m
@@ -233,6 +245,7 @@ tests:
             exp_annotations:
               summary: "Topic clicks may have lost acknowledged records, because of write.caching."
               remedy: "chronik topic describe names the offsets; produce those records again."
+              runbook: "chronik runbook ChronikCachedWritesLost"
       - {alertname: ChronikCachedWritesLost, eval_time: 75m}
 
   - interval: 1m
@@ -252,6 +265,7 @@ tests:
             exp_annotations:
               summary: "A certificate of node a expires within 14 days."
               remedy: "Replace its files; the node reads them again without a restart."
+              runbook: "chronik runbook ChronikCertificateExpiring"
 
   - interval: 1m
     input_series:
@@ -272,6 +286,7 @@ tests:
             exp_annotations:
               summary: "Node a uses over 80% of its file descriptors."
               remedy: "Raise LimitNOFILE, or lower max.connections."
+              runbook: "chronik runbook ChronikDescriptorsRunningOut"
 
   - interval: 1m
     input_series:
@@ -288,6 +303,7 @@ tests:
             exp_annotations:
               summary: "Node a leaves 40 series out of its metrics."
               remedy: "Raise metrics.max.series, or delete unused groups and topics."
+              runbook: "chronik runbook ChronikMetricsOmitted"
 
   - interval: 1m
     input_series:
@@ -306,6 +322,7 @@ tests:
             exp_annotations:
               summary: "The health has an error of kind object_store."
               remedy: "Run chronik cluster health; it names the cause and the remedy."
+              runbook: "chronik runbook ChronikUnhealthy"
 
   - interval: 1m
     input_series:
@@ -322,6 +339,7 @@ tests:
             exp_annotations:
               summary: "Link standby has 2 failed topics."
               remedy: "Run chronik link status; it says why, and what to do."
+              runbook: "chronik runbook ChronikLinkFailed"
 
   - interval: 1m
     input_series:
@@ -340,6 +358,7 @@ tests:
             exp_annotations:
               summary: "Link standby has had no contact with its source in 3 partitions."
               remedy: "A failover would lose what was written since. Resume the link, or repair the source."
+              runbook: "chronik runbook ChronikLinkLagUnknown"
 
   - interval: 1m
     input_series:
@@ -356,6 +375,7 @@ tests:
             exp_annotations:
               summary: "Link standby copies more slowly than its source is written."
               remedy: "Raise its throttle, or check the network and the disks."
+              runbook: "chronik runbook ChronikLinkFallingBehind"
 
   - interval: 1m
     input_series:
@@ -372,6 +392,7 @@ tests:
             exp_annotations:
               summary: "Something does not follow the source of link standby."
               remedy: "Run chronik link status; it lists what a cut-over would not carry."
+              runbook: "chronik runbook ChronikLinkIssues"
 
   # Neither a new leader nor a reset is a loss.
   - interval: 1m
@@ -395,6 +416,7 @@ tests:
             exp_annotations:
               summary: "Group mail lost 5 unsettled jobs of jobs in the last hour."
               remedy: "Run chronik group describe; add workers, lengthen the retention, or give the group a dead-letter topic."
+              runbook: "chronik runbook ChronikQueueJobsLost"
       - {alertname: ChronikQueueJobsLost, eval_time: 75m}
 
   - interval: 1m
@@ -414,6 +436,7 @@ tests:
             exp_annotations:
               summary: "Group mail discarded 2 failed jobs of jobs in the last hour."
               remedy: "To keep such jobs, give the group a dead-letter topic."
+              runbook: "chronik runbook ChronikQueueJobsDiscarded"
       - {alertname: ChronikQueueDeadLetters, eval_time: 20m}
       - alertname: ChronikQueueDeadLetters
         eval_time: 22m
@@ -422,6 +445,7 @@ tests:
             exp_annotations:
               summary: "Group mail wrote 1 dead letters for jobs in the last hour."
               remedy: "Each letter names its reason; fix that, and run chronik group requeue."
+              runbook: "chronik runbook ChronikQueueDeadLetters"
       - {alertname: ChronikQueueDeadLetters, eval_time: 85m}
 
   - interval: 1m
@@ -441,6 +465,7 @@ tests:
             exp_annotations:
               summary: "Node a cannot write dead letters."
               remedy: "Run chronik cluster health; it names the group and the cause."
+              runbook: "chronik runbook ChronikQueueDeadLettersBlocked"
       - {alertname: ChronikQueueRetentionHeld, eval_time: 14m}
       - alertname: ChronikQueueRetentionHeld
         eval_time: 25m
@@ -449,6 +474,7 @@ tests:
             exp_annotations:
               summary: "Node b cannot keep unsettled jobs beyond their retention much longer."
               remedy: "Run chronik cluster health; add workers or disk space, or raise share.retention.extension.ms."
+              runbook: "chronik runbook ChronikQueueRetentionHeld"
       - {alertname: ChronikQueueDeadLettersIncomplete, eval_time: 19m}
       - alertname: ChronikQueueDeadLettersIncomplete
         eval_time: 25m
@@ -457,6 +483,7 @@ tests:
             exp_annotations:
               summary: "A failed job got no whole dead letter in the last hour: dead_letter_incomplete."
               remedy: "Run chronik cluster health; it names the job and the remedy."
+              runbook: "chronik runbook ChronikQueueDeadLettersIncomplete"
 
   # Jobs that only wait raise nothing, and neither do workers that are seldom seen with a lock.
   - interval: 1m
@@ -484,3 +511,144 @@ tests:
             exp_annotations:
               summary: "No worker of group mail takes the 50 ready jobs of jobs."
               remedy: "Start its workers, or delete the group if it is no longer used."
+              runbook: "chronik runbook ChronikQueueUnattended"
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_balancer_unhealable_nodes{job="chronik", instance="a"}'
+        values: 2x60
+      - series: 'chronik_balancer_unhealable_nodes{job="chronik2", instance="b"}'
+        values: 0x60
+    alert_rule_test:
+      - {alertname: ChronikCannotHeal, eval_time: 29m}
+      - alertname: ChronikCannotHeal
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik}
+            exp_annotations:
+              summary: "Nodes whose loss could not be healed: 2."
+              remedy: "Run chronik cluster balancer; add a node or disk space, or delete data."
+              runbook: "chronik runbook ChronikCannotHeal"
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_replicas_awaiting_space{job="chronik", instance="a"}'
+        values: 2x60
+      - series: 'chronik_replicas_awaiting_space{job="chronik", instance="b"}'
+        values: 1x5 0x55
+    alert_rule_test:
+      - {alertname: ChronikReplicaDoesNotFit, eval_time: 9m}
+      - alertname: ChronikReplicaDoesNotFit
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, instance: a}
+            exp_annotations:
+              summary: "Node a has no space for 2 incoming replicas."
+              remedy: "Free space or enlarge its disk, or run chronik cluster reassign --cancel."
+              runbook: "chronik runbook ChronikReplicaDoesNotFit"
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_cleaner_backlog_seconds{job="chronik", instance="a"}'
+        values: 1860+60x60
+      - series: 'chronik_cleaner_backlog_seconds{job="chronik", instance="b"}'
+        values: 600x60
+    alert_rule_test:
+      - {alertname: ChronikCompactionBacklog, eval_time: 14m}
+      - alertname: ChronikCompactionBacklog
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, instance: a}
+            exp_annotations:
+              summary: "Compaction on node a is over 30 minutes late."
+              remedy: "Raise log.background.bytes.per.second, or add nodes; if compaction fails, the log says why."
+              runbook: "chronik runbook ChronikCompactionBacklog"
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_node_conditions{job="chronik", instance="a", kind="certificate_refused", severity="warning"}'
+        values: 1x60
+      - series: 'chronik_node_conditions{job="chronik", instance="b", kind="clock", severity="warning"}'
+        values: 1x60
+    alert_rule_test:
+      - {alertname: ChronikCertificateRefused, eval_time: 4m}
+      - alertname: ChronikCertificateRefused
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, instance: a}
+            exp_annotations:
+              summary: "Node a cannot use its changed certificate files."
+              remedy: "Do not restart it. Run chronik cluster health, and correct the file that it names."
+              runbook: "chronik runbook ChronikCertificateRefused"
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_limit_used{job="chronik", instance="a", limit="connections"}'
+        values: 7x60
+      - series: 'chronik_limit_max{job="chronik", instance="a", limit="connections"}'
+        values: 8x60
+      - series: 'chronik_limit_used{job="chronik", instance="b", limit="connections"}'
+        values: 6x60
+      - series: 'chronik_limit_max{job="chronik", instance="b", limit="connections"}'
+        values: 8x60
+    alert_rule_test:
+      - {alertname: ChronikNearLimit, eval_time: 9m}
+      - alertname: ChronikNearLimit
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, instance: a, limit: connections}
+            exp_annotations:
+              summary: "Node a reports over 75% of the limit connections in use."
+              remedy: "Run chronik cluster health; it names the limit and the remedy."
+              runbook: "chronik runbook ChronikNearLimit"
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_request_errors_total{job="chronik", instance="a", api="produce", error="KAFKA_STORAGE_ERROR", class="failed"}'
+        values: 1+5x60
+      - series: 'chronik_request_errors_total{job="chronik", instance="b", api="produce", error="MESSAGE_TOO_LARGE", class="refused"}'
+        values: 1+5x60
+    alert_rule_test:
+      - {alertname: ChronikRequestsFail, eval_time: 14m}
+      - alertname: ChronikRequestsFail
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, instance: a, api: produce, error: KAFKA_STORAGE_ERROR}
+            exp_annotations:
+              summary: "Node a keeps failing produce requests with KAFKA_STORAGE_ERROR."
+              remedy: "Run chronik cluster health."
+              runbook: "chronik runbook ChronikRequestsFail"
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_topic_refused_batches_total{job="chronik", instance="a", topic="t", error="MESSAGE_TOO_LARGE"}'
+        values: 1+5x60
+      - series: 'chronik_topic_refused_batches_total{job="chronik", instance="a", topic="u", error="MESSAGE_TOO_LARGE"}'
+        values: 1 9x60
+    alert_rule_test:
+      - {alertname: ChronikProducesRefused, eval_time: 9m}
+      - alertname: ChronikProducesRefused
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, topic: t, error: MESSAGE_TOO_LARGE}
+            exp_annotations:
+              summary: "Batches for topic 't' keep being refused with MESSAGE_TOO_LARGE."
+              remedy: "Correct the producer, or the topic's configuration or ACLs; for a storage error, run chronik cluster health."
+              runbook: "chronik runbook ChronikProducesRefused"
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_consumergroup_rebalances_total{job="chronik", instance="a", consumergroup="g"}'
+        values: 0+12x60
+      - series: 'chronik_consumergroup_rebalances_total{job="chronik", instance="a", consumergroup="deployed"}'
+        values: 0 30x60
+    alert_rule_test:
+      - {alertname: ChronikGroupRebalancesOften, eval_time: 19m}
+      - alertname: ChronikGroupRebalancesOften
+        eval_time: 22m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, consumergroup: g}
+            exp_annotations:
+              summary: "Group g rebalances more than once a minute."
+              remedy: "Its coordinator's log says which members leave; check their max.poll.interval.ms and group.instance.id."
+              runbook: "chronik runbook ChronikGroupRebalancesOften"

@@ -1,4 +1,4 @@
-# Alert rules for Prometheus; docs/operate/monitoring.md describes them. Each cluster is one scrape job whose
+# Alert rules for Prometheus; docs/operate/runbooks.md describes them. Each cluster is one scrape job whose
 # name begins with "chronik". Test a change with: promtool test rules alerts.test.yaml
 groups:
   - name: chronik
@@ -11,6 +11,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} cannot be scraped."
           remedy: "Check its process, its log and /readyz."
+          runbook: "chronik runbook ChronikNodeDown"
 
       - alert: ChronikNoMetadataLeader
         expr: raft_metadata_has_leader == 0
@@ -20,6 +21,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} knows no metadata leader."
           remedy: "Bring back a majority of the nodes; /readyz names those that are unreachable."
+          runbook: "chronik runbook ChronikNoMetadataLeader"
 
       - alert: ChronikLeaderlessPartitions
         expr: max by (job) (chronik_leaderless_partitions) > 0
@@ -29,6 +31,7 @@ groups:
         annotations:
           summary: "{{ $value }} partitions cannot serve."
           remedy: "Run chronik cluster health, and bring back the nodes that it names."
+          runbook: "chronik runbook ChronikLeaderlessPartitions"
 
       - alert: ChronikUnderReplicatedPartitions
         expr: max by (job) (chronik_under_replicated_partitions) > 0
@@ -38,6 +41,7 @@ groups:
         annotations:
           summary: "{{ $value }} partitions have replicas that are not in sync."
           remedy: "Run chronik cluster health, and check the disk and network of the nodes that it names."
+          runbook: "chronik runbook ChronikUnderReplicatedPartitions"
 
       - alert: ChronikDiskAlmostFull
         expr: chronik_disk_free_bytes / chronik_disk_total_bytes < 0.1
@@ -47,6 +51,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk free."
           remedy: "Enlarge the disk, add a node and rebalance, shorten retention or delete a topic. After the last two, free the space with chronik undo purge --topic TOPIC, which cannot be undone."
+          runbook: "chronik runbook ChronikDiskAlmostFull"
 
       - alert: ChronikDiskFillingUp
         expr: >-
@@ -58,6 +63,7 @@ groups:
         annotations:
           summary: "The disk of node {{ $labels.instance }} will be full within six hours."
           remedy: "Find the growing topic in chronik_topic_size_bytes, and shorten its retention. Then free the space with chronik undo purge --topic TOPIC, which cannot be undone."
+          runbook: "chronik runbook ChronikDiskFillingUp"
 
       - alert: ChronikSlowDisk
         expr: histogram_quantile(0.99, rate(chronik_wal_commit_seconds_bucket[5m])) > 0.25
@@ -67,6 +73,7 @@ groups:
         annotations:
           summary: "A WAL commit on node {{ $labels.instance }} takes over 250 ms at the 99th percentile."
           remedy: "Check the device, and what else writes to it."
+          runbook: "chronik runbook ChronikSlowDisk"
 
       - alert: ChronikDamagedSegments
         expr: chronik_damaged_segments > 0
@@ -76,6 +83,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} has damaged segments that are not repaired."
           remedy: "Its log names the files; check the disk, and that another replica is up."
+          runbook: "chronik runbook ChronikDamagedSegments"
 
       - alert: ChronikConsumerGroupLag
         expr: >-
@@ -87,6 +95,7 @@ groups:
         annotations:
           summary: "Group {{ $labels.consumergroup }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}."
           remedy: "Check that its consumers commit, or add consumers."
+          runbook: "chronik runbook ChronikConsumerGroupLag"
 
       # A queue's counters move with a partition's leader and restart at a reset, so these rules compare
       # each partition with its lowest value. No rule uses the oldest job's age: jobs may be meant to wait.
@@ -101,6 +110,7 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} lost {{ $value }} unsettled jobs of {{ $labels.topic }} in the last hour."
           remedy: "Run chronik group describe; add workers, lengthen the retention, or give the group a dead-letter topic."
+          runbook: "chronik runbook ChronikQueueJobsLost"
 
       - alert: ChronikQueueJobsDiscarded
         expr: >-
@@ -113,6 +123,7 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} discarded {{ $value }} failed jobs of {{ $labels.topic }} in the last hour."
           remedy: "To keep such jobs, give the group a dead-letter topic."
+          runbook: "chronik runbook ChronikQueueJobsDiscarded"
 
       - alert: ChronikQueueDeadLetters
         expr: >-
@@ -125,6 +136,7 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} wrote {{ $value }} dead letters for {{ $labels.topic }} in the last hour."
           remedy: "Each letter names its reason; fix that, and run chronik group requeue."
+          runbook: "chronik runbook ChronikQueueDeadLetters"
 
       - alert: ChronikQueueDeadLettersBlocked
         expr: chronik_node_conditions{kind="dead_letters"} > 0
@@ -134,6 +146,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} cannot write dead letters."
           remedy: "Run chronik cluster health; it names the group and the cause."
+          runbook: "chronik runbook ChronikQueueDeadLettersBlocked"
 
       - alert: ChronikQueueDeadLettersIncomplete
         expr: >-
@@ -143,6 +156,7 @@ groups:
         annotations:
           summary: "A failed job got no whole dead letter in the last hour: {{ $labels.kind }}."
           remedy: "Run chronik cluster health; it names the job and the remedy."
+          runbook: "chronik runbook ChronikQueueDeadLettersIncomplete"
 
       - alert: ChronikQueueUnattended
         expr: >-
@@ -154,6 +168,7 @@ groups:
         annotations:
           summary: "No worker of group {{ $labels.group }} takes the {{ $value }} ready jobs of {{ $labels.topic }}."
           remedy: "Start its workers, or delete the group if it is no longer used."
+          runbook: "chronik runbook ChronikQueueUnattended"
 
       - alert: ChronikQueueRetentionHeld
         expr: chronik_node_conditions{kind="retention_held"} > 0
@@ -163,6 +178,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} cannot keep unsettled jobs beyond their retention much longer."
           remedy: "Run chronik cluster health; add workers or disk space, or raise share.retention.extension.ms."
+          runbook: "chronik runbook ChronikQueueRetentionHeld"
 
       - alert: ChronikHangingTransaction
         expr: max by (job, topic, partition) (chronik_partition_oldest_transaction_age_seconds) > 1200
@@ -172,6 +188,7 @@ groups:
         annotations:
           summary: "A transaction in {{ $labels.topic }}-{{ $labels.partition }} has been open for over 20 minutes."
           remedy: "It blocks read_committed consumers; find and abort it with chronik txn."
+          runbook: "chronik runbook ChronikHangingTransaction"
 
       - alert: ChronikRecoveryPointOld
         expr: min by (job) (chronik_recovery_point_age_seconds) > 3600
@@ -181,6 +198,7 @@ groups:
         annotations:
           summary: "The newest recovery point is over an hour old."
           remedy: "Run chronik cluster health; it says why the object store cannot be used."
+          runbook: "chronik runbook ChronikRecoveryPointOld"
 
       # Every error of the health that has no alert of its own.
       - alert: ChronikUnhealthy
@@ -192,6 +210,7 @@ groups:
         annotations:
           summary: "The health has an error of kind {{ $labels.kind }}."
           remedy: "Run chronik cluster health; it names the cause and the remedy."
+          runbook: "chronik runbook ChronikUnhealthy"
 
       - alert: ChronikLinkFailed
         expr: max by (job, link) (chronik_link_topics{state="failed"}) > 0
@@ -201,6 +220,7 @@ groups:
         annotations:
           summary: "Link {{ $labels.link }} has {{ $value }} failed topics."
           remedy: "Run chronik link status; it says why, and what to do."
+          runbook: "chronik runbook ChronikLinkFailed"
 
       - alert: ChronikLinkLagUnknown
         expr: sum by (job, link) (chronik_link_unknown_lag_partitions) > 0
@@ -210,6 +230,7 @@ groups:
         annotations:
           summary: "Link {{ $labels.link }} has had no contact with its source in {{ $value }} partitions."
           remedy: "A failover would lose what was written since. Resume the link, or repair the source."
+          runbook: "chronik runbook ChronikLinkLagUnknown"
 
       - alert: ChronikLinkFallingBehind
         expr: >-
@@ -221,6 +242,7 @@ groups:
         annotations:
           summary: "Link {{ $labels.link }} copies more slowly than its source is written."
           remedy: "Raise its throttle, or check the network and the disks."
+          runbook: "chronik runbook ChronikLinkFallingBehind"
 
       - alert: ChronikLinkIssues
         expr: max by (job, link) (chronik_link_issues) > 0
@@ -230,6 +252,7 @@ groups:
         annotations:
           summary: "Something does not follow the source of link {{ $labels.link }}."
           remedy: "Run chronik link status; it lists what a cut-over would not carry."
+          runbook: "chronik runbook ChronikLinkIssues"
 
       - alert: ChronikCachedWritesLost
         expr: time() - max by (job, topic) (chronik_cached_write_loss_timestamp_seconds) < 3600
@@ -238,6 +261,7 @@ groups:
         annotations:
           summary: "Topic {{ $labels.topic }} may have lost acknowledged records, because of write.caching."
           remedy: "chronik topic describe names the offsets; produce those records again."
+          runbook: "chronik runbook ChronikCachedWritesLost"
 
       - alert: ChronikUndoYielded
         expr: max by (job) (increase(chronik_undo_yielded_total[1h])) > 0
@@ -246,16 +270,18 @@ groups:
         annotations:
           summary: "Deleted data was dropped before its time, and cannot be brought back."
           remedy: "The nodes' logs name the acts and the cause; add disk space, or lower undo.retention.ms."
+          runbook: "chronik runbook ChronikUndoYielded"
 
       - alert: ChronikCertificateExpiring
         expr: >-
-          min by (job, instance) ({__name__=~"chronik_tls_certificate_expiry_timestamp_seconds|chronik_admin_tls_certificate_expiry_timestamp_seconds|raft_tls_certificate_expiry_timestamp_seconds"}) - time() < 14 * 86400
+          min by (job, instance) ({__name__=~"chronik_tls_certificate_expiry_timestamp_seconds|chronik_admin_tls_certificate_expiry_timestamp_seconds|chronik_link_tls_certificate_expiry_timestamp_seconds|raft_tls_certificate_expiry_timestamp_seconds"}) - time() < 14 * 86400
         for: 5m
         labels:
           severity: warning
         annotations:
           summary: "A certificate of node {{ $labels.instance }} expires within 14 days."
           remedy: "Replace its files; the node reads them again without a restart."
+          runbook: "chronik runbook ChronikCertificateExpiring"
 
       - alert: ChronikDescriptorsRunningOut
         expr: process_open_fds{job=~"chronik.*"} / process_max_fds > 0.8
@@ -265,6 +291,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} uses over 80% of its file descriptors."
           remedy: "Raise LimitNOFILE, or lower max.connections."
+          runbook: "chronik runbook ChronikDescriptorsRunningOut"
 
       - alert: ChronikMetricsOmitted
         expr: chronik_metrics_omitted_series > 0
@@ -274,3 +301,84 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} leaves {{ $value }} series out of its metrics."
           remedy: "Raise metrics.max.series, or delete unused groups and topics."
+          runbook: "chronik runbook ChronikMetricsOmitted"
+
+      - alert: ChronikCannotHeal
+        expr: max by (job) (chronik_balancer_unhealable_nodes) > 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Nodes whose loss could not be healed: {{ $value }}."
+          remedy: "Run chronik cluster balancer; add a node or disk space, or delete data."
+          runbook: "chronik runbook ChronikCannotHeal"
+
+      - alert: ChronikReplicaDoesNotFit
+        expr: chronik_replicas_awaiting_space > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.instance }} has no space for {{ $value }} incoming replicas."
+          remedy: "Free space or enlarge its disk, or run chronik cluster reassign --cancel."
+          runbook: "chronik runbook ChronikReplicaDoesNotFit"
+
+      - alert: ChronikCompactionBacklog
+        expr: chronik_cleaner_backlog_seconds > 1800
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Compaction on node {{ $labels.instance }} is over 30 minutes late."
+          remedy: "Raise log.background.bytes.per.second, or add nodes; if compaction fails, the log says why."
+          runbook: "chronik runbook ChronikCompactionBacklog"
+
+      - alert: ChronikCertificateRefused
+        expr: max by (job, instance) (chronik_node_conditions{kind="certificate_refused"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.instance }} cannot use its changed certificate files."
+          remedy: "Do not restart it. Run chronik cluster health, and correct the file that it names."
+          runbook: "chronik runbook ChronikCertificateRefused"
+
+      - alert: ChronikNearLimit
+        expr: chronik_limit_used / chronik_limit_max > 0.75
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.instance }} reports over 75% of the limit {{ $labels.limit }} in use."
+          remedy: "Run chronik cluster health; it names the limit and the remedy."
+          runbook: "chronik runbook ChronikNearLimit"
+
+      - alert: ChronikRequestsFail
+        expr: sum by (job, instance, api, error) (rate(chronik_request_errors_total{class="failed"}[5m])) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.instance }} keeps failing {{ $labels.api }} requests with {{ $labels.error }}."
+          remedy: "Run chronik cluster health."
+          runbook: "chronik runbook ChronikRequestsFail"
+
+      - alert: ChronikProducesRefused
+        expr: sum by (job, topic, error) (rate(chronik_topic_refused_batches_total[5m])) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Batches for topic '{{ $labels.topic }}' keep being refused with {{ $labels.error }}."
+          remedy: "Correct the producer, or the topic's configuration or ACLs; for a storage error, run chronik cluster health."
+          runbook: "chronik runbook ChronikProducesRefused"
+
+      - alert: ChronikGroupRebalancesOften
+        expr: sum by (job, consumergroup) (increase(chronik_consumergroup_rebalances_total[10m])) > 10
+        for: 20m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Group {{ $labels.consumergroup }} rebalances more than once a minute."
+          remedy: "Its coordinator's log says which members leave; check their max.poll.interval.ms and group.instance.id."
+          runbook: "chronik runbook ChronikGroupRebalancesOften"
