@@ -6,6 +6,7 @@ import pytest
 from confluent_kafka import Producer
 
 import record_batches
+from alerts import Alert
 from broker import Broker
 from cluster import eventually
 from command import Chronik
@@ -144,12 +145,15 @@ def test_a_letter_is_exempt_from_the_limits_of_timestamps(broker, topic):
 
 def test_a_compacted_target_keeps_a_keyless_job_until_the_remedy(broker, chronik, topic):
     queue = queue_with_letters(broker, topic, letter_config={"cleanup.policy": "compact"})
+    alert = Alert("ChronikQueueDeadLettersBlocked", broker)
     queue.send([b"keyless"])
     reject(queue)
     wait_warning(broker, "dead_letters", "set its cleanup.policy=delete")
+    alert.wait_firing()
     chronik.run("config", "set", "--topic", f"dlq.{topic}", "cleanup.policy=delete", "--yes")
     queue.wait_settled(1)
     assert chronik.run("consume", f"dlq.{topic}").stdout == "keyless\n"
+    alert.wait_quiet()
 
 
 def test_a_circle_of_two_groups_ends_and_forged_headers_do_not_end_it(broker, topic):

@@ -7,6 +7,7 @@ from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient, ConfigResource
 
 import share_groups
+from alerts import Alert
 from broker import Broker
 from command import Chronik
 from console_api import Caller
@@ -95,12 +96,20 @@ def test_the_jobs_that_a_group_with_kafkas_defaults_lost_are_named_also_after_a_
     broker, chronik = plain
     chronik.run("topic", "create", "jobs", "--config", "retention.ms=500")
     start_in(chronik, "jobs")
+    alert = Alert("ChronikQueueJobsLost", broker)
+    alert.wait_for_series()
     chronik.run("produce", "jobs", input="job\n" * 50)
     lost = 'share group "workers" has lost 50 jobs of the topic jobs'
     wait_for(chronik, "jobs_lost", lost)
     logged(broker, "kind=jobs_lost")
+    alert.wait_firing()
+    chronik.run("config", "set", "--topic", "jobs", "retention.ms=7d", "--yes")
+    chronik.run("produce", "jobs", input="job\n" * 50)
     broker.restart()
     wait_for(chronik, "jobs_lost", lost)
+    alert.wait_for_series()
+    alert.wait_quiet(minutes=61)
+    assert chronik.run("consume", "jobs").stdout == "job\n" * 50
     start_in(chronik, "jobs")
     wait_for_none(chronik, "jobs_lost")
 

@@ -6,6 +6,7 @@ import pytest
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from alerts import Alert
 from browser import inspect
 from cluster import SECONDS, NotServed, eventually
 from command import Chronik
@@ -58,6 +59,9 @@ def test_stopped_nodes_are_one_problem(cluster_factory, browser):
     create(site, orders=[[1, 2, 3]] * 12, tasks=[[3], [1]], secret=[[3]])
     chronik.run("acl", "grant", "--deny", "--principal", "ANONYMOUS", "--operation", "describe",
                 "--topic", "secret")
+    nodes = site.cluster.nodes
+    alerts = [Alert("ChronikNodeDown", *nodes), Alert("ChronikLeaderlessPartitions", *nodes),
+              Alert("ChronikNoMetadataLeader", *nodes), Alert("ChronikUnhealthy", *nodes)]
     site.cluster.node(3).kill()
     hidden = "topics that you may not describe"
     consequences = [
@@ -71,7 +75,8 @@ def test_stopped_nodes_are_one_problem(cluster_factory, browser):
     printed = chronik.run("cluster", "health", code=1).stdout
     assert re.search(r"^PROBLEMS +1$", printed, re.M)
     assert "\n  - ".join(["error (node_down): node 3 is down", *consequences]) in printed
-    assert "  remedy: start it" in printed
+    assert "  remedy: start it" in printed and "  runbook: `chronik runbook node_down`" in printed
+    assert health["grouped"]["errors"][0]["runbook"] == "/#/runbooks/node_down"
     answer = chronik.json("cluster", "health", code=1)
     assert (answer["problems"], answer["grouped"]) == (health["counts"], health["grouped"])
 
@@ -79,6 +84,15 @@ def test_stopped_nodes_are_one_problem(cluster_factory, browser):
     browser.wait("1 problem", "2 partitions unavailable", "node 3 is down", *consequences,
                  "chronik cluster replace 3", within=".health")
     inspect(browser, "overview-node-down")
+    browser.click("Open the runbook")
+    browser.wait("A node is down", "error (node_down)", "(guides/operate/operations.md)")
+    inspect(browser, "runbook")
+    browser.go("runbooks")
+    browser.wait("disk_full")
+    inspect(browser, "runbooks")
+    browser.click("There is no leader")
+    browser.click("offline")
+    browser.wait("A replica is damaged", within="h1")
     browser.leave()
 
     site.cluster.node(2).kill()
@@ -88,6 +102,12 @@ def test_stopped_nodes_are_one_problem(cluster_factory, browser):
         return [one["message"] for one in node.health()["grouped"]["errors"]]
 
     eventually(lambda: both() == ["nodes 2 and 3 are down"], "both nodes are one problem")
+
+    for alert in alerts:
+        alert.wait_firing()
+    site.cluster.start(site.cluster.others(node)).wait_healthy()
+    for alert in alerts:
+        alert.wait_quiet()
 
 
 def test_single_replicas_are_one_warning_whose_command_ends_it(cluster_factory, browser):

@@ -4,6 +4,7 @@ import json
 import math
 import time
 
+from alerts import Alert
 from cluster import SECONDS, eventually
 from links import Site
 
@@ -73,7 +74,15 @@ def test_a_link_that_is_paused_failed_or_cut_off_has_an_unknown_lag(cluster_fact
     wait_current()
 
     assert node.metric("chronik_health_errors") == 0
+    alert = Alert("ChronikLinkFailed", node)
     source.chronik.run("topic", "delete", "orders", "--yes")
     source.chronik.run("topic", "create", "orders")
     wait_unknown("causes", "link_failed", "topic orders has failed")
     assert node.metric("chronik_health_errors", kind="link_failed") == 1
+    alert.wait_firing()
+    source.chronik.run("produce", "orders", input="b\n")
+    target.chronik.run("topic", "delete", "orders", "--yes")
+    eventually(lambda: target.topic_state("move", "orders") == "mirroring", "it is copied anew")
+    wait_current()
+    alert.wait_quiet()
+    assert target.chronik.run("consume", "orders").stdout == "b\n"
