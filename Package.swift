@@ -154,10 +154,11 @@ let package = Package(
         module("S3", in: .storage, ["HTTP", "CExpat", "Cryptography", "JSONParsing"]),
         module("OIDC", in: .security, ["Authentication", "HTTP", "CJOSE", "JSONParsing"]),
         module("LogStorage", in: .storage, ["KafkaProtocol"]),
+        module("ReplicaPlanning", in: .kafka, ["KafkaProtocol"]),
         module(
             "ClusterMetadata",
             in: .kafka,
-            ["KafkaWire", "KafkaProtocol", "Security", "ServerDefaults", "Patterns"]
+            ["KafkaWire", "ReplicaPlanning", "Security", "ServerDefaults", "Patterns"]
         ),
         module(
             "ObjectStorage",
@@ -175,6 +176,7 @@ let package = Package(
         module("Mirroring", in: .node, ["Partitions", "KafkaClient"]),
         module("WriteCaching", in: .node, ["Partitions"]),
         module("ControlPlane", in: .node, ["Partitions", "RaftTransport"]),
+        module("Balancing", in: .node, ["ControlPlane"]),
         module("ShareDelivery", in: .node, ["ControlPlane"]),
         module("PartitionStates", in: .node, ["ShareDelivery", "Mirroring", "WriteCaching"]),
         module("Coordination", in: .node, ["ShareDelivery"]),
@@ -183,11 +185,18 @@ let package = Package(
         module("Backup", in: .node, ["Coordination", "LogMaintenance"]),
         module("Undo", in: .node, ["Backup", "Mirroring"]),
         module("RecordAPIs", in: .node, ["KafkaServer", "ControlPlane"]),
-        module("KafkaAPIs", in: .node, ["ClientMetrics", "RecordAPIs", "Coordination"]),
+        module(
+            "KafkaAPIs",
+            in: .node,
+            ["ClientMetrics", "RecordAPIs", "Coordination", "Balancing"]
+        ),
         module(
             "Operations",
             in: .node,
-            ["Registry", "ClientMetrics", "Undo", "KafkaServer", "KafkaClient", "WriteCaching"]
+            [
+                "Registry", "ClientMetrics", "Undo", "KafkaServer", "KafkaClient", "WriteCaching",
+                "Balancing",
+            ]
         ),
         module("Broker", in: .node, ["KafkaAPIs", "Operations", "Links", "PartitionStates"]),
 
@@ -300,6 +309,7 @@ let package = Package(
         tests("ShareDeliveryTests", in: .node, ["ShareDelivery"]),
         tests("MirroringTests", in: .node, ["Mirroring", "LogMaintenance", "Simulator"]),
         tests("LinksTests", in: .node, ["Links"]),
+        tests("BalancingTests", in: .node, ["Balancing"]),
         tests("BrokerTests", in: .node, ["Broker", "Simulator", "Inspection"]),
         tests("SimulatorTests", in: .simulation, ["Broker", "Simulator", "ClusterSimulation"]),
         tests("KafkaHistoryTests", in: .simulation, ["KafkaHistory"]),

@@ -29,7 +29,7 @@ package enum BrokerConfigurationKeys {
     ]
 
     /// The keys that are not defaults for topics; only their dynamic values are known here.
-    package static let ofNode = rates + sinceLevel3 + sinceLevel4
+    package static let ofNode = rates + sinceLevel3 + sinceLevel4 + BalancerSettings.keys
 
     package static let topicDefaults = TopicConfigurationKey.all.filter { $0.brokerKey != nil }
 

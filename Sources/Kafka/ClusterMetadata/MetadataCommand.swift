@@ -31,6 +31,10 @@ package struct MetadataCommand: Sendable, Equatable {
         /// Needs ``FeatureLevel/level3``.
         case survivors([SurvivorCommand])
         case reassign([PartitionReassignment])
+        /// Like `reassign`, but pins no topic; needs ``FeatureLevel/level5``.
+        case reassignByPlan([PartitionReassignment])
+        /// Needs ``FeatureLevel/level5``.
+        case pin(topic: String, Bool)
         /// Needs ``FeatureLevel/level2``.
         case bucket(BucketCommand)
         /// Needs ``FeatureLevel/level2``.

@@ -98,6 +98,12 @@ extension MetadataCommand.Request: BinaryCodable {
         Case(50, Self.survivors) { if case .survivors(let steps) = $0 { steps } else { nil } },
         Case(125, Self.link) { if case .link(let command) = $0 { command } else { nil } },
         Case(130, Self.undo) { if case .undo(let command) = $0 { command } else { nil } },
+        Case(140, Self.reassignByPlan) {
+            if case .reassignByPlan(let moves) = $0 { moves } else { nil }
+        },
+        Case(141, Self.pin) {
+            if case .pin(let topic, let isPinned) = $0 { (topic, isPinned) } else { nil }
+        },
     ])
 }
 

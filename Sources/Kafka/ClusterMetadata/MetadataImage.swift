@@ -97,6 +97,7 @@ package struct MetadataImage: Sendable {
     /// `nil` for a cluster that began empty.
     package private(set) var restore: ClusterRestore?
     package private(set) var recovery = RecoveryState()
+    package private(set) var balancer = BalancerState()
     private var removedNames = RemovedTopicNames()
 
     static let rememberedRemovals = 4_096
@@ -212,6 +213,8 @@ package struct MetadataImage: Sendable {
         case .leaderships(let reports): for report in reports { replay(report) }
         case .assignment(let groupID, let assignment):
             modifyAssignment(ofGroup: groupID) { $0.assign(assignment) }
+            balancer.follow(assignment, ofGroup: groupID)
+        case .balancer(let record): balancer.replay(record)
         case .counters(let nextGroupID, let nextProducerID, let nextBrokerEpoch):
             self.nextGroupID = max(self.nextGroupID, nextGroupID)
             self.nextProducerID = max(self.nextProducerID, nextProducerID)
@@ -344,6 +347,7 @@ package struct MetadataImage: Sendable {
         guard let name = storedNames.remove(id), let topic = topics.remove(name) else { return }
         releaseName(of: topic)
         directories.remove(topic.directoryName)
+        balancer.remove(topic)
         for partition in topic.partitions {
             groups.remove(partition.groupID)
             count(partition, by: -1)

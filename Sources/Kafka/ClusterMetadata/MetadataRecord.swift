@@ -58,6 +58,8 @@ package enum MetadataRecord: Equatable, Sendable {
     case link(LinkRecord)
     /// Needs ``FeatureLevel/level4``.
     case undo(UndoRecord)
+    /// Needs ``FeatureLevel/level5``.
+    case balancer(BalancerRecord)
 
     // These records occur only in snapshots.
     case partitionState(topicID: KafkaUUID, MetadataImage.Partition)

@@ -93,6 +93,7 @@ extension MetadataRecord: BinaryCodable {
         partitionState(51, hasElection: true),
         Case(125, Self.link) { if case .link(let record) = $0 { record } else { nil } },
         Case(130, Self.undo) { if case .undo(let record) = $0 { record } else { nil } },
+        Case(140, Self.balancer) { if case .balancer(let record) = $0 { record } else { nil } },
     ]
 
     private static func assignment(_ tag: UInt8, hasElection: Bool) -> Case<Self> {

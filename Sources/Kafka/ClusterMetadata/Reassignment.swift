@@ -46,7 +46,7 @@ package struct GroupMembersReport: Sendable, Equatable {
 
 extension ReplicaAssignment {
     /// The assignment that moves to a new target, replacing any reassignment in progress.
-    func retargeted(_ target: [Int32]) -> ReplicaAssignment {
+    package func retargeted(_ target: [Int32]) -> ReplicaAssignment {
         let base = isReassigning ? original : replicas
         var next = ReplicaAssignment(
             replicas: target + replicas.filter { !target.contains($0) },

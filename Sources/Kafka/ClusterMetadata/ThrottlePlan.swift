@@ -30,11 +30,12 @@ package struct ThrottlePlan: Sendable, Equatable {
     package init(moving groups: some Sequence<UInt64>, on broker: Int32, in image: MetadataImage) {
         let leaderRates = image.rates(BrokerConfigurationKeys.leaderRate)
         let wholeRates = image.rates(BrokerConfigurationKeys.followerRate)
+        defer { addBalancerMoves(on: broker, in: image) }
         guard !leaderRates.isEmpty || !wholeRates.isEmpty else { return }
         leaderRate = leaderRates[broker]
         var lists: [String: (leaders: ReplicaList, followers: ReplicaList)] = [:]
         var senders: [Int32: Set<Int32>] = [:]
-        for group in groups {
+        for group in groups where image.balancer.moves[group] == nil {
             guard let id = image.groups[group], let topic = image.storedTopic(id.topic),
                 let partition = image.partition(id)
             else { continue }
@@ -66,6 +67,31 @@ package struct ThrottlePlan: Sendable, Equatable {
             // This broker may lead before the metadata says so.
             followerRates[follower] = max(min(rate, 1), rate / Int64(leaders.union([broker]).count))
         }
+    }
+
+    /// The balancer's moves get its budget, or share an operator's rate while that applies to a move.
+    ///
+    /// Each also gets its partition's produce rate, or it might never catch up.
+    private mutating func addBalancerMoves(on broker: Int32, in image: MetadataImage) {
+        guard !image.balancer.moves.isEmpty else { return }
+        let budget = BalancerSettings(image).bytesPerSecond
+        if !partitions.values.contains(where: \.isLeaderThrottled) { leaderRate = budget }
+        var senders: [Int32: Set<Int32>] = [:]
+        var produced: [Int32: Int64] = [:]
+        for (group, move) in image.balancer.moves {
+            guard let partition = image.partition(ofGroup: group) else { continue }
+            let (leader, followers) = (partition.leadership.leader, partition.assignment.incoming)
+            partitions[group] = Limits(isLeaderThrottled: true, followers: followers)
+            for follower in followers {
+                senders[follower, default: [broker]].insert(leader)
+                if leader == broker { produced[follower, default: 0] += move.produceRate }
+            }
+        }
+        for (follower, leaders) in senders {
+            let share = followerRates[follower] ?? budget / Int64(leaders.count)
+            followerRates[follower] = min(share, .max / 2) + (produced[follower] ?? 0)
+        }
+        leaderRate = produced.values.reduce(min(leaderRate ?? budget, .max / 2), +)
     }
 }
 

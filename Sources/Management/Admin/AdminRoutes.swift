@@ -17,6 +17,8 @@ import Synchronization
 /// | `/admin/cluster/recovery-points` | GET | Describe |
 /// | `/admin/cluster/recovery-point`, `…/verify-recovery-point/{id}/{position}` | POST | Alter |
 /// | `/admin/cluster/take-over-bucket` | POST | Alter |
+/// | `/admin/cluster/balancer`, `…/balancer/traffic` | GET | Describe |
+/// | `/admin/cluster/balancer/pin/{topic}`, `…/unpin/{topic}` | POST | Alter |
 /// | `/admin/links`, `/admin/links/{name}` | GET | Describe |
 /// | `/admin/links/{name}/compare` | POST | Describe |
 /// | `/admin/links/{name}/{action}` | POST | Alter |
@@ -37,6 +39,7 @@ package final class AdminRoutes: Sendable {
         case drain(Int32, Bool)
         case link(LinkRoute)
         case undo(UndoRoute)
+        case balancer(BalancerRoute)
 
         /// The operation on the cluster that a caller must be allowed; `nil` for a probe.
         var needs: AclOperation? {
@@ -47,8 +50,9 @@ package final class AdminRoutes: Sendable {
                 .cachedWrites, .report:
                 .describe
             case .transfer, .elect, .replace, .remove, .drain, .takeRecoveryPoint: .alter
-            case .link(.change): .alter
-            case .link(.list), .link(.status), .link(.compare), .undo, .startChecks: .describe
+            case .link(.change), .balancer(.pin): .alter
+            case .link(.list), .link(.status), .link(.compare), .undo, .startChecks, .balancer:
+                .describe
             }
         }
 
@@ -63,7 +67,7 @@ package final class AdminRoutes: Sendable {
         var waitsForStore: Bool {
             switch self {
             case .recoveryPoints, .takeRecoveryPoint, .verifyRecoveryPoint, .takeOverBucket: true
-            case .link(.change), .link(.compare), .undo: true
+            case .link(.change), .link(.compare), .undo, .balancer: true
             default: false
             }
         }
@@ -73,6 +77,7 @@ package final class AdminRoutes: Sendable {
             switch self {
             case .transfer(let topic, _, _), .elect(let topic, _, _, _): "topic:\(topic)"
             case .replace(let node), .remove(let node), .drain(let node, _): "node:\(node)"
+            case .balancer(.pin(let topic, _)): "topic:\(topic)"
             case .link(.change(let name, _)): "link:\(name)"
             default: "cluster:\(ResourceType.clusterName)"
             }
@@ -85,6 +90,7 @@ package final class AdminRoutes: Sendable {
         let console: ConsoleRoutes.Node?
         let links: (any LinkBackend)?
         let undo: (any UndoBackend)?
+        let balancer: (any BalancerBackend)?
         let reports: (any ClusterReports)?
     }
 
@@ -150,6 +156,7 @@ package final class AdminRoutes: Sendable {
         console backend: (any ConsoleBackend)? = nil,
         links: (any LinkBackend)? = nil,
         undo: (any UndoBackend)? = nil,
+        balancer: (any BalancerBackend)? = nil,
         reports: (any ClusterReports)? = nil
     ) {
         precondition(access != nil || authentication.users == .none, "users, and none to check")
@@ -163,6 +170,7 @@ package final class AdminRoutes: Sendable {
                 console: console,
                 links: links,
                 undo: undo,
+                balancer: balancer,
                 reports: reports
             )
         }
@@ -324,6 +332,13 @@ package final class AdminRoutes: Sendable {
         case .undo(let undo):
             .askingStore {
                 let response = await respond(published.undo, undo, request, caller)
+                return { response }
+            }
+        case .balancer(let asked):
+            .askingStore {
+                guard let balancer = published.balancer else { return { notServing } }
+                let response = await asked.response(from: balancer, to: caller)
+                if route.isPosted { return audited(response) }
                 return { response }
             }
         case .report(let report):
@@ -506,6 +521,7 @@ package final class AdminRoutes: Sendable {
     private static func route(_ path: String) -> Result<Route, RouteError> {
         if let found = fixed.first(where: { $0.path == path }) { return .success(found.route) }
         if let link = LinkRoute(path) { return .success(.link(link)) }
+        if let balancer = BalancerRoute(path) { return .success(.balancer(balancer)) }
         if path.hasPrefix(verifyPrefix) { return verification(path) }
         if let (prefix, route) = ofNode.first(where: { path.hasPrefix($0.prefix) }) {
             let text = path.dropFirst(prefix.count)
@@ -556,7 +572,7 @@ package final class AdminRoutes: Sendable {
     }
 
     private static func unknown(_ path: String) -> AdminResponse {
-        var known = fixed.map(\.path) + [verifyPath] + LinkRoute.templates
+        var known = fixed.map(\.path) + [verifyPath] + LinkRoute.templates + BalancerRoute.templates
         known += ofPartition.map { $0.prefix + partitionSuffix }
         known += ofNode.map { $0.prefix + "{node}" }
         let shown = String(path.prefix(256))

@@ -13,6 +13,7 @@ package struct ServerConfiguration: Sendable {
     package var groups = GroupCoordinatorOptions()
     package var transactions = TransactionOptions()
     package var authorization = AuthorizationOptions()
+    package var balancer = BalancerOptions()
     package var protection = ProtectionOptions()
     package var links = LinkOptions()
 

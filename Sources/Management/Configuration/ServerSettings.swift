@@ -9,7 +9,7 @@ package enum ServerSettings {
         [place] + clusterGroups + [
             log, machine, connections, TLSOptions.settings, SaslOptions.settings,
             OIDCOptions.settings,
-            AuthorizationOptions.settings, ProtectionOptions.settings,
+            AuthorizationOptions.settings, ProtectionOptions.settings, BalancerOptions.settings,
             topics, retention, compaction, objectStore,
             objectStoreCredentials, tiering, groupsAndProducers, ConsumerGroupOptions.settings,
             GroupOptions.share, GroupOptions.streams,

@@ -54,6 +54,7 @@ struct ClientLayer: Sendable {
             moves: control.moves,
             survivors: SurvivorRequests(cluster: control.cluster, worker: control.worker),
             removal: NodeRemoval(cluster: control.cluster),
+            balancer: control.balancer,
             quotas: quotas,
             network: boot.network,
             listeners: listeners,

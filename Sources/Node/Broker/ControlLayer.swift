@@ -1,4 +1,5 @@
 import Backup
+import Balancing
 import ClusterMetadata
 import ControlPlane
 import KafkaMessages
@@ -20,6 +21,7 @@ struct ControlLayer: Sendable {
     /// For administrative work that would hold up a loop.
     let worker: Worker
     let clock: ClockKeeper
+    let balancer: BalancerService
     /// `nil` on a standalone node.
     let discovery: MemberDiscovery?
     /// `nil` on a standalone node.
@@ -46,6 +48,12 @@ struct ControlLayer: Sendable {
         moves = LeadershipMoves(cluster: cluster)
         worker = boot.platform.makeWorker(name: "admin")
         clock = ClockKeeper(cluster, worker: boot.platform.makeWorker(name: "clock"))
+        balancer = BalancerService(
+            cluster,
+            staticConfigs: boot.settings.broker.brokerConfigs,
+            metrics: boot.metrics,
+            on: boot.platform
+        )
         let hasRestarted = boot.recovered.has(MetadataPartition.groupID)
         partitions.features.configurations.connect(metadata)
         partitions.environment.deletionActs.connect(metadata)

@@ -1,4 +1,5 @@
 import Authentication
+import Balancing
 import ControlPlane
 import Coordinators
 import KafkaServer
@@ -68,6 +69,7 @@ package final class Node: Sendable {
     package var forecasts: ForecastService { undoLayer.forecasts }
     package var remains: RemainsPurge { undoLayer.remains }
     package var conditions: NodeConditions { partitions.environment.conditions }
+    package var balancer: BalancerService { control.balancer }
     package var audit: AuditLog { clients.audit }
     package var authorizer: Authorizer { control.metadata.authorizer }
     let partitions: PartitionLayer
@@ -212,6 +214,7 @@ package final class Node: Sendable {
         boot.calls.register(console.connections)
         boot.calls.register(console.usage)
         await control.duties?.startBalancing()
+        await control.balancer.start(calls: boot.calls)
         // Listening comes last: a refused client tries another node, but a connected one waits.
         let secured = try ListenerTLS.attach(to: bound, audit: clients.audit, metrics: metrics)
         for listener in secured { try listener.socket.listen() }
@@ -240,6 +243,7 @@ package final class Node: Sendable {
         await links.stop()
         await registry.stop()
         await undoLayer.stop()
+        await control.balancer.stop()
         await control.duties?.leave()
         await clients.server.stop()
         let stops = partitions.shards.map { shard in

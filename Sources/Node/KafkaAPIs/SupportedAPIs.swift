@@ -1,3 +1,4 @@
+import Balancing
 import ClientMetrics
 import ClusterMetadata
 import ControlPlane
@@ -43,6 +44,7 @@ package struct SupportedAPIs {
     let moves: LeadershipMoves
     let survivors: SurvivorRequests
     let removal: NodeRemoval
+    let balancer: BalancerService
     let quotas: ClientQuotas
     /// The listeners with their bound addresses.
     let listeners: [ListenerSettings]
@@ -75,6 +77,7 @@ package struct SupportedAPIs {
         moves: LeadershipMoves,
         survivors: SurvivorRequests,
         removal: NodeRemoval,
+        balancer: BalancerService,
         quotas: ClientQuotas,
         network: ClusterNetwork?,
         listeners: [ListenerSettings],
@@ -97,6 +100,7 @@ package struct SupportedAPIs {
         self.moves = moves
         self.survivors = survivors
         self.removal = removal
+        self.balancer = balancer
         self.quotas = quotas
         self.listeners = listeners
         self.hasObjectStore = hasObjectStore

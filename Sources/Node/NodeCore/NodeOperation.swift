@@ -125,6 +125,12 @@ package enum NodeOperation: UInt8, Sendable {
     case capacityForActs = 240
     /// Whether the node could start again with its files as they are now.
     case startCheck = 247
+    /// The node's disk, and the size and traffic of each of its replicas.
+    case replicaLoads = 241
+    /// What the balancer is doing, from the metadata's leader.
+    case balancerStatus = 242
+    /// The traffic of the partitions, as the balancer has averaged it.
+    case balancerTraffic = 243
     /// What fills the node's disks.
     case diskUsage = 251
 }

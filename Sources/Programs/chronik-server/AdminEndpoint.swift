@@ -108,6 +108,7 @@ struct AdminEndpoint: Sendable {
             console: console,
             links: node.links,
             undo: node.console.undo,
+            balancer: node.balancer,
             reports: node.console
         )
     }

@@ -175,11 +175,12 @@ enum NodeSettings {
         return waived
     }
 
-    /// The settings of topics, groups and undo that were given, by the names that brokers report.
+    /// The settings of topics, groups, undo and the balancer that were given, by the names that brokers report.
     private static func givenDefaults(_ configuration: ServerConfiguration) -> [String: String] {
         let keys = Set(
             TopicConfigurationKey.all.compactMap(\.brokerKey) + [
-                "undo.retention.ms", "offsets.retention.minutes",
+                "undo.retention.ms", "offsets.retention.minutes", "auto.balance.enable",
+                "auto.heal.after.ms",
             ]
         )
         let prefixes = BoundedGroupSetting.Family.allCases.map { "group.\($0)." }

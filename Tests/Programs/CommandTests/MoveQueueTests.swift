@@ -1,4 +1,5 @@
 import KafkaProtocol
+import ReplicaPlanning
 import TestSupport
 import Testing
 

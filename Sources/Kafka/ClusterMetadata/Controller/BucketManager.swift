@@ -41,7 +41,8 @@ package enum BucketManager {
         guard image.restore?.stage == .metadata else { return nil }
         switch request {
         case .createTopics, .deleteTopics, .createPartitions, .alterTopicConfigs,
-            .alterBrokerConfigs, .alterEntityConfigs, .reassign, .security, .link, .undo:
+            .alterBrokerConfigs, .alterEntityConfigs, .reassign, .reassignByPlan, .pin, .security,
+            .link, .undo:
             return .init(.requestTimedOut, "the cluster's topics are being restored; try again")
         case .registerBroker, .stopBroker, .replaceBroker, .unregisterBroker, .allocateProducerIDs,
             .reportLeaderships, .reportMembers, .survivors, .registerListeners, .bucket,

@@ -93,7 +93,8 @@ package enum ConfigurationManager {
             badValue: .invalidRequest,
             brokerKey
         )
-        let clusterWide = DeadLetterKeys.all + BrokerConfigurationKeys.sinceLevel4
+        let clusterWide =
+            DeadLetterKeys.all + BrokerConfigurationKeys.sinceLevel4 + BalancerSettings.keys
         if let key = clusterWide.first(where: { configs[$0.name] != nil }) {
             throw .init(
                 .invalidRequest,

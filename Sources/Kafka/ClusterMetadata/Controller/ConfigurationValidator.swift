@@ -150,6 +150,9 @@ struct ConfigurationValidator {
             {
                 throw .init(.invalidRequest, name, needs: .level4, at: level)
             }
+            if level < .level5, BalancerSettings.keys.contains(where: { $0.name == name }) {
+                throw .init(.invalidRequest, name, needs: .level5, at: level)
+            }
             if let key = GroupConfigurationKey.all.first(where: { $0.definition.brokerKey == name })
             {
                 try key.checkBounds(

@@ -58,7 +58,7 @@ package enum FeatureManager {
 
 extension MetadataImage {
     /// Throws `INVALID_REQUEST`, naming `subject`, unless `level` is finalized.
-    func require(_ level: FeatureLevel, for subject: String) throws(MetadataError) {
+    package func require(_ level: FeatureLevel, for subject: String) throws(MetadataError) {
         guard featureLevel < level else { return }
         throw .init(.invalidRequest, subject, needs: level, at: featureLevel)
     }

@@ -32,6 +32,7 @@ package struct MetadataController: Sendable {
         /// Broker-wide values that are set in the broker's own configuration.
         package var brokerConfigs: [String: String]
         package var hasObjectStore: Bool
+        package var usage = ClusterUsage()
 
         package init(
             nodeID: Int32,
@@ -164,6 +165,11 @@ package struct MetadataController: Sendable {
             return .each(reassignments) { (reassignment) throws(MetadataError) in
                 try ReplicationManager.reassign(reassignment, isRetry: isRetry, in: &draft)
             }
+        case .reassignByPlan(let reassignments):
+            return .each(reassignments) { (asked) throws(MetadataError) in
+                try ReplicationManager.reassign(asked, isRetry: isRetry, pins: false, in: &draft)
+            }
+        case .pin(let name, let isPinned): try ReplicationManager.pin(name, isPinned, in: &draft)
         case .reportMembers(let reports):
             return .each(reports) { (report) throws(MetadataError) in
                 try ReplicationManager.record(report, in: &draft)

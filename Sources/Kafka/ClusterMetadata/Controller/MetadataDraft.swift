@@ -11,7 +11,7 @@ package struct MetadataDraft: Sendable {
         var time: Int64 = 0
     }
 
-    let settings: MetadataController.Settings
+    package var settings: MetadataController.Settings
     var origin: Origin
     /// Includes all earlier decisions, whether they are committed or not.
     package private(set) var image: MetadataImage

@@ -1,4 +1,5 @@
 import KafkaWire
+import ReplicaPlanning
 
 /// Starts the reassignments that no client asks for: after a recovery, and of kept topics.
 package enum ReplicaMover {
@@ -24,8 +25,7 @@ package enum ReplicaMover {
                 guard left > 0, old.isMoving || old.replicas.count < goal else { continue }
                 left -= 1
                 guard !old.isMoving else { continue }
-                let target = extend(old.replicas, to: goal, from: nodes, in: draft.image)
-                draft.add([.assignment(groupID: partition.groupID, old.retargeted(target))])
+                if !extend(old.replicas, to: goal, of: partition, in: &draft) { left += 1 }
             }
             guard isDone else { continue }
             left -= 1
@@ -45,32 +45,24 @@ package enum ReplicaMover {
             let rest = old.target.filter { draft.image.broker($0)?.isDraining != true }
             guard rest.count < old.target.count, left > 0 || old.isReassigning else { continue }
             let goal = min(old.target.count, staying.count)
-            let target = extend(rest, to: goal, from: staying.filter(\.isUsable), in: draft.image)
-            guard target.count >= max(goal, 1) else { continue }
-            if !old.isReassigning { left -= 1 }
-            draft.add([.assignment(groupID: partition.groupID, old.retargeted(target))])
+            if extend(rest, to: goal, of: partition, in: &draft), !old.isReassigning { left -= 1 }
         }
     }
 
-    /// Prefers racks with few of the replicas, and then nodes with few replicas.
+    /// Reassigns the partition to `count` replicas; false if too few nodes are up and have the space.
     private static func extend(
         _ replicas: [Int32],
         to count: Int,
-        from nodes: [MetadataImage.Broker],
-        in image: MetadataImage
-    ) -> [Int32] {
-        var replicas = replicas
-        func cost(_ node: MetadataImage.Broker) -> (Int, Int) {
-            let sameRack = replicas.count {
-                node.rack != nil && image.broker($0)?.rack == node.rack
-            }
-            return (sameRack, image.loads[node.id]?.replicas ?? 0)
-        }
-        while replicas.count < count,
-            let best = nodes.filter({ !replicas.contains($0.id) }).min(by: { cost($0) < cost($1) })
-        {
-            replicas.append(best.id)
-        }
-        return replicas
+        of partition: MetadataImage.Partition,
+        in draft: inout MetadataDraft
+    ) -> Bool {
+        let group = partition.groupID
+        var placement = draft.settings.usage.placement(in: draft.image)
+        let bytes = draft.settings.usage.sizes[group] ?? 0
+        let target = placement.extend(replicas, to: count, bytes: bytes)
+        guard target.count >= max(count, 1) else { return false }
+        draft.settings.usage.add(group: group, to: Array(target[replicas.count...]))
+        draft.add([.assignment(groupID: group, partition.assignment.retargeted(target))])
+        return true
     }
 }

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import KafkaWire
 
 /// Decides where a partition's replicas are, and records what its leader reports.
 ///
@@ -14,9 +15,12 @@ package enum ReplicationManager {
     // MARK: Reassignments
 
     /// Replicas of `nil` cancel a reassignment (KIP-455).
+    ///
+    /// Replicas that are chosen by hand pin their topic, unless they only add to the present ones.
     package static func reassign(
         _ asked: MetadataCommand.PartitionReassignment,
         isRetry: Bool = false,
+        pins: Bool = true,
         in draft: inout MetadataDraft
     ) throws(MetadataError) {
         let (name, index) = (asked.topic, asked.partition)
@@ -40,6 +44,28 @@ package enum ReplicationManager {
         }
         let new = old.retargeted(asked.replicas ?? old.original)
         if new != old { draft.add([.assignment(groupID: partition.groupID, new)]) }
+        guard pins, let target = asked.replicas, new != old else { return }
+        let onlyAdds = target.count > old.target.count && old.target.allSatisfy(target.contains)
+        if !onlyAdds { setPinned(true, topic.id, in: &draft) }
+    }
+
+    static func pin(
+        _ name: String,
+        _ isPinned: Bool,
+        in draft: inout MetadataDraft
+    ) throws(MetadataError) {
+        try draft.image.require(.level5, for: "the balancer")
+        guard let topic = draft.image.topic(name) else {
+            throw .init(.unknownTopicOrPartition, "topic \(name.quotedInput) does not exist")
+        }
+        setPinned(isPinned, topic.id, in: &draft)
+    }
+
+    static func setPinned(_ isPinned: Bool, _ topicID: KafkaUUID, in draft: inout MetadataDraft) {
+        guard draft.image.featureLevel >= .level5,
+            draft.image.balancer.isPinned(topicID) != isPinned
+        else { return }
+        draft.add([.balancer(.pin(topicID: topicID, isPinned))])
     }
 
     /// Throws if an otherwise valid reassignment changes the number of replicas (KIP-860).

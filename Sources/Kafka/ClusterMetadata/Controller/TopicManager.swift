@@ -94,6 +94,7 @@ package enum TopicManager {
                     .topicConfig(topicID: id, key: $0, value: configs[$0])
                 }
         )
+        if !topic.assignments.isEmpty { ReplicationManager.setPinned(true, id, in: &fork) }
         guard let made = fork.image.topic(topic.name) else {
             preconditionFailure("the metadata records of '\(topic.name)' do not create the topic")
         }
@@ -139,14 +140,12 @@ package enum TopicManager {
         let replicationFactor =
             topic.replicationFactor == -1
             ? settings.defaultReplicationFactor : topic.replicationFactor
-        var placement = try ReplicaPlacement(
-            of: Int(replicationFactor),
+        return try draft.placeNewPartitions(
+            Int(count),
+            replicationFactor: Int(replicationFactor),
             beside: PartitionList(),
-            in: draft.image,
-            nodeID: settings.nodeID,
             seed: seed
         )
-        return (0..<count).map { placement.next(index: $0) }
     }
 
     /// Checks the replicas that a request names for a new partition, of which there must be `count`.
@@ -265,15 +264,14 @@ package enum TopicManager {
                 try checkInitialVoters(replicas, count: replicationFactor, in: draft)
             }
             placement = assignments
+            ReplicationManager.setPinned(true, topic.id, in: &fork)
         } else {
-            var chosen = try ReplicaPlacement(
-                of: replicationFactor,
+            placement = try draft.placeNewPartitions(
+                Int(count - old),
+                replicationFactor: replicationFactor,
                 beside: topic.partitions,
-                in: draft.image,
-                nodeID: draft.settings.nodeID,
                 seed: topic.id.low
             )
-            placement = (old..<count).map { chosen.next(index: $0) }
         }
         if validateOnly { return }
         fork.add(draft.image.partitionRecords(placement, of: topic.id, from: Int(old)))

@@ -80,7 +80,7 @@ extension MetadataCommand {
             true
         case .deleteTopics, .registerBroker, .stopBroker, .replaceBroker, .unregisterBroker,
             .allocateProducerIDs, .reportLeaderships, .reportMembers, .survivors, .reassign,
-            .bucket, .security, .link, .undo,
+            .reassignByPlan, .pin, .bucket, .security, .link, .undo,
             .registerListeners, .setBrokerStatus:
             false
         }

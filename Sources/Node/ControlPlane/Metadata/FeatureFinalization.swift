@@ -46,6 +46,9 @@ enum FeatureFinalization {
     ) {
         FeatureManager.finalizeLevel(running: running, in: &draft)
         FeatureManager.identifyCluster(isNew: isNewCluster, in: &draft)
+        if isNewCluster, draft.image.featureLevel >= .level5 {
+            draft.add([.balancer(.onByDefault)])
+        }
     }
 
     /// Fences the earlier incarnation of a node that has a new address, unless it still sends heartbeats.

@@ -37,7 +37,13 @@ extension SupportedAPIs {
                 clock: $0.clock
             )
         },
-        API { AlterPartitionReassignmentsHandler(cache: $0.cache, metadata: $0.metadata) },
+        API {
+            AlterPartitionReassignmentsHandler(
+                cache: $0.cache,
+                metadata: $0.metadata,
+                balancer: $0.balancer
+            )
+        },
         API { ListPartitionReassignmentsHandler(metadata: $0.metadata) },
         API { UnregisterBrokerHandler(metadata: $0.metadata, removal: $0.removal) },
         API { UpdateFeaturesHandler(cache: $0.cache, metadata: $0.metadata) },

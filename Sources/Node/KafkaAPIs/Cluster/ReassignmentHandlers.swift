@@ -1,3 +1,4 @@
+import Balancing
 import ClusterMetadata
 import ControlPlane
 import KafkaMessages
@@ -5,18 +6,20 @@ import KafkaProtocol
 import KafkaServer
 import NodeCore
 import RecordAPIs
+import ReplicaPlanning
 import Security
 
 /// AlterPartitionReassignments: reassigns partitions' replicas, or cancels a reassignment
 /// (KIP-455).
 ///
 /// It responds once the metadata has the change; ListPartitionReassignments shows when the replicas
-/// have followed.
+/// have followed. It refuses the whole request if the new replicas do not fit a disk.
 struct AlterPartitionReassignmentsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...1
 
     let cache: MetadataCache
     let metadata: MetadataService
+    let balancer: BalancerService
 
     func handle(
         _ request: AlterPartitionReassignmentsRequest,
@@ -38,9 +41,9 @@ struct AlterPartitionReassignmentsHandler: RequestHandler {
         do throws(MetadataError) {
             if let excess = MetadataChanges.excess(asked.count, of: "partitions") { throw excess }
             if request.allowReplicationFactorChange {
-                outcomes = try await reassign(asked, for: context.identity)
+                outcomes = try await reassign(asked, for: context)
             } else {
-                outcomes = try await reassignKeepingReplicationFactors(asked, for: context.identity)
+                outcomes = try await reassignKeepingReplicationFactors(asked, for: context)
             }
         } catch {
             response.errorCode = error.code.rawValue
@@ -70,7 +73,7 @@ struct AlterPartitionReassignmentsHandler: RequestHandler {
     /// it.
     private func reassignKeepingReplicationFactors(
         _ asked: [MetadataCommand.PartitionReassignment],
-        for client: ClientIdentity
+        for context: RequestContext
     ) async throws(MetadataError) -> [MetadataResult.Outcome] {
         let image = try await metadata.linearizableImage()
         var refusals: [MetadataResult.Outcome?] = []
@@ -88,16 +91,28 @@ struct AlterPartitionReassignmentsHandler: RequestHandler {
                 refusals.append(error.outcome)
             }
         }
-        var decided = try await reassign(passed, for: client)[...]
+        var decided = try await reassign(passed, for: context)[...]
         return refusals.compactMap { $0 ?? decided.popFirst() }
     }
 
     private func reassign(
         _ asked: [MetadataCommand.PartitionReassignment],
-        for client: ClientIdentity
+        for context: RequestContext
     ) async throws(MetadataError) -> [MetadataResult.Outcome] {
         guard !asked.isEmpty else { return [] }
-        let response = try await metadata.write(MetadataCommand(.reassign(asked)), for: client)
+        let targets = asked.compactMap { one in
+            one.replicas.map { (TopicPartition(topic: one.topic, partition: one.partition), $0) }
+        }
+        if let refusal = await balancer.refusal(of: targets) {
+            return MetadataChanges.refusal(
+                .init(.invalidReplicaAssignment, refusal),
+                count: asked.count
+            )
+        }
+        let isPlanned =
+            context.clientID == MovePlanner.clientID && metadata.image.featureLevel >= .level5
+        let command = MetadataCommand(isPlanned ? .reassignByPlan(asked) : .reassign(asked))
+        let response = try await metadata.write(command, for: context.identity)
         guard case .outcomes(let outcomes) = response, outcomes.count == asked.count else {
             throw response.failure
         }

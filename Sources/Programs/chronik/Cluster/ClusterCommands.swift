@@ -14,7 +14,7 @@ enum ClusterCommands {
                 .command(ConnectionsCommand.self), .command(ElectCommand.self),
                 .command(TransferCommand.self), .command(ReassignCommand.self),
                 .command(RebalanceCommand.self), .command(MovesCommand.self),
-                .command(DecommissionCommand.self),
+                .command(BalancerCommand.self), .command(DecommissionCommand.self),
                 .command(ReplaceCommand.self), .command(UpgradeCommand.self),
             ]
         ),

@@ -1,5 +1,6 @@
 import KafkaProtocol
 import Platform
+import ReplicaPlanning
 
 /// The nodes of a cluster, as one node's admin port lists them.
 struct ClusterMembership {

@@ -1,6 +1,7 @@
 import Arguments
 import KafkaProtocol
 import Platform
+import ReplicaPlanning
 
 struct DecommissionCommand: Command {
     static let nodes = Positional<Int32>(
@@ -24,16 +25,16 @@ struct DecommissionCommand: Command {
     static func run(_ context: CommandContext) async throws {
         let asked = Set(context.arguments.all(nodes)).sorted()
         if context.arguments[cancel] { return try await undrain(asked, context) }
-        var run = try await MoveRun(context)
+        var run = try await MoveRun(context, isPlanned: true)
         let admin = try AdminClient(context, avoiding: asked)
         var cluster = try await ClusterMembership(admin)
         let leaving = try members(asked, of: cluster, context)
-        var moves = try MovePlanner.decommission(leaving, in: cluster.layout(of: run.partitions))
+        var moves = try await MovePlanner.decommission(leaving, in: run.layout(of: cluster, admin))
         let stuck = try await survivors(without: leaving, of: cluster, admin, context)
         let elections =
             stuck.isEmpty
             ? "" : " Elect the complete survivor of \(counted(stuck.count, "partition")) first."
-        let plan = await run.plan(
+        let plan = try run.plan(
             moves,
             suffix: "Remove node \(list(leaving)). This cannot be undone." + elections
                 + warning(moves, cluster)
@@ -51,7 +52,7 @@ struct DecommissionCommand: Command {
         repeat {
             try await run.refresh()
             cluster = try await ClusterMembership(admin)
-            moves = try MovePlanner.decommission(leaving, in: cluster.layout(of: run.partitions))
+            moves = try await MovePlanner.decommission(leaving, in: run.layout(of: cluster, admin))
             count += moves.count + run.running.count
             try await run.carryOut(moves)
         } while !moves.isEmpty
@@ -170,6 +171,14 @@ extension MovePlanner.Refusal: CommandErrorConvertible {
             CommandError(
                 "no node can take the replica of \(id); down or draining: node \(abridged(unavailable))",
                 remedy: "start that node, or add one"
+            )
+        case .noRack(let id):
+            CommandError("the replicas of \(id) would share a rack", remedy: "add a node")
+        case .noSpace(let id, let bytes, let nodes):
+            CommandError(
+                "\(id) (\(Cell.size(bytes).text)) does not fit: too little free space is left on node"
+                    + " \(abridged(nodes))",
+                remedy: "add a node, enlarge a disk, or delete data"
             )
         }
     }

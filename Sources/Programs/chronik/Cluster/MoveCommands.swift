@@ -2,6 +2,7 @@ import Arguments
 import KafkaClient
 import KafkaProtocol
 import Platform
+import ReplicaPlanning
 
 struct ReassignCommand: Command {
     static let topic = Positional<String>(.name("TOPIC"), count: .optional, "The topic.")
@@ -23,6 +24,10 @@ struct ReassignCommand: Command {
     static let spec = CommandSpec(
         "reassign",
         "Moves partitions to the given nodes, or cancels the moves under way.",
+        details: """
+            It refuses a plan that does not fit the disks. Unless it only adds replicas, it pins the \
+            topic: see `chronik cluster balancer`.
+            """,
         parameters: [topic, partitions, replicas, cancel] + MoveRun.parameters
     )
 
@@ -84,18 +89,18 @@ struct ReassignCommand: Command {
 struct RebalanceCommand: Command {
     static let spec = CommandSpec(
         "rebalance",
-        "Evens out replicas and preferred leaders over the nodes.",
+        "Evens out bytes, traffic, replicas and preferred leaders over the nodes.",
         details: """
-            It spreads each partition over as many racks as possible, includes the internal topics, \
-            and counts replicas, not bytes. After an interruption, run it again.
+            It plans as the balancer does, and then evens out the numbers as far as the load allows. It \
+            includes internal and pinned topics. After an interruption, run it again.
             """,
         parameters: MoveRun.parameters
     )
 
     static func run(_ context: CommandContext) async throws {
-        var run = try await MoveRun(context)
-        let cluster = try await ClusterMembership(try AdminClient(context))
-        let layout = cluster.layout(of: run.partitions)
+        var run = try await MoveRun(context, isPlanned: true)
+        let admin = try AdminClient(context)
+        let layout = try await run.layout(of: ClusterMembership(admin), admin)
         let away = layout.nodes.filter { $0.state == .down }.map(\.id)
         guard away.isEmpty else {
             throw CommandError(
@@ -103,6 +108,12 @@ struct RebalanceCommand: Command {
                 remedy: "wait for it, or take it out with `chronik cluster decommission`"
             )
         }
-        try await run.perform(MovePlanner.rebalance(layout), settled: "The cluster is balanced.")
+        let overloaded = MovePlanner(layout).overloaded
+        let settled =
+            overloaded.isEmpty
+            ? "The cluster is balanced."
+            : "Node \(abridged(overloaded)) has over 1.2 times the mean of bytes or traffic, but no move"
+                + " was found that fits and helps."
+        try await run.perform(MovePlanner.rebalance(layout), settled: settled)
     }
 }

@@ -2,6 +2,7 @@ import Arguments
 import KafkaClient
 import KafkaProtocol
 import Platform
+import ReplicaPlanning
 
 struct MovesCommand: Command {
     static let watch = Flag("--watch", short: "-w", "Print each change, until no move is left.")
@@ -33,7 +34,8 @@ struct MovesCommand: Command {
     /// A row for each new replica, and one for a move that has none.
     private static func progress(_ reassignments: Reassignments) async throws -> Table {
         let moves = try await reassignments.moves()
-        let sizes = await reassignments.sizesByNode(moves.flatMap { $0.from + $0.to }.distinct)
+        let sizes = await reassignments.storage(of: moves.flatMap { $0.from + $0.to }.distinct)
+            .mapValues(\.sizes)
         var table = Table(["topic", "partition", "from", "to", "node", "copied", "size", "percent"])
         for move in moves {
             let size = move.from.compactMap { sizes[$0]?[move.partition] }.max()

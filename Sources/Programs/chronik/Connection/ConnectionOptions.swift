@@ -256,10 +256,11 @@ struct ConnectionOptions {
 
 extension CommandContext {
     /// A client that has reached a broker and knows the others.
-    func connect() async throws(CommandError) -> ClusterClient {
+    func connect(as clientID: String? = nil) async throws(CommandError) -> ClusterClient {
         let options = try ConnectionOptions(self)
         var settings = try options.clientSettings()
         settings.check = target
+        if let clientID { settings.clientID = clientID }
         let cluster = ClusterClient(bootstrap: try options.brokers(), settings, on: loop)
         do {
             _ = try await cluster.refresh([])

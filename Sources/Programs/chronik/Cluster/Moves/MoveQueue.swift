@@ -1,4 +1,5 @@
 import KafkaProtocol
+import ReplicaPlanning
 
 /// Tracks which moves of a plan wait, which run, and which start next.
 struct MoveQueue {

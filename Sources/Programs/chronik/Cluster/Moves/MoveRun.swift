@@ -3,6 +3,7 @@ import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import ReplicaPlanning
 
 /// Shows moves as a plan and carries them out: throttled, a few at a time, with progress.
 ///
@@ -38,10 +39,14 @@ struct MoveRun {
     private(set) var running: [TopicPartition: [Int32]] = [:]
     /// Where the replicas are once the running moves are complete.
     private(set) var partitions: [ReplicaLayout.Partition] = []
+    private var sizes: [TopicPartition: Int64] = [:]
+    /// They count what the running moves have yet to copy.
+    private var disks: [Int32: DiskCapacity] = [:]
 
-    init(_ context: CommandContext) async throws {
+    /// Moves that are not planned, but chosen by hand, pin their topics.
+    init(_ context: CommandContext, isPlanned: Bool = false) async throws {
         self.context = context
-        client = try await context.connect()
+        client = try await context.connect(as: isPlanned ? MovePlanner.clientID : nil)
         let clusterID = try await client.metadata().clusterId ?? ""
         reassignments = Reassignments(client: client)
         throttle = try MoveThrottle(clusterID: clusterID, client, context)
@@ -53,13 +58,46 @@ struct MoveRun {
         partitions = try await reassignments.partitions(of: nil).map {
             .init(id: $0.id, replicas: running[$0.id] ?? $0.replicas)
         }
+        let storage = await reassignments.storage(of: client.routes.brokers.keys.sorted())
+        sizes = storage.values.reduce(into: [:]) { $0.merge($1.sizes, uniquingKeysWith: max) }
+        disks = storage.compactMapValues(\.disk)
+        for (id, target) in running {
+            for node in target {
+                disks[node]?.used += (sizes[id] ?? 0) - (storage[node]?.sizes[id] ?? 0)
+            }
+        }
+    }
+
+    /// The layout with the sizes, disks and rates by which the balancer plans too.
+    func layout(of cluster: ClusterMembership, _ admin: AdminClient) async throws -> ReplicaLayout {
+        var layout = cluster.layout(of: partitions)
+        var rates: [String: [JSONValue]] = [:]
+        if cluster.featureLevel >= 5 {
+            let traffic = try await admin.get("admin/cluster/balancer/traffic")
+            for (topic, values) in traffic.json["bytes_per_second"]?.members ?? [] {
+                rates[topic] = values.arrayValue
+            }
+        }
+        for (index, node) in layout.nodes.enumerated() { layout.nodes[index].disk = disks[node.id] }
+        for (index, id) in partitions.map(\.id).enumerated() {
+            let rate =
+                rates[id.topic]?.dropFirst(max(0, Int(id.partition))).first?.integerValue ?? 0
+            layout.partitions[index].traffic = min(max(0, rate), ReplicaLayout.Partition.maxAmount)
+            layout.partitions[index].bytes = sizes[id] ?? 0
+        }
+        return layout
     }
 
     private var bytesPerSecond: Int? { context.arguments[Self.rate] ?? 64 << 20 }
 
     /// The plan for the moves; `suffix` describes what else the command does.
-    func plan(_ moves: [PartitionMove], suffix: String = "") async -> Plan {
-        let sizes = await reassignments.sizes(on: client.routes.brokers.keys.sorted())
+    ///
+    /// - Throws: If the new replicas do not fit a disk.
+    func plan(_ moves: [PartitionMove], suffix: String = "") throws(CommandError) -> Plan {
+        let incoming = moves.map { (bytes: sizes[$0.partition] ?? 0, to: $0.added) }
+        if let shortage = SpaceShortage(copying: incoming, disks: disks) {
+            throw CommandError("\(shortage)", remedy: SpaceShortage.remedy)
+        }
         let bytes = moves.map { (sizes[$0.partition] ?? 0) * Int64(min($0.added.count, 64)) }
         let rows: [[Cell]] = zip(moves, bytes).map { move, bytes in
             [

@@ -1,6 +1,7 @@
 import KafkaClient
 import KafkaMessages
 import KafkaProtocol
+import ReplicaPlanning
 
 /// The replicas of a cluster's partitions, read and changed through Kafka's APIs.
 struct Reassignments {
@@ -54,28 +55,35 @@ struct Reassignments {
         return partitions.sorted { $0.id < $1.id }
     }
 
-    /// The size of each partition's largest replica; nodes that fail are left out.
-    func sizes(on nodes: [Int32]) async -> [TopicPartition: Int64] {
-        await sizesByNode(nodes).values.reduce(into: [:]) { $0.merge($1, uniquingKeysWith: max) }
+    /// The disk of a node, and the sizes of its replicas.
+    struct Storage {
+        let disk: DiskCapacity?
+        let sizes: [TopicPartition: Int64]
     }
 
-    /// The sizes of each node's replicas; nodes that fail are left out.
-    func sizesByNode(_ nodes: [Int32]) async -> [Int32: [TopicPartition: Int64]] {
+    /// Nodes that fail are left out.
+    func storage(of nodes: [Int32]) async -> [Int32: Storage] {
         var request = DescribeLogDirsRequest()
         request.topics = nil
         let responses = await client.send(each: nodes.map { (request, .broker($0)) })
-        var all: [Int32: [TopicPartition: Int64]] = [:]
+        var all: [Int32: Storage] = [:]
         for case (let node, .success(let response)) in zip(nodes, responses)
         where response.errorCode == 0 {
             var sizes: [TopicPartition: Int64] = [:]
             for topic in response.results.flatMap(\.topics) {
                 for partition in topic.partitions {
                     let id = TopicPartition(topic: topic.name, partition: partition.partitionIndex)
-                    // The bound keeps sums of sizes from overflowing.
-                    sizes[id] = max(sizes[id] ?? 0, min(partition.partitionSize, 1 << 44))
+                    sizes[id] = max(
+                        sizes[id] ?? 0,
+                        min(partition.partitionSize, ReplicaLayout.Partition.maxAmount)
+                    )
                 }
             }
-            all[node] = sizes
+            // A broker of Kafka may have several disks, and chooses among them itself.
+            let disks = response.results.map {
+                DiskCapacity(total: $0.totalBytes, free: $0.usableBytes)
+            }
+            all[node] = Storage(disk: disks.count == 1 ? disks[0] : nil, sizes: sizes)
         }
         return all
     }

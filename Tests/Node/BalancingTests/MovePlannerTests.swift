@@ -3,7 +3,7 @@ import Platform
 import TestSupport
 import Testing
 
-@testable import chronik
+@testable import ReplicaPlanning
 
 @Suite struct MovePlannerTests {
     /// Topics on the first `used` nodes, each replica set drawn at random.

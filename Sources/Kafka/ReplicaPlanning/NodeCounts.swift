@@ -1,15 +1,15 @@
 /// How many replicas, or leaderships, each node has, and the steps that even them out.
 ///
-/// Partitions are indexes into a layout. Every step, or chain of steps, goes from a node to one
+/// Partitions and nodes are indexes. Every step, or chain of steps, goes from a node to one
 /// with at least two fewer, so the sum of the squared counts falls and the steps come to an end.
-struct NodeLoads {
+struct NodeCounts {
     struct Step {
         let partition: Int
-        let from: Int32
-        let to: Int32
+        let from: Int
+        let to: Int
     }
 
-    typealias Rule = (_ partition: Int, _ from: Int32, _ to: Int32) -> Bool
+    typealias Rule = (_ partition: Int, _ from: Int, _ to: Int) -> Bool
 
     private struct Load {
         /// Every partition that was ever added; the rule skips those that have left.
@@ -17,7 +17,7 @@ struct NodeLoads {
         var count = 0
         var byTopic: [Int: Int] = [:]
         /// The position of the search for a partition to give away, per receiver.
-        var cursors: [Int32: (sweep: Int, position: Int)] = [:]
+        var cursors: [Int: (sweep: Int, position: Int)] = [:]
     }
 
     /// For each sweep over the giver's partitions, by how much it must exceed the receiver in a
@@ -26,30 +26,30 @@ struct NodeLoads {
     /// This evens out topics first, and keeps a plan's time linear per node.
     private static let topicSurpluses = [2, 1, Int.min]
 
-    private let nodes: [Int32]
+    private let nodes: [Int]
     private let topics: [Int]
-    private var loads: [Int32: Load]
+    private var loads: [Int: Load]
 
-    init(nodes: [Int32], topics: [Int]) {
+    init(nodes: [Int], topics: [Int]) {
         self.nodes = nodes
         self.topics = topics
         loads = nodes.reduce(into: [:]) { $0[$1] = Load() }
     }
 
-    func count(on node: Int32) -> Int { loads[node]?.count ?? 0 }
+    func count(on node: Int) -> Int { loads[node]?.count ?? 0 }
 
     /// The count within the partition's topic.
-    func share(of partition: Int, on node: Int32) -> Int {
+    func share(of partition: Int, on node: Int) -> Int {
         loads[node]?.byTopic[topics[partition]] ?? 0
     }
 
-    mutating func add(_ partition: Int, to node: Int32) {
+    mutating func add(_ partition: Int, to node: Int) {
         loads[node]?.partitions.append(partition)
         loads[node]?.count += 1
         loads[node]?.byTopic[topics[partition], default: 0] += 1
     }
 
-    mutating func move(_ partition: Int, from old: Int32, to new: Int32) {
+    mutating func move(_ partition: Int, from old: Int, to new: Int) {
         loads[old]?.count -= 1
         loads[old]?.byTopic[topics[partition], default: 0] -= 1
         add(partition, to: new)
@@ -75,7 +75,7 @@ struct NodeLoads {
             guard !receivers.isEmpty else { return nil }
             var others = chained ? ascending.filter { $0.0 > most - 2 }.map(\.1) : []
             others.removeAll { $0 == source }
-            var queue: [(node: Int32, path: [Step])] = [(source, [])]
+            var queue: [(node: Int, path: [Step])] = [(source, [])]
             while !queue.isEmpty {
                 let (node, path) = queue.removeFirst()
                 for receiver in receivers {
@@ -91,7 +91,7 @@ struct NodeLoads {
         return nil
     }
 
-    private mutating func step(from old: Int32, to new: Int32, _ canMove: Rule) -> Step? {
+    private mutating func step(from old: Int, to new: Int, _ canMove: Rule) -> Step? {
         var cursor = loads[old]?.cursors[new] ?? (0, 0)
         defer { loads[old]?.cursors[new] = cursor }
         let held = loads[old]?.partitions ?? []

@@ -1,0 +1,84 @@
+import Bytes
+import KafkaWire
+
+/// Marks a reassignment as the balancer's own.
+package struct BalancerMove: Sendable, Equatable, BinaryCodable {
+    /// The names are shown, and the numbers stored.
+    package enum Reason: UInt8, Sendable, CaseIterable, BinaryCodable {
+        case heal = 1
+        case racks, disk, traffic, bytes
+    }
+
+    package let reason: Reason
+    /// The target that a cancellation restores.
+    package let from: [Int32]
+    package let to: [Int32]
+    /// The partition's produced bytes per second, which the move gets on top of the budget.
+    package var produceRate: Int64
+
+    package init(reason: Reason, from: [Int32], to: [Int32], produceRate: Int64) {
+        (self.reason, self.from, self.to, self.produceRate) = (reason, from, to, produceRate)
+    }
+
+    package static let layout = Layout(Self.init, \.reason, \.from, \.to, \.produceRate).require(
+        { (0...1 << 44).contains($0.produceRate) },
+        else: { .invalidLength($0.produceRate) }
+    )
+}
+
+/// A change of the ``BalancerState``.
+package enum BalancerRecord: Sendable, Equatable, BinaryCodable {
+    case onByDefault
+    case pin(topicID: KafkaUUID, Bool)
+    /// Follows the assignment that starts the move.
+    case move(groupID: UInt64, BalancerMove)
+
+    package static let layout = Layout<Self>(cases: [
+        Case(1, .onByDefault),
+        Case(2, Self.pin) {
+            if case .pin(let id, let isPinned) = $0 { (id, isPinned) } else { nil }
+        },
+        Case(3, Self.move) {
+            if case .move(let group, let move) = $0 { (group, move) } else { nil }
+        },
+    ])
+}
+
+/// What the balancer must know beyond a change of the metadata's leader.
+package struct BalancerState: Sendable {
+    /// Whether the cluster began with a release that has the balancer.
+    package private(set) var isOnByDefault = false
+    /// The moves under way, by Raft group.
+    package private(set) var moves: [UInt64: BalancerMove] = [:]
+    private var pins = PersistentMap<KafkaUUID, Bool>()
+
+    /// Whether the topic was placed by hand, so that the balancer moves it only to heal it.
+    package func isPinned(_ topicID: KafkaUUID) -> Bool { pins[topicID] != nil }
+
+    /// For a snapshot.
+    var records: [BalancerRecord] {
+        let pinned = pins.keys.sorted { ($0.high, $0.low) < ($1.high, $1.low) }
+        var records: [BalancerRecord] = isOnByDefault ? [.onByDefault] : []
+        records += pinned.map { .pin(topicID: $0, true) }
+        return records + moves.sorted { $0.key < $1.key }.map { .move(groupID: $0.key, $0.value) }
+    }
+
+    mutating func replay(_ record: BalancerRecord) {
+        switch record {
+        case .onByDefault: isOnByDefault = true
+        case .pin(let id, let isPinned): pins[id] = isPinned ? true : nil
+        case .move(let group, let move): moves[group] = move
+        }
+    }
+
+    /// A mark ends with its move, and when the move gets another target.
+    mutating func follow(_ assignment: ReplicaAssignment, ofGroup group: UInt64) {
+        guard let move = moves[group] else { return }
+        if !assignment.isReassigning || assignment.target != move.to { moves[group] = nil }
+    }
+
+    mutating func remove(_ topic: MetadataImage.Topic) {
+        pins[topic.id] = nil
+        for partition in topic.partitions { moves[partition.groupID] = nil }
+    }
+}

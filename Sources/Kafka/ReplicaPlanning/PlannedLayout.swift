@@ -1,0 +1,104 @@
+/// A layout with the moves that are planned so far, and the loads that result.
+///
+/// Partitions and nodes are indexes.
+struct PlannedLayout: Sendable {
+    let partitions: [ReplicaLayout.Partition]
+    let original: [[Int]]
+    private(set) var replicas: [[Int]]
+    private(set) var placement: ReplicaPlacement
+    /// The nodes that are up.
+    let targets: [Int]
+    /// No copy may fill a disk beyond this percentage.
+    var fillPercent = DiskCapacity.highPercent
+
+    init(_ layout: ReplicaLayout) {
+        var nodes = layout.nodes.sorted { $0.id < $1.id }
+        var indexes = Dictionary(zip(nodes.map(\.id), nodes.indices)) { first, _ in first }
+        partitions = layout.partitions
+        original = partitions.map { partition in
+            partition.replicas.map { id in
+                if let index = indexes[id] { return index }
+                indexes[id] = nodes.count
+                nodes.append(.init(id: id, state: .down))
+                return nodes.count - 1
+            }
+        }
+        replicas = original
+        targets = nodes.indices.filter { nodes[$0].state == .up }
+        placement = ReplicaPlacement(nodes.map { ($0, .init()) })
+        for partition in partitions.indices { count(partition, by: 1) }
+        placement = ReplicaPlacement(zip(nodes, placement.loads).map { ($0, $1) })
+    }
+
+    var moves: [PartitionMove] {
+        partitions.indices.filter { replicas[$0] != original[$0] }.map {
+            let to = replicas[$0].map { placement.nodes[$0].id }
+            return PartitionMove(
+                partition: partitions[$0].id,
+                from: partitions[$0].replicas,
+                to: to
+            )
+        }
+    }
+
+    func isUp(_ node: Int) -> Bool { placement.nodes[node].state == .up }
+
+    mutating func set(_ partition: Int, to new: [Int]) {
+        count(partition, by: -1)
+        replicas[partition] = new
+        count(partition, by: 1)
+    }
+
+    mutating func replace(_ old: Int, with new: Int, in partition: Int) {
+        set(partition, to: replicas[partition].map { $0 == old ? new : $0 })
+    }
+
+    mutating func prefer(_ leader: Int, in partition: Int) {
+        set(partition, to: [leader] + replicas[partition].filter { $0 != leader })
+    }
+
+    /// A replica that leaves frees no space for the plan's other moves, which may come first.
+    private mutating func count(_ partition: Int, by sign: Int) {
+        let bytes = Int64(sign) * partitions[partition].bytes
+        for node in replicas[partition] {
+            placement.loads[node].replicas += sign
+            if partitions[partition].mobility != .kept { placement.loads[node].bytes += bytes }
+            if !original[partition].contains(node) { placement.nodes[node].disk?.used += bytes }
+        }
+        guard let leader = replicas[partition].first else { return }
+        placement.loads[leader].preferred += sign
+        placement.loads[leader].traffic += Int64(sign) * partitions[partition].traffic
+    }
+
+    /// The number of the partition's other replicas in the rack of `node`.
+    func rackMates(of node: Int, in partition: Int, without replaced: Int) -> Int {
+        placement.rackMates(of: node, among: replicas[partition], except: replaced)
+    }
+
+    func keepsRacks(_ partition: Int, from old: Int, to new: Int) -> Bool {
+        rackMates(of: new, in: partition, without: old)
+            <= rackMates(of: old, in: partition, without: old)
+    }
+
+    func fits(_ partition: Int, on node: Int) -> Bool {
+        let bytes = original[partition].contains(node) ? 0 : partitions[partition].bytes
+        return placement.takes(bytes, on: node, upTo: fillPercent)
+    }
+
+    /// The rules of every move that is not needed: both nodes are up, the replica fits, and the
+    /// partition's spread over racks gets no worse.
+    func mayMove(_ partition: Int, from old: Int, to new: Int) -> Bool {
+        isUp(old) && !replicas[partition].contains(new) && fits(partition, on: new)
+            && keepsRacks(partition, from: old, to: new)
+    }
+
+    /// The free partitions, heaviest first, without those that weigh under a hundredth of the average.
+    func movable(by weight: (ReplicaLayout.Partition) -> Double) -> [Int] {
+        let weights = partitions.map(weight)
+        let least = weights.reduce(0, +) / Double(100 * max(1, weights.count))
+        return partitions.indices.filter {
+            weights[$0] > least && partitions[$0].mobility == .free && !replicas[$0].isEmpty
+        }
+        .sorted { weights[$0] > weights[$1] }
+    }
+}

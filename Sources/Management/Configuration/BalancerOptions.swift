@@ -1,0 +1,25 @@
+import Platform
+
+/// The node passes the given values on by name, since dynamic values override them.
+package struct BalancerOptions: Sendable, Equatable {
+    package var isEnabled: Bool?
+    package var healAfterMilliseconds = 900_000
+
+    static let settings = SettingGroup(
+        heading: "Healing and balancing",
+        settings: [
+            Setting(
+                "auto.balance.enable",
+                optional: \.balancer.isEnabled,
+                .flag,
+                "Whether the cluster heals and balances itself. Unset, it does unless it began before release 0.5.0. The value of the metadata's leader counts."
+            ),
+            Setting(
+                "auto.heal.after.ms",
+                \.balancer.healAfterMilliseconds,
+                .duration(.milliseconds, 1_000...1 << 40),
+                "How long a node is down before its replicas are replaced. The value of the metadata's leader counts."
+            ),
+        ]
+    )
+}

@@ -1,0 +1,94 @@
+import Bytes
+import ClusterMetadata
+import JSONParsing
+import NodeCore
+import Platform
+import ReplicaPlanning
+
+/// What the balancer is doing and why, as the admin port and the console show it.
+package struct BalancerStatus: Sendable {
+    /// A move with its partition, which may have been deleted since.
+    struct Entry: Sendable {
+        let topic: String
+        let partition: Int32
+        let move: BalancerMove
+        let bytes: Int64?
+        var startedAt: Int64?
+
+        init?(_ move: BalancerMove, of group: UInt64, in survey: ClusterSurvey) {
+            guard let key = survey.image.groups[group] else { return nil }
+            (topic, partition, self.move) = (key.topic, key.index, move)
+            let copies = Int64(move.to.count { !move.from.contains($0) })
+            bytes = survey.usage.sizes[group].map { $0 * copies }
+        }
+
+        fileprivate var json: JSONValue {
+            let members: [(name: String, value: JSONValue)] = [
+                ("topic", .string(topic)), ("partition", .integer(partition)),
+                ("from", .array(move.from.map { .integer($0) })),
+                ("to", .array(move.to.map { .integer($0) })),
+                ("reason", .string("\(move.reason)")), ("bytes", .optional(bytes)),
+            ]
+            return .object(members + (startedAt.map { [("started_ms", .integer($0))] } ?? []))
+        }
+    }
+
+    private static let maxPinnedTopics = 1_000
+
+    /// Nodes pass it on as JSON, so a later release can add fields.
+    static let layout = Layout<String>.lossyText.map(
+        { (try? JSONReader.parse($0[...])).map(Self.init) },
+        encoding: { (status: Self) in status.document.text },
+        else: { .invalidLength(Int64($0.utf8.count)) }
+    )
+
+    private let document: JSONValue
+
+    private init(document: JSONValue) { self.document = document }
+
+    init(_ round: BalancerRound, _ activity: BalancerActivity, recent: [Entry], at time: Int64) {
+        let (survey, image) = (round.survey, round.survey.image)
+        let moves = image.balancer.moves.sorted { $0.key < $1.key }
+            .compactMap { Entry($0.value, of: $0.key, in: survey) }
+        let pinned = image.sortedTopics.filter { image.balancer.isPinned($0.id) }
+        document = .object([
+            "state": .string(activity.state.rawValue), "reason": .string(activity.reason),
+            "checked_ms": .integer(time), "moves": .array(moves.map(\.json)),
+            "recent": .array(recent.reversed().map(\.json)), "nodes": .array(Self.nodes(round)),
+            "pinned_topics": .array(pinned.prefix(Self.maxPinnedTopics).map { .string($0.name) }),
+        ])
+    }
+
+    private static func nodes(_ round: BalancerRound) -> [JSONValue] {
+        let (survey, loads, forecast) = (round.survey, round.planner.loads, HealingForecast(round))
+        return survey.image.brokers.map { broker in
+            let (report, healing) = (survey.reports[broker.id], forecast.nodes[broker.id])
+            let traffic = survey.traffic.isKnown && report != nil ? loads[broker.id]?.traffic : nil
+            let bytes: Int64? = report?.replicas.reduce(0) { $0 + $1.bytes }
+            return .object([
+                "id": .integer(broker.id), "rack": .optional(broker.rack),
+                "state": .string(survey.usage.node(broker).state.rawValue),
+                "replicas": .integer(survey.image.loads[broker.id]?.replicas ?? 0),
+                "bytes": .optional(bytes), "bytes_per_second": .optional(traffic),
+                "disk_used_bytes": .optional(report?.disk?.used),
+                "disk_total_bytes": .optional(report?.disk?.total),
+                "can_heal": healing.map { .bool($0.obstacle == nil) } ?? .null,
+                "heal_seconds": .optional(healing?.obstacle == nil ? healing?.seconds : nil),
+                "heal_obstacle": .optional(healing?.obstacle),
+            ])
+        }
+    }
+
+    /// Leaves out the topics that the caller may not describe; no sentence names a topic.
+    package func json(isVisible: (_ topic: String) -> Bool) -> JSONValue {
+        .object(
+            (document.members ?? []).map { name, value in
+                guard let items = value.arrayValue else { return (name, value) }
+                let visible = items.filter {
+                    ($0["topic"] ?? $0).stringValue.map(isVisible) ?? true
+                }
+                return (name, .array(visible))
+            }
+        )
+    }
+}

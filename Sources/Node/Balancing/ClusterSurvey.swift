@@ -1,0 +1,89 @@
+import ClusterMetadata
+import KafkaProtocol
+import Platform
+import ReplicaPlanning
+
+/// The metadata and the nodes' reports at one time, as the planner takes them.
+struct ClusterSurvey: Sendable {
+    /// It must be older than the reports, or a move that has just ended would count nowhere.
+    let image: MetadataImage
+    let reports: [Int32: LoadReport]
+    let traffic: TrafficAverages
+    private(set) var usage = ClusterUsage()
+    /// A node that has not reported is down here.
+    private(set) var layout = ReplicaLayout(nodes: [], partitions: [])
+    /// The reassignments under way that are not the balancer's.
+    private(set) var foreignMoves = 0
+
+    init(_ image: MetadataImage, _ reports: [Int32: LoadReport], traffic: TrafficAverages = .init())
+    {
+        (self.image, self.reports, self.traffic) = (image, reports, traffic)
+        usage.disks = reports.compactMapValues(\.disk)
+        for replica in reports.values.lazy.flatMap(\.replicas) {
+            usage.sizes[replica.group] = max(replica.bytes, usage.sizes[replica.group] ?? 0)
+        }
+        var incoming: [Int32: Set<UInt64>] = [:]
+        for topic in image.storedTopics {
+            for partition in topic.partitions {
+                add(partition, of: topic)
+                for node in partition.assignment.incoming {
+                    incoming[node, default: []].insert(partition.groupID)
+                }
+            }
+        }
+        for (node, groups) in incoming {
+            let copied = reports[node]?.replicas.filter { groups.contains($0.group) } ?? []
+            let whole = groups.reduce(0) { $0 + (usage.sizes[$1] ?? 0) }
+            usage.disks[node]?.used += whole - copied.reduce(0) { $0 + $1.bytes }
+        }
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .movesIgnoreDisks { usage.disks = [:] }
+        #endif
+        layout.nodes = image.brokers.map { broker in
+            var node = usage.node(broker)
+            if node.state == .up, reports[broker.id] == nil { node.state = .down }
+            return node
+        }
+    }
+
+    private mutating func add(_ partition: MetadataImage.Partition, of topic: MetadataImage.Topic) {
+        let (assignment, group) = (partition.assignment, partition.groupID)
+        let id = TopicPartition(topic: topic.name, partition: partition.index)
+        var planned = ReplicaLayout.Partition(id: id, replicas: assignment.target)
+        planned.bytes = usage.sizes[group] ?? 0
+        planned.traffic = topic.isKept ? 0 : traffic[group].total
+        planned.mobility = topic.isKept ? .kept : isFree(partition, of: topic) ? .free : .pinned
+        layout.partitions.append(planned)
+        if assignment.isReassigning, image.balancer.moves[group] == nil { foreignMoves += 1 }
+    }
+
+    /// Whether the balancer may move a partition that needs no healing.
+    func isFree(_ partition: MetadataImage.Partition, of topic: MetadataImage.Topic) -> Bool {
+        !image.balancer.isPinned(topic.id) && !partition.assignment.isMoving
+            && partition.replicas.allSatisfy {
+                partition.leadership.inSync.contains($0) && reports[$0] != nil
+            }
+    }
+
+    func partition(_ id: TopicPartition) -> MetadataImage.Partition? {
+        guard let all = image.storedTopic(id.topic)?.partitions, all.indices ~= Int(id.partition)
+        else { return nil }
+        return all[Int(id.partition)]
+    }
+
+    /// `nil` if no replica has reported.
+    func bytes(of id: TopicPartition) -> Int64? {
+        partition(id).flatMap { usage.sizes[$0.groupID] }
+    }
+
+    /// Whether the partition's group can change its members: it needs a majority of its voters.
+    func hasMajority(_ id: TopicPartition, without absent: [Int32]) -> Bool {
+        guard let assignment = partition(id)?.assignment, assignment.election?.isPending != true
+        else { return false }
+        let voters = assignment.isReassigning ? assignment.original : assignment.replicas
+        let up = voters.count {
+            reports[$0] != nil && !absent.contains($0) && assignment.isHosted(on: $0)
+        }
+        return up > voters.count / 2
+    }
+}

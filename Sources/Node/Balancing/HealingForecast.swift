@@ -1,0 +1,75 @@
+import ClusterMetadata
+import NodeCore
+import ReplicaPlanning
+
+/// What the loss of each node would mean now, and the health's warnings about healing.
+struct HealingForecast: Sendable {
+    struct Node: Sendable {
+        /// `nil` if all its replicas could be replaced.
+        let obstacle: String?
+        /// The time for the copies, at the balancer's budget.
+        let seconds: Int64
+    }
+
+    /// Empty while a node is down and not yet lost, since its return would change the results.
+    private(set) var nodes: [Int32: Node] = [:]
+    /// The nodes about which the health warns.
+    private(set) var unhealable: [Int32] = []
+    private(set) var conditions: [NodeCondition] = []
+
+    init(_ round: BalancerRound) {
+        let (survey, lost) = (round.survey, round.lost)
+        for (rack, nodes) in round.lostRacks {
+            warn(
+                kind: "rack_down",
+                "all of rack \(rack.quotedInput) is down, so the replicas of \(named(nodes)) are not"
+                    + " replaced; start the nodes, or remove them with `chronik cluster decommission`"
+            )
+        }
+        let holders = round.healed.filter { survey.image.loads[$0]?.replicas ?? 0 > 0 }
+        for node in round.healed where !holders.contains(node) {
+            warn(
+                kind: "node_replaced",
+                "node \(node) is down and has no replicas left, but still counts for the metadata's"
+                    + " majority; start it, or remove it with `chronik cluster decommission \(node)`"
+            )
+        }
+        if !holders.isEmpty, let obstacle = round.halt?.reason ?? round.healing.obstacle {
+            unhealable = holders
+            warn(
+                kind: "cannot_heal",
+                "the replicas of \(named(holders)) are not replaced: \(obstacle)"
+            )
+        }
+        guard round.absent.isEmpty else { return }
+        var threatened: [Int32] = []
+        for node in survey.layout.nodes where node.state == .up {
+            let plan = HealingPlan(without: lost + [node.id], in: survey, by: round.planner)
+            let rate = round.settings.bytesPerSecond
+            nodes[node.id] = Node(
+                obstacle: plan.obstacle,
+                seconds: (plan.longestCopy + rate - 1) / rate
+            )
+            // A cluster without a spare node is not meant to heal, and few replicas have their own warning.
+            if plan.obstacles.keys.contains(where: { $0 <= .noRack }) { threatened.append(node.id) }
+        }
+        guard holders.isEmpty, round.lostRacks.isEmpty, let first = threatened.first,
+            let obstacle = nodes[first]?.obstacle
+        else { return }
+        unhealable = threatened
+        let others = threatened.count > 1 ? ", nor that of \(named(Array(threatened[1...])))" : ""
+        warn(
+            kind: "cannot_heal",
+            "the loss of node \(first) could not be healed\(others): \(obstacle)"
+        )
+    }
+
+    private mutating func warn(kind: String, _ message: String) {
+        conditions.append(NodeCondition(severity: .warning, kind: kind, message: message))
+    }
+}
+
+/// As in `node 3`, or `nodes 3, 5`.
+func named(_ nodes: [Int32]) -> String {
+    (nodes.count == 1 ? "node " : "nodes ") + nodes.map(\.description).joined(separator: ", ")
+}

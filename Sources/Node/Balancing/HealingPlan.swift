@@ -1,0 +1,64 @@
+import ClusterMetadata
+import KafkaProtocol
+import Platform
+import ReplicaPlanning
+
+/// The moves that replace the replicas of nodes that are lost, or that might be.
+struct HealingPlan: Sendable {
+    /// Why replicas cannot be replaced; the first case is the one most worth a warning.
+    enum Obstacle: Comparable {
+        case noSpace, noRack, noNode, noMajority
+
+        /// Completes "for 3 partitions, ".
+        var text: String {
+            switch self {
+            case .noSpace:
+                "no other disk has the free space below \(DiskCapacity.highPercent) %; add a node,"
+                    + " enlarge the disks, or delete data"
+            case .noRack: "their replicas would share a rack; add a node to that node's rack"
+            case .noNode: "no other node can take a replica; add or start a node"
+            case .noMajority:
+                "no majority of the replicas would be left to copy from; see `chronik cluster elect`,"
+                    + " and give topics three replicas"
+            }
+        }
+    }
+
+    let moves: [PartitionMove]
+    /// The number of partitions behind each obstacle.
+    private(set) var obstacles: [Obstacle: Int] = [:]
+    /// The most bytes that one node receives.
+    let longestCopy: Int64
+
+    init(without nodes: [Int32], in survey: ClusterSurvey, by planner: MovePlanner) {
+        var (planner, stuck) = (planner, 0)
+        let refusals = planner.evacuate(nodes) { partition in
+            let hasMajority = survey.hasMajority(partition.id, without: nodes)
+            if !hasMajority { stuck += 1 }
+            return hasMajority
+        }
+        moves = planner.moves
+        obstacles[.noMajority] = stuck > 0 ? stuck : nil
+        for refusal in refusals {
+            switch refusal {
+            case .noSpace: obstacles[.noSpace, default: 0] += 1
+            case .noRack: obstacles[.noRack, default: 0] += 1
+            case .tooFewNodes, .noNodeAvailable: obstacles[.noNode, default: 0] += 1
+            }
+        }
+        var received: [Int32: Int64] = [:]
+        for move in moves {
+            for node in move.added {
+                received[node, default: 0] += survey.bytes(of: move.partition) ?? 0
+            }
+        }
+        longestCopy = received.values.max() ?? 0
+    }
+
+    /// `nil` if every replica can be replaced.
+    var obstacle: String? {
+        obstacles.min { $0.key < $1.key }.map {
+            "for \(counted($0.value, "partition")), \($0.key.text)"
+        }
+    }
+}

@@ -1,0 +1,95 @@
+import Bytes
+import ClusterMetadata
+import ControlPlane
+import LogStorage
+import NodeCore
+import Partitions
+import Platform
+import ReplicaPlanning
+
+/// A node's disk and its replicas, including those of kept topics.
+struct LoadReport: Sendable, Equatable, BinaryCodable {
+    struct Replica: Sendable, Equatable, BinaryCodable {
+        let group: UInt64
+        var bytes: Int64
+        var isLeader = false
+        /// The bytes since the replica started.
+        var produced: Int64 = 0
+        var consumed: Int64 = 0
+
+        static let layout = Layout(
+            Self.init,
+            fields: Field(\.group),
+            Field(\.bytes, as: Int64.layout.within(0...ReplicaLayout.Partition.maxAmount)),
+            Field(\.isLeader),
+            Field(\.produced, as: Int64.layout.nonNegative),
+            Field(\.consumed, as: Int64.layout.nonNegative)
+        )
+    }
+
+    /// 0 if the disk could not be measured.
+    var totalBytes: Int64
+    var freeBytes: Int64
+    var replicas: [Replica]
+
+    var disk: DiskCapacity? { DiskCapacity(total: totalBytes, free: freeBytes) }
+
+    static let layout = Layout(Self.init, \.totalBytes, \.freeBytes, \.replicas)
+}
+
+/// Collects the ``LoadReport`` of every node that responds.
+struct LoadCollector: NodeCallHandler {
+    private static let call = NodeCall(.replicaLoads, request: .nothing, response: .rest)
+    private static let timeout = Int64.seconds(2)
+
+    let cluster: ClusterState
+    /// For the work that grows with the number of partitions.
+    let worker: Worker
+    let disk: TimedWorkers
+
+    var routes: [any NodeCallRoute] { [Self.call.route { _, _ in await ownReport() }] }
+
+    /// Below feature level 5, only this node reports.
+    func collect(in image: MetadataImage) async -> [Int32: LoadReport] {
+        let nodes = image.brokers.map(\.id).filter(cluster.isLive)
+        let responses = await cluster.loop.mapInTasks(nodes) { node -> ByteSlice? in
+            if node == cluster.nodeID { return await ownReport() }
+            guard image.featureLevel >= .level5 else { return nil }
+            return try? await cluster.network?.send(Self.call, (), to: node, within: Self.timeout)
+        }
+        return await worker.run {
+            zip(nodes, responses).reduce(into: [:]) { reports, next in
+                reports[next.0] = next.1.flatMap { try? LoadReport(decoding: $0) }
+            }
+        }
+    }
+
+    /// `nil` while the disk hangs, so that the node gets no replica.
+    private func ownReport() async -> ByteSlice? {
+        // Before the disk: bytes that arrive in between then count twice, and never not at all.
+        var replicas: [LoadReport.Replica] = []
+        for shard in cluster.shards { replicas += await self.replicas(on: shard) }
+        let (files, directory) = (cluster.environment.files, cluster.environment.dataDirectory)
+        return await disk.run(timeout: Self.timeout) { [replicas] in
+            let space = DiskSpace.ofSegments(under: directory, in: files)
+            return LoadReport(
+                totalBytes: Int64(space.total),
+                freeBytes: Int64(space.free),
+                replicas: replicas.sorted { $0.group < $1.group }
+            ).encoded()
+        }
+    }
+
+    private func replicas(on shard: isolated PartitionShard) -> [LoadReport.Replica] {
+        shard.partitions.map { group, partition in
+            let traffic = partition.traffic.current
+            return LoadReport.Replica(
+                group: group,
+                bytes: min(Int64(partition.log.byteCount), ReplicaLayout.Partition.maxAmount),
+                isLeader: partition.leaderEpoch != nil,
+                produced: traffic.bytesIn,
+                consumed: traffic.bytesOut
+            )
+        }
+    }
+}

@@ -1,0 +1,93 @@
+import ClusterMetadata
+import KafkaProtocol
+import Platform
+import ReplicaPlanning
+
+/// The changes of assignments that one round commits.
+struct MoveBatch: Sendable {
+    struct Step: Sendable {
+        enum Kind { case start, cancel, raiseRate }
+
+        let kind: Kind
+        let group: UInt64
+        let move: BalancerMove
+    }
+
+    private static let maxStarts = 256
+    /// The replicas that the balancer copies to one node at a time.
+    private static let maxIncoming = 16
+
+    private let survey: ClusterSurvey
+    private(set) var steps: [Step] = []
+    private var incoming: [Int32: Int] = [:]
+    private var starts = 0
+
+    init(in survey: ClusterSurvey) {
+        self.survey = survey
+        for move in survey.image.balancer.moves.values {
+            for node in move.to where !move.from.contains(node) { incoming[node, default: 0] += 1 }
+        }
+    }
+
+    /// False if the move has to wait for others to end.
+    mutating func start(_ move: PartitionMove, because reason: BalancerMove.Reason) -> Bool {
+        guard starts < Self.maxStarts,
+            move.added.allSatisfy({ incoming[$0] ?? 0 < Self.maxIncoming }),
+            let group = survey.partition(move.partition)?.groupID
+        else { return false }
+        starts += 1
+        for node in move.added { incoming[node, default: 0] += 1 }
+        #if CHRONIK_PLANT
+        let drops = PlantedMistake.inForce == .healingDropsReplica && reason == .heal
+        let to = drops ? move.to.filter(move.from.contains) : move.to
+        #else
+        let to = move.to
+        #endif
+        let rate = Int64(survey.traffic[group].produced)
+        let mark = BalancerMove(reason: reason, from: move.from, to: to, produceRate: rate)
+        steps.append(Step(kind: .start, group: group, move: mark))
+        return true
+    }
+
+    mutating func cancel(_ move: BalancerMove, of group: UInt64) {
+        steps.append(Step(kind: .cancel, group: group, move: move))
+    }
+
+    mutating func raiseRate(of group: UInt64, _ move: BalancerMove, to rate: Int64) {
+        var move = move
+        move.produceRate = rate
+        steps.append(Step(kind: .raiseRate, group: group, move: move))
+    }
+
+    /// Adds the steps whose facts still hold, and returns those.
+    func apply(to draft: inout MetadataDraft) -> [Step] {
+        let settings = BalancerSettings(draft.image, staticBroker: draft.settings.brokerConfigs)
+        let mayStart =
+            BalancerRound.halt(in: draft.image, settings) == nil
+            && draft.image.brokers == survey.image.brokers
+        return steps.filter { step in
+            let (group, move) = (step.group, step.move)
+            guard let old = draft.image.partition(ofGroup: group)?.assignment,
+                old == survey.image.partition(ofGroup: group)?.assignment,
+                let topicID = draft.image.groups[group]?.topicID
+            else { return false }
+            switch step.kind {
+            case .raiseRate: draft.add([.balancer(.move(groupID: group, move))])
+            case .cancel:
+                guard move.from.allSatisfy(old.replicas.contains) else { return false }
+                draft.add([.assignment(groupID: group, old.retargeted(move.from))])
+            case .start:
+                guard mayStart, move.reason == .heal || !draft.image.balancer.isPinned(topicID)
+                else { return false }
+                let new = old.retargeted(move.to)
+                draft.add([.assignment(groupID: group, new)])
+                if new.isReassigning { draft.add([.balancer(.move(groupID: group, move))]) }
+                draft.settings.usage.add(
+                    group: group,
+                    to: move.to.filter { !move.from.contains($0) }
+                )
+            }
+            return true
+        }
+    }
+}

@@ -1,0 +1,12 @@
+#if CHRONIK_PLANT
+import Platform
+
+extension PlantedMistake {
+    /// The balancer does not look at the disks.
+    package static let movesIgnoreDisks = Self()
+    /// Healing removes the lost replica, and adds none.
+    package static let healingDropsReplica = Self()
+    /// A node counts as lost as soon as it is fenced.
+    package static let healsAtOnce = Self()
+}
+#endif
