@@ -134,14 +134,23 @@ struct ClusterSettings: Equatable {
         ] + linkWorkloads + [plant, processes, SeedOptions.verbose, tally]
 
     private static let featureNames = SwarmFeature.allCases.map(\.rawValue)
+    private static let featureList = ValueKind<[SwarmFeature]>(
+        "LIST",
+        expected: "all, or of " + featureNames.joined(separator: ",")
+    ) { text in
+        guard text != "all" else { return SwarmFeature.allCases }
+        let words = text.split(separator: ",", omittingEmptySubsequences: false)
+        let named = words.compactMap { SwarmFeature(rawValue: String($0)) }
+        return named.count == words.count ? named : nil
+    }
+    private static let forced = Option(
+        "--with",
+        featureList,
+        "Features to add to those that the seed chooses."
+    )
     private static let features = Option<[SwarmFeature]>(
         "--features",
-        ValueKind("LIST", expected: "all, or of " + featureNames.joined(separator: ",")) { text in
-            guard text != "all" else { return SwarmFeature.allCases }
-            let words = text.split(separator: ",", omittingEmptySubsequences: false)
-            let named = words.compactMap { SwarmFeature(rawValue: String($0)) }
-            return named.count == words.count ? named : nil
-        },
+        featureList,
         "all, or features with commas between them; without it the seed chooses. Features: "
             + featureNames.joined(separator: " ")
     )
@@ -160,7 +169,8 @@ struct ClusterSettings: Equatable {
     }
 
     static let swarmParameters: [any Parameter] = [
-        SeedOptions.seed, SeedOptions.seeds, endless, features, days, swarmSeconds, swarmFaults,
+        SeedOptions.seed, SeedOptions.seeds, endless, features, forced, days, swarmSeconds,
+        swarmFaults,
         plant, processes, SeedOptions.verbose, tally,
     ]
 
@@ -168,6 +178,7 @@ struct ClusterSettings: Equatable {
         try self.init(arguments)
         plan.seconds = arguments[Self.swarmSeconds] ?? SwarmChoices.defaultSeconds
         plan.swarm = SwarmChoices(features: arguments[Self.features], days: arguments[Self.days])
+        plan.swarm?.forced = arguments[Self.forced] ?? []
     }
 
     init(link arguments: ParsedArguments) throws(SimError) {

@@ -301,6 +301,7 @@ struct ClusterShape {
     var segmentWrites = SegmentWritePlan()
     var objectStorage: ObjectStoragePlan?
     var security: SecurityPlan?
+    var balancer: BalancerPlan?
     var hasRegistry = false
     /// How many waiting jobs of a share group stay in memory; `nil` for the default.
     var shareWaitingRecords: Int?
@@ -446,6 +447,8 @@ struct ClusterShape {
         var settings = Node.Settings(broker: broker, wal: wal, groups: groups, cluster: cluster)
         settings.transactions.snapshotRecords = groupSnapshotRecords
         settings.transactions.keptRecords = 0
+        settings.rack = balancer?.racks[Int(id) - 1]
+        settings.broker.brokerConfigs.merge(balancer?.brokerConfigs ?? [:]) { $1 }
         if let interval = linkSyncMilliseconds {
             settings.links.options.syncIntervalMilliseconds = interval
         }

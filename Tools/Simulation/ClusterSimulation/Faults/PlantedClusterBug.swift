@@ -1,6 +1,7 @@
 import NodeCore
 
 #if CHRONIK_PLANT
+import Balancing
 import Broker
 import ClusterMetadata
 import Coordinators
@@ -12,6 +13,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Registry
+import ReplicaPlanning
 import SchemaRegistry
 import ShareDelivery
 import WriteAheadLog
@@ -165,6 +167,10 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case cachedLossStopsMirror = "cached-loss-stops-mirror"
     case cachedOnlyInMemory = "cached-only-in-memory"
     case lastBatchRemoved = "last-batch-removed"
+    case movesIgnoreDisks = "moves-ignore-disks"
+    case movesIgnoreRacks = "moves-ignore-racks"
+    case healingDropsReplica = "healing-drops-replica"
+    case healsAtOnce = "heals-at-once"
 
     /// Whether this build can plant the bug.
     package var isAvailable: Bool {
@@ -330,6 +336,10 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .membersKeepPositions: .membersKeepPositions
         case .holdEndsWithGroup: .holdEndsWithGroup
         case .smallActsYield: .smallActsYield
+        case .movesIgnoreDisks: .movesIgnoreDisks
+        case .movesIgnoreRacks: .movesIgnoreRacks
+        case .healingDropsReplica: .healingDropsReplica
+        case .healsAtOnce: .healsAtOnce
         case .sourceUndoNotFollowed: .sourceUndoNotFollowed
         case .cachedLossStopsMirror: .cachedLossStopsMirror
         case .cachedOnlyInMemory: .cachedOnlyInMemory

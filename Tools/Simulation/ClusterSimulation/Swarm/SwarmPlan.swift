@@ -7,6 +7,7 @@ import Simulator
 /// What a seed of the swarm simulation turns on or leaves out.
 package enum SwarmFeature: String, Sendable, CaseIterable {
     case transactions, compaction, tiering, restore, queue, link, schemas, caching, moves, purge
+    case balancer
     case smallDisks = "small-disks"
     case optOut = "opt-out"
     case quietDays = "quiet-days"
@@ -30,7 +31,7 @@ package enum SwarmFeature: String, Sendable, CaseIterable {
     fileprivate var rarity: Int {
         switch self {
         case .deleteTopic, .deleteRecords, .shortenRetention, .tiering: 3
-        case .link, .restore: 4
+        case .link, .restore, .balancer: 4
         case .enableCompaction, .resetOffsets, .deleteOffsets, .deleteGroup, .moves, .optOut: 6
         default: 2
         }
@@ -47,6 +48,8 @@ package struct SwarmChoices: Sendable, Equatable {
 
     /// `nil`: the seed draws them.
     package var features: [SwarmFeature]?
+    /// Added to the features that the seed draws.
+    package var forced: [SwarmFeature] = []
     /// `nil` for a short run.
     package var days: Int?
 
@@ -56,7 +59,8 @@ package struct SwarmChoices: Sendable, Equatable {
 
     var arguments: [String] {
         let names = features.map { "--features " + $0.map(\.rawValue).joined(separator: ",") }
-        return [names, days.map { "--days \($0)" }].compactMap(\.self)
+        let more = forced.isEmpty ? nil : "--with " + forced.map(\.rawValue).joined(separator: ",")
+        return [names, more, days.map { "--days \($0)" }].compactMap(\.self)
     }
 }
 
@@ -100,7 +104,7 @@ struct SwarmPlan {
         simulation = Simulation(seed: run.seed)
         var generator = simulation.makeGenerator()
         let drawn = SwarmFeature.allCases.filter { generator.chance(1, in: $0.rarity) }
-        var features = Set(run.swarm?.features ?? drawn)
+        var features = Set(run.swarm?.features ?? drawn).union(run.swarm?.forced ?? [])
         if features.contains(.restore) { features.insert(.tiering) }
         self.features = features
         let share = 1 + generator.below(3)
@@ -158,7 +162,10 @@ struct SwarmPlan {
         var (run, generator) = (run, simulation.makeGenerator())
         let isSingle = generator.chance(Int(number) + 1, in: 4) && (days == nil || number == 2)
         run.nodes = has(.moves) && number == 1 ? 4 : isSingle ? 1 : 3
+        let balancer = has(.balancer) && number == 1 ? BalancerPlan(&generator) : nil
+        run.nodes = balancer?.racks.count ?? run.nodes
         var shape = ClusterShape.draw(&generator, for: run)
+        shape.balancer = balancer
         (shape.site, shape.incarnation) = (number == 1 ? "east" : "west", number)
         (shape.keepsLittle, shape.undoRetention, shape.codec) = ([false], nil, nil)
         (shape.hasRegistry, shape.groupSessionMilliseconds) = (has(.schemas), 3_000)

@@ -27,6 +27,7 @@ struct SwarmRestore {
             site.swarm.ledger.place(id, at: -1)
         }
         site.world.forgetElections()
+        site.balancer?.forgetMoves()
         for node in site.world.nodes {
             node.disk.replace()
             let machine = SimulatedPlatform(

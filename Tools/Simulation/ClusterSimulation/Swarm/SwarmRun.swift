@@ -41,6 +41,7 @@ package enum SwarmRun {
         }
         while !isDone.isSet, sites.allSatisfy(\.world.violations.isEmpty) {
             _ = plan.simulation.run(for: .milliseconds(50))
+            for site in sites { site.balancer?.check() }
         }
         for node in sites.flatMap(\.world.nodes) { node.platform?.end() }
         var outcome = summarize(sites, of: swarm)

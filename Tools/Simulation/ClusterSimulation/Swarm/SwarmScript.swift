@@ -50,6 +50,7 @@ final class SwarmScript: @unchecked Sendable {
     private func setUp() async throws(Abandoned) {
         for site in sites { site.startNodes() }
         try await awaitRecovery()
+        try await site.balancer?.setUp()
         for topic in plan.topics { try await site.create(topic) }
         try await SwarmSchemas(site: site).evolve()
         if plan.has(.queue) {
@@ -90,6 +91,7 @@ final class SwarmScript: @unchecked Sendable {
         // A group that lags has something to lose.
         for reader in applications.readers { reader.isStalled = !site.chance(oneIn: 3) }
         if plan.has(.smallDisks) { site.shrinkDisk() }
+        await site.balancer?.noteDisks()
         let isQuiet = plan.has(.quietDays) && plan.days == nil
         if isQuiet, site.chance(oneIn: 3) {
             await work(upTo: 1_500)
@@ -113,11 +115,14 @@ final class SwarmScript: @unchecked Sendable {
             if isQuiet, site.chance(oneIn: 4) {
                 try await passQuietly([site.choose([2, 20, 30]) * Self.hour])
             }
+            if faults == .ofSwarm, site.chance(oneIn: 3) { try await site.balancer?.loseNode() }
             if site.world.isHealed, site.chance(oneIn: 3) {
                 try await awaitRecovery()
                 beginFaults(faults)
             }
             if isPurged { try await mistake.purge() } else { try await mistake.undo() }
+        } else if faults == .ofSwarm {
+            try await site.balancer?.loseNode()
         }
         try await awaitRecovery()
         site.restoreDisks()

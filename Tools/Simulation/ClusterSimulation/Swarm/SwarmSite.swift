@@ -31,6 +31,8 @@ final class SwarmSite: @unchecked Sendable {
     let swarm: Swarm
     let world: ClusterWorld
     let requests: UndoRequests
+    /// `nil` if the balancer has its default timers, which outlast most of a run.
+    private(set) lazy var balancer = SwarmBalancer(at: self)
     /// Scheduled faults refer to their injector until the simulation ends.
     private(set) var injectors: [FaultInjector]
     /// Whether every replica has been in sync since the last faults.
@@ -263,7 +265,7 @@ extension CoverageMark {
     static let lossAccepted = Self("promotion-loss-accepted")
 
     static let swarmMarks: [Self] =
-        SwarmFeature.allCases.map(\.mark) + [
+        SwarmFeature.allCases.map(\.mark) + balancerMarks + [
             lossNamed, actUndone, topicReplaced, consumerReset, missingAccepted, lossAccepted,
             guaranteeChecked, mirrorUndoFollowed, mirrorPassedLoss, mirrorCopiedAnew,
             mirrorSourceReturned,
