@@ -8,6 +8,8 @@ import { address } from "./visit.js";
 
 const PREVIEW_CHARACTERS = 600;
 const PREVIEW_BYTES = 96;
+/** A longer word breaks anywhere, so that the limit on a preview's lines holds. */
+const WORD_CHARACTERS = 48;
 /** Longer JSON is shown as plain text: an element for each token would stall the page. */
 const JSON_CHARACTERS = 100000;
 const DEEPEST_INDENT = 24;
@@ -55,6 +57,16 @@ export function textOf(payload) {
     return isText(payload) && !payload.problem ? payload : null;
 }
 
+/**
+ * Lets a line end at a space, or between the fields of JSON or CSV. A browser would also end one
+ * at the hyphens of a date or an id.
+ */
+const wrappable = (/** @type {string} */ text) => text.split(/(?<=,|":)/).map((field) => [
+    field.split(/(\s)/).map((word) => (word.includes("-") && word.length <= WORD_CHARACTERS
+        ? h("span.word", {}, word) : word)),
+    h("wbr"),
+]);
+
 /** For a table. `isGuess` says that no decoder was chosen, so a number is shown with its bytes. */
 export function preview(/** @type {Api.Payload | null} */ payload, isGuess = true) {
     if (!hasContent(payload)) return muted(payload ? "(empty)" : "null");
@@ -66,7 +78,7 @@ export function preview(/** @type {Api.Payload | null} */ payload, isGuess = tru
     if (!shown) return h("code.preview.binary", { title: problem }, mark, binary);
     const start = shown.data.slice(0, 6 * PREVIEW_CHARACTERS);
     const text = display?.decoder !== "text" && /^\s*[{[]/.test(start) ? unescaped(start) : start;
-    return h("code.preview", { title: problem }, text.slice(0, PREVIEW_CHARACTERS),
+    return h("code.preview", { title: problem }, wrappable(text.slice(0, PREVIEW_CHARACTERS)),
         isGuess && display && !decoded && [" ", h("small.muted", {}, mark, binary)]);
 }
 

@@ -6,7 +6,7 @@ import uuid
 
 import pytest
 
-from browser import PHONE, SCREENSHOTS, Keys, inspect
+from browser import DESKTOP, PHONE, SCREENSHOTS, Keys, inspect
 from cluster import eventually
 from test_console_changes import Office
 
@@ -269,6 +269,33 @@ def test_a_tombstone_is_sent_again_only_after_its_plan(office):
         browser.click("Produce the tombstone")
         browser.click("Done")
     assert office.read("stock", 4)[2:] == [(b"a", None, None)] * 2
+
+
+def test_a_value_in_the_list_breaks_only_between_its_words(office):
+    words = ["1234567890123", "-12345.6789", "2027-01-01T10:00:00Z", str(ID), "warehouse"] * 2
+    fields = {f"field_{n}": word for n, word in enumerate(words)}
+    values = [json.dumps(fields, separators=(",", ":")), ",".join(words), " ".join(words)]
+    create(office, "wrapped", *[{"value": value} for value in values])
+    office.show("topics/wrapped")
+    office.browser.wait_column("Messages", "Value", values[::-1])
+    for size in [PHONE, DESKTOP]:
+        office.browser.resize(size)
+        # Each value as it is laid out, with a newline wherever a character is below the last.
+        for shown in office.browser.run("""return [...document.querySelectorAll(".preview")].map(
+            (value) => {
+                const walker = document.createTreeWalker(value, NodeFilter.SHOW_TEXT);
+                let [text, last, range] = ["", Infinity, new Range()];
+                for (let node; node = walker.nextNode();) for (let n = 0; n < node.length; n++) {
+                    range.setStart(node, n);
+                    range.setEnd(node, n + 1);
+                    const {top} = range.getBoundingClientRect();
+                    text += (top > last + 5 ? "\\n" : "") + node.data[n];
+                    last = top;
+                }
+                return text;
+            })"""):
+            assert "\n" in shown and all(shown.count(word) == 2 for word in words), shown
+    inspect(office.browser, "wrapped-values")
 
 
 def test_on_a_phone_a_topic_opens_on_its_first_record(office):
