@@ -3,6 +3,7 @@
 import { asFailure, logOut, request, sentence, sessionEvents } from "./api.js";
 import { closeDialog } from "./dialog.js";
 import { h, patch, visible } from "./dom.js";
+import { balancerPage } from "./pages/balancer.js";
 import { clientPage, clientsPage } from "./pages/clients.js";
 import { groupPage } from "./pages/group.js";
 import { groupsPage } from "./pages/groups.js";
@@ -36,6 +37,7 @@ import { Visit, address } from "./visit.js";
 const SECTIONS = [
     { id: "overview", title: "Overview", page: overviewPage, needs: "describe_cluster" },
     { id: "nodes", title: "Nodes", page: nodesPage, item: nodePage, needs: "describe_cluster" },
+    { id: "balancer", title: "Balancer", page: balancerPage, needs: "describe_cluster" },
     { id: "topics", title: "Topics", page: topicsPage, item: topicPage },
     { id: "groups", title: "Groups", page: groupsPage, item: groupPage },
     { id: "undo", title: "Undo", page: undoPage },

@@ -3,7 +3,7 @@
 import { asFailure, request } from "./api.js";
 import { closeDialog, openDialog, redrawDialog } from "./dialog.js";
 import { h } from "./dom.js";
-import { field, form, loading, notice, options, undoAdvice } from "./parts.js";
+import { field, form, loading, notice, options, undoAdvice, withCommands } from "./parts.js";
 import { address } from "./visit.js";
 
 /** @typedef {import("./dom.js").Child} Child */
@@ -13,10 +13,12 @@ import { address } from "./visit.js";
 
 /**
  * `fields` is given what is entered so far, and `body` what is submitted. Without fields the plan
- * is shown at once. `leaveTo` is the page that replaces that of something deleted.
+ * is shown at once. `leaveTo` is the page that replaces that of something deleted. `figures` adds
+ * to the plan's sentences.
  * @template {Operation} Name
  * @typedef {{title: string, operation: Name, fields?: (entered: Fields) => Child,
  *     body: (fields: Fields) => Omit<Api.Operations[Name]["body"], "dry_run">,
+ *     figures?: (plan: Api.Change) => Child,
  *     submit?: string, confirm?: string, done?: () => void, leaveTo?: string}} Change
  */
 
@@ -105,12 +107,12 @@ export function openChange(change) {
                         change.submit || "Preview")))),
             now.is !== "editing" && h("div.outcome.stack", {},
                 (now.is === "planning" || now.is === "applying") && loading(),
-                now.is === "failed" && notice("bad", now.message),
+                now.is === "failed" && notice("bad", withCommands(now.message)),
                 now.is === "failed" && !change.fields && h("footer", {}, h("button", {
                     type: "button", onclick: () => preview({}),
                 }, "Preview")),
                 now.is === "planned" && [
-                    planView(now.plan),
+                    planView(now.plan, change.figures?.(now.plan)),
                     h("footer", {}, h("button.danger", {
                         type: "button", onclick: () => apply(now.body, now.plan.plan_id),
                     }, change.confirm || change.title)),
@@ -125,12 +127,14 @@ export function openChange(change) {
     if (!change.fields) preview({});
 }
 
-/** @param {Api.Change} plan */
-const planView = ({ summary, details, warnings, missing = [] }) =>
+/** @param {Api.Change} plan @param {Child} figures */
+const planView = ({ summary, details, warnings, missing = [] }, figures) =>
     h("section.plan.stack", { "aria-label": "Plan" },
         h("h3", {}, summary),
-        details.length > 0 && h("ul", {}, details.map((detail) => h("li", {}, detail))),
-        warnings.map((warning) => notice("warning", warning)),
+        figures,
+        details.length > 0 && h("ul", {}, details.map((detail) =>
+            h("li", {}, withCommands(detail)))),
+        warnings.map((warning) => notice("warning", withCommands(warning))),
         missing.map((one) => notice("bad", `Missing: ${one}`)));
 
 /** @typedef {import("./dom.js").Properties} Properties */
@@ -155,6 +159,15 @@ export const row = (/** @type {Child[]} */ ...fields) => h("div.row", {}, fields
 
 /** A number, or nothing if the field is empty. */
 export const optionalNumber = (/** @type {string} */ text) => (text ? Number(text) : undefined);
+
+/** @param {string} label @param {string} name @param {Properties} properties */
+export const numbersField = (label, name, properties) => textField(label, name, {
+    pattern: " *[0-9]+( *, *[0-9]+)* *", title: "Numbers with commas, as in 0, 2", ...properties,
+});
+
+/** The numbers in such a field, or nothing if it is empty. */
+export const numbers = (/** @type {string} */ text) =>
+    (text ? text.split(",").map(Number) : undefined);
 
 /** Lines of `NAME=VALUE`. A line without "=" has the value null. */
 export const pairs = (/** @type {string} */ text) =>

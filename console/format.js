@@ -28,6 +28,7 @@ export const count = known((value) => whole.format(value));
 export const compact = known((value) => scaled(value, 1000, ["", "k", "M", "G"]));
 export const bytes = known((value) =>
     scaled(value, 1024, [" B", " KiB", " MiB", " GiB", " TiB", " PiB"]));
+export const percent = known((share) => `${whole.format(share * 100)}%`);
 export const rate = known((value) => `${compact(value)}/s`);
 export const byteRate = known((value) => `${bytes(value)}/s`);
 

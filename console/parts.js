@@ -11,6 +11,7 @@ import { address } from "./visit.js";
 const ICONS = {
     overview: "M3 12h4l3-8 4 16 3-8h4",
     nodes: "M4 4h16v6H4zM4 14h16v6H4zM8 7h.01M8 17h.01",
+    balancer: "M12 4v16M8 20h8M5 7h14M5 7l-3 7c1 2.5 5 2.5 6 0zM19 7l-3 7c1 2.5 5 2.5 6 0z",
     topics: "M12 3l9 5-9 5-9-5zM3 12l9 5 9-5M3 16l9 5 9-5",
     groups: "M9 4a3.5 3.5 0 1 0 0 7a3.5 3.5 0 0 0 0-7M3 20c0-7 12-7 12 0M16 5c3 1 3 5 0 6"
         + "M18 15c2 1 3 2.5 3 5",
@@ -40,6 +41,10 @@ export const icon = (/** @type {Icon} */ name) =>
 export const badge = (text, tone = "neutral") => h(`span.badge.${tone}`, {}, text);
 
 export const muted = (/** @type {Child} */ text) => h("span.muted", {}, text);
+
+/** A node's message, in which commands are between backticks. */
+export const withCommands = (/** @type {string} */ text) => text.split(/`(chronik [^`]*)`/)
+    .map((part, index) => part && (index % 2 === 1 ? h("code", {}, part) : name(part)));
 
 /** A name that a client chose: its direction marks must not turn the text around it. */
 export const name = (/** @type {string} */ text) => h("bdi", {}, text || muted("(empty)"));
@@ -80,6 +85,10 @@ export function bar(share, tone = "info") {
     return h(`svg.bar.${tone}`, { "aria-hidden": "true" },
         h("rect", { width: `${width}%`, height: "100%", rx: 3 }));
 }
+
+/** The tone of a disk of which this share is used. */
+export const fullness = (/** @type {number} */ used) =>
+    (used > 0.9 ? "bad" : used > 0.8 ? "warning" : "info");
 
 /** @param {Child} title @param {Child} summary @param {Child} [actions] */
 export const heading = (title, summary, actions) =>

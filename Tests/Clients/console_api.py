@@ -22,6 +22,9 @@ CHANGES = {
                         "configuration": [{"name": "retention.ms", "value": "7d"}]},
     "topic/add-partitions": {"topic": "sweep", "partitions": 3},
     "topic/produce": {"topic": "sweep", "partition": 0, "value": "00ff", "value_format": "hex"},
+    "topic/delete-records": {"topic": "sweep", "partitions": [0], "before": "end"},
+    "topic/reassign": {"topic": "sweep", "replication_factor": 1},
+    "balancer/pause": {"paused": False},
     "group/configure": {"group": "sweep-queue", "configuration": [
         {"name": "errors.deadletterqueue.topic.name", "value": "dlq.sweep"}]},
     "group/requeue": {"group": "sweep-queue"},

@@ -167,6 +167,13 @@ def test_the_document_describes_the_server(tmp_path):
         assert [problem["partition"] for problem in page["problems"]] == [2]
         assert page["cursor"] == "0:30,1:30,2:0"
         assert caller.get("nodes")["nodes"][2]["status"] is None
+        *measured, down = caller.get("usage")["nodes"]
+        assert all(node["usage"]["disks"][0]["parts"]["wal"] for node in measured)
+        assert down == {"id": 3, "usage": None, "error": "it is down"}
+        status, error = caller.change("topic/delete-records", topic="shop.orders", before="end")
+        assert status == 503 and "nothing was deleted" in error["error"]
+        status, error = caller.change("topic/reassign", topic="shop.orders", nodes=[3])
+        assert status == 409 and "node 3 is down" in error["error"]
         assert not caller.get("overview")["health"]["healthy"]
         assert caller.reset(group=GROUP, topic="shop.orders", to="start")[0] == 503
         eventually(lambda: caller.request("POST", "/admin/cluster/replace-node/3")[0] == 200,
@@ -305,6 +312,13 @@ def test_any_node_produces_to_a_leader_and_deletes_a_group_on_its_coordinator(sh
             entry for entry in caller.get("node", id=2)["configuration"]
             if entry["name"] == "node.id").items()
     assert keys(caller.get("topics/relayed/records")) == [1, 2, 3]
+
+    route, body = "/api/v1/topic/delete-records", {"topic": "relayed", "before": "end"}
+    plan = caller.request("POST", route, body | {"dry_run": True})[1]
+    assert caller.change("topic/produce", topic="relayed", key="4")[0] == 200
+    confirmation = body | {"dry_run": False, "plan_id": plan["plan_id"]}
+    assert caller.request("POST", route, confirmation)[1]["undo"]
+    assert keys(caller.get("topics/relayed/records")) == [4], "it came after the plan"
     assert caller.change("topic/delete", topic="relayed")[0] == 200
 
 
@@ -314,9 +328,10 @@ def test_a_user_gets_what_the_acls_allow(shop):
         "describe_cluster": False, "read_records": True, "reset_offsets": True,
         "describe_transactions": False, "describe_security": False,
         "describe_configuration": False, "describe_schemas": False, "create_topics": False,
-        "alter_security": False, "alter_quotas": False, "register_schemas": False}
+        "alter_security": False, "alter_quotas": False, "register_schemas": False,
+        "pause_balancer": False}
     for path in ["overview", "nodes", "tiering", "recovery-points", "users", "acls", "clients",
-                 "topics/secrets", "topics/absent", "topics/secrets/records",
+                 "usage", "balancer", "topics/secrets", "topics/absent", "topics/secrets/records",
                  "topics/prices/records", "topics/__consumer_offsets/records"]:
         assert clerk.status(path) == 403, path
     assert clerk.status("group", id="hidden") == clerk.status("group", id="absent") == 403
@@ -406,6 +421,7 @@ def test_below_feature_level_2_no_other_node_is_asked(cluster_factory):
         for problem in caller.get("topics/t/records")["problems"]] == [(1, True)], "the leaders")
     assert caller.get("topics")["missing_nodes"] == [2, 3]
     assert [n["status"] is not None for n in caller.get("nodes")["nodes"]] == [True, False, False]
+    assert "feature level 5" in caller.get("usage", node=2)["nodes"][0]["error"]
     # A group is looked for on its coordinator alone, so this node knows that some do not exist.
     with Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "g"}) as consumer:
         consumer.commit(offsets=[TopicPartition("t", 0, 0)], asynchronous=False)
@@ -430,3 +446,19 @@ def test_records_that_are_only_in_the_object_store_are_read(shop):
         found += keys(page)
     assert found == list(range(30))
     wait(shop.admin.delete_topics(["old"]))
+
+
+def test_a_nodes_usage_names_only_the_topics_that_the_caller_may_describe(shop):
+    shop.set_password("watcher", "watcher-password")
+    wait(shop.admin.create_acls([AclBinding(
+        "BROKER", "kafka-cluster", "LITERAL", "User:watcher", "*", "DESCRIBE", "ALLOW")]))
+    wait(shop.admin.create_topics([NewTopic("vault", 1, replica_assignment=[[2]])]))
+    producer = Producer(shop.kafka)
+    for _ in range(4):
+        producer.produce("vault", os.urandom(900_000))
+    assert producer.flush(SECONDS) == 0
+    admin = shop.caller("admin")
+    eventually(lambda: "vault" in str(admin.get("usage", node=2)), "the topic has files")
+    usage = shop.caller("watcher").get("usage", node=2)["nodes"][0]["usage"]
+    assert usage["topics"] == [] and usage["unlisted_bytes"] > 0
+    wait(shop.admin.delete_topics(["vault"]))

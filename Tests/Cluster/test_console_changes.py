@@ -178,6 +178,32 @@ def test_a_topic_is_created_configured_grown_and_deleted(office):
 
 
 @topics
+def test_records_are_deleted_after_a_plan_and_return_with_an_undo(office):
+    office.do("topic/create", topic="scans",
+              configuration=[{"name": "retention.ms", "value": "-1"}])
+    office.write("scans", *[{"value": str(n), "timestamp": 10**12 + n} for n in range(5)])
+    office.commit("sorter", "scans", 1)
+    office.perform("topics/scans", "Delete records…", ("delete", ("topic", "scans")),
+                   "Delete records", fill={"Records": "Before an offset", "Offset": "3"},
+                   plan=["offsets 0 to 2", "sorter would skip up to 2 records", "undone for 1 day"],
+                   shot="records-delete")
+    office.browser.wait_column("Messages", "Value", ["4", "3"])
+    office.audited("topic/delete-records", "topic:scans")
+    office.do("undo/restore", topic="scans")
+    done = office.do("topic/delete-records", topic="scans", before="time", time_ms=10**12 + 2)
+    assert done["summary"] == "Deleted up to 2 records of scans."
+
+    office.do("topic/create", topic="table",
+              configuration=[{"name": "cleanup.policy", "value": "compact"}])
+    for topic, offset, reason in [("scans", "6", "ends at offset 5"), ("scans", "2", "nothing to"),
+                                  ("table", "0", "cleanup.policy"),
+                                  ("__consumer_offsets", "0", "own state")]:
+        _, error = office.admin.change(
+            "topic/delete-records", topic=topic, before="offset", offset=offset)
+        assert reason in error["error"]
+
+
+@topics
 def test_an_act_is_undone_and_another_is_purged(office):
     topic = ("topic", "letters")
     office.do("topic/create", topic="letters")

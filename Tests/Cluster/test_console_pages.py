@@ -25,6 +25,7 @@ SCRIPT = "<img src=x onerror=document.title=1><script>document.title=1</script>"
 PAGES = {
     "overview": ["Healthy", "page-views", "warehouse", "Throughput", "Produce latency"],
     "nodes": ["Node 1", "Node 2", "Node 3", "Metadata leader", "SASL_SSL", "free of"],
+    "nodes/2": ["Write-ahead log", "Kept for undo", "Measured at"],
     "topics": ["page-views", "Tiered", "Compacted", "billing", "warehouse"],
     "topics/orders?tab=partitions": ["Partition 2", "3 replicas each"],
     "topics/orders": ['"customer": "customer-', "newest first"],
@@ -289,6 +290,34 @@ def test_offsets_are_reset_by_keyboard_alone_after_a_preview(browser, shop):
     browser.wait_column("offsets", "Lag", ["6", "6"])
 
 
+def test_a_topics_replicas_are_changed_by_nodes_and_by_number(admin, shop):
+    shop.create("invoices", 2)
+    shop.write("invoices", *[{"value": bytes(2**16), "partition": n % 2} for n in range(4)])
+    admin.go("topics/invoices?tab=partitions")
+    admin.click("Change replicas…")
+    admin.choose("Choose", "Which nodes")
+    admin.fill("Nodes", "2, 9" + Keys.ENTER)
+    admin.wait("among 1, 2, 3", within="dialog [role=alert]")
+    assert admin.errors() == [400]
+    admin.fill("Nodes", "2" + Keys.ENTER)
+    admin.wait("2 partitions will have fewer replicas", "With one replica", "unpin invoices")
+    admin.wait_column("Changes", "Node", ["Node 1", "Node 3"])
+    inspect(admin, "replicas-fewer")
+    admin.click("Change replicas")
+    admin.click("Done")
+    admin.wait_column("partitions", "Replicas", ["2", "2"])
+
+    admin.click("Change replicas…")
+    admin.fill("Replicas", "3" + Keys.ENTER)
+    admin.wait_column("Changes", "To copy", ["256 KiB"] * 2)
+    assert admin.texts("dialog .notice") == []
+    inspect(admin, "replicas-more")
+    admin.click("Change replicas")
+    admin.click("Done")
+    admin.until(lambda: [sorted(row["Replicas"]) for row in admin.rows("partitions")]
+                == [["1", "2", "3"]] * 2, "three replicas are in sync")
+
+
 def test_a_group_with_members_is_not_reset(admin):
     admin.go("groups/billing")
     admin.wait("billing-1", "orders / 0")
@@ -312,7 +341,7 @@ def test_a_limited_user_sees_only_what_its_acls_allow(browser, shop):
     browser.wait("Not allowed", "DescribeConfigs")
     assert browser.errors() == []
     for page in ["topics/payments", "groups/billing", "nodes", "tiering", "users", "acls",
-                 "overview"]:
+                 "balancer", "nodes/1?tab=disk", "overview"]:
         browser.go(page)
         browser.wait("Not allowed")
         assert set(browser.errors()) == {403}, page
@@ -476,6 +505,9 @@ def test_a_node_that_is_down_is_a_reason(admin, shop):
         admin.go("nodes")
         admin.wait("Node 3Down")
         inspect(admin, "nodes-unhealthy")
+        admin.click("Node 3")
+        admin.wait("The usage is unknown", "it is down")
+        inspect(admin, "node-unknown")
     finally:
         shop.node(3).start().wait_ready()
     admin.go("overview")

@@ -3,9 +3,12 @@
 import { request } from "../api.js";
 import { h } from "../dom.js";
 import * as format from "../format.js";
-import { badge, bar, heading, lines, muted, name, show } from "../parts.js";
+import { badge, bar, fullness, heading, lines, muted, name, show, tabs } from "../parts.js";
 import { Listing } from "../table.js";
 import { address } from "../visit.js";
+import { MAX_TOPICS, usageView } from "./usage.js";
+
+const TABS = ["disk", "configuration"];
 
 /** @type {import("../visit.js").Page} */
 export function nodesPage(visit) {
@@ -19,34 +22,46 @@ export function nodesPage(visit) {
 
 /** @type {import("../visit.js").Page} */
 export function nodePage(visit, id) {
-    const listing = new Listing(visit, "settings");
-    const details = visit.watch(() => request("GET node", { id: Number(id) }));
+    const [topics, settings] = [new Listing(visit, "topics"), new Listing(visit, "settings")];
+    // An address with a search or a page number and no tab names the configuration.
+    const tab = () => TABS.find((one) => one === visit.query.get("tab"))
+        || (String(visit.query) || !visit.may("describe_cluster") ? "configuration" : "disk");
+    visit.set({ tab: tab() });
+    /** Only the tab that is shown asks the node. */
+    const details = visit.watch(async () => (tab() === "disk"
+        ? request("GET usage", { node: Number(id), limit: MAX_TOPICS })
+        : request("GET node", { id: Number(id) })));
     return () => [
         heading(`Node ${id}`, h("a", { href: address("nodes") }, "All nodes"),
-            listing.searchField()),
-        h("section.card", {}, show(details, ({ configuration }) => {
-            const found = configuration
-                .filter((entry) => entry.name.includes(listing.search.toLowerCase()))
-                .sort((a, b) => Number(a.source === "default") - Number(b.source === "default"));
-            return listing.view(listing.slice(found), found.length, (entry) => entry.name, [
-                {
-                    title: "Name",
-                    cell: (entry) => [h("code", {}, entry.name),
-                        h("small.description", {}, entry.description)],
-                },
-                {
-                    title: "Value", isWide: true,
-                    cell: (entry) => (entry.secret ? badge("Secret")
-                        : h("code", {}, entry.value || muted(format.UNKNOWN))),
-                },
-                {
-                    title: "Source",
-                    cell: ({ source }) => (source === "default"
-                        ? muted("Default") : badge(format.words(source), "info")),
-                },
-            ], "");
-        })),
+            (tab() === "disk" ? topics : settings).searchField()),
+        h("section.card", {}, tabs("Views of the node", address("nodes", id), TABS, tab()),
+            show(details, (data) => ("nodes" in data
+                ? usageView(data.nodes[0], topics) : settingsView(data, settings)))),
     ];
+}
+
+/** @param {Api.Operations["GET node"]["response"]} node @param {Listing} listing */
+function settingsView({ configuration }, listing) {
+    const found = configuration
+        .filter((entry) => entry.name.includes(listing.search.toLowerCase()))
+        .sort((a, b) => Number(a.source === "default") - Number(b.source === "default"));
+    return listing.view(listing.slice(found), found.length, (entry) => entry.name, [
+        {
+            title: "Name",
+            cell: (entry) => [h("code", {}, entry.name),
+                h("small.description", {}, entry.description)],
+        },
+        {
+            title: "Value", isWide: true,
+            cell: (entry) => (entry.secret ? badge("Secret")
+                : h("code", {}, entry.value || muted(format.UNKNOWN))),
+        },
+        {
+            title: "Source",
+            cell: ({ source }) => (source === "default"
+                ? muted("Default") : badge(format.words(source), "info")),
+        },
+    ], "");
 }
 
 /** @param {Api.Member} member */
@@ -59,6 +74,7 @@ function state(member) {
 
 /** @param {Api.Node} node @param {boolean} linksConfiguration */
 function nodeCard({ member, status, ...node }, linksConfiguration) {
+    const page = address("nodes", String(member.id));
     const listeners = member.listeners.map((one) =>
         [h("code", {}, one.address), h("small.muted", {}, one.name)]);
     /** @type {[string, import("../dom.js").Child][]} */
@@ -67,7 +83,7 @@ function nodeCard({ member, status, ...node }, linksConfiguration) {
         ["In", format.byteRate(status && status.bytes_in_per_second)],
         ["Out", format.byteRate(status && status.bytes_out_per_second)],
         ["Connections", format.count(status && status.connections)],
-        ["Disk", status ? disk(status.disk_free_bytes, status.disk_total_bytes) : format.UNKNOWN],
+        ["Disk", status ? disk(status, page) : format.UNKNOWN],
         ["Uptime", format.milliseconds(status && status.uptime_ms)],
         ["Version", status ? status.version : format.UNKNOWN],
         ["Rack", name(member.rack || format.UNKNOWN)],
@@ -76,24 +92,24 @@ function nodeCard({ member, status, ...node }, linksConfiguration) {
     ];
     if (linksConfiguration) {
         facts.push(["Configuration", h("a", {
-            href: address("nodes", String(member.id)),
+            href: `${page}?tab=configuration`,
             "aria-label": `Show the configuration of node ${member.id}`,
         }, "Show")]);
     }
     return h("section.card", { key: member.id },
-        h("h2", {}, `Node ${member.id}`, state(member),
+        h("h2", {}, h("a", { href: page }, `Node ${member.id}`), state(member),
             member.draining && badge("Draining", "warning"),
             node.metadata_leader
                 ? badge("Metadata leader", "info") : member.voter && badge("Voter")),
         h("dl.facts", {}, facts.map(([label, fact]) => [h("dt", {}, label), h("dd", {}, fact)])));
 }
 
-/** @param {number | null} free @param {number | null} total */
-function disk(free, total) {
+/** @param {NonNullable<Api.Node["status"]>} status @param {string} page */
+function disk({ disk_free_bytes: free, disk_total_bytes: total }, page) {
     if (free === null || !total) return format.UNKNOWN;
     const used = 1 - free / total;
     return [
-        `${format.bytes(free)} free of ${format.bytes(total)}`,
-        bar(used, used > 0.9 ? "bad" : used > 0.8 ? "warning" : "info"),
+        h("a", { href: page }, `${format.bytes(free)} free of ${format.bytes(total)}`),
+        bar(used, fullness(used)),
     ];
 }

@@ -5,6 +5,7 @@ import { h } from "../dom.js";
 import * as format from "../format.js";
 import {
     badge, card, groupLink, heading, icon, muted, name, placeholder, show, tiles, topicLink,
+    withCommands,
 } from "../parts.js";
 import { Plot } from "../plot.js";
 import { table } from "../table.js";
@@ -78,10 +79,6 @@ function reason(label, { kind, message, consequences, remedy }) {
         remedy && h("p.remedy", {}, "Remedy: ", withCommands(remedy)),
         h("p", {}, h("a", { href: address("runbooks", kind) }, "Open the runbook"))));
 }
-
-/** The node puts commands between backquotes. */
-const withCommands = (/** @type {string} */ text) => text.split(/`(chronik [^`]*)`/)
-    .map((part, index) => part && (index % 2 === 1 ? h("code", {}, part) : name(part)));
 
 /** A sum that lacks a node is a lower bound, which says nothing if it is 0. */
 const total = (/** @type {Api.Sample} */ sample, /** @type {number} */ rate) =>

@@ -1,6 +1,7 @@
 // The dialog that resets a group's offsets. Nothing is written before its preview is confirmed.
 
 import { asFailure, request } from "../api.js";
+import { numbers, numbersField } from "../change.js";
 import { closeDialog, openDialog, redrawDialog } from "../dialog.js";
 import { h } from "../dom.js";
 import * as format from "../format.js";
@@ -48,7 +49,7 @@ export function openReset({ group, offsets }, changed) {
     const preview = (/** @type {Record<string, string>} */ fields) => send({
         group: group.id,
         topic: fields.topic,
-        partitions: fields.partitions ? fields.partitions.split(",").map(Number) : undefined,
+        partitions: numbers(fields.partitions),
         to: /** @type {Api.ResetRequest["to"]} */ (fields.to),
         ...position(fields),
         dry_run: true,
@@ -61,10 +62,7 @@ export function openReset({ group, offsets }, changed) {
 
     const fields = () => h("div", { oninput }, form("controls", preview,
         field("Topic", h("select", { name: "topic" }, options(topics.map((one) => [one, one])))),
-        field("Partitions", h("input", {
-            name: "partitions", placeholder: "All", autocomplete: "off",
-            pattern: " *[0-9]+( *, *[0-9]+)* *", title: "Numbers with commas, as in 0, 2",
-        })),
+        numbersField("Partitions", "partitions", { placeholder: "All" }),
         field("Reset to", h("select", { name: "to", value: to }, options([
             ["start", "Oldest"], ["end", "End"], ["offset", "Offset"], ["time", "Time"],
         ]))),

@@ -12,7 +12,9 @@ import { configurationTable } from "./configuration.js";
 import { topicPlots, topicRate } from "./history.js";
 import { MessageViewer } from "./messages.js";
 import { openProduce } from "./produce.js";
-import { openConfigure, openDelete, openGrow } from "./topic-changes.js";
+import {
+    openConfigure, openDelete, openDeleteRecords, openGrow, openReassign,
+} from "./topic-changes.js";
 import { recordCount, topicBadges } from "./topics.js";
 
 const TABS = ["messages", "traffic", "partitions", "groups", "configuration"];
@@ -36,7 +38,7 @@ export function topicPage(visit, topic) {
     let viewer;
     const plots = topicPlots(visit.redraw);
     const done = () => visit.reload();
-    const produced = () => {
+    const reread = () => {
         if (viewer && !viewer.isTailing) viewer = undefined;
         done();
     };
@@ -46,9 +48,11 @@ export function topicPage(visit, topic) {
     /** @param {Api.TopicDetails} data */
     const actions = ({ may, topic: figures }) => [
         may.produce && action("Produce…",
-            () => openProduce(figures, visit.may("describe_schemas"), produced)),
+            () => openProduce(figures, visit.may("describe_schemas"), reread)),
         may.configure && action("Configure…", () => edit({ name: "", value: "" })),
         may.add_partitions && action("Add partitions…", () => openGrow(figures, done)),
+        may.reassign && action("Change replicas…", () => openReassign(figures, done)),
+        may.delete_records && action("Delete records…", () => openDeleteRecords(topic, reread)),
         may.delete && action("Delete…", () => openDelete(topic)),
     ];
 
@@ -65,7 +69,7 @@ export function topicPage(visit, topic) {
                     viewer = new MessageViewer(visit, topic, data.topic.partitions);
                 }
                 return viewer.view(data.topic.partitions, !data.may.produce ? null : (record) =>
-                    openProduce(data.topic, visit.may("describe_schemas"), produced, record));
+                    openProduce(data.topic, visit.may("describe_schemas"), reread, record));
             case "traffic":
                 return h("div.pager", {}, h("span", {},
                     "The last 15 minutes. A gap means that a node's figures are missing."));

@@ -41,6 +41,9 @@ static const console_file files[] = {
     {"openapi.json", (const unsigned char[]){
 #embed "../../../console/openapi.json" suffix(, 0)
     }},
+    {"pages/balancer.js", (const unsigned char[]){
+#embed "../../../console/pages/balancer.js" suffix(, 0)
+    }},
     {"pages/clients.js", (const unsigned char[]){
 #embed "../../../console/pages/clients.js" suffix(, 0)
     }},
@@ -115,6 +118,9 @@ static const console_file files[] = {
     }},
     {"pages/transactions.js", (const unsigned char[]){
 #embed "../../../console/pages/transactions.js" suffix(, 0)
+    }},
+    {"pages/usage.js", (const unsigned char[]){
+#embed "../../../console/pages/usage.js" suffix(, 0)
     }},
     {"pages/undo.js", (const unsigned char[]){
 #embed "../../../console/pages/undo.js" suffix(, 0)

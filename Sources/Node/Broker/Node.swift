@@ -198,6 +198,7 @@ package final class Node: Sendable {
                 scanner: boot.platform.makeWorker(name: "disk-usage"),
                 worker: control.worker
             ),
+            balancer: control.balancer,
             registry: registry,
             cluster: control.cluster,
             metadata: control.cache,

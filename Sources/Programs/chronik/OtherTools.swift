@@ -96,7 +96,7 @@ enum OtherTools {
             "brokers decommission-status, partitions move-status": "use `chronik cluster moves`",
             "config": "use `chronik config get --cluster`, or `chronik config set --cluster KEY=VALUE`",
             "loggers": "use `chronik config get --loggers ID`, or `chronik config set --loggers ID KEY=VALUE`",
-            "logdirs": "`chronik topic list` and `chronik topic describe TOPIC` show sizes",
+            "logdirs": "`chronik cluster usage NODE` and `chronik topic describe TOPIC` show sizes",
             "maintenance":
                 "a node transfers its leaderships when it stops; first run `chronik cluster upgrade --can-restart NODE`",
             "partitions": "use `chronik topic describe TOPIC`",

@@ -62,6 +62,7 @@ package struct ConsoleRights: Sendable {
     package var createTopics = false
     package var alterSecurity = false
     package var alterQuotas = false
+    package var pauseBalancer = false
     package var registerSchemas = false
     /// Why the caller may change nothing here, whatever its ACLs.
     package var readOnlyReason: String?
@@ -77,7 +78,7 @@ package struct ConsoleRights: Sendable {
             "describe_configuration": .bool(describeConfiguration),
             "describe_schemas": .bool(describeSchemas), "create_topics": .bool(createTopics),
             "alter_security": .bool(alterSecurity), "alter_quotas": .bool(alterQuotas),
-            "register_schemas": .bool(registerSchemas),
+            "register_schemas": .bool(registerSchemas), "pause_balancer": .bool(pauseBalancer),
         ])
     }
 }
@@ -110,13 +111,15 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
     case transactions, tiering, links
     case recoveryPoints = "recovery-points"
     case users, acls
-    case clients, client, connections, usage
+    case clients, client, connections, usage, balancer
+    case pauseBalancer = "balancer/pause"
     case node, quotas, subjects, subject
     case createTopic = "topic/create"
     case configureTopic = "topic/configure"
     case addPartitions = "topic/add-partitions"
     case deleteTopic = "topic/delete"
     case deleteRecords = "topic/delete-records"
+    case reassign = "topic/reassign"
     case produce = "topic/produce"
     case deleteGroup = "group/delete"
     case setPassword = "user/set-password"
@@ -142,7 +145,9 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
         return hasDocument || path == UndoRoute.forecast.adminPath ? maxDocumentBytes : nil
     }
 
-    var mayTakeLong: Bool { [.recoveryPoints, .acts, .undo, .purge, .requeue].contains(self) }
+    var mayTakeLong: Bool {
+        [.recoveryPoints, .acts, .undo, .purge, .requeue, .reassign, .deleteRecords].contains(self)
+    }
 
     var method: String { parameterNames.contains("dry_run") ? "POST" : "GET" }
 
@@ -163,6 +168,8 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
         case .addPartitions: change + ["topic", "partitions"]
         case .deleteTopic: change + ["topic"]
         case .deleteRecords: change + ["topic", "partitions", "before", "offset", "time_ms"]
+        case .reassign: change + ["topic", "partitions", "replication_factor", "nodes"]
+        case .pauseBalancer: change + ["paused"]
         case .produce:
             change + [
                 "topic", "partition", "headers", "key", "key_format", "key_subject", "key_message",
@@ -181,7 +188,7 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
         case .registerSchema: change + ["subject", "type", "schema", "references"]
         case .configureSubject: change + ["subject", "level"]
         case .deleteSubject: change + ["subject", "version", "permanent"]
-        case .overview, .nodes, .topic, .links, .recoveryPoints: []
+        case .overview, .nodes, .topic, .links, .recoveryPoints, .balancer: []
         case .topics: page + ["sort", "order", "internal"]
         case .groups: page + ["sort", "order"]
         case .transactions, .tiering, .users, .acls: page

@@ -1,4 +1,5 @@
 import Admin
+import Balancing
 import ClusterMetadata
 import ControlPlane
 import KafkaMessages
@@ -133,6 +134,16 @@ struct ClusterPages {
             "bytes_in_per_second": rate(last, \.bytesIn),
             "bytes_out_per_second": rate(last, \.bytesOut),
         ])
+    }
+
+    func balancer() async throws(ConsoleError) -> JSONValue {
+        try requireDescribe()
+        do {
+            let status = try await client.sources.balancer.status()
+            return status.json(isVisible: client.caller.mayDescribe(topic:))
+        } catch {
+            throw ConsoleError(balancer: error)
+        }
     }
 
     func links() async throws(ConsoleError) -> JSONValue {

@@ -403,6 +403,10 @@ extension ConsoleError {
         "the group has members; stop its consumers first"
     )
 
+    init(balancer error: MetadataError) {
+        self = Self(code: error.code.rawValue, message: error.message) ?? Self(500, "\(error)")
+    }
+
     /// `nil` if the Kafka error code means success.
     init?(code: Int16, message: String? = nil) {
         let error = ErrorCode(rawValue: code) ?? .unknownServerError

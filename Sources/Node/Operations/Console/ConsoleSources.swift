@@ -1,4 +1,5 @@
 import Admin
+import Balancing
 import ClientMetrics
 import ClusterMetadata
 import ControlPlane
@@ -17,6 +18,7 @@ package struct ConsoleSources: ClusterReports {
     package let undo: UndoAPI
     package let connections: ClusterConnections
     package let usage: ClusterUsage
+    let balancer: BalancerService
     let registry: RegistryService
     let cluster: ClusterState
     let metadata: MetadataCache
@@ -36,6 +38,7 @@ package struct ConsoleSources: ClusterReports {
         undo: UndoAPI,
         connections: ClusterConnections,
         usage: ClusterUsage,
+        balancer: BalancerService,
         registry: RegistryService,
         cluster: ClusterState,
         metadata: MetadataCache,
@@ -54,6 +57,7 @@ package struct ConsoleSources: ClusterReports {
         self.undo = undo
         self.connections = connections
         self.usage = usage
+        self.balancer = balancer
         self.registry = registry
         self.cluster = cluster
         self.metadata = metadata

@@ -67,6 +67,7 @@ package final class NodeConsole: ConsoleBackend {
             access.allows(.create, on: .cluster) || access.allows(.create, onAny: .topic)
         rights.alterSecurity = access.allows(.alter, on: .cluster)
         rights.alterQuotas = access.allows(.alterConfigs, on: .cluster)
+        rights.pauseBalancer = rights.alterQuotas
         rights.registerSchemas = rights.describeSchemas && access.allows(.write, onAny: .topic)
         return rights
     }
@@ -108,6 +109,8 @@ package final class NodeConsole: ConsoleBackend {
         case .addPartitions: return try await run(PartitionAddition.self)
         case .deleteTopic: return try await run(TopicDeletion.self)
         case .deleteRecords: return try await run(TopicTruncation.self)
+        case .reassign: return try await run(TopicReassignment.self)
+        case .pauseBalancer: return try await run(BalancerPause.self)
         case .produce where parameters.has("source_offset"):
             return try await scan { () throws(ConsoleError) in try await run(RecordProduction.self)
             }
@@ -129,6 +132,7 @@ package final class NodeConsole: ConsoleBackend {
         case .overview: return try await ClusterPages(client: client).overview()
         case .nodes: return try await ClusterPages(client: client).nodes()
         case .recoveryPoints: return try await ClusterPages(client: client).recoveryPoints()
+        case .balancer: return try await ClusterPages(client: client).balancer()
         case .links: return try await ClusterPages(client: client).links()
         case .topics: return try await topics.list(parameters)
         case .topic: return try await topics.details(of: parameters.text("topic"))

@@ -57,7 +57,7 @@ struct LogSizes: Sendable {
 struct UsageScan {
     private let root: String
     private let files: FileSystem
-    /// By device. A hard-linked file counts where it is seen first: in a live topic, if one has it.
+    /// By device; a hard-linked file counts where it is seen first, and live topics come first.
     private var seenInodes: [UInt64: Set<UInt64>] = [:]
 
     init(of root: String, files: FileSystem) {

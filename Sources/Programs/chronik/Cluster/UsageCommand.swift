@@ -28,15 +28,7 @@ struct UsageCommand: Command {
         let (output, chosen) = (context.output, context.arguments.all(node).first)
         var query = ["limit": "\(context.arguments[limit] ?? 20)"]
         query["node"] = chosen.map { "\($0)" }
-        let report: AdminDocument
-        do {
-            report = try await AdminClient(context).get(path, query: query)
-        } catch let refusal as AdminClient.Refusal where refusal.message.hasPrefix("no such path") {
-            throw CommandError(
-                "the node that was asked does not report its usage",
-                remedy: "upgrade it, or name another with --admin"
-            )
-        }
+        let report = try await AdminClient(context).get(path, query: query)
         let nodes = try report.list("nodes")
         if output.format == .json {
             output.print("", json: report.json)

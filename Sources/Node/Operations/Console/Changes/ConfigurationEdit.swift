@@ -26,10 +26,10 @@ struct ConfigurationUpdate: Sendable {
     init(
         of name: String,
         type: ConfigResourceType,
-        _ parameters: ConsoleParameters,
+        _ edits: [ConfigurationEdit],
         client: ConsoleClient
     ) async throws(ConsoleError) {
-        edits = try ConfigurationEdit.all(in: parameters)
+        self.edits = edits
         guard !edits.isEmpty else { throw ConsoleError(400, "configuration names no key") }
         request = .init(type, name, edits.map { ($0.name, $0.value?.asWireString) })
         var trial = request

@@ -17,7 +17,12 @@ struct GroupReconfiguration: ConsoleChange {
         let text = try parameters.text("group")
         let id = text.asWireString
         try client.require(.alterConfigs, on: .group(id), for: .incrementalAlterConfigs)
-        let update = try await ConfigurationUpdate(of: id, type: .group, parameters, client: client)
+        let update = try await ConfigurationUpdate(
+            of: id,
+            type: .group,
+            ConfigurationEdit.all(in: parameters),
+            client: client
+        )
         let current = try await ConfigurationPages(client: client).entries(ofGroup: id)
         let steps = update.edits.map { edit in
             let old = current.first { $0.name == edit.name }?.value?.wireText

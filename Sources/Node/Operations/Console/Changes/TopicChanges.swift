@@ -92,7 +92,7 @@ struct TopicReconfiguration: ConsoleChange {
         update = try await ConfigurationUpdate(
             of: topic.name,
             type: .topic,
-            parameters,
+            ConfigurationEdit.all(in: parameters),
             client: client
         )
         let edits = update.edits
