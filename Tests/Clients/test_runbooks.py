@@ -19,6 +19,7 @@ TITLES = {name: title for title, text in SECTIONS.items() for name, _ in ITEM.fi
 NAMES_KINDS = re.compile(
     r"NodeCondition\b|conditions\.set\(|(struct|enum) (ClusterHealth|ClockIssue|QueueWarning)\b"
 )
+MEMORY_SHARES = {"aborted_transactions", "group_members", "share_delivery", "transactional_ids"}
 MIB = 1 << 20
 
 
@@ -29,9 +30,10 @@ def kinds_in_the_sources():
         text = path.read_text()
         if NAMES_KINDS.search(text):
             kinds.update(re.findall(r'[kK]ind(?::| =) "(\w+)"', text))
-            # Kinds also pass through functions. Metrics and the keys of fields are no kinds.
+            # Kinds also pass through functions. Metrics, limits and keys of fields are no kinds.
+            text = re.sub(r"enum Limit\b.*", "", text, flags=re.S)
             kinds.update(re.findall(r'"(?!chronik_|raft_)([a-z]+(?:_[a-z]+)+)"(?!:)', text))
-    return kinds
+    return kinds - MEMORY_SHARES
 
 
 def test_each_alert_and_each_kind_is_in_one_runbook():
