@@ -1,8 +1,9 @@
 # Every target installs and builds what it needs; `make help` lists them.
 # Add DEBUG_INFO=dwarf for a debugger, or for line numbers in backtraces.
 DEBUG_INFO ?= none
-# The optimizer spends a tenth of its time in glibc's allocator.
-SWIFT_BUILD := LD_PRELOAD=libjemalloc.so.2 MALLOC_CONF=thp:always swift build -debug-info-format $(DEBUG_INFO)
+# The compiler and the formatter spend a tenth of their time or more in glibc's allocator.
+JEMALLOC := LD_PRELOAD=libjemalloc.so.2 MALLOC_CONF=thp:always
+SWIFT_BUILD := $(JEMALLOC) swift build -debug-info-format $(DEBUG_INFO)
 # The release build of the programs in $(1).
 build-optimized = CHRONIK_BUILD=release CHRONIK_PROGRAMS='$(1)' $(SWIFT_BUILD) -c release \
 	--static-swift-stdlib -Xswiftc -cross-module-optimization
@@ -148,10 +149,10 @@ lint: setup-all-tests ## the layers of the modules, retired words, the Swift for
 	scripts/check-words
 	scripts/check-layouts
 	scripts/lint
-	swift format lint --strict --parallel --recursive $(SOURCES)
+	$(JEMALLOC) swift format lint --strict --parallel --recursive $(SOURCES)
 
 lint-planted: programs ## the planted bugs, which no gate builds, pass the type check
-	scripts/check-planted-bugs
+	$(JEMALLOC) scripts/check-planted-bugs
 
 test-core: setup ## the unit tests of bytes, Raft, the WAL, record batches and the coordinators
 	@$(MAKE) --no-print-directory build-tests TARGETS='$(CORE_TESTS)'
