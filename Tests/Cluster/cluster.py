@@ -26,10 +26,16 @@ from allowance import resume_loads, steady_loads
 from broker import ENVIRONMENT, SERVER
 from kafka_wire import Closed, ReplicaReader, WrongAnswer
 from ports import free_address
+from sizes import sized
 
 SECONDS = 30
 TOKEN = "a-token-of-these-tests"
 METADATA = "__chronik_metadata"
+# Each partition of the coordinators is a Raft group to start, elect and move.
+FEW_COORDINATORS = (
+    "--set", f"offsets.topic.num.partitions={sized(3, full=50)}",
+    "--set", f"transaction.state.log.num.partitions={sized(3, full=50)}",
+)
 
 
 def eventually(condition, what, seconds=SECONDS):

@@ -14,7 +14,7 @@ import load  # noqa: E402
 import network as networks  # noqa: E402
 from allowance import resume_loads  # noqa: E402
 from browser import Browser  # noqa: E402
-from cluster import Cluster, say  # noqa: E402
+from cluster import FEW_COORDINATORS, Cluster, say  # noqa: E402
 from history import History  # noqa: E402
 from observer import Observer  # noqa: E402
 from tiering import Clusters  # noqa: E402
@@ -140,7 +140,7 @@ def history(tmp_path):
 @pytest.fixture
 def cluster(request, cluster_factory, transport):
     """Three nodes on loopback, ready, with a leader of their metadata."""
-    cluster = cluster_factory(transport=transport).start()
+    cluster = cluster_factory(transport=transport, options=FEW_COORDINATORS).start()
     cluster.wait_leader()
     if "verify" in request.fixturenames:
         cluster.observer.start()
@@ -150,8 +150,8 @@ def cluster(request, cluster_factory, transport):
 @pytest.fixture
 def far_cluster(request, cluster_factory, transport, network):
     """Three nodes in namespaces of their own, with `network` between them."""
-    cluster = cluster_factory(transport=transport, network=network).start()
-    cluster.wait_leader()
+    cluster = cluster_factory(transport=transport, network=network, options=FEW_COORDINATORS)
+    cluster.start().wait_leader()
     if "verify" in request.fixturenames:
         cluster.observer.start()
     return cluster

@@ -2,12 +2,12 @@
 
 from confluent_kafka import Producer
 
-from cluster import SECONDS, eventually
+from cluster import FEW_COORDINATORS, SECONDS, eventually
 from command import Chronik
 
 
 def test_topics_and_groups_are_managed_across_nodes_and_after_a_failure(cluster_factory):
-    cluster = cluster_factory().start()
+    cluster = cluster_factory(options=FEW_COORDINATORS).start()
     cluster.wait_leader()
     chronik = Chronik(CHRONIK_BROKERS=cluster.bootstrap, CHRONIK_RETRY_TIMEOUT=SECONDS)
     chronik.run("topic", "create", "spread", "-p", 6, "-r", 3)

@@ -6,7 +6,7 @@ from confluent_kafka.admin import AdminClient
 
 import group_offsets
 import record_batches
-from cluster import METADATA, eventually
+from cluster import FEW_COORDINATORS, METADATA, eventually
 from load import ProducerLoad, create_topic
 
 NOT_LEADER_OR_FOLLOWER = 6
@@ -16,7 +16,7 @@ SECONDS = 60
 @pytest.fixture
 def racks(cluster_factory, transport):
     """Node 1 in rack a, 2 in b, 3 in c."""
-    cluster = cluster_factory(transport=transport)
+    cluster = cluster_factory(transport=transport, options=FEW_COORDINATORS)
     for node, rack in zip(cluster.nodes, "abc"):
         node.start("--set", f"broker.rack={rack}")
     cluster.wait_ready()

@@ -10,6 +10,7 @@ import pytest
 
 import history_check
 import record_batches
+from cluster import FEW_COORDINATORS
 from load import ConsumerLoad, ProducerLoad, create_topic
 
 TOPIC = "planted"
@@ -35,7 +36,7 @@ def rules(events):
 
 
 def record(cluster_factory, history, verify):
-    cluster = cluster_factory().start()
+    cluster = cluster_factory(options=FEW_COORDINATORS).start()
     cluster.wait_leader()
     cluster.observer.start()
     create_topic(cluster, history, TOPIC, 1)

@@ -12,7 +12,7 @@ from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
 from kafka import KafkaProducer
 
 import record_batches
-from cluster import SECONDS, eventually
+from cluster import FEW_COORDINATORS, SECONDS, eventually
 from load import create_topic
 from subscription import subscribe
 
@@ -94,7 +94,7 @@ def test_a_node_is_ready_for_the_next_restart_once_it_has_every_record(
 
 
 def test_clients_that_know_only_a_cut_off_node_leave_it(cluster_factory, network, history, topic):
-    cluster = cluster_factory(network=network).start()
+    cluster = cluster_factory(network=network, options=FEW_COORDINATORS).start()
     create_topic(cluster, history, topic)
     leader = cluster.wait_leader(topic)
     producer = Producer(defaults(leader.address))
@@ -121,7 +121,7 @@ def test_clients_keep_the_last_node_until_the_majority_returns(
     cluster_factory, request, history, topic, is_routed
 ):
     network = None if is_routed else request.getfixturevalue("network")
-    cluster = cluster_factory(network=network).start()
+    cluster = cluster_factory(network=network, options=FEW_COORDINATORS).start()
     create_topic(cluster, history, topic)
     last, errors = cluster.wait_leader(topic), []
     settings = {**defaults(cluster.bootstrap), "error_cb": lambda e: errors.append(e.code())}
