@@ -25,8 +25,13 @@ import Testing
     ]
 
     @Test(arguments: plans)
-    func `fifty consumers join, leave and crash over 500 partitions`(plan: Plan) throws {
-        let population = Population(seed: 1, partitionsPerTopic: 250, assignor: plan.assignor)
+    func `many consumers join, leave and crash over ten partitions each`(plan: Plan) throws {
+        let waves: Int32 = sized(2, full: 5)
+        let population = Population(
+            seed: 1,
+            partitionsPerTopic: 50 * waves,
+            assignor: plan.assignor
+        )
         let settings = population.coordinator.settings.consumer
         let heartbeat =
             plan.phases.contains(.consumer)
@@ -36,11 +41,11 @@ import Testing
             #expect(population.isFullyOwned && population.doubleOwnerships == 0)
             #expect(population.consumers.allSatisfy { !$0.owned.isEmpty })
         }
-        for _ in 0..<50 { population.start(plan.phases[0]) }
+        for _ in 0..<10 * waves { population.start(plan.phases[0]) }
         try expectRecovery()
         for kind in plan.phases.dropFirst() {
-            // Five waves replace the oldest ten consumers each, the last of them by a crash.
-            for _ in 0..<5 {
+            // The waves replace the oldest ten consumers each, the last of them by a crash.
+            for _ in 0..<waves {
                 for number in 1...10 {
                     population.start(kind)
                     try population.run(Int64(population.below(600)))

@@ -138,7 +138,8 @@ final class TransactionalProducer {
     }
 
     func wait(for state: String) throws {
-        for _ in 0..<600 where try describe().transactionState != state {
+        for _ in 0..<600 {
+            if try describe().transactionState == state { return }
             _ = cluster.simulation.run(for: .milliseconds(50))
         }
         try #require(try describe().transactionState == state)

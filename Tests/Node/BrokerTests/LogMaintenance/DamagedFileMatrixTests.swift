@@ -40,12 +40,19 @@ import Testing
             }
             return all
         }
+
+        /// At the small size the targets take turns, so each topic and the WAL still meet each fault.
+        var faults: [Fault] {
+            let turn = Self.all.prefix { $0 != self }.count
+            let fault = Fault.allCases[(turn + turn / 6) % Fault.allCases.count]
+            return sized([fault], full: Fault.allCases)
+        }
     }
 
     @Test(arguments: Target.all)
     func `one of three nodes heals by itself`(target: Target) throws {
         let stored = try StoredCluster(nodes: 3, seed: 71)
-        for fault in Fault.allCases {
+        for fault in target.faults {
             try stored.write()
             try stop(stored, for: target)
             let properties = stored.victim.disk.contents("/data/meta.properties")
