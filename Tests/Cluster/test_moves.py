@@ -14,7 +14,7 @@ from cluster import eventually
 from load import ProducerLoad, create_topic
 from sizes import sized
 
-PARTITIONS = 12
+PARTITIONS = sized(6, full=12)
 # For loads that run all through a stop or a move.
 STEADY_RATE = sized(100, full=500)
 UNKNOWN_TOPIC_OR_PARTITION, INVALID_REPLICA_ASSIGNMENT = 3, 39
