@@ -24,19 +24,30 @@ struct LoadBand: Sendable {
         (Double(measure == .bytes ? load.bytes : load.traffic) - mean) / scale
     }
 
+    /// The deviations of the least and the most loaded of these nodes.
+    func range(
+        on nodes: [Int],
+        of loads: [ReplicaPlacement.Load]
+    ) -> (lowest: Double, highest: Double) {
+        nodes.reduce((.infinity, -.infinity)) { range, node in
+            let own = deviation(of: loads[node])
+            return (min(range.lowest, own), max(range.highest, own))
+        }
+    }
+
     /// What a replica, or for traffic the leadership, adds to a node's deviation.
     func weight(of partition: ReplicaLayout.Partition) -> Double {
         Double(measure == .bytes ? partition.bytes : partition.traffic) / scale
     }
 
-    /// Grows faster than the load above `bound`, so that evening out two overloaded nodes is a gain.
-    func excess(of load: ReplicaPlacement.Load, above bound: Double = limit) -> Double {
-        let over = max(0, deviation(of: load) - bound)
+    /// Grows faster than the load above the limit, so that evening out two overloaded nodes is a gain.
+    func excess(of load: ReplicaPlacement.Load) -> Double {
+        let over = max(0, deviation(of: load) - Self.limit)
         return over + over * over
     }
 
-    func deficit(of load: ReplicaPlacement.Load, below bound: Double = limit) -> Double {
-        max(0, -deviation(of: load) - bound)
+    func deficit(of load: ReplicaPlacement.Load) -> Double {
+        max(0, -deviation(of: load) - Self.limit)
     }
 }
 
@@ -51,11 +62,11 @@ struct LoadBands {
         traffic = LoadBand(.traffic, of: loads, tolerance: tolerance)
     }
 
-    func excess(of load: ReplicaPlacement.Load, above bound: Double = LoadBand.limit) -> Double {
-        bytes.excess(of: load, above: bound) + traffic.excess(of: load, above: bound)
+    func excess(of load: ReplicaPlacement.Load) -> Double {
+        bytes.excess(of: load) + traffic.excess(of: load)
     }
 
-    func deficit(of load: ReplicaPlacement.Load, below bound: Double = LoadBand.limit) -> Double {
-        bytes.deficit(of: load, below: bound) + traffic.deficit(of: load, below: bound)
+    func deficit(of load: ReplicaPlacement.Load) -> Double {
+        bytes.deficit(of: load) + traffic.deficit(of: load)
     }
 }

@@ -29,6 +29,10 @@ struct LoadLeveller {
 
     static func level(_ layout: PlannedLayout, tolerance: Int64) -> PlannedLayout {
         let bands = LoadBands(layout, tolerance: tolerance)
+        let loads = layout.targets.map { layout.placement.loads[$0] }
+        guard loads.contains(where: { bands.excess(of: $0) + bands.deficit(of: $0) > 0 }) else {
+            return layout
+        }
         var leveller = Self(
             layout: layout,
             bands: bands,
@@ -59,19 +63,24 @@ struct LoadLeveller {
         band.deviation(of: layout.placement.loads[node])
     }
 
+    private func deviations(in band: LoadBand) -> (lowest: Double, highest: Double) {
+        band.range(on: layout.targets, of: layout.placement.loads)
+    }
+
     private func isWithin(_ band: LoadBand) -> Bool {
-        layout.targets.allSatisfy { abs(deviation(of: $0, in: band)) <= LoadBand.limit }
+        !isExceeded(band) && deviations(in: band).lowest >= -LoadBand.limit
     }
 
     private func isExceeded(_ band: LoadBand) -> Bool {
-        layout.targets.contains { deviation(of: $0, in: band) > LoadBand.limit }
+        deviations(in: band).highest > LoadBand.limit
     }
 
     private mutating func attempt(_ change: (inout Self) -> Void) {
         var changed = self
         change(&changed)
         guard changed.imbalance.isClearlyBelow(imbalance) else { return }
-        for partition in largest + busiest {
+        let isChanged = zip(layout.replicas, changed.layout.replicas).map { $0 != $1 }
+        for partition in largest + busiest where isChanged[partition] {
             changed.revertIfNeedless(partition, to: layout.replicas[partition])
         }
         self = changed
@@ -106,17 +115,34 @@ struct LoadLeveller {
     ///
     /// Each time, it takes the heaviest partitions that do no more than is needed, and then the lightest
     /// that do the rest.
-    private mutating func sweep(_ order: [Int], _ step: (inout Self, Int, Rule) -> Void) {
+    private mutating func sweep(
+        _ order: [Int],
+        in band: LoadBand,
+        copies: Bool = true,
+        _ step: (inout Self, Int, Rule) -> Void
+    ) {
         let needs: [(Double, Double) -> Double] = [
             { giver, _ in giver - LoadBand.goal },
             { giver, receiver in giver > 0 ? -LoadBand.goal - receiver : 0 },
         ]
+        let offers = order.map { (partition: $0, weight: band.weight(of: layout.partitions[$0])) }
+        var range = deviations(in: band)
         for need in needs {
-            for partition in order {
-                step(&self, partition) { $2 <= min(need($0, $1), ($0 - $1) / 2) }
-            }
-            for partition in order.reversed() {
-                step(&self, partition) { need($0, $1) > 0 && 1.25 * $2 <= $0 - $1 }
+            let rules: [Rule] = [
+                { $2 <= min(need($0, $1), ($0 - $1) / 2) },
+                { need($0, $1) > 0 && 1.25 * $2 <= $0 - $1 },
+            ]
+            for (rule, offers) in zip(rules, [offers, offers.reversed()]) {
+                // A step that the rule refuses between the extremes, it refuses between any nodes.
+                for (partition, weight) in offers where rule(range.highest, range.lowest, weight) {
+                    let replicas = layout.replicas[partition]
+                    let own = band.range(on: replicas, of: layout.placement.loads)
+                    guard rule(own.highest, copies ? range.lowest : own.lowest, weight) else {
+                        continue
+                    }
+                    step(&self, partition, rule)
+                    if layout.replicas[partition] != replicas { range = deviations(in: band) }
+                }
             }
         }
     }
@@ -145,8 +171,11 @@ struct LoadLeveller {
 
     private mutating func moveLeaders() {
         // A repeat passes leaderships on from the nodes that the last sweep has loaded.
-        for _ in 0..<Self.maxRepeats where !isWithin(bands.traffic) {
-            sweep(busiest) { this, partition, rule in
+        var before: [ReplicaPlacement.Load] = []
+        for _ in 0..<Self.maxRepeats
+        where !isWithin(bands.traffic) && layout.placement.loads != before {
+            before = layout.placement.loads
+            sweep(busiest, in: bands.traffic, copies: false) { this, partition, rule in
                 let replicas = this.layout.replicas[partition]
                 let new = this.receiver(
                     of: partition,
@@ -162,7 +191,7 @@ struct LoadLeveller {
 
     private mutating func moveBytes() {
         guard !isWithin(bands.bytes) else { return }
-        sweep(largest) { this, partition, rule in
+        sweep(largest, in: bands.bytes) { this, partition, rule in
             let (replicas, bands) = (this.layout.replicas[partition], this.bands)
             let traffic = bands.traffic.weight(of: this.layout.partitions[partition])
             let fullest = replicas.sorted {
@@ -192,7 +221,10 @@ struct LoadLeveller {
     private mutating func moveBusyReplicas() {
         guard isExceeded(bands.traffic) else { return }
         let gains = layout.partitions.map { Double($0.traffic) / Double($0.bytes + 1) }
-        sweep(busiest.sorted { gains[$0] > gains[$1] }) { this, partition, rule in
+        sweep(busiest.sorted { gains[$0] > gains[$1] }, in: bands.traffic) {
+            this,
+            partition,
+            rule in
             let (replicas, band) = (this.layout.replicas[partition], this.bands.traffic)
             func replaced(by new: Int) -> Int? {
                 replicas.filter { this.layout.mayMove(partition, from: $0, to: new) }

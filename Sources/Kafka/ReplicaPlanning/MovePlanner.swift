@@ -223,27 +223,32 @@ package struct MovePlanner: Sendable {
 
     // MARK: Counts
 
-    private func tally(_ holders: ([Int]) -> some Sequence<Int>) -> NodeCounts {
+    /// Once the load is large enough to matter, only partitions without weight move for their number.
+    private func tally(in band: LoadBand, _ holders: ([Int]) -> some Sequence<Int>) -> NodeCounts {
         var counts = NodeCounts(nodes: layout.targets, topics: topics)
         for (index, replicas) in layout.replicas.enumerated() {
-            for node in holders(replicas) { counts.add(index, to: node) }
+            let isMovable = band.mean < band.scale || isWeightless(index, in: band)
+            for node in holders(replicas) { counts.add(index, to: node, isMovable: isMovable) }
         }
         return counts
     }
 
-    /// Whether a move for the sake of counts leaves both nodes near the mean, or weighs next to nothing.
+    /// All such partitions together are under a hundredth of a node's load.
+    private func isWeightless(_ partition: Int, in band: LoadBand) -> Bool {
+        band.weight(of: layout.partitions[partition]) * Double(layout.partitions.count) < 0.01
+    }
+
+    /// Whether a move for the sake of numbers leaves both nodes within the band.
     private func spares(_ band: LoadBand, _ partition: Int, from old: Int, to new: Int) -> Bool {
-        let (weight, loads) = (
-            band.weight(of: layout.partitions[partition]), layout.placement.loads
-        )
-        return weight * Double(layout.partitions.count) < 0.01
-            || band.deviation(of: loads[new]) + weight <= LoadBand.goal
-                && band.deviation(of: loads[old]) - weight >= -LoadBand.goal
+        let weight = band.weight(of: layout.partitions[partition])
+        return isWeightless(partition, in: band)
+            || band.deviation(of: layout.placement.loads[new]) + weight <= LoadBand.limit
+                && band.deviation(of: layout.placement.loads[old]) - weight >= -LoadBand.limit
     }
 
     private mutating func evenOutReplicas(isMovable: (_ partition: Int, _ node: Int) -> Bool) {
         let bands = LoadBands(layout, tolerance: tolerance)
-        var counts = tally { $0 }
+        var counts = tally(in: bands.bytes) { $0 }
         // No chains: they copy a replica per link, and two links could move the same partition.
         while let step = counts.nextSteps(
             chained: false,
@@ -262,7 +267,7 @@ package struct MovePlanner: Sendable {
 
     private mutating func evenOutLeaders(isMovable: (_ partition: Int) -> Bool) {
         let band = LoadBands(layout, tolerance: tolerance).traffic
-        var counts = tally { $0.prefix(1) }
+        var counts = tally(in: band) { $0.prefix(1) }
         while let steps = counts.nextSteps(
             chained: true,
             canMove: { partition, old, new in

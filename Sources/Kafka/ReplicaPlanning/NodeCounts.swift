@@ -12,7 +12,7 @@ struct NodeCounts {
     typealias Rule = (_ partition: Int, _ from: Int, _ to: Int) -> Bool
 
     private struct Load {
-        /// Every partition that was ever added; the rule skips those that have left.
+        /// Every movable partition that was ever added; the rule skips those that have left.
         var partitions: [Int] = []
         var count = 0
         var byTopic: [Int: Int] = [:]
@@ -43,8 +43,8 @@ struct NodeCounts {
         loads[node]?.byTopic[topics[partition]] ?? 0
     }
 
-    mutating func add(_ partition: Int, to node: Int) {
-        loads[node]?.partitions.append(partition)
+    mutating func add(_ partition: Int, to node: Int, isMovable: Bool = true) {
+        if isMovable { loads[node]?.partitions.append(partition) }
         loads[node]?.count += 1
         loads[node]?.byTopic[topics[partition], default: 0] += 1
     }

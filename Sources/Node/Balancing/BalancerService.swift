@@ -7,7 +7,9 @@ import NodeCore
 import Platform
 import ReplicaPlanning
 
-/// The balancer as any node's APIs reach it: docs/operate/balancing.md. Nothing here checks ACLs.
+/// The balancer as any node's APIs reach it: docs/operate/balancing.md.
+///
+/// Nothing here checks ACLs.
 package final class BalancerService: NodeCallHandler, BalancerBackend {
     private static let statusCall = NodeCall(
         .balancerStatus,

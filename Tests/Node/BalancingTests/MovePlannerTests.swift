@@ -192,13 +192,4 @@ extension ReplicaLayout {
     fileprivate func leaderCount(on node: Int32) -> Int {
         partitions.count { $0.replicas.first == node }
     }
-
-    fileprivate func applying(_ moves: [PartitionMove]) -> ReplicaLayout {
-        let targets = Dictionary(moves.map { ($0.partition, $0.to) }) { _, last in last }
-        var layout = self
-        for (index, partition) in partitions.enumerated() {
-            layout.partitions[index].replicas = targets[partition.id] ?? partition.replicas
-        }
-        return layout
-    }
 }
