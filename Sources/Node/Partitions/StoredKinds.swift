@@ -20,7 +20,7 @@ extension CheckpointSections.Tag {
         switch self {
         case .generations, .compaction, .remote, .extentFiles, .restored, .hidden, .trimmed:
             .records
-        case .logAppendTimes, .transactions: .producers
+        case .logAppendTimes, .producerTimestamps, .transactions: .producers
         }
     }
 }
