@@ -174,6 +174,31 @@ import Testing
         }
     }
 
+    @Test func `a rebalance evens out bytes although the numbers are even`() {
+        var before = layout(seed: 1, racks: [nil, nil, nil, nil], used: 4, topics: [(32, 1)])
+        for index in 0..<32 {
+            before.partitions[index].replicas = [Int32(1 + index % 4)]
+            before.partitions[index].bytes = [136, 133, 132, 10][index % 4] << 17
+        }
+        let after = before.applying(MovePlanner.rebalance(before))
+        #expect(before.skew > 1.3 && after.skew < 1.2)
+        expectEqual(MovePlanner.rebalance(after), [])
+    }
+
+    @Test func `a decommission puts a replica where it fits, or is refused`() throws {
+        var before = layout(seed: 1, racks: [nil, nil, nil], used: 1, topics: [(1, 1)])
+        before.partitions[0].bytes = 70 << 20
+        before.nodes[1].disk = DiskCapacity(total: 80 << 20, free: 75 << 20)
+        expectEqual(try MovePlanner.decommission([1], in: before).map(\.to), [[3]])
+        before.nodes[2].disk = before.nodes[1].disk
+        let refusal = MovePlanner.Refusal.noSpace(
+            before.partitions[0].id,
+            bytes: 70 << 20,
+            nodes: [2, 3]
+        )
+        #expect(throws: refusal) { try MovePlanner.decommission([1], in: before) }
+    }
+
     @Test func `ten thousand partitions are rebalanced`() {
         let racks: [String?] = (0..<9).map { "r\($0 % 3)" }
         let topics = Array(repeating: (10, 3), count: 1_000)

@@ -5,7 +5,7 @@ import ReplicaPlanning
 extension ReplicaLayout {
     /// A layout with heavy-tailed sizes and rates, for which a plan within 1.2 times the mean exists.
     ///
-    /// It deals the partitions out until such a layout results, and then crowds them onto the first nodes.
+    /// It deals the partitions out until such a layout results, and then puts them on the first nodes.
     static func skewed(seed: UInt64, partitions counts: ClosedRange<Int>) -> ReplicaLayout {
         var random = SeededGenerator(seed: seed)
         let (count, factor) = (4 + random.below(6), [1, 3, 3][random.below(3)])
