@@ -156,6 +156,10 @@ UNLISTED = {"chronik.version", "internal.segment.bytes"}
 UNLISTED |= {"group.version", "metadata.version", "transaction.version"}
 # The keys of groups, and the keys of brokers that exist only as dynamic values.
 UNLISTED |= {
+    "auto.balance.bytes.per.second",
+    "auto.balance.interval.ms",
+    "auto.balance.paused",
+    "auto.balance.tolerance.bytes",
     "clock.accepted.time",
     "consumer.assignment.interval.ms",
     "consumer.heartbeat.interval.ms",

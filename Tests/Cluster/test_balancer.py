@@ -107,7 +107,8 @@ def test_bytes_are_evened_out_and_a_plan_that_does_not_fit_is_refused(
 
     said = run(cluster, f"cluster reassign {topic} --to 3 --dry-run", code=1)
     assert "do not fit on node 3" in said and "enlarge the disk" in said
-    assert "does not fit" in run(cluster, f"cluster decommission 1 2 --dry-run --admin {cluster.node(3).admin_address}", code=1)
+    line = f"cluster decommission 1 2 --dry-run --admin {cluster.node(3).admin_address}"
+    assert "does not fit" in run(cluster, line, code=1)
     other_tool = KafkaAdminClient(bootstrap_servers=cluster.bootstrap)
     errors = other_tool.alter_partition_reassignments(
         {TopicPartition(topic, index): [3] for index in range(7)})

@@ -157,7 +157,8 @@ def test_the_document_describes_the_server(tmp_path):
         assert caller.reset(group=GROUP, topic="shop.orders", to="end")[0] == 200
         eventually(lambda: caller.request(
             "POST", "/admin/cluster/transfer-leader/secrets/0/1")[0] == 200, "a transfer")
-        for path in ["drain-node/2", "undrain-node/2", "take-over-bucket"]:
+        for path in ["drain-node/2", "undrain-node/2", "take-over-bucket", "balancer/pin/prices",
+                     "balancer/unpin/prices"]:
             assert caller.request("POST", f"/admin/cluster/{path}")[0] == 200
 
         shop.node(3).kill()

@@ -155,6 +155,9 @@ struct DecommissionCommand: Command {
             let result = try await admin.post("admin/cluster/undrain-node/\(id)")
             context.output.print("Node \(id) takes replicas again.", json: result.json)
         }
+        context.output.note(
+            "Any moves under way go on; `chronik cluster reassign --cancel` ends them."
+        )
     }
 }
 
