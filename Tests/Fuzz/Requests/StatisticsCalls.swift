@@ -1,6 +1,8 @@
 import Bytes
 import FuzzDriver
+import ReplicaPlanning
 
+@testable import Balancing
 @testable import ControlPlane
 @testable import NodeCore
 @testable import Operations
@@ -25,6 +27,10 @@ enum StatisticsCalls {
         }
         if let status = try? NodeStatus(decoding: payload) {
             require((try? NodeStatus(decoding: status.encoded())) != nil, "\(status) is refused")
+        }
+        if let report = try? LoadReport(decoding: payload) {
+            require((try? LoadReport(decoding: report.encoded())) == report, "\(report) differs")
+            require(report.disk?.space() ?? 0 >= 0, "\(report) has negative space")
         }
         check(Backlog.self, payload)
         check(FullBacklog.self, payload)
