@@ -383,7 +383,7 @@ func keepOnly(_ names: Set<String>) {
 }
 
 /// The modules that are optimized in every build, and whose clients may inline and specialize them.
-let alwaysOptimized = dataPath.union(["Simulator"])
+let alwaysOptimized = dataPath.union(["Simulator", "ReplicaPlanning"])
 
 // Only the Makefile sets these variables, so a package that embeds the library meets no unsafe flags.
 switch Context.environment["CHRONIK_BUILD"] {

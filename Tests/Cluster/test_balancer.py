@@ -117,6 +117,7 @@ def test_bytes_are_evened_out_and_a_plan_that_does_not_fit_is_refused(
 
     run(cluster, "config set --cluster auto.balance.interval.ms=50 "
                  "auto.balance.tolerance.bytes=1000000 --yes")
+    eventually(lambda: status(cluster)["state"] == "uneven", "the balancer finds no plan")
     shown = ask(cluster, "cluster balancer")
     assert (shown["state"], shown["pinned_topics"]) == ("uneven", [topic])
     run(cluster, "cluster balancer pause")

@@ -39,6 +39,8 @@ package struct MetadataDelta: Sendable {
     package private(set) var brokerConfigsChanged = false
     /// Whether a link, or the state of one of its topics, changed.
     package private(set) var linksChanged = false
+    /// The throttle of the balancer's moves follows their marks.
+    private var balancerMovesChanged = false
 
     /// The removed topics without a recorded deletion: a snapshot lacks them, or a link has moved
     /// them aside.
@@ -77,6 +79,7 @@ package struct MetadataDelta: Sendable {
             || old.entityConfigs.brokers != new.entityConfigs.brokers
             || old.retentionDefaults != new.retentionDefaults
             || old.clusterValues != new.clusterValues
+        balancerMovesChanged = old.balancer.moves != new.balancer.moves
         compareLinks(old, new)
         compareActs(old, new)
         // Checks the new topic, because one delta may span the rejoin too.
@@ -175,7 +178,7 @@ package struct MetadataDelta: Sendable {
     package var isEmpty: Bool {
         createdTopics.isEmpty && deletedTopics.isEmpty && reconfiguredTopics.isEmpty
             && partitions.isEmpty && brokers.isEmpty && removedBrokers.isEmpty
-            && !brokerConfigsChanged && !linksChanged && !actsChanged
+            && !brokerConfigsChanged && !linksChanged && !balancerMovesChanged && !actsChanged
     }
 
     // MARK: Changes for one broker

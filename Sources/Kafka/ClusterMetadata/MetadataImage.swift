@@ -213,7 +213,6 @@ package struct MetadataImage: Sendable {
         case .leaderships(let reports): for report in reports { replay(report) }
         case .assignment(let groupID, let assignment):
             modifyAssignment(ofGroup: groupID) { $0.assign(assignment) }
-            balancer.follow(assignment, ofGroup: groupID)
         case .balancer(let record): balancer.replay(record)
         case .counters(let nextGroupID, let nextProducerID, let nextBrokerEpoch):
             self.nextGroupID = max(self.nextGroupID, nextGroupID)
@@ -391,6 +390,7 @@ package struct MetadataImage: Sendable {
         guard let changed else { return }
         count(changed.old, by: -1)
         count(changed.new, by: 1)
+        balancer.follow(changed.new, ofGroup: groupID)
     }
 
     /// The change must leave the assignment as it is, unless the caller updates the brokers' loads.

@@ -22,7 +22,8 @@ struct LayoutSearch {
         let steps = Self.stepsPerPartition * partitions.count / (copies ? 1 : 4)
         let floor = leastExcess(of: start) + 1e-9
         var best = (layout: start, excess: excess(on: start.targets, in: start))
-        for run in 0..<min(Self.maxRuns, Self.maxSteps / steps) / (copies ? 1 : 4)
+        for run in 0..<min(Self.maxRuns, 4 * partitions.count, Self.maxSteps / steps)
+            / (copies ? 1 : 4)
         where best.excess > floor {
             // Later runs stray further from the start, and care less about the bytes that they copy.
             let threshold = min(0.05 * Double(1 << min(run, 4)), 0.6)

@@ -29,10 +29,6 @@ struct LoadLeveller {
 
     static func level(_ layout: PlannedLayout, tolerance: Int64) -> PlannedLayout {
         let bands = LoadBands(layout, tolerance: tolerance)
-        let loads = layout.targets.map { layout.placement.loads[$0] }
-        guard loads.contains(where: { bands.excess(of: $0) + bands.deficit(of: $0) > 0 }) else {
-            return layout
-        }
         var leveller = Self(
             layout: layout,
             bands: bands,
@@ -48,6 +44,7 @@ struct LoadLeveller {
             leveller.attempt { $0.search(copies: true) }
             guard leveller.imbalance.isClearlyBelow(before) else { break }
         }
+        leveller.revertNeedlessMoves(since: layout)
         return leveller.layout
     }
 
@@ -79,11 +76,15 @@ struct LoadLeveller {
         var changed = self
         change(&changed)
         guard changed.imbalance.isClearlyBelow(imbalance) else { return }
-        let isChanged = zip(layout.replicas, changed.layout.replicas).map { $0 != $1 }
-        for partition in largest + busiest where isChanged[partition] {
-            changed.revertIfNeedless(partition, to: layout.replicas[partition])
-        }
+        changed.revertNeedlessMoves(since: layout)
         self = changed
+    }
+
+    private mutating func revertNeedlessMoves(since earlier: PlannedLayout) {
+        let isChanged = zip(layout.replicas, earlier.replicas).map { $0 != $1 }
+        for partition in largest + busiest where isChanged[partition] {
+            revertIfNeedless(partition, to: earlier.replicas[partition])
+        }
     }
 
     private mutating func revertIfNeedless(_ partition: Int, to earlier: [Int]) {

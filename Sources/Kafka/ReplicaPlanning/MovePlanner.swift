@@ -56,6 +56,14 @@ package struct MovePlanner: Sendable {
             .map { layout.placement.nodes[$0].id }
     }
 
+    /// Whether a node is more than a fifth from the mean, above or below.
+    package var isUneven: Bool {
+        let bands = LoadBands(layout, tolerance: tolerance)
+        return layout.targets.map { layout.placement.loads[$0] }.contains {
+            bands.excess(of: $0) + bands.deficit(of: $0) > 0
+        }
+    }
+
     // MARK: The commands' plans
 
     /// Takes all the balancer's steps, and then evens out the numbers of replicas and preferred leaders.
@@ -172,12 +180,13 @@ package struct MovePlanner: Sendable {
     /// Moves replicas off the disks that are above the high percentage, until they are at the low one.
     package mutating func relieveDisks() {
         layout.fillPercent = DiskCapacity.lowPercent
+        var largest: [Int] = []
         for node in layout.targets {
             guard let disk = layout.placement.nodes[node].disk,
                 disk.isAbove(percent: DiskCapacity.highPercent)
             else { continue }
             var surplus = disk.used - disk.total * DiskCapacity.lowPercent / 100
-            let largest = layout.movable { Double($0.bytes) }
+            if largest.isEmpty { largest = layout.movable { Double($0.bytes) } }
             // First those that free no more than is needed, and then the smallest that frees the rest.
             for (position, index) in (largest + largest.reversed()).enumerated()
             where surplus > 0 && layout.replicas[index].contains(node) {
@@ -193,6 +202,7 @@ package struct MovePlanner: Sendable {
     /// Evens out bytes and traffic, if a node is more than a fifth from the mean.
     package mutating func evenOutLoads(upTo percent: Int64 = DiskCapacity.lowPercent) {
         layout.fillPercent = percent
+        guard isUneven else { return }
         layout = LoadLeveller.level(layout, tolerance: tolerance)
         shares = [:]
     }

@@ -5,8 +5,8 @@ import ReplicaPlanning
 
 /// Decides which moves start and which are cancelled; it has no clock and no I/O.
 ///
-/// Healing comes first. Other plans are made only while nothing moves, and are then carried out to
-/// their end, a few moves at a time: half of an exchange would make things worse.
+/// Healing and full disks come first. Other plans are made only while nothing moves, and are carried out
+/// to their end, a few moves at a time: half of an exchange would make things worse.
 struct Balancer: Sendable {
     private struct Plan {
         /// `nil` for a plan that evens out the load, whose moves have reasons of their own.
@@ -14,17 +14,29 @@ struct Balancer: Sendable {
         var moves: [PartitionMove]
         /// A restart may have changed a node's rack.
         let brokerEpoch: Int64
+
+        /// `nil` without moves.
+        init?(_ reason: BalancerMove.Reason?, of planner: MovePlanner, in round: BalancerRound) {
+            (self.reason, moves, brokerEpoch) = (
+                reason, planner.moves, round.survey.image.nextBrokerEpoch
+            )
+            if moves.isEmpty { return nil }
+        }
     }
 
     private enum State {
         case idle
-        /// A plan has been due since this time.
+        /// The racks or the load have been uneven since this time.
         case watching(since: Int64)
+        /// The last search found no plan.
+        case stuck(since: Int64)
         case following(Plan)
     }
 
-    /// A plan that is not urgent must be due for so many intervals.
+    /// Racks or load must be uneven for so many intervals.
     private static let watchedIntervals: Int64 = 4
+    /// A search that finds no plan is the dearest, so the next waits for so many intervals.
+    private static let stuckIntervals: Int64 = 10
     /// A move is cancelled once its target's disk is this full, because other data has grown.
     private static let abortPercent: Int64 = 85
 
@@ -41,16 +53,21 @@ struct Balancer: Sendable {
     private func review(_ round: BalancerRound, _ batch: inout MoveBatch) {
         let (survey, image) = (round.survey, round.survey.image)
         for (group, move) in image.balancer.moves.sorted(by: { $0.key < $1.key }) {
-            guard let assignment = image.partition(ofGroup: group)?.assignment else { continue }
+            guard let partition = image.partition(ofGroup: group) else { continue }
+            let assignment = partition.assignment
+            // A node that returns with an empty disk is never in sync, since it leaves the group.
             let hasReturned = move.from.filter { !move.to.contains($0) }.allSatisfy { node in
                 survey.layout.nodes.contains { $0.id == node && $0.state == .up }
-                    && assignment.isHosted(on: node)
+                    && partition.leadership.inSync.contains(node)
             }
+            let isPointless =
+                move.reason == .heal
+                ? hasReturned : assignment.adding.contains(where: round.lost.contains)
             let isTooFull = assignment.adding.contains {
                 survey.reports[$0]?.disk?.isAbove(percent: Self.abortPercent) == true
             }
             let rate = Int64(survey.traffic[group].produced)
-            if move.reason == .heal && hasReturned || isTooFull {
+            if isPointless || isTooFull {
                 batch.cancel(move, of: group)
             } else if rate > move.produceRate + round.settings.bytesPerSecond / 64 {
                 batch.raiseRate(of: group, move, to: rate)
@@ -71,49 +88,55 @@ struct Balancer: Sendable {
             return Self.moving(.heal, left: running.count + round.healing.moves.count)
         }
         if let delay = round.delay { return .init(.waiting, delay) }
+        var planner = round.planner
+        // A disk still counts the replicas that are leaving it.
+        if !running.contains(.disk) { planner.relieveDisks() }
+        if let relief = Plan(.disk, of: planner, in: round) { return follow(relief, round, &batch) }
         if case .following(let plan) = earlier, Self.isCurrent(plan, in: round.survey) {
             return follow(plan, round, &batch)
         }
         if let reason = running.min(by: { $0.rawValue < $1.rawValue }) {
             return Self.moving(reason, left: running.count)
         }
-        guard let plan = Self.plan(round) else { return Self.rest(round) }
-        let since = if case .watching(let since) = earlier { since } else { round.time }
-        let wait = Self.watchedIntervals * .milliseconds(round.settings.intervalMilliseconds)
-        guard plan.reason == .disk || round.time - since >= wait else {
-            state = .watching(since: since)
-            let moves = counted(plan.moves.count, "move")
-            return .init(
-                .waiting,
-                "\(moves) will start if the need lasts, \(Self.purpose(plan.reason))"
-            )
-        }
-        return follow(plan, round, &batch)
+        return evenOut(round, after: earlier, &batch)
     }
 
-    private static func plan(_ round: BalancerRound) -> Plan? {
+    private mutating func evenOut(
+        _ round: BalancerRound,
+        after earlier: State,
+        _ batch: inout MoveBatch
+    ) -> BalancerActivity {
         var planner = round.planner
-        for reason in [BalancerMove.Reason.disk, .racks, nil] {
-            switch reason {
-            case .disk: planner.relieveDisks()
-            case .racks: planner.spreadOverRacks()
-            default: planner.evenOutLoads()
+        planner.spreadOverRacks()
+        let ofRacks = Plan(.racks, of: planner, in: round)
+        guard ofRacks != nil || planner.isUneven else { return Self.rest(round) }
+        let interval = Int64.milliseconds(round.settings.intervalMilliseconds)
+        if case .stuck(let since) = earlier, ofRacks == nil {
+            state = earlier
+            guard round.time - since >= Self.stuckIntervals * interval else {
+                return Self.rest(round)
             }
-            let moves = planner.moves
-            guard !moves.isEmpty else { continue }
-            return Plan(
-                reason: reason,
-                moves: moves,
-                brokerEpoch: round.survey.image.nextBrokerEpoch
-            )
+        } else {
+            let since = if case .watching(let since) = earlier { since } else { round.time }
+            state = .watching(since: since)
+            guard round.time - since >= Self.watchedIntervals * interval else {
+                return .init(
+                    .waiting,
+                    "if the need lasts, it will plan moves \(Self.purpose(ofRacks?.reason))"
+                )
+            }
         }
-        return nil
+        if ofRacks == nil { planner.evenOutLoads() }
+        if let plan = ofRacks ?? Plan(nil, of: planner, in: round) {
+            return follow(plan, round, &batch)
+        }
+        state = .stuck(since: round.time)
+        return Self.rest(round)
     }
 
-    /// Whether the rest of a plan is still allowed and fits, and no disk needs relief first.
+    /// Whether the rest of a plan is still allowed, and fits.
     private static func isCurrent(_ plan: Plan, in survey: ClusterSurvey) -> Bool {
         var usage = survey.usage
-        var watched = Set(plan.reason == .disk ? [] : usage.disks.keys.map(\.self))
         for move in plan.moves {
             guard let topic = survey.image.topic(move.partition.topic),
                 let partition = survey.partition(move.partition), partition.replicas == move.from,
@@ -121,10 +144,9 @@ struct Balancer: Sendable {
                 move.to.allSatisfy({ survey.reports[$0] != nil })
             else { return false }
             usage.add(group: partition.groupID, to: move.added)
-            watched.formUnion(move.added)
         }
         return plan.brokerEpoch == survey.image.nextBrokerEpoch
-            && !watched.contains {
+            && !plan.moves.flatMap(\.added).contains {
                 usage.disks[$0]?.isAbove(percent: DiskCapacity.highPercent) == true
             }
     }
@@ -138,7 +160,7 @@ struct Balancer: Sendable {
         rest.moves.removeAll {
             batch.start($0, because: plan.reason ?? ($0.added.isEmpty ? .traffic : .bytes))
         }
-        if !rest.moves.isEmpty { state = .following(rest) }
+        state = rest.moves.isEmpty ? .idle : .following(rest)
         return Self.moving(
             plan.reason,
             left: plan.moves.count + round.survey.image.balancer.moves.count

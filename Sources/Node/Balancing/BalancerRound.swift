@@ -30,7 +30,7 @@ struct BalancerRound: Sendable {
     ///
     /// That is more likely an outage than a loss of disks, and its healing would copy a whole rack.
     let lostRacks: [(rack: String, nodes: [Int32])]
-    /// The lost nodes outside those racks.
+    /// The lost nodes outside those racks, unless a decommission is moving their replicas.
     let healed: [Int32]
     let healing: HealingPlan
     /// When each node that is down was first seen so.
@@ -60,7 +60,9 @@ struct BalancerRound: Sendable {
         }
         self.lost = lost.map(\.id)
         lostRacks = racks.map { rack in (rack, lost.filter { $0.rack == rack }.map(\.id)) }
-        healed = lost.filter { $0.rack.map(racks.contains) != true }.map(\.id)
+        healed = lost.filter { $0.rack.map(racks.contains) != true }.filter {
+            !$0.isDraining || survey.foreignMoves == 0
+        }.map(\.id)
         healing = HealingPlan(without: healed, in: survey, by: planner)
     }
 

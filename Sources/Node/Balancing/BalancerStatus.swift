@@ -60,10 +60,11 @@ package struct BalancerStatus: Sendable {
     }
 
     private static func nodes(_ round: BalancerRound) -> [JSONValue] {
-        let (survey, loads, forecast) = (round.survey, round.planner.loads, HealingForecast(round))
+        let (survey, forecast) = (round.survey, HealingForecast(round))
         return survey.image.brokers.map { broker in
             let (report, healing) = (survey.reports[broker.id], forecast.nodes[broker.id])
-            let traffic = survey.traffic.isKnown && report != nil ? loads[broker.id]?.traffic : nil
+            let led = survey.traffic.isKnown ? report?.replicas.filter(\.isLeader) : nil
+            let traffic: Int64? = led?.reduce(0) { $0 + survey.traffic[$1.group].total }
             let bytes: Int64? = report?.replicas.reduce(0) { $0 + $1.bytes }
             return .object([
                 "id": .integer(broker.id), "rack": .optional(broker.rack),

@@ -58,10 +58,15 @@ struct ClusterSurvey: Sendable {
     }
 
     /// Whether the balancer may move a partition that needs no healing.
+    ///
+    /// Its replicas must be in sync, except one that a full disk holds back.
     func isFree(_ partition: MetadataImage.Partition, of topic: MetadataImage.Topic) -> Bool {
-        !image.balancer.isPinned(topic.id) && !partition.assignment.isMoving
-            && partition.replicas.allSatisfy {
-                partition.leadership.inSync.contains($0) && reports[$0] != nil
+        let behind = partition.replicas.filter { !partition.leadership.inSync.contains($0) }
+        return !image.balancer.isPinned(topic.id) && !partition.assignment.isMoving
+            && partition.replicas.allSatisfy { reports[$0] != nil }
+            && 2 * behind.count < partition.replicas.count
+            && behind.allSatisfy {
+                usage.disks[$0]?.isAbove(percent: DiskCapacity.highPercent) == true
             }
     }
 
@@ -83,6 +88,7 @@ struct ClusterSurvey: Sendable {
         let voters = assignment.isReassigning ? assignment.original : assignment.replicas
         let up = voters.count {
             reports[$0] != nil && !absent.contains($0) && assignment.isHosted(on: $0)
+                && !assignment.rejoining.contains($0)
         }
         return up > voters.count / 2
     }

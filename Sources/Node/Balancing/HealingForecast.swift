@@ -45,9 +45,16 @@ struct HealingForecast: Sendable {
         var threatened: [Int32] = []
         for node in survey.layout.nodes where node.state == .up {
             let plan = HealingPlan(without: lost + [node.id], in: survey, by: round.planner)
+            let mates = survey.layout.nodes.filter {
+                $0.rack != nil && $0.rack == node.rack && $0.id != node.id
+            }
+            let isLast = !mates.isEmpty && mates.allSatisfy { lost.contains($0.id) }
+            let ofRack =
+                isLast
+                ? "its whole rack would be down; remove the rack's lost nodes, or add one" : nil
             let rate = round.settings.bytesPerSecond
             nodes[node.id] = Node(
-                obstacle: plan.obstacle,
+                obstacle: plan.obstacle ?? ofRack ?? round.halt?.reason,
                 seconds: (plan.longestCopy + rate - 1) / rate
             )
             // A cluster without a spare node is not meant to heal, and few replicas have their own warning.

@@ -74,8 +74,13 @@ struct MoveBatch: Sendable {
             switch step.kind {
             case .raiseRate: draft.add([.balancer(.move(groupID: group, move))])
             case .cancel:
-                guard move.from.allSatisfy(old.replicas.contains) else { return false }
-                draft.add([.assignment(groupID: group, old.retargeted(move.from))])
+                // A heal may have changed another move. That goes on, unless its own target was lost.
+                let isVoter = move.from.allSatisfy {
+                    move.to.contains($0) || old.original.contains($0)
+                }
+                draft.add([
+                    .assignment(groupID: group, old.retargeted(isVoter ? move.from : old.original))
+                ])
             case .start:
                 guard mayStart, move.reason == .heal || !draft.image.balancer.isPinned(topicID)
                 else { return false }

@@ -96,6 +96,9 @@ import Testing
         expectEqual(healed.targets.map { $0.sorted() }, uneven)
         expectEqual(healed.warnings.map { $0.prefix(21) }, ["node_replaced: node 3"])
         cluster.fence(3, forMinutes: nil)
+        var emptied = cluster
+        emptied.fallBehind(3)
+        expectEqual(emptied.play().count, 0)
         expectEqual(cluster.play().map(\.kind), [.cancel, .cancel, .cancel])
         expectEqual(cluster.targets, ring)
         #expect(cluster.image.balancer.moves.isEmpty)
@@ -149,6 +152,15 @@ import Testing
         expectEqual(cluster.activity.state, .uneven)
     }
 
+    @Test func `a replica that a full disk holds back moves, unless its target is lost`() {
+        var cluster = ModelCluster(racks: "----", [[0, 1, 2]])
+        cluster.given.nodes[2].disk?.used = 90 << 30
+        cluster.fallBehind(2)
+        expectEqual(cluster.play().map(\.move.to), [[0, 1, 3]])
+        cluster.fence(3, forMinutes: 15)
+        expectEqual(cluster.play().map(\.kind), [.cancel])
+    }
+
     @Test func `nothing moves after an upgrade, a pause or a restore until that ends`() {
         var cluster = ModelCluster(racks: "----", ring, isNew: false)
         cluster.fence(3, forMinutes: 15)
@@ -187,7 +199,9 @@ import Testing
         cluster.given.partitions[0].traffic = 100 << 20
         cluster.fence(2, forMinutes: 15)
         for rate in [Int64(32 << 20), 132 << 20] {
+            let before = cluster.image
             cluster.play()
+            #expect(!MetadataDelta(from: before, to: cluster.image).isEmpty)
             let plan = ThrottlePlan(moving: [1], on: 0, in: cluster.image)
             expectEqual(plan.partitions[1]?.followers, [3])
             expectEqual(plan.leaderRate, rate)

@@ -87,6 +87,14 @@ struct ModelCluster {
         downSince[node] = minutes.map { now - .seconds(60 * $0) }
     }
 
+    mutating func fallBehind(_ node: Int32) {
+        for partition in partitions {
+            var led = partition.leadership
+            led.inSync.removeAll { $0 == node }
+            add([.leaderships([.init(groupID: partition.groupID, led)])])
+        }
+    }
+
     mutating func finishMoves() {
         for old in partitions where old.assignment.isMoving || old.leadership.epoch < 0 {
             let (group, target) = (old.groupID, old.assignment.target)

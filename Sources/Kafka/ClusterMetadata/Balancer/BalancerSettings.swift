@@ -38,7 +38,7 @@ package struct BalancerSettings: Sendable, Equatable {
         "\(MovePlanner.defaultTolerance)",
         "A difference from the mean, stored or in a minute's traffic, that is never worth a move."
     )
-    static let keys = [enableKey, pausedKey, healKey, intervalKey, rateKey, toleranceKey]
+    package static let keys = [enableKey, pausedKey, healKey, intervalKey, rateKey, toleranceKey]
 
     package let isEnabled: Bool
     package let isPaused: Bool

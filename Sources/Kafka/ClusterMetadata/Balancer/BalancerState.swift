@@ -10,7 +10,6 @@ package struct BalancerMove: Sendable, Equatable, BinaryCodable {
     }
 
     package let reason: Reason
-    /// The target that a cancellation restores.
     package let from: [Int32]
     package let to: [Int32]
     /// The partition's produced bytes per second, which the move gets on top of the budget.

@@ -49,7 +49,7 @@ package enum ReplicaMover {
         }
     }
 
-    /// Reassigns the partition to `count` replicas; false if too few nodes are up and have the space.
+    /// Reassigns the partition to `count` replicas; false if too few nodes are up.
     private static func extend(
         _ replicas: [Int32],
         to count: Int,
@@ -59,7 +59,10 @@ package enum ReplicaMover {
         let group = partition.groupID
         var placement = draft.settings.usage.placement(in: draft.image)
         let bytes = draft.settings.usage.sizes[group] ?? 0
-        let target = placement.extend(replicas, to: count, bytes: bytes)
+        var target = placement.extend(replicas, to: count, bytes: bytes)
+        // A replica that fits nowhere is assigned all the same: its receiver waits, and warns.
+        placement = ClusterUsage().placement(in: draft.image)
+        target = placement.extend(target, to: count, bytes: bytes)
         guard target.count >= max(count, 1) else { return false }
         draft.settings.usage.add(group: group, to: Array(target[replicas.count...]))
         draft.add([.assignment(groupID: group, partition.assignment.retargeted(target))])

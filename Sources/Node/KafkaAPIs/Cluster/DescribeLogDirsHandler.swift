@@ -37,8 +37,8 @@ struct DescribeLogDirsHandler: RequestHandler {
         directory.logDir = path
         do {
             directory.logDir = try files.absolutePath(path)
-            directory.totalBytes = Int64(try files.totalBytes(path))
-            directory.usableBytes = Int64(try files.availableBytes(path))
+            let space = try DiskSpace(at: DiskSpace.segmentsPath(under: path, in: files), in: files)
+            (directory.totalBytes, directory.usableBytes) = (Int64(space.size), Int64(space.free))
         } catch {
             directory.errorCode = ErrorCode.kafkaStorageError.rawValue
         }

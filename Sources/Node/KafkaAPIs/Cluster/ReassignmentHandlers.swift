@@ -13,7 +13,7 @@ import Security
 /// (KIP-455).
 ///
 /// It responds once the metadata has the change; ListPartitionReassignments shows when the replicas
-/// have followed. It refuses the whole request if the new replicas do not fit a disk.
+/// have followed. It refuses all new targets if their replicas do not fit a disk.
 struct AlterPartitionReassignmentsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...1
 
@@ -104,10 +104,13 @@ struct AlterPartitionReassignmentsHandler: RequestHandler {
             one.replicas.map { (TopicPartition(topic: one.topic, partition: one.partition), $0) }
         }
         if let refusal = await balancer.refusal(of: targets) {
-            return MetadataChanges.refusal(
-                .init(.invalidReplicaAssignment, refusal),
-                count: asked.count
-            )
+            var cancelled = try await reassign(asked.filter { $0.replicas == nil }, for: context)[
+                ...
+            ]
+            return asked.compactMap {
+                $0.replicas == nil
+                    ? cancelled.popFirst() : .init(.invalidReplicaAssignment, refusal)
+            }
         }
         let isPlanned =
             context.clientID == MovePlanner.clientID && metadata.image.featureLevel >= .level5

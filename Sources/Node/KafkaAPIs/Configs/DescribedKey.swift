@@ -29,7 +29,9 @@ struct DescribedKey {
     init(_ setting: ReportedSetting) {
         let source: ConfigurationSource = setting.isGiven ? .staticBroker : .builtIn
         self.init(setting.name, setting.value, from: source, setting.type, setting.documentation)
-        isReadOnly = DynamicSetting(rawValue: setting.name) == nil
+        isReadOnly =
+            DynamicSetting(rawValue: setting.name) == nil
+            && !BalancerSettings.keys.contains { $0.name == setting.name }
     }
 
     /// A key with its layers, the effective one first; `name` replaces the key's own name.

@@ -8,7 +8,7 @@ struct SettingChangeLog: Sendable {
     /// The broker keys whose values are logged; other keys may hold secrets.
     private static let shownBrokerKeys = Set(
         BrokerConfigurationKeys.topicDefaults.compactMap(\.brokerKey)
-            + DynamicSetting.allCases.map(\.rawValue)
+            + DynamicSetting.allCases.map(\.rawValue) + BalancerSettings.keys.map(\.name)
     )
 
     private let log: Logger

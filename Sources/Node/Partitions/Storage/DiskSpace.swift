@@ -44,9 +44,11 @@ package struct DiskSpace: Sendable, Equatable {
 
     /// Like ``measure(in:on:)``, but may block.
     package static func ofSegments(under dataDirectory: String, in files: FileSystem) -> Self {
-        // The topics directory may be a separate volume, and is created by the first flush.
-        let topics = dataDirectory + "/topics"
-        let measured = try? Self(at: files.exists(topics) ? topics : dataDirectory, in: files)
-        return measured ?? .unknown
+        (try? Self(at: segmentsPath(under: dataDirectory, in: files), in: files)) ?? .unknown
+    }
+
+    /// The topics directory may be a separate volume, and is created by the first flush.
+    package static func segmentsPath(under dataDirectory: String, in files: FileSystem) -> String {
+        files.exists(dataDirectory + "/topics") ? dataDirectory + "/topics" : dataDirectory
     }
 }
