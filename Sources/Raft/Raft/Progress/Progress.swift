@@ -131,7 +131,8 @@ struct Progress {
     mutating func becomeReplicate() {
         next = match + 1
         enter(.replicate)
-        snapshotFailures = 0
+        // An empty replica accepts an empty append at index 0, and still needs the snapshot.
+        if match > .zero { snapshotFailures = 0 }
         snapshotBlockedUntil = 0
     }
 

@@ -10,7 +10,7 @@ extension Machine {
         node?.partitions.environment.conditions.all.first { $0.kind == kind }?.message
     }
 
-    /// The value of a metric without labels.
+    /// The value of a series.
     func gauge(_ name: String) -> Double? {
         let lines = node?.metrics.prometheusText().split(separator: "\n") ?? []
         return lines.first { $0.hasPrefix(name + " ") }.flatMap {

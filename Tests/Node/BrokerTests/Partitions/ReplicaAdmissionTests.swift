@@ -61,6 +61,8 @@ import Testing
         cluster.run(seconds: 10)
         try cluster.produce()
         #expect(cluster[3].disk.writtenBytes - written < 300_000)
+        let received = #"raft_transport_bytes_received_total{stream="snapshots"}"#
+        #expect(try unwrap(cluster[3].gauge(received)) < 200_000, "the sender does not back off")
         expectEqual(cluster[3].gauge("chronik_replicas_awaiting_space"), 1)
         cluster[3].disk.volume = nil
         try cluster.nodes.waitPlaced("t", on: [1, 3])
