@@ -34,7 +34,7 @@ import Testing
     func `a shortened retention applies at once`(ofTopic: Bool) throws {
         let log = try makeLog(isStandalone: false)
         var config = IncrementalAlterConfigsRequest.AlterableConfig()
-        (config.name, config.value) = (ofTopic ? "retention.bytes" : "log.retention.bytes", "0")
+        (config.name, config.value) = (ofTopic ? "retention.ms" : "log.retention.ms", "1")
         var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
         (resource.resourceType, resource.resourceName) = ofTopic ? (2, Changelog.topic) : (4, "")
         resource.configs = [config]
@@ -55,7 +55,7 @@ import Testing
         let shards = try unwrap(machine.node).admin.shards
         try log.cluster.perform { _ in
             var outdated = current
-            outdated.retentionBytes = 0
+            outdated.retentionMilliseconds = 1
             for shard in shards { await shard.configure(id, outdated) }
         }
         log.run(2_000)
@@ -65,7 +65,7 @@ import Testing
     @Test(arguments: [true, false])
     func `a filling disk makes retention due`(isFull: Bool) throws {
         let log = try makeLog(isStandalone: true)
-        try log.alter(["retention.bytes": "0"])
+        try log.alter(["retention.ms": "1"])
         try log.cluster.finalizeHiding()
         log.run(1_000)
         let machine = log.cluster.machine(1)
