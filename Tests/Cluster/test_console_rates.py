@@ -213,9 +213,8 @@ def test_the_overview_plots_the_errors_of_all_nodes_but_no_routine_ones(shop, br
         shop.produce("table", partition, 1)
     browser.open(shop.node(3).admin_address, "overview")
     browser.until(
-        lambda: {"Error": "Invalid record", "Request": "Produce", "Count": "3"} in [
-            {title: row[title] for title in ["Error", "Request", "Count"]}
-            for row in browser.rows("Most frequent errors")],
+        lambda: ("Invalid record Produce refused", "3") in [
+            (row["Error"], row["Count"]) for row in browser.rows("Most frequent errors")],
         "the records without a key are listed")
     browser.until(lambda: "Errors" in browser.texts(".plot:has(path.line[d^=M]) h2"), "the plot")
     inspect(browser, "overview-errors")

@@ -122,7 +122,7 @@ def test_each_newer_kind_of_group_has_rebalances_and_a_state(site):
 
         def all_joined():
             consumer.poll(0.1)
-            share_groups.receive(worker)
+            worker.poll(0.1)
             found = series(site, REBALANCES)
             return all((kind,) in found for kind in kinds) and found
 

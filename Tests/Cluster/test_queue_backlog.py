@@ -182,7 +182,7 @@ def test_each_ninth_of_the_series_limit_is_a_group_in_a_partition(cluster_factor
     with share_consumer(site.bootstrap, "working", "jobs") as worker:
 
         def has_all_series():
-            share_groups.receive(worker)
+            worker.poll(0.1)
             return len(series(site, "working", "backlog")) == pairs
 
         eventually(has_all_series, "a group with a worker comes first")

@@ -114,10 +114,9 @@ function frequent({ errors, errors_complete: isComplete }) {
     return table("Most frequent errors", errors.slice(0, TOP_ROWS), (one) => one.api + one.error, [
         {
             title: "Error",
-            cell: (one) =>
-                badge(format.words(one.error), one.class === "failed" ? "bad" : "warning"),
+            cell: (one) => [format.words(one.error), " ",
+                h("span.description", {}, `${format.words(one.api)} ${one.class}`)],
         },
-        { title: "Request", cell: (one) => format.words(one.api) },
         { title: "Count", kind: "number", cell: (one) => bound + format.count(one.count) },
         { title: "Last", kind: "number", cell: (one) => format.clock(one.last_time_ms) },
     ]);
