@@ -84,7 +84,7 @@ def test_stopped_nodes_are_one_problem(cluster_factory, browser):
     browser.wait("1 problem", "2 partitions unavailable", "node 3 is down", *consequences,
                  "chronik cluster replace 3", within=".health")
     inspect(browser, "overview-node-down")
-    browser.click("Open the runbook")
+    browser.click("Runbook for node_down")
     browser.wait("A node is down", "error (node_down)", "(guides/operate/operations.md)")
     inspect(browser, "runbook")
     browser.go("runbooks")

@@ -77,7 +77,7 @@ function reason(label, { kind, message, consequences, remedy }) {
         h("p", {}, withCommands(message)),
         consequences.map((one) => h("p.consequence", {}, withCommands(one.message))),
         remedy && h("p.remedy", {}, "Remedy: ", withCommands(remedy)),
-        h("p", {}, h("a", { href: address("runbooks", kind) }, "Open the runbook"))));
+        h("p", {}, h("a", { href: address("runbooks", kind) }, `Runbook for ${kind}`))));
 }
 
 /** A sum that lacks a node is a lower bound, which says nothing if it is 0. */

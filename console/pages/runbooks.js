@@ -49,7 +49,7 @@ export function runbookPage(visit, name) {
 /** Fenced output, lists and paragraphs. */
 function blocks(/** @type {string} */ text) {
     return text.split(/^```\n/m).map((part, index) => (index % 2 === 1
-        ? h("pre", { tabindex: 0 }, part) : part.trim().split("\n\n").filter(Boolean).map(block)));
+        ? h("pre", {}, part) : part.trim().split("\n\n").filter(Boolean).map(block)));
 }
 
 function block(/** @type {string} */ text) {
