@@ -81,7 +81,7 @@ struct UpgradeCommand: Command {
                     reason: node.json["reason"]?.stringValue ?? ""
                 )
             }
-        } catch let refusal as AdminClient.Refusal where refusal.status == 404 {
+        } catch let refusal as AdminClient.Refusal where refusal.isUnknownRoute {
             return [:]
         }
         return checks
