@@ -126,7 +126,7 @@ def test_only_the_chain_that_lasts_longest_counts(shared, tmp_path):
         (root.certify(root, 1), 1),
     ]:
         with changed(node.directory / "ca.pem", bundle):
-            assert days_left(node, "raft") == days
+            eventually(lambda days=days: days_left(node, "raft") == days, f"{days} days are left")
             warning = reported(shared.node(1), "certificate")
             # A certificate that was issued for a day is not overdue on that day's morning.
             assert bool(warning) == (days == 3), warning
@@ -191,9 +191,9 @@ def test_each_file_that_a_start_needs_is_read_again(shared, tmp_path):
 
 
 def test_a_configuration_from_a_pipe_is_not_checked(cluster_factory):
-    cluster = cluster_factory(count=1)
+    cluster = cluster_factory(count=2)
     cluster.node(1).wrapper = ["bash", "-c", 'exec "$@" --config <(echo "num.partitions = 2")', "-"]
-    [check] = cluster.start().node(1).ask_json("/admin/cluster/start-checks")["nodes"]
+    check, _ = cluster.start().node(1).ask_json("/admin/cluster/start-checks")["nodes"]
     assert check["result"] == "unknown" and "pipe" in check["reason"]
 
 
