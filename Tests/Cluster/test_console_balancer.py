@@ -43,10 +43,10 @@ def test_a_paused_balancer_heals_once_it_is_resumed(cluster_factory, needs_names
         browser.click("Done")
 
     browser.open(cluster.node(1).admin_address, "topics/archive?tab=partitions")
-    browser.click("Change replicas…")
+    browser.click("Replicas…")
     browser.choose("Choose", "Which nodes")
     browser.fill("Nodes", "1, 2, 4" + Keys.ENTER)
-    browser.wait("ode 4", "free", within="dialog [role=alert]")
+    browser.wait("do not fit on node 4", within="dialog [role=alert]")
     assert browser.errors() == [409] and browser.texts("button.danger") == []
     inspect(browser, "replicas-refused")
 

@@ -115,8 +115,8 @@ def test_every_page_shows_the_cluster_on_a_desktop_and_a_phone(admin):
         admin.wait(*texts, within="main")
         if page == "overview":
             admin.until(lambda: admin.run("""const lines = [...document.querySelectorAll(".line")];
-                return lines.length === 4 && lines.every((line) => line.getBBox().width > 0)"""),
-                "both plots have their lines")
+                return lines.length === 6 && lines.every((line) => line.getBBox().width > 0)"""),
+                "the three plots have their lines")
         inspect(admin, page.replace("/", "-").replace("?tab=", "-"))
     light = admin.run("return getComputedStyle(document.body).backgroundColor")
     admin.prefer("dark")
@@ -294,7 +294,7 @@ def test_a_topics_replicas_are_changed_by_nodes_and_by_number(admin, shop):
     shop.create("invoices", 2)
     shop.write("invoices", *[{"value": bytes(2**16), "partition": n % 2} for n in range(4)])
     admin.go("topics/invoices?tab=partitions")
-    admin.click("Change replicas…")
+    admin.click("Replicas…")
     admin.choose("Choose", "Which nodes")
     admin.fill("Nodes", "2, 9" + Keys.ENTER)
     admin.wait("among 1, 2, 3", within="dialog [role=alert]")
@@ -307,7 +307,7 @@ def test_a_topics_replicas_are_changed_by_nodes_and_by_number(admin, shop):
     admin.click("Done")
     admin.wait_column("partitions", "Replicas", ["2", "2"])
 
-    admin.click("Change replicas…")
+    admin.click("Replicas…")
     admin.fill("Replicas", "3" + Keys.ENTER)
     admin.wait_column("Changes", "To copy", ["256 KiB"] * 2)
     assert admin.texts("dialog .notice") == []

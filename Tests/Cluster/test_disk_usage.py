@@ -27,7 +27,9 @@ def test_the_parts_of_a_disk_are_named_and_add_up(cluster_factory, needs_namespa
     # The last topic pushes the others' records out of the write-ahead log.
     for topic, mebibytes in [("drafts", 5), ("orders", 8), ("clicks", 16)]:
         queues.create_topic(topic, {})
-        queues.add(topic, large_jobs(4 * mebibytes))
+        # One batch each, since a batch that is deleted in part still counts as records.
+        for job in large_jobs(4 * mebibytes):
+            queues.add(topic, [job])
     chronik.run("topic", "delete", "drafts", "--yes")
     chronik.run("topic", "truncate", "orders", "--before-offset", 8, "--yes")
     disk = pathlib.Path(f"/proc/{node.process.pid}/root{node.data_dir}")

@@ -86,7 +86,7 @@ const MOVE_COLUMNS = [
 
 /** @param {Node} node */
 function healing({ can_heal: canHeal, heal_seconds: seconds, heal_obstacle: obstacle }) {
-    if (canHeal === null) return muted("Unknown");
+    if (canHeal === null) return muted(format.UNKNOWN);
     const detail = obstacle ? withCommands(sentence(obstacle))
         : seconds && `About ${format.seconds(seconds)} of copying`;
     return [canHeal ? badge("Can be healed", "good") : badge("Cannot be healed", "warning"),
@@ -96,8 +96,8 @@ function healing({ can_heal: canHeal, heal_seconds: seconds, heal_obstacle: obst
 /** @param {Node[]} nodes */
 function nodeTable(nodes) {
     /** @param {Node} node @param {"bytes" | "bytes_per_second"} figure */
-    const share = (node, figure) =>
-        bar((node[figure] || 0) / Math.max(...nodes.map((one) => one[figure] || 0)));
+    const share = (node, figure) => node[figure] !== null
+        && bar((node[figure] || 0) / Math.max(...nodes.map((one) => one[figure] || 0)));
     return table("Nodes", nodes, (node) => node.id, [
         {
             title: "Node",

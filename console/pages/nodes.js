@@ -13,10 +13,14 @@ const TABS = ["disk", "configuration"];
 /** @type {import("../visit.js").Page} */
 export function nodesPage(visit) {
     const list = visit.watch(() => request("GET nodes"));
+    const usage = visit.watch(() => request("GET usage", { limit: 0 }));
+    const disksOf = (/** @type {Api.Node} */ { member }) => (usage.state.is === "loaded"
+        ? usage.state.data.nodes.find((one) => one.id === member.id)?.usage?.disks : undefined);
     return () => [
         heading("Nodes", "The members of the cluster, and what each one carries."),
         show(list, ({ nodes }) => h("div.nodes", {},
-            nodes.map((node) => nodeCard(node, visit.may("describe_configuration"))))),
+            nodes.map((node) =>
+                nodeCard(node, disksOf(node), visit.may("describe_configuration"))))),
     ];
 }
 
@@ -72,8 +76,12 @@ function state(member) {
     return member.fenced ? badge("Fenced", "bad") : badge("Up", "good");
 }
 
-/** @param {Api.Node} node @param {boolean} linksConfiguration */
-function nodeCard({ member, status, ...node }, linksConfiguration) {
+/**
+ * @param {Api.Node} node
+ * @param {Api.DiskUsage[] | undefined} disks Without them, the status has the nominal size.
+ * @param {boolean} linksConfiguration
+ */
+function nodeCard({ member, status, ...node }, disks, linksConfiguration) {
     const page = address("nodes", String(member.id));
     const listeners = member.listeners.map((one) =>
         [h("code", {}, one.address), h("small.muted", {}, one.name)]);
@@ -83,7 +91,8 @@ function nodeCard({ member, status, ...node }, linksConfiguration) {
         ["In", format.byteRate(status && status.bytes_in_per_second)],
         ["Out", format.byteRate(status && status.bytes_out_per_second)],
         ["Connections", format.count(status && status.connections)],
-        ["Disk", status ? disk(status, page) : format.UNKNOWN],
+        ["Disk", disks ? disks.map((one) => disk(one.free_bytes, one.total_bytes, page))
+            : disk(status && status.disk_free_bytes, status && status.disk_total_bytes, page)],
         ["Uptime", format.milliseconds(status && status.uptime_ms)],
         ["Version", status ? status.version : format.UNKNOWN],
         ["Rack", name(member.rack || format.UNKNOWN)],
@@ -104,8 +113,8 @@ function nodeCard({ member, status, ...node }, linksConfiguration) {
         h("dl.facts", {}, facts.map(([label, fact]) => [h("dt", {}, label), h("dd", {}, fact)])));
 }
 
-/** @param {NonNullable<Api.Node["status"]>} status @param {string} page */
-function disk({ disk_free_bytes: free, disk_total_bytes: total }, page) {
+/** @param {number | null} free @param {number | null} total @param {string} page */
+function disk(free, total, page) {
     if (free === null || !total) return format.UNKNOWN;
     const used = 1 - free / total;
     return [

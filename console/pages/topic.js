@@ -51,7 +51,7 @@ export function topicPage(visit, topic) {
             () => openProduce(figures, visit.may("describe_schemas"), reread)),
         may.configure && action("Configure…", () => edit({ name: "", value: "" })),
         may.add_partitions && action("Add partitions…", () => openGrow(figures, done)),
-        may.reassign && action("Change replicas…", () => openReassign(figures, done)),
+        may.reassign && action("Replicas…", () => openReassign(figures, done)),
         may.delete_records && action("Delete records…", () => openDeleteRecords(topic, reread)),
         may.delete && action("Delete…", () => openDelete(topic)),
     ];

@@ -7,22 +7,24 @@ import { address } from "../visit.js";
 
 /** The most that a node lists. */
 export const MAX_TOPICS = 1000;
-const METADATA_TOPIC = "__cluster_metadata";
+const METADATA_TOPIC = "__chronik_metadata";
 
 /** @type {[keyof Api.DiskUsage["parts"], string, import("../dom.js").Child][]} */
 const PARTS = [
-    ["records", "Records", "Within their topics' retention."],
+    ["records", "Records", "In the topics' segments."],
     ["undo", "Kept for undo",
-        ["Deleted data. ", h("a", { href: address("undo") }, "Purge it"), " to free the space."]],
+        ["Deleted data that you can ", h("a", { href: address("undo") }, "purge"), "."]],
     ["held_jobs", "Held jobs", "Kept only until a queue settles them."],
-    ["overhead", "Overhead", "Indexes, preallocation, replicas in transit."],
+    ["overhead", "Overhead", "Indexes, spare and incoming files."],
     ["wal", "Write-ahead log", "Includes the newest records."],
-    ["quarantine", "Quarantine", "Unusable files, kept until you delete them."],
-    ["other", "Not Chronik's data", "Other files, and the file system's own space."],
+    ["quarantine", "Quarantine", "Unusable files, for you to delete."],
+    ["other", "Not Chronik's data", "Other files, and the file system."],
 ];
 
-/** @param {Api.DiskUsage} disk */
-function diskView({ path, parts, used_bytes: used, free_bytes: free, total_bytes: total }) {
+/** @param {Api.DiskUsage} disk @param {number} position Only the first has topics. */
+function diskView(disk, position) {
+    const { path, parts, used_bytes: used, free_bytes: free, total_bytes: total } = disk;
+    const listed = PARTS.filter(([part]) => position === 0 || parts[part] > 0);
     const width = (/** @type {number} */ bytes) => `${100 * bytes / (total || 1)}%`;
     const blocks = PARTS.map(([part], index) => h("rect", {
         "data-part": part, height: "100%", width: width(parts[part]),
@@ -38,7 +40,7 @@ function diskView({ path, parts, used_bytes: used, free_bytes: free, total_bytes
                 total > 0 && badge(format.percent(used / total), fullness(used / total))),
             h("code.muted", {}, path)),
         h("svg", { "aria-hidden": "true" }, blocks),
-        h("dl", {}, PARTS.map(([part, title, text]) => entry(part, title, parts[part], text)),
+        h("dl", {}, listed.map(([part, title, text]) => entry(part, title, parts[part], text)),
             entry("free", "Free", free, "What the node can still write.")));
 }
 
@@ -66,7 +68,8 @@ function topicsView({ topics, unlisted_bytes: unlisted, measured_ms: time }, lis
             },
             column("records"), column("undo"), column("held_jobs"), column("overhead"),
         ], "A topic appears here once its records have moved on from the write-ahead log."),
-        h("div.pager", {}, h("span", {}, `Measured at ${format.clock(time)}.`, unlisted > 0
+        h("div.pager", {}, h("span", {}, `Measured at ${format.clock(time)}. `,
+            "A topic's newest records count under the write-ahead log.", unlisted > 0
             && ` Another ${format.bytes(unlisted)} are in topics that you may not see, or that are `
             + `not among the ${format.count(MAX_TOPICS)} largest.`)),
     ];

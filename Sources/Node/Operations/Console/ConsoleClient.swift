@@ -236,7 +236,9 @@ struct ConsoleClient: Sendable {
         let node = node ?? cluster.nodeID
         let isChange = ForwardedRequest.writes.contains(api)
         try requireLevel(for: api, node)
-        let timeout = isChange ? Self.changeCallTimeout : Self.callTimeout
+        var timeout = isChange ? Self.changeCallTimeout : Self.callTimeout
+        // A leader deletes in one partition after the other; a page waits for 15 s.
+        if api == .deleteRecords { timeout = .seconds(12) }
         let bytes =
             node == cluster.nodeID
             ? await sources.service.respond(to: forwarded)

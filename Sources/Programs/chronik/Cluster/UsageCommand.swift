@@ -14,8 +14,8 @@ struct UsageCommand: Command {
         details: """
             The columns after FREE add up to USED. UNDO is deleted data that `chronik undo` can bring \
             back, HELD-JOBS are records that only unsettled jobs keep, and OVERHEAD is indexes, \
-            preallocated space and replicas in transit. OTHER is not Chronik's data. Exits with 1 \
-            if a node's usage is unknown.
+            preallocated space and replicas in transit. A topic's newest records count under WAL. \
+            OTHER is not Chronik's data. Exits with 1 if a node's usage is unknown.
             """,
         parameters: [node, limit]
     )

@@ -53,7 +53,7 @@ struct TopicReassignment: ConsoleChange {
             // Loads change all the time, so the planner's choice of nodes is not part of the basis.
             plan = ChangePlan(
                 resource: plan.resource,
-                summary: "Give \(counted(moves.count, "partition")) of \(name) \(goal).",
+                summary: "Change \(counted(moves.count, "partition")) of \(name) to \(goal).",
                 details: Self.details(of: moves, in: name, isByLoad: !parameters.has("nodes")),
                 warnings: warnings,
                 basis:
@@ -86,8 +86,8 @@ struct TopicReassignment: ConsoleChange {
                 let first = Int(partition.index) % nodes.count
                 targets[partition.index] = Array(nodes[first...] + nodes[..<first])
             }
-            let noun = nodes.count == 1 ? "a replica on node" : "replicas on nodes"
-            return (targets, "\(noun) \(list(nodes))")
+            let noun = nodes.count == 1 ? "node" : "nodes"
+            return (targets, "\(counted(nodes.count, "replica")), on \(noun) \(list(nodes))")
         }
         let count = try parameters.integer("replication_factor", in: 1...max(1, known.count))
         do {
