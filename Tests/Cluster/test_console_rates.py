@@ -220,10 +220,15 @@ def test_the_overview_plots_the_errors_of_all_nodes_but_no_routine_ones(shop, br
     inspect(browser, "overview-errors")
     assert browser.errors() == []
     caller = Caller(shop.node(3).admin_address)
-    eventually(lambda: any(one["refused_per_second"] for one in caller.get("overview")["history"]),
-               "the history has the refusals")
+
+    def has_ended():
+        rates = [one["refused_per_second"] for one in caller.get("overview")["history"]]
+        return any(rates) and rates[-1] == 0
+
+    eventually(has_ended, "all nodes have a later sample without refusals")
     assert any("MEMBER_ID_REQUIRED" in node.ask("/metrics")[1] for node in shop.nodes)
-    assert "MEMBER_ID_REQUIRED" not in [one["error"] for one in caller.get("overview")["errors"]]
+    counts = {one["error"]: one["count"] for one in caller.get("overview")["errors"]}
+    assert counts["INVALID_RECORD"] == 3 and "MEMBER_ID_REQUIRED" not in counts
 
 
 def test_the_pages_plot_the_history_and_show_lag_first(shop, browser):

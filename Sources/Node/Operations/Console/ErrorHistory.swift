@@ -24,7 +24,7 @@ struct ErrorSample: Sendable, Equatable {
         .then(\.time)
         .then(\.refused)
         .then(\.failed)
-        .then(\.kinds, as: .repeated(count, limit: maxKinds))
+        .then(\.kinds, as: .list(count))
 
     private static let count = Layout(Count.init, \.kind, \.errors)
 
