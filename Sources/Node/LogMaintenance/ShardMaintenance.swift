@@ -58,7 +58,7 @@ package struct ShardMaintenance: Sendable {
         features.add(repairs)
         features.add(RemoteRetention(loop: shard.loop, configurations: environment.configurations))
         features.add(HiddenRetention(shard: shard, configurations: environment.configurations))
-        features.add(ShortenedRetention(shard: shard, configurations: environment.configurations))
+        features.add(EarlyRetention(shard: shard, configurations: environment.configurations))
         cleaner.start()
         guard let objectStorage, let uploader, let rewriter else { return }
         features.add(uploader)

@@ -15,8 +15,8 @@ package protocol PartitionObserver: AnyObject, Sendable {
     /// The topic was deleted and kept, or its deletion was undone; ``configurationChanged(of:)``
     /// follows.
     func renamed(_ partition: Partition, from old: TopicPartition)
-    /// A limit of retention has become lower; this follows ``configurationChanged(of:)``.
-    func retentionShortened(of partition: Partition)
+    /// A limit of retention has become lower, or the disk is filling.
+    func retentionIsDue(in partition: Partition)
     /// Local retention is about to be applied; it deletes by age only if `expires` is true.
     func retentionDue(for partition: Partition, now: Int64, expires: Bool)
     /// `log.hidden` may have changed.
@@ -44,7 +44,7 @@ extension PartitionObserver {
     package func leaderChanged(of partition: Partition, to leader: KnownLeader) {}
     package func configurationChanged(of partition: Partition) {}
     package func renamed(_ partition: Partition, from old: TopicPartition) {}
-    package func retentionShortened(of partition: Partition) {}
+    package func retentionIsDue(in partition: Partition) {}
     package func retentionDue(for partition: Partition, now: Int64, expires: Bool) {}
     package func hidingChanged(in partition: Partition) {}
     package func cachingChanged(in partition: Partition, to isOn: Bool) {}

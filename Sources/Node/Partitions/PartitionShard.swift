@@ -153,9 +153,11 @@ package actor PartitionShard: LoopActor {
             partition.expireProduces(at: now)
             partition.refuseUnmet()
         }
-        let needsSpace = status.isDiskFull && !environment.clusterClock.isStarting
-        if now >= retentionDue || needsSpace && now >= earlyRetentionDue {
+        if status.isDiskFull, now >= earlyRetentionDue {
             earlyRetentionDue = now + Self.fullDiskRetentionInterval
+            requestEarlyRetention()
+        }
+        if now >= retentionDue {
             retentionDue = now + environment.retentionNanoseconds
             applyRetention()
         }
@@ -178,6 +180,13 @@ package actor PartitionShard: LoopActor {
             retentionDue = min(retentionDue, loop.clock.monotonicNanoseconds + Self.restingInterval)
         }
         applyRetention(to: partitions.values.sorted { $0.groupID < $1.groupID })
+    }
+
+    /// Has retention applied to all partitions, as soon as current metadata confirms their limits.
+    package func requestEarlyRetention() {
+        for observer in features.observers {
+            for partition in partitions.values { observer.retentionIsDue(in: partition) }
+        }
     }
 
     /// Applies retention to these partitions, and logs what it has deleted.
@@ -441,7 +450,7 @@ package actor PartitionShard: LoopActor {
         )
         for observer in features.observers { observer.configurationChanged(of: partition) }
         guard isShortened else { return }
-        for observer in features.observers { observer.retentionShortened(of: partition) }
+        for observer in features.observers { observer.retentionIsDue(in: partition) }
     }
 
     package func partition(_ id: TopicPartition) -> Partition? { partitionsByName[id] }

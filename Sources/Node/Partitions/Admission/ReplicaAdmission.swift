@@ -43,7 +43,8 @@ final class ReplicaAdmission: @unchecked Sendable {
 
     func priority(of groupID: UInt64, isVoter: Bool) -> SpaceClaims.Priority {
         guard groupID != MetadataPartition.groupID else { return .metadata }
-        guard !isVoter, let assignment = assignment(of: groupID), assignment.adding.contains(nodeID)
+        guard !isVoter else { return .voter }
+        guard let assignment = assignment(of: groupID), assignment.adding.contains(nodeID)
         else { return .refill }
         let image = environment.published.current
         let working = assignment.removing.count {

@@ -7,6 +7,8 @@ struct SpaceClaims {
         case move
         /// The partition has fewer working replicas than it should.
         case refill
+        /// The group's majority may depend on it.
+        case voter
         /// Without the metadata, the node could not delete a topic.
         case metadata
     }
@@ -43,7 +45,7 @@ struct SpaceClaims {
             switch claim.priority {
             case .move: space.moveHeadroom
             case .refill: space.refillHeadroom
-            case .metadata: 0
+            case .voter, .metadata: 0
             }
         // A transfer that only just fitted must not start over whenever the free space varies.
         if place != nil { headroom /= 2 }

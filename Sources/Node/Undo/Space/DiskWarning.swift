@@ -83,7 +83,7 @@ package actor DiskWarning: LoopActor {
         let (free, most) = (topics.space.free, freeSinceRetention ?? 0)
         guard free < most / 8 * 7 else { return freeSinceRetention = max(most, free) }
         freeSinceRetention = free
-        for shard in cluster.shards { await shard.applyRetention() }
+        for shard in cluster.shards { await shard.requestEarlyRetention() }
     }
 
     private func report(_ trend: DiskTrend, at path: String) async {

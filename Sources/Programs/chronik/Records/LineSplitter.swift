@@ -3,8 +3,8 @@ import Glibc
 
 /// Cuts a stream into lines, which share the memory of its chunks.
 ///
-/// CR alone ends the lines of a stream that has no LF within ``maxLineBytes``. In any other stream
-/// it is part of a line.
+/// CR alone ends the lines of a stream that has no other control character than tabs within
+/// ``maxLineBytes``. In any other stream it is part of a line.
 struct LineSplitter {
     /// The maximum size of a batch.
     static let maxLineBytes = 64 << 20
@@ -21,6 +21,8 @@ struct LineSplitter {
         if isRaw { ending = .lineFeed } else { text = SavedText() }
     }
 
+    var splitsAtReturns: Bool { ending == .carriageReturn }
+
     /// The lines that `chunk` ends, without their endings; an empty chunk ends the stream.
     mutating func lines(in chunk: ByteSlice) throws(CommandError) -> [ByteSlice] {
         var (lines, rest): ([ByteSlice], ByteSlice) = ([], try text?.decode(chunk) ?? chunk)
@@ -28,7 +30,11 @@ struct LineSplitter {
             ending = .lineFeed
         } else if ending == nil, chunk.isEmpty || unfinished.count + rest.count > Self.maxLineBytes
         {
-            (ending, rest, unfinished) = (.carriageReturn, ByteSlice(unfinished + rest.array), [])
+            let whole = unfinished + rest.array
+            let isBinary = whole.contains { $0 < 0x20 && $0 != 0x09 && $0 != 0x0d }
+            (ending, rest, unfinished) = (
+                isBinary ? .lineFeed : .carriageReturn, ByteSlice(whole), []
+            )
         }
         while let ending, let end = rest.firstIndex(of: [ending.rawValue]) {
             let line = try finish(rest.prefix(end))

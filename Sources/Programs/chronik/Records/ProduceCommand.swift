@@ -213,8 +213,13 @@ enum ProduceCommand: Command {
                 lines.first?.firstIndex(of: [0x0d]) != nil
             {
                 context.output.warn(
-                    "line 1 holds a CR, which ends no line in input that has an LF; "
+                    "line 1 holds a CR, which ends no line in binary input or beside an LF; "
                         + #"to split there, pipe it through tr '\r' '\n'"#
+                )
+            }
+            if linesDone == 0, splitter.splitsAtReturns, lines.count > 1 {
+                context.output.warn(
+                    "the input has no LF, so each CR ends a record; --raw keeps it whole"
                 )
             }
             var (drafts, unreadable): ([RecordDraft], CommandError?) = ([], nil)

@@ -127,6 +127,7 @@ import Testing
         expectEqual(claims.shortage(for: second, in: space)?.claimedByOthers, 300)
         try claims.grant(.init(groupID: 3, priority: .refill, bytes: 450), in: space)
         expectEqual(claims.shortage(for: first, in: space)?.claimedByOthers, 450)
+        expectNil(claims.shortage(for: .init(groupID: 5, priority: .voter, bytes: 500), in: space))
         claims.release(3)
         try claims.grant(first, in: DiskSpace(total: 1_000, free: 350))
         // The log that it replaces gives the headroom back.

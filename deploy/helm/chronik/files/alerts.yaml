@@ -374,7 +374,8 @@ groups:
           runbook: "chronik runbook ChronikProducesRefused"
 
       - alert: ChronikGroupRebalancesOften
-        expr: sum by (job, consumergroup) (increase(chronik_consumergroup_rebalances_total[10m])) > 10
+        # A restart can take a generation back by one, which increase() would read as a reset.
+        expr: sum by (job, consumergroup) (delta(chronik_consumergroup_rebalances_total[10m])) > 10
         for: 20m
         labels:
           severity: warning

@@ -3,11 +3,11 @@ import NodeCore
 import Partitions
 import Platform
 
-/// Applies a shortened retention to one loop's partitions, without waiting for the periodic check.
+/// Applies retention to one loop's partitions when a limit is lowered or the disk fills.
 ///
 /// A node that catches up with the metadata passes through limits that were raised again long ago.
 /// So a limit applies early only once current metadata confirms it.
-final class ShortenedRetention: PartitionObserver, @unchecked Sendable {
+final class EarlyRetention: PartitionObserver, @unchecked Sendable {
     // Unchecked: confined to the shard's loop.
     /// The changes within this time share one read of the metadata.
     private static let delay = Int64.milliseconds(250)
@@ -22,7 +22,7 @@ final class ShortenedRetention: PartitionObserver, @unchecked Sendable {
         self.configurations = configurations
     }
 
-    func retentionShortened(of partition: Partition) {
+    func retentionIsDue(in partition: Partition) {
         due.insert(partition.groupID)
         schedule()
     }
@@ -52,9 +52,12 @@ final class ShortenedRetention: PartitionObserver, @unchecked Sendable {
     ) {
         due.subtract(groups)
         var confirmed: [Partition] = []
+        var byTopic: [String: EffectiveTopicConfiguration] = [:]
         for partition in groups.compactMap({ shard.partition(ofGroup: $0) }) {
             guard let topic = image.storedTopic(partition.topicID) else { continue }
-            if configurations.configuration(of: topic, in: image) == partition.configuration {
+            let current = byTopic[topic.name] ?? configurations.configuration(of: topic, in: image)
+            byTopic[topic.name] = current
+            if current == partition.configuration {
                 confirmed.append(partition)
             } else {
                 due.insert(partition.groupID)
