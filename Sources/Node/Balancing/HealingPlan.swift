@@ -18,8 +18,8 @@ struct HealingPlan: Sendable {
             case .noRack: "their replicas would share a rack; add a node to that node's rack"
             case .noNode: "no other node can take a replica; add or start a node"
             case .noMajority:
-                "no majority of the replicas would be left to copy from; see `chronik cluster elect`,"
-                    + " and give topics three replicas"
+                "the other replicas are no majority; a partition needs three in sync, and after a"
+                    + " loss `chronik cluster elect`"
             }
         }
     }

@@ -14,10 +14,12 @@ struct CertificateHealth {
     }
 
     /// For a use that may end, which `nil` reports.
+    ///
+    /// An expiry is only a warning: a link that still connects reports its own error.
     func set(_ use: String, to status: CertificateStatus?) {
         conditions.set(
             "certificate.\(use).expiry",
-            to: status.flatMap { Self.expiry(in: $0, of: use, clock) }
+            to: status.flatMap { Self.expiry(in: $0, of: use, clock, ifExpired: .warning) }
         )
         conditions.set(
             "certificate.\(use).refusal",
@@ -28,14 +30,15 @@ struct CertificateHealth {
     private static func expiry(
         in status: CertificateStatus,
         of use: String,
-        _ clock: any Clock
+        _ clock: any Clock,
+        ifExpired severity: NodeCondition.Severity = .error
     ) -> NodeCondition? {
         let now = clock.wallMilliseconds / 1_000
         guard let due = status.expiries.first(where: { $0.isDue(at: now) }) else { return nil }
         let message =
             "\(use): \(due.description(at: now)); replace it, since new connections depend on it"
         return due.validUntil <= now
-            ? NodeCondition(severity: .error, kind: "certificate_expired", message: message)
+            ? NodeCondition(severity: severity, kind: "certificate_expired", message: message)
             : NodeCondition(severity: .warning, kind: "certificate_expiring", message: message)
     }
 

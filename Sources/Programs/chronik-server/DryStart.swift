@@ -31,7 +31,7 @@ struct DryStart: StartChecker {
 
     private static let maxReasonBytes = 2_048
 
-    /// What the running node has, and so its peers accept; `nil` on a standalone node.
+    /// What the running node has; `nil` on a standalone node.
     private let terms: PeerTerms?
     private let tls: NodeTLS?
     private let platform: RealPlatform
@@ -62,8 +62,7 @@ struct DryStart: StartChecker {
         }
         if readsPipe { return .unknown(reason: "its configuration comes from a pipe") }
         do {
-            try check(invocation.get())
-            return .passed
+            return try check(invocation.get())
         } catch {
             let text = "\(error)".split(separator: "\n").joined(separator: "; ")
             return .failed(
@@ -78,7 +77,7 @@ struct DryStart: StartChecker {
         return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFIFO
     }
 
-    private func check(_ invocation: CommandLineParser.Invocation) throws {
+    private func check(_ invocation: CommandLineParser.Invocation) throws -> StartCheck {
         switch invocation {
         case .standalone(let configuration, _):
             guard terms == nil else {
@@ -86,10 +85,11 @@ struct DryStart: StartChecker {
             }
             try checkDirectory(NodeSettings.make(configuration))
             try checkCertificates(configuration, nodes: nil)
+            return .passed
         case .cluster(let configuration, _):
             try checkDirectory(NodeSettings.make(configuration))
             try checkCertificates(configuration.server, nodes: NodeSecurity(configuration))
-            try checkAgreement(PeerTerms(configuration))
+            return try checkAgreement(PeerTerms(configuration))
         case .directory, .restore, .recover, .print:
             preconditionFailure("the arguments that started this node start none")
         }
@@ -139,8 +139,8 @@ struct DryStart: StartChecker {
         return "\(first.description(at: now)); replace it, so that nodes can connect"
     }
 
-    private func checkAgreement(_ new: PeerTerms) throws(ConfigurationError) {
-        guard let terms else { return }
+    private func checkAgreement(_ new: PeerTerms) throws(ConfigurationError) -> StartCheck {
+        guard let terms else { return .passed }
         guard new.transport == terms.transport, new.usesTLS == terms.usesTLS else {
             throw ConfigurationError(
                 "raft.transport or the use of TLS between nodes has changed; undo that, or restart"
@@ -149,7 +149,16 @@ struct DryStart: StartChecker {
         }
         guard terms.requiresSecret || new.requiresSecret,
             new.secrets.isDisjoint(with: terms.secrets)
-        else { return }
+        else {
+            // A peer may be connected by a secret that is dropped now, or by none.
+            let isStricter =
+                !terms.secrets.isSubset(of: new.secrets)
+                || new.requiresSecret && !terms.requiresSecret
+            return isStricter
+                ? .unknown(
+                    reason: "it comes back only if all nodes already run with its new secret"
+                ) : .passed
+        }
         throw ConfigurationError(
             "it would share no secret with the running nodes; keep the old secret beside a new"
                 + " one, or set raft.secret.required=false for a first one, until all have restarted"

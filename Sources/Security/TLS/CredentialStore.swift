@@ -14,6 +14,8 @@ final class CredentialStore: Sendable {
         var refused: String?
         /// Stores that did not open, so that their keys are not derived again every second.
         var unreadable: Credentials.Contents?
+        /// Changed files that are checked again at each reload; opening a store derives its keys.
+        var opened: Credentials?
         /// The number of days that were left at the last expiry warning.
         var reportedDays: Int64?
     }
@@ -106,8 +108,11 @@ final class CredentialStore: Sendable {
         _ contents: Credentials.Contents,
         after old: Credentials
     ) throws(TLSError) -> Credentials {
+        if let known = state.withLock({ $0.opened }), known.contents == contents { return known }
         do {
-            return try Credentials(contents, old.role)
+            let new = try Credentials(contents, old.role)
+            state.withLock { if $0.credentials === old { $0.opened = new } }
+            return new
         } catch {
             state.withLock { if $0.credentials === old { $0.unreadable = contents } }
             throw error

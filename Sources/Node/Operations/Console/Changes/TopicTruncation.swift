@@ -12,7 +12,8 @@ import Undo
 
 /// Deletes a topic's oldest records.
 ///
-/// The plan's id carries the new starts, so records that arrive after the preview stay.
+/// The plan's id carries the new starts, so records that arrive after the preview stay. It also carries
+/// the number of records, which an undo in between would raise.
 struct TopicTruncation: ConsoleChange {
     private enum Limit: String, CaseIterable { case end, offset, time }
 
@@ -33,9 +34,17 @@ struct TopicTruncation: ConsoleChange {
         let (target, extent) = try Self.target(parameters)
         var ranges = try await Self.offsets(before: target, in: partitions, of: topic, client)
         var starts = ranges.map(\.upperBound)
+        var planned = Self.total(ranges)
         if !isDryRun, let scope = try ChangePlan.confirmedScope(in: parameters) {
             starts = scope.split(separator: "-").compactMap { Int64($0) }
+            planned = starts.popLast() ?? 0
             ranges = zip(ranges, starts).map { $0.clamped(to: 0..<$1) }
+        }
+        guard Self.total(ranges) <= planned else {
+            throw ConsoleError(
+                409,
+                "more records would be deleted than the plan said; preview it again"
+            )
         }
         let steps = zip(partitions, ranges).filter { !$1.isEmpty }
         guard !steps.isEmpty else {
@@ -54,7 +63,7 @@ struct TopicTruncation: ConsoleChange {
             summary: "Delete the records \(extent) in \(place) of \(topic.name).",
             details: ["Up to \(Self.count(ranges)) in all"] + Self.abridged(lines, "partition"),
             basis: "\(topic.id) \(partitions) \(starts)",
-            scope: starts.map { "\($0)" }.joined(separator: "-")
+            scope: (starts + [planned]).map { "\($0)" }.joined(separator: "-")
         )
         if isDryRun {
             plan.warnings = await Self.skips(deleted, of: topic, client)
@@ -145,7 +154,11 @@ struct TopicTruncation: ConsoleChange {
     }
 
     private static func count(_ ranges: [Range<Int64>]) -> String {
-        counted(ranges.reduce(Int64(0)) { $0 &+ $1.upperBound &- $1.lowerBound }, "record")
+        counted(total(ranges), "record")
+    }
+
+    private static func total(_ ranges: [Range<Int64>]) -> Int64 {
+        ranges.reduce(0) { $0 &+ $1.upperBound &- $1.lowerBound }
     }
 
     private static func abridged(_ lines: [String], _ noun: String) -> [String] {
