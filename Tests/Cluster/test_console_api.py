@@ -320,6 +320,10 @@ def test_any_node_produces_to_a_leader_and_deletes_a_group_on_its_coordinator(sh
     confirmation = body | {"dry_run": False, "plan_id": plan["plan_id"]}
     assert caller.request("POST", route, confirmation)[1]["undo"]
     assert keys(caller.get("topics/relayed/records")) == [4], "it came after the plan"
+    confirmation["plan_id"] = caller.request("POST", route, body | {"dry_run": True})[1]["plan_id"]
+    assert caller.change("undo/restore", topic="relayed", accept_missing=True)[0] == 200
+    eventually(lambda: len(keys(caller.get("topics/relayed/records"))) == 4, "the records return")
+    assert "than the plan said" in caller.request("POST", route, confirmation)[1]["error"]
     assert caller.change("topic/delete", topic="relayed")[0] == 200
 
 

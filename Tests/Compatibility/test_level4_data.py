@@ -119,6 +119,7 @@ def test_the_nodes_open_and_go_on(recorded, manifest, tmp_path):
         nodes.start()
         nodes.wait_for_leaders()
         assert_whole(nodes, manifest)
+        assert "the balancer is off" in nodes.run("cluster balancer")
         assert_acts_are_undone(nodes)
         assert_cached_topics_go_on(nodes)
         assert_jobs_are_held(nodes, manifest)

@@ -355,6 +355,13 @@ def test_pods_are_deleted_together_only_if_their_nodes_crash(scripts, crashing, 
     assert len(scripts.removed) == removed
 
 
+@pytest.mark.parametrize("kind, removed", [("certificate_refused", 0), ("certificate_expiring", 1)])
+def test_no_pod_is_evicted_if_its_certificate_would_keep_it_out(scripts, kind, removed):
+    scripts.responses[HEALTH]["warnings"] = [{"kind": kind, "node": 0}]
+    scripts.roll_out()
+    assert len(scripts.removed) == removed
+
+
 @pytest.mark.parametrize("down, missing, removed", [
     (0, [0], ["kafka-0"]), (0, [0, 1], []), (1, [0], []),
 ])

@@ -60,6 +60,11 @@ import Testing
         }
         log.run(2_000)
         try expectEqual(starts(log), [0])
+        machine.disk.volume = (total: 100 << 20, usable: machine.disk.usedBytes + 100 << 10)
+        try log.put("b", "1")
+        try log.cluster.flush(machine)
+        log.run(2_000)
+        try expectEqual(starts(log), [0], "nor on a full disk")
     }
 
     @Test(arguments: [true, false])
