@@ -14,14 +14,17 @@ import Testing
         #expect(!ours.contradicts(ours, isCompacted: isCompacted))
     }
 
-    @Test func `only compaction explains a batch with fewer records or other offsets`() {
-        for theirs in [
-            BatchFingerprint(offsets: 10...14, recordCount: 2, checksum: 2),
-            BatchFingerprint(offsets: 14...14, recordCount: 1, checksum: 2),
-        ] {
-            #expect(ours.contradicts(theirs, isCompacted: false))
-            #expect(!ours.contradicts(theirs, isCompacted: true))
-        }
+    @Test func `only compaction explains a batch with other offsets`() {
+        let theirs = BatchFingerprint(offsets: 14...14, recordCount: 1, checksum: 2)
+        #expect(ours.contradicts(theirs, isCompacted: false))
+        #expect(!ours.contradicts(theirs, isCompacted: true))
+    }
+
+    @Test(arguments: [false, true])
+    func `an earlier compaction explains a batch with fewer records`(isCompacted: Bool) {
+        let thinned = BatchFingerprint(offsets: 10...14, recordCount: 2, checksum: 2)
+        #expect(!ours.contradicts(thinned, isCompacted: isCompacted))
+        #expect(!thinned.contradicts(ours, isCompacted: isCompacted))
     }
 
     @Test func `a header that is cut, or whose offsets overflow, has no fingerprint`() {

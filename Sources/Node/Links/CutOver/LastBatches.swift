@@ -20,12 +20,14 @@ struct BatchFingerprint: Sendable, Equatable {
     var isStamped = false
 
     /// Compaction rewrites and removes batches, on each side at its own time.
+    ///
+    /// Only it leaves fewer records in the same offsets, so that holds even if it is turned off again.
     func contradicts(_ other: Self, isCompacted: Bool) -> Bool {
         guard recordCount > 0, other.recordCount > 0, !isStamped, !other.isStamped else {
             return false
         }
         guard offsets == other.offsets, recordCount == other.recordCount else {
-            return !isCompacted
+            return !isCompacted && offsets != other.offsets
         }
         return checksum != other.checksum
     }
