@@ -202,3 +202,24 @@ def test_records_that_a_standby_cannot_get_back_are_a_named_loss(cluster_factory
     has(primary, [], "later")
     for topic in topics[:2]:
         assert values(primary.read(topic)) == [*SENT, b"d"]
+
+
+def test_a_promotion_names_a_compaction_that_has_ended(cluster_factory):
+    primary = Site(cluster_factory, "log.cleaner.backoff.ms=3600000", count=1).start()
+    standby = Site(cluster_factory, "log.cleaner.backoff.ms=50", count=1).start()
+    primary.chronik.run("topic", "create", "orders", "-p", 1, "--config", "cleanup.policy=compact",
+                        "--config", "max.compaction.lag.ms=100")
+    primary.chronik.run("produce", "orders", "-k", "key", input="a\nb\nc\n")
+    standby.chronik.run("link", "create", "standby", "--from", primary.bootstrap)
+    standby.chronik.run("link", "status", "standby", "--wait", SECONDS)
+    has(standby, [b"c"])
+    primary.chronik.run("config", "set", "--topic", "orders", "cleanup.policy=delete", "--yes")
+
+    def is_named():
+        plan = standby.chronik.run("link", "promote", "standby", "--dry-run", code=None)
+        return "was compacted here" in plan.stdout + plan.stderr
+
+    eventually(is_named, "the plan names the compaction")
+    standby.chronik.run("link", "promote", "standby", "--yes", code=1)
+    standby.chronik.run("link", "promote", "standby", "--accept", "records:orders", "--yes")
+    assert values(primary.read("orders")) == SENT

@@ -51,6 +51,20 @@ struct RecordDifferences {
         }
     }
 
+    /// Where a mirror was compacted under a policy that has ended; each side compacts at its own time.
+    func compactedEarlier(_ reports: [TopicPartition: MirrorReport]) -> [Difference] {
+        let rules = Self(topics: topics.filter { $0.topic.configs["cleanup.policy"] == "delete" })
+        let remedy = "compare it with `chronik link verify`, or delete the topic here and resume it"
+        return rules.perTopic(.records, .decision, remedy: remedy) { id in
+            guard let report = reports[id], report.contents.compactedBefore > report.start else {
+                return nil
+            }
+            return
+                "\(id) was compacted here before offset \(report.contents.compactedBefore), and may"
+                + " lack records that the source still has"
+        }
+    }
+
     /// Where the source was in use between two readings of its ends.
     func writes(from before: Ends, to after: Ends) -> [Difference] {
         perTopic(.records, .waiting, remedy: "stop its producers") { id in

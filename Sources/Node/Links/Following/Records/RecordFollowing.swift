@@ -24,7 +24,7 @@ struct RecordFollowing: FollowedState {
             let ends = try await scope.source.knownEnds(of: rules.partitions)
             let reports = await scope.reports()
             found += rules.behind(reports, source: ends) + rules.lostAtSource(reports)
-            found += rules.openTransactions(at: ends)
+            found += rules.openTransactions(at: ends) + rules.compactedEarlier(reports)
             found += try await unreadable(
                 rules.topics.map(\.topic.name),
                 .failover,
