@@ -321,7 +321,7 @@ import Testing
         let elsewhere: Set<HistoryViolation.Rule> = [
             .notConverged, .wrongResponse, .twoOwners, .objectLost, .objectLeaked, .notOwner,
             .unauthorized, .securityChangeLost, .twoSchemas, .schemaChangeLost, .purgedRecordKept,
-            .guaranteeBroken, .unboundedGrowth,
+            .guaranteeBroken, .unboundedGrowth, .unsafeMove,
         ]
         expectEqual(HistoryViolation.Rule.allCases.count - elsewhere.count, 45)
     }

@@ -43,7 +43,8 @@ final class ReplicaAdmission: @unchecked Sendable {
 
     func priority(of groupID: UInt64, isVoter: Bool) -> SpaceClaims.Priority {
         guard groupID != MetadataPartition.groupID else { return .metadata }
-        guard !isVoter else { return .voter }
+        // A snapshot may be older than the removal of a voter that is now being refilled.
+        guard !isVoter else { return isIncoming(groupID) ? .refill : .voter }
         guard let assignment = assignment(of: groupID), assignment.adding.contains(nodeID)
         else { return .refill }
         let image = environment.published.current
