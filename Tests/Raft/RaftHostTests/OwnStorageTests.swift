@@ -41,6 +41,13 @@ import Testing
         try await host.close()
     }
 
+    /// A commit index is written only with other changes, so the one that a host leaves varies.
+    private func storeCommit(_ index: UInt64) {
+        var state = JournalStorage(journal).hardState
+        state.commit = LogIndex(index)
+        journal.state.withLock { $0.changes.append(.hardState(state)) }
+    }
+
     private func wait(until isDone: () async -> Bool) async throws {
         while !(await isDone()) {
             try Task.checkCancellation()
@@ -174,8 +181,10 @@ import Testing
         try await expectEqual(closing.value, 0)
     }
 
-    @Test func `entries that are being loaded are asked for again`() async throws {
+    @Test(arguments: [1, 3] as [UInt64])
+    func `entries that are being loaded are asked for again`(commit: UInt64) async throws {
         try await writeAndClose()
+        storeCommit(commit)
         let host = try await openHost()
         journal.state.withLock { $0.unavailableReads = 5 }
         try await expectEqual(open(on: host).read { $0.values }, ["a": "1"])
@@ -185,6 +194,7 @@ import Testing
 
     @Test func `a storage that cannot read ends its replica`() async throws {
         try await writeAndClose()
+        storeCommit(1)
         let host = try await openHost()
         journal.state.withLock { $0.unavailableReads = .max }
         let group = try await open(on: host)
@@ -193,6 +203,23 @@ import Testing
         journal.state.withLock { $0.failsSyncs = true }
         try await wait { (try? await group.leader()) == nil }
         await #expect(throws: RaftError.storageFailed) { try await group.leader() }
+        try await host.close()
+    }
+
+    @Test func `a storage that cannot read its committed entries ends the wait for an election`()
+        async throws
+    {
+        try await writeAndClose()
+        storeCommit(2)
+        let term = JournalStorage(journal).hardState.term
+        let host = try await openHost()
+        journal.state.withLock { $0.unavailableReads = .max }
+        let opening = Task { try await open(on: host) }
+        try await wait { journal.state.withLock { $0.unavailableReads } < .max - 5 }
+        journal.state.withLock { $0.failsSyncs = true }
+        let group = try await opening.value
+        await #expect(throws: RaftError.storageFailed) { try await group.leader() }
+        await expectEqual(group.info.term, term)
         try await host.close()
     }
 
