@@ -23,9 +23,13 @@ import Testing
     }
 
     private func create(_ id: UInt64 = 1, on host: RaftHost) async throws -> Group {
-        try await host.createGroup(id, voters: Self.voters, storage: JournalStorage(journal)) {
+        let storage = JournalStorage(journal)
+        let group = try await host.createGroup(id, voters: Self.voters, storage: storage) {
             MemoryStateMachine()
         }
+        // A read waits for the election, whose sync must not be the one that a test holds or fails.
+        _ = try await group.readIndex()
+        return group
     }
 
     private func open(_ id: UInt64 = 1, on host: RaftHost) async throws -> Group {
@@ -41,7 +45,7 @@ import Testing
         try await host.close()
     }
 
-    /// A commit index is written only with other changes, so the one that a host leaves varies.
+    /// Sets the commit index, up to which a reopened replica must read before it campaigns.
     private func storeCommit(_ index: UInt64) {
         var state = JournalStorage(journal).hardState
         state.commit = LogIndex(index)
@@ -118,8 +122,6 @@ import Testing
     @Test func `a failed sync ends the replica`() async throws {
         let host = try await openHost()
         let group = try await create(on: host)
-        // A read waits for the election, whose sync must not be the one that fails.
-        _ = try await group.read { $0.values }
         journal.state.withLock { $0.failsSyncs = true }
         await #expect(throws: RaftError.outcomeUnknown) { try await group.propose(.set("a", "1")) }
         journal.state.withLock { $0.failsSyncs = false }
