@@ -215,11 +215,12 @@ def test_a_promotion_names_a_compaction_that_has_ended(cluster_factory):
     has(standby, [b"c"])
     primary.chronik.run("config", "set", "--topic", "orders", "cleanup.policy=delete", "--yes")
 
-    def is_named():
-        plan = standby.chronik.run("link", "promote", "standby", "--dry-run", code=None)
+    def is_named(command="promote"):
+        plan = standby.chronik.run("link", command, "standby", "--dry-run", code=None)
         return "was compacted here" in plan.stdout + plan.stderr
 
     eventually(is_named, "the plan names the compaction")
+    assert is_named("failover")
     standby.chronik.run("link", "promote", "standby", "--yes", code=1)
     standby.chronik.run("link", "promote", "standby", "--accept", "records:orders", "--yes")
     assert values(primary.read("orders")) == SENT

@@ -110,7 +110,7 @@ struct LinkComparer {
         here += rules.topics.compactMap { missing.difference(of: $0) }.filter {
             !named.contains($0.id)
         }
-        here += rules.lostAtSource(reports.partitions)
+        here += rules.lostAtSource(reports.partitions) + rules.compactedEarlier(reports.partitions)
         // With an error, a planned cut-over is refused, and nothing is left behind.
         var behind = error == nil ? leftBehind(since) : []
         if error == nil,
