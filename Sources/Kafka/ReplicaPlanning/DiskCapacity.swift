@@ -18,13 +18,18 @@ package struct DiskCapacity: Equatable, Sendable {
         used = max(0, self.total - free)
     }
 
+    /// The free space that a moved replica must leave on a disk of this size.
+    package static func headroom(of total: Int64) -> Int64 {
+        min(total / 10, max(total / 20, 2 << 30))
+    }
+
     package func isAbove(percent: Int64) -> Bool { used > total * percent / 100 }
 
     /// The bytes of replicas that fit before the disk is so full.
     ///
     /// It always leaves what a receiver keeps free, and a hundredth for the replicas' indexes.
     package func space(upTo percent: Int64 = 100) -> Int64 {
-        let headroom = min(total / 10, max(total / 20, 2 << 30))
+        let headroom = Self.headroom(of: total)
         return max(0, min(total * percent / 100, total - headroom) - used) * 100 / 101
     }
 }
@@ -51,9 +56,7 @@ package struct SpaceShortage: Error, Equatable, CustomStringConvertible {
     }
 
     package var description: String {
-        let (needed, available) = (Double(needed) / 1_048_576, Double(available) / 1_048_576)
-        return
-            "the new replicas do not fit on node \(node): they need \(Decimals.text(needed, 1)) MiB,"
-            + " and it has \(Decimals.text(available, 1)) MiB of free space beyond its reserve"
+        "the new replicas do not fit on node \(node): they need \(ByteSize.rounded(needed)),"
+            + " and it has \(ByteSize.rounded(available)) of free space beyond its reserve"
     }
 }

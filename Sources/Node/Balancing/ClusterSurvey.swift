@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaProtocol
+import NodeCore
 import Platform
 import ReplicaPlanning
 
@@ -71,9 +72,7 @@ struct ClusterSurvey: Sendable {
     }
 
     func partition(_ id: TopicPartition) -> MetadataImage.Partition? {
-        guard let all = image.storedTopic(id.topic)?.partitions, all.indices ~= Int(id.partition)
-        else { return nil }
-        return all[Int(id.partition)]
+        image.storedTopic(id.topic)?.partitions[checked: id.partition]
     }
 
     /// `nil` if no replica has reported.

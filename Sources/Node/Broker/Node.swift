@@ -193,7 +193,7 @@ package final class Node: Sendable {
                 server: clients.server,
                 worker: control.worker
             ),
-            usage: ClusterUsage(
+            usage: DiskUsageService(
                 control.cluster,
                 scanner: boot.platform.makeWorker(name: "disk-usage"),
                 worker: control.worker

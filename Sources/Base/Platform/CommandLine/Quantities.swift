@@ -22,6 +22,15 @@ package enum ByteSize {
         return unit.map { "\(bytes / $0.factor)\($0.name)" } ?? "\(bytes)"
     }
 
+    /// A size for a message, as in `1.5 GiB`.
+    package static func rounded(_ bytes: some BinaryInteger) -> String {
+        let units = [("PiB", 50), ("TiB", 40), ("GiB", 30), ("MiB", 20), ("KiB", 10)]
+        guard let (name, shift) = units.first(where: { bytes.magnitude >> $0.1 > 0 }) else {
+            return "\(bytes) B"
+        }
+        return "\(Decimals.text(Double(bytes) / Double(1 << shift), 1)) \(name)"
+    }
+
     /// Bytes per second, as in `50MiB` or `50MiB/s`.
     package static func rate(_ text: String) -> Int? {
         // Mb/s is the usual way to write megabits.
@@ -95,6 +104,14 @@ package enum TimeUnit: Int, Sendable {
         guard amount > 0, !overflow else { return "\(amount)" }
         let unit = Self.units.last { milliseconds % $0.factor == 0 }
         return unit.map { "\(milliseconds / $0.factor)\($0.name)" } ?? "\(amount)"
+    }
+
+    /// A duration for a message, as in `3 hours`; it is rounded down.
+    package func rounded(_ amount: Int) -> String {
+        let seconds = Int(min(max(0, Double(amount) * Double(rawValue) / 1000), 1e18))
+        let units = [("day", 86_400), ("hour", 3_600), ("minute", 60)]
+        let (name, length) = units.first { seconds >= 2 * $0.1 } ?? ("second", 1)
+        return counted(seconds / length, name)
     }
 }
 

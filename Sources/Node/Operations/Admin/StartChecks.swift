@@ -44,11 +44,9 @@ struct StartChecks: NodeCallHandler {
     var routes: [any NodeCallRoute] { [Self.call.route { _, _ in await ownReport() }] }
 
     func all() async -> [Int32: StartCheck] {
-        let tasks = cluster.nodeIDs.map { id in
-            Task(executorPreference: cluster.loop) { (id, await report(of: id)) }
+        let reports = await cluster.loop.mapInTasks(cluster.nodeIDs) { [self] id in
+            (id: id, report: await report(of: id))
         }
-        var reports: [(id: Int32, report: Report)] = []
-        for task in tasks { reports.append(await task.value) }
         var checks: [Int32: StartCheck] = [:]
         for (id, report) in reports {
             checks[id] = report.check

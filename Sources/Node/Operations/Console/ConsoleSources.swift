@@ -17,7 +17,7 @@ package struct ConsoleSources: ClusterReports {
     let links: any LinkBackend
     package let undo: UndoAPI
     package let connections: ClusterConnections
-    package let usage: ClusterUsage
+    package let usage: DiskUsageService
     let balancer: BalancerService
     let registry: RegistryService
     let cluster: ClusterState
@@ -37,7 +37,7 @@ package struct ConsoleSources: ClusterReports {
         links: any LinkBackend,
         undo: UndoAPI,
         connections: ClusterConnections,
-        usage: ClusterUsage,
+        usage: DiskUsageService,
         balancer: BalancerService,
         registry: RegistryService,
         cluster: ClusterState,

@@ -1,4 +1,5 @@
 import Platform
+import ReplicaPlanning
 
 /// The size and the free space of a volume, in bytes.
 package struct DiskSpace: Sendable, Equatable {
@@ -31,7 +32,7 @@ package struct DiskSpace: Sendable, Equatable {
     package var reserve: Int { max(total / 20, min(total / 4, 2 << 30)) }
 
     /// The free space that a moved replica must leave.
-    package var moveHeadroom: Int { min(reserve, total / 10) }
+    package var moveHeadroom: Int { Int(DiskCapacity.headroom(of: Int64(total))) }
 
     /// The free space that a replica must leave if its partition lacks it; the WAL needs that much.
     package var refillHeadroom: Int { min(total / 20, 256 << 20) }

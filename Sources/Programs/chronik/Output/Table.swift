@@ -28,17 +28,7 @@ struct Cell: Sendable, ExpressibleByStringInterpolation {
 
     /// `1.5 GiB` for people, the number of bytes for programs.
     static func size(_ bytes: (some BinaryInteger)?) -> Cell {
-        guard let bytes else { return .none }
-        var (value, units) = (Double(bytes), ["B", "KiB", "MiB", "GiB", "TiB", "PiB"][...])
-        while abs(value) >= 1024 && units.count > 1 {
-            value /= 1024
-            units.removeFirst()
-        }
-        let unit = units.first ?? ""
-        return Cell(
-            text: "\(Decimals.text(value, unit == "B" ? 0 : 1)) \(unit)",
-            json: .integer(bytes)
-        )
+        bytes.map { Cell(text: ByteSize.rounded($0), json: .integer($0)) } ?? .none
     }
 
     /// UTC for people, milliseconds since 1970 for programs.

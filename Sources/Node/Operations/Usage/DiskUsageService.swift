@@ -8,7 +8,7 @@ import Platform
 import Synchronization
 
 /// Reports what fills the disks of all nodes, and measures this node's when any of them asks.
-package final class ClusterUsage: NodeCallHandler {
+package final class DiskUsageService: NodeCallHandler {
     private enum Reading: Sendable, BinaryCodable {
         case measured(NodeUsage)
         case unknown(reason: String)
