@@ -3,8 +3,8 @@ import Platform
 
 /// Estimates when a volume will be full, from measurements at regular intervals.
 ///
-/// Retention frees space in steps, so only the lowest free space of each period counts. The rate is
-/// the smallest fall among four consecutive periods, which a single burst leaves at zero.
+/// Retention frees space in steps, so only the lowest free space of each period counts. Growth is
+/// steady if that falls through four periods, which a single burst does not do. The rate is the latest.
 struct DiskTrend {
     enum Forecast: Equatable {
         /// There are too few measurements, or the growth is not steady.
@@ -61,6 +61,6 @@ struct DiskTrend {
         guard latest > 0 else { return .notGrowing }
         guard lows.count == Self.periods, least > 0 else { return .unknown }
         let period = Double(samplesPerPeriod * Self.intervalSeconds)
-        return .full(inSeconds: Int(min(Double(lows[0]) / Double(least) * period, 1e15)))
+        return .full(inSeconds: Int(min(Double(lows[0]) / Double(latest) * period, 1e15)))
     }
 }

@@ -30,6 +30,13 @@ import Testing
         expectEqual(growing[130...].allSatisfy { $0.level == .fillingUp }, true)
     }
 
+    @Test func `growth that speeds up shortens the time within a period`() {
+        let seen = trends { 350_000 - $0 - 99 * max(0, $0 - 2_000) }
+        expectEqual(seen[200].level, .normal)
+        expectEqual(seen[231].forecast, .full(inSeconds: 3_170))
+        expectEqual(seen[231].level, .fillingUp)
+    }
+
     @Test func `a burst of five minutes is no trend`() {
         let seen = trends { second in
             let burst: Int = min(max(0, second - 1_500), 300)
