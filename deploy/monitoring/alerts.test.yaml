@@ -83,11 +83,20 @@ tests:
         values: 1000x60
       - series: 'chronik_disk_total_bytes{job="chronik", instance="b"}'
         values: 1000x60
+      - series: 'chronik_topics_disk_free_ratio{job="chronik", instance="a"}'
+        values: 0.05x60
+      - series: 'chronik_topics_disk_free_ratio{job="chronik", instance="c"}'
+        values: 0.03x60
     alert_rule_test:
       - {alertname: ChronikDiskAlmostFull, eval_time: 4m}
       - alertname: ChronikDiskAlmostFull
         eval_time: 6m
         exp_alerts:
+          - exp_labels: {severity: critical, job: chronik, instance: c}
+            exp_annotations:
+              summary: "Node c has 3% of its disk free."
+              remedy: "Enlarge the disk, add a node and rebalance, shorten retention or delete a topic. After the last two, free the space with chronik undo purge --topic TOPIC, which cannot be undone."
+              runbook: "chronik runbook ChronikDiskAlmostFull"
           - exp_labels: {severity: critical, job: chronik, instance: a}
             exp_annotations:
               summary: "Node a has 5% of its disk free."
@@ -104,11 +113,18 @@ tests:
         values: 1000x60
       - series: 'chronik_disk_total_bytes{job="chronik", instance="b"}'
         values: 1000x60
+      - series: 'chronik_topics_disk_free_ratio{job="chronik", instance="c"}'
+        values: 0.39-0.002x60
     alert_rule_test:
       - {alertname: ChronikDiskFillingUp, eval_time: 20m}
       - alertname: ChronikDiskFillingUp
         eval_time: 40m
         exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, instance: c}
+            exp_annotations:
+              summary: "The disk of node c will be full within six hours."
+              remedy: "Find the growing topic in chronik_topic_size_bytes, and shorten its retention. Then free the space with chronik undo purge --topic TOPIC, which cannot be undone."
+              runbook: "chronik runbook ChronikDiskFillingUp"
           - exp_labels: {severity: warning, job: chronik, instance: a}
             exp_annotations:
               summary: "The disk of node a will be full within six hours."

@@ -8,6 +8,7 @@ import Synchronization
 package actor DiskWarning: LoopActor {
     private final class Figures: Sendable {
         let secondsUntilFull = Mutex<Double?>(nil)
+        let topicsFreeRatio = Mutex<Double?>(nil)
     }
 
     package nonisolated let loop: EventLoop
@@ -35,6 +36,12 @@ package actor DiskWarning: LoopActor {
             kind: .gauge,
             labels: []
         ) { [figures] in figures.secondsUntilFull.withLock { $0 }.map { [.init([], $0)] } ?? [] }
+        metrics.collected(
+            "chronik_topics_disk_free_ratio",
+            "The free share of the volume with the topics, which may not be the data directory's.",
+            kind: .gauge,
+            labels: []
+        ) { [figures] in figures.topicsFreeRatio.withLock { $0 }.map { [.init([], $0)] } ?? [] }
     }
 
     package func start() {
@@ -58,7 +65,9 @@ package actor DiskWarning: LoopActor {
         data.add(spaces.0 ?? .unknown)
         topics.add(spaces.1)
         let seconds = secondsUntilFull
+        let ratio = topics.space.total > 0 ? topics.percentFree / 100 : nil
         figures.secondsUntilFull.withLock { $0 = seconds }
+        figures.topicsFreeRatio.withLock { $0 = ratio }
         if topics.level > data.level {
             await report(topics, at: path + "/topics")
         } else {

@@ -105,6 +105,8 @@ import Testing
         for name in ["chronik_cleaner_backlog_bytes", "chronik_disk_full_in_seconds"] {
             #expect(machine.gauge(name) ?? 0 > 0)
         }
+        let ratio = try unwrap(machine.gauge("chronik_topics_disk_free_ratio"))
+        expectEqual(Int(100 * ratio), 26)
         machine.failRewrites(false)
         machine.disk.volume = nil
         log.run(30_000)

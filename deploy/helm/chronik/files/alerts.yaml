@@ -44,7 +44,9 @@ groups:
           runbook: "chronik runbook ChronikUnderReplicatedPartitions"
 
       - alert: ChronikDiskAlmostFull
-        expr: chronik_disk_free_bytes / chronik_disk_total_bytes < 0.1
+        expr: >-
+          chronik_disk_free_bytes / chronik_disk_total_bytes < 0.1
+          or chronik_topics_disk_free_ratio < 0.1
         for: 5m
         labels:
           severity: critical
@@ -57,6 +59,8 @@ groups:
         expr: >-
           predict_linear(chronik_disk_free_bytes[1h], 6 * 3600) < 0
           and chronik_disk_free_bytes / chronik_disk_total_bytes < 0.4
+          or predict_linear(chronik_topics_disk_free_ratio[1h], 6 * 3600) < 0
+          and chronik_topics_disk_free_ratio < 0.4
         for: 30m
         labels:
           severity: warning
