@@ -29,8 +29,16 @@ package struct DiskCapacity: Equatable, Sendable {
     ///
     /// It always leaves what a receiver keeps free, and a hundredth for the replicas' indexes.
     package func space(upTo percent: Int64 = 100) -> Int64 {
-        let headroom = Self.headroom(of: total)
-        return max(0, min(total * percent / 100, total - headroom) - used) * 100 / 101
+        max(0, maxUsed(percent) - used) * 100 / 101
+    }
+
+    /// A disk that is already too full takes not even an empty replica.
+    func fits(_ bytes: Int64, upTo percent: Int64 = 100) -> Bool {
+        used <= maxUsed(percent) && bytes <= space(upTo: percent)
+    }
+
+    private func maxUsed(_ percent: Int64) -> Int64 {
+        min(total * percent / 100, total - Self.headroom(of: total))
     }
 }
 
@@ -50,7 +58,7 @@ package struct SpaceShortage: Error, Equatable, CustomStringConvertible {
         for (bytes, nodes) in copies {
             for node in Set(nodes) { incoming[node, default: 0] += bytes }
         }
-        let short = incoming.filter { $1 > disks[$0]?.space() ?? .max }
+        let short = incoming.filter { disks[$0]?.fits($1) == false }
         guard let first = short.min(by: { $0.key < $1.key }) else { return nil }
         (node, needed, available) = (first.key, first.value, disks[first.key]?.space() ?? 0)
     }

@@ -136,9 +136,7 @@ package struct ReplicaPlacement: Sendable {
 
     /// Whether the node is up, and its disk stays within `percent`; a receiver checks an unknown disk.
     func takes(_ bytes: Int64, on node: Int, upTo percent: Int64) -> Bool {
-        guard nodes[node].state == .up else { return false }
-        guard let disk = nodes[node].disk else { return true }
-        return !disk.isAbove(percent: percent) && bytes <= disk.space(upTo: percent)
+        nodes[node].state == .up && nodes[node].disk?.fits(bytes, upTo: percent) != false
     }
 
     /// The best of the allowed nodes that are not in `others`; only a new partition has a `seed`.

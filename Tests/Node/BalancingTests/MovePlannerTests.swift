@@ -199,6 +199,14 @@ import Testing
         #expect(throws: refusal) { try MovePlanner.decommission([1], in: before) }
     }
 
+    @Test func `a disk without its headroom gets no empty replica`() throws {
+        var before = layout(seed: 1, racks: [nil, nil, nil], used: 1, topics: [(4, 1)])
+        let full = try unwrap(DiskCapacity(total: 100 << 30, free: 4 << 30))
+        before.nodes[1].disk = full
+        expectEqual(try MovePlanner.decommission([1], in: before).flatMap(\.to), [3, 3, 3, 3])
+        expectEqual(SpaceShortage(copying: [(0, [2])], disks: [2: full])?.node, 2)
+    }
+
     @Test func `ten thousand partitions are rebalanced`() {
         let racks: [String?] = (0..<9).map { "r\($0 % 3)" }
         let topics = Array(repeating: (10, 3), count: 1_000)
