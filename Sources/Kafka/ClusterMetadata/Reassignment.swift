@@ -127,7 +127,12 @@ package enum MembershipStep: Sendable, Equatable {
         let missing = target.filter { !members.contains($0) && !stale.contains($0) }
         if !missing.isEmpty { return .change(addLearners: missing, addVoters: [], remove: []) }
         let behind = stale + members.learners.filter { !caughtUp.contains($0) }
-        if !behind.isEmpty { return .awaitCatchUp(behind) }
+        if !behind.isEmpty {
+            // A move may wait long for disk space, and must not keep a refilled replica from voting.
+            let refilled = members.learners.filter { !assignment.adding.contains($0) }
+            return !refilled.isEmpty && behind.allSatisfy(assignment.adding.contains)
+                ? .change(addLearners: [], addVoters: refilled, remove: []) : .awaitCatchUp(behind)
+        }
         let leaving = members.voters.filter { !target.contains($0) }
         guard leaving.contains(leader) else {
             guard !members.learners.isEmpty || !leaving.isEmpty else {

@@ -280,6 +280,23 @@ import Testing
         expectEqual(step(lost, .init(voters: [1, 2])), .report)
     }
 
+    @Test func `a refilled replica votes while a move waits`() {
+        let move = ReplicaAssignment(
+            replicas: [1, 2, 4, 3],
+            adding: [4],
+            removing: [3],
+            rejoining: [2]
+        )
+        let learning = GroupMembers(voters: [1, 3], learners: [2, 4])
+        expectEqual(step(move, learning, caughtUp: [1, 3, 4]), .awaitCatchUp([2]))
+        expectEqual(
+            step(move, learning, caughtUp: [1, 2, 3]),
+            .change(addLearners: [], addVoters: [2], remove: [])
+        )
+        let promoted = GroupMembers(voters: [1, 2, 3], learners: [4])
+        expectEqual(step(move, promoted, caughtUp: [1, 2, 3]), .awaitCatchUp([4]))
+    }
+
     /// A group that does what its leader's steps say, at its own pace.
     private struct Group {
         var members: GroupMembers
