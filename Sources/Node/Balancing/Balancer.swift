@@ -92,6 +92,11 @@ struct Balancer: Sendable {
         // A disk still counts the replicas that are leaving it.
         if !running.contains(.disk) { planner.relieveDisks() }
         if let relief = Plan(.disk, of: planner, in: round) { return follow(relief, round, &batch) }
+        // These do not hold back the relief, since they may wait for space on that very disk.
+        let foreign = round.survey.foreignMoves
+        guard foreign == 0 else {
+            return .init(.waiting, "\(counted(foreign, "other reassignment")) must end first")
+        }
         if case .following(let plan) = earlier, Self.isCurrent(plan, in: round.survey) {
             return follow(plan, round, &batch)
         }

@@ -105,10 +105,7 @@ struct BalancerRound: Sendable {
         if let draining = present.first(where: \.isDraining) {
             return "node \(draining.id) is draining"
         }
-        if Set(present.map(\.registration.supportedLevel)).count > 1 {
-            return "the nodes support different feature levels"
-        }
-        guard survey.foreignMoves > 0 else { return nil }
-        return "\(counted(survey.foreignMoves, "other reassignment")) must end first"
+        return Set(present.map(\.registration.supportedLevel)).count > 1
+            ? "the nodes support different feature levels" : nil
     }
 }

@@ -152,6 +152,15 @@ import Testing
         expectEqual(cluster.activity.state, .uneven)
     }
 
+    @Test func `a reassignment that waits for space does not hold back the relief`() {
+        var cluster = ModelCluster(racks: "---", [[0], [1]])
+        cluster.send(.reassignByPlan([.init(topic: "t", partition: 1, replicas: [0])]))
+        expectEqual(cluster.play().count, 0)
+        expectEqual(cluster.activity.reason, "1 other reassignment must end first")
+        cluster.given.nodes[0].disk?.used = 80 << 30
+        expectEqual(cluster.play().map(\.move.reason), [.disk])
+    }
+
     @Test func `a replica that a full disk holds back moves, unless its target is lost`() {
         var cluster = ModelCluster(racks: "----", [[0, 1, 2]])
         cluster.given.nodes[2].disk?.used = 90 << 30
