@@ -127,7 +127,7 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
                 switch result {
                 case .success(let (next, hasClaim)):
                     received = next
-                    if hasClaim { context.admission.snapshotFits(context.groupID) }
+                    if hasClaim { context.admission.snapshotFits(context.groupID, received: next) }
                 case .failure(let error):
                     // The kept prefix may not match the snapshot, so request the next snapshot
                     // whole.
@@ -158,7 +158,13 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
             guard let partition = shard.partition(ofGroup: context.groupID),
                 partition.log === stateMachine.log
             else { return }
-            context.admission.snapshotFailed(of: partition, at: index, began: began, error)
+            context.admission.snapshotFailed(
+                of: partition,
+                at: index,
+                began: began,
+                received: received,
+                error
+            )
         }
     }
 

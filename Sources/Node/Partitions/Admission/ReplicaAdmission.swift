@@ -14,8 +14,8 @@ final class ReplicaAdmission: @unchecked Sendable {
         case toBegin
         /// The snapshot of this entry was refused; the leader backs off and offers it again.
         case refused(LogIndex)
-        /// A write failed although the disk seemed to have space, as under a quota.
-        case failed(LogIndex, retryAt: Int64)
+        /// A write failed after `received` bytes although the disk seemed to have space, as under a quota.
+        case failed(LogIndex, received: UInt64, retryAt: Int64)
     }
 
     /// The refusal of a snapshot whose last attempt has failed too recently.
@@ -97,7 +97,7 @@ final class ReplicaAdmission: @unchecked Sendable {
             for (id, (partition, wait)) in waits.sorted(by: { $0.key < $1.key }) {
                 switch wait {
                 case .toBegin: admit(partition, in: space)
-                case .refused(let index), .failed(let index, _):
+                case .refused(let index), .failed(let index, _, _):
                     // Another leader may have had the entries.
                     if partition.log.appliedRaftIndex >= index.rawValue { endWait(of: id) }
                 }
@@ -108,7 +108,7 @@ final class ReplicaAdmission: @unchecked Sendable {
     // MARK: Snapshots
 
     func isBackingOff(_ groupID: UInt64) -> Bool {
-        guard case .failed(_, let retryAt) = waits[groupID]?.wait else { return false }
+        guard case .failed(_, _, let retryAt) = waits[groupID]?.wait else { return false }
         return loop.clock.monotonicNanoseconds < retryAt
     }
 
@@ -120,14 +120,19 @@ final class ReplicaAdmission: @unchecked Sendable {
 
     func release(_ groupID: UInt64) { environment.incoming.claims.withLock { $0.release(groupID) } }
 
-    func snapshotFits(_ groupID: UInt64) {
-        if case .refused = waits[groupID]?.wait { endWait(of: groupID) }
+    func snapshotFits(_ groupID: UInt64, received: UInt64) {
+        switch waits[groupID]?.wait {
+        case .refused: endWait(of: groupID)
+        case .failed(_, let earlier, _) where received > earlier: endWait(of: groupID)
+        case .failed, .toBegin, nil: break
+        }
     }
 
     func snapshotFailed(
         of partition: Partition,
         at index: LogIndex,
         began: Int64,
+        received: UInt64,
         _ error: any Error
     ) {
         switch error {
@@ -137,7 +142,8 @@ final class ReplicaAdmission: @unchecked Sendable {
             // Only another attempt shows a change, so the pause is proportional to its cost.
             let now = loop.clock.monotonicNanoseconds
             let retryAt = now + min(10 * (now - began), Self.maxBackoff)
-            begin(.failed(index, retryAt: retryAt), of: partition, because: "\(error)")
+            let wait = Wait.failed(index, received: received, retryAt: retryAt)
+            begin(wait, of: partition, because: "\(error)")
         default:
             limiter.limited { suppressed in
                 environment.log.warning(
