@@ -175,6 +175,8 @@ def test_the_document_describes_the_server(tmp_path):
         assert status == 503 and "nothing was deleted" in error["error"]
         status, error = caller.change("topic/reassign", topic="shop.orders", nodes=[3])
         assert status == 409 and "node 3 is down" in error["error"]
+        status, error = caller.change("topic/reassign", topic="shop.orders", nodes=[1])
+        assert status == 409 and "shop.orders-2 can move only with a majority" in error["error"]
         assert not caller.get("overview")["health"]["healthy"]
         assert caller.reset(group=GROUP, topic="shop.orders", to="start")[0] == 503
         eventually(lambda: caller.request("POST", "/admin/cluster/replace-node/3")[0] == 200,
@@ -325,6 +327,41 @@ def test_any_node_produces_to_a_leader_and_deletes_a_group_on_its_coordinator(sh
     eventually(lambda: len(keys(caller.get("topics/relayed/records"))) == 4, "the records return")
     assert "than the plan said" in caller.request("POST", route, confirmation)[1]["error"]
     assert caller.change("topic/delete", topic="relayed")[0] == 200
+
+
+def test_records_are_deleted_on_several_leaders_by_a_user_who_sees_no_group(shop):
+    wait(shop.admin.create_topics([NewTopic("spread", 3, replica_assignment=[[1], [2], [3]])]))
+    shop.set_password("sweeper", "sweeper-password")
+    wait(shop.admin.create_acls([AclBinding(
+        "TOPIC", "spread", "LITERAL", "User:sweeper", "*", "DELETE", "ALLOW")]))
+    producer = Producer(shop.kafka)
+
+    def produce(*partitions):
+        for partition, key in partitions:
+            producer.produce("spread", key=str(key), partition=partition)
+        assert producer.flush(SECONDS) == 0
+
+    produce((0, 1), (1, 2), (1, 3), (2, 4), (2, 5), (2, 6))
+    with Consumer(shop.kafka | {"group.id": "unseen"}) as consumer:
+        consumer.commit(offsets=[TopicPartition("spread", 0, 0)], asynchronous=False)
+    sweeper, admin = shop.caller("sweeper"), shop.caller("admin")
+    route, body = "/api/v1/topic/delete-records", {"topic": "spread", "before": "end"}
+    plan = sweeper.request("POST", route, body | {"dry_run": True})[1]
+    assert "Some groups cannot be read" in str(plan) and "unseen" not in str(plan)
+    produce((0, 7), (2, 8))
+    confirmation = body | {"dry_run": False, "plan_id": plan["plan_id"]}
+    assert "up to 6 records" in sweeper.request("POST", route, confirmation)[1]["summary"]
+    assert sorted(keys(admin.get("topics/spread/records"))) == [7, 8]
+
+    route, body = "/api/v1/topic/reassign", {"topic": "spread", "nodes": [1]}
+    assert sweeper.request("POST", route, body | {"dry_run": True})[0] == 403
+    stale = admin.request("POST", route, body | {"dry_run": True})[1]["plan_id"]
+    _, done = admin.change("topic/reassign", topic="spread", partitions=[1], replication_factor=3)
+    assert done["summary"] == "Began to change the replicas of 1 partition."
+    eventually(lambda: admin.request("POST", route, body | {"dry_run": True})[0] == 200, "it ends")
+    assert admin.request("POST", route, body | {"dry_run": False, "plan_id": stale})[0] == 409
+    assert admin.change("group/delete", group="unseen")[0] == 200
+    wait(shop.admin.delete_topics(["spread"]))
 
 
 def test_a_user_gets_what_the_acls_allow(shop):

@@ -128,7 +128,11 @@ package final class BalancerService: NodeCallHandler, BalancerBackend {
     ///
     /// A node that does not respond is not checked here; it refuses a replica that does not fit.
     package func refusal(of targets: [(TopicPartition, [Int32])]) async -> String? {
-        guard cluster.network != nil, !targets.isEmpty else { return nil }
+        let image = cluster.image
+        let addsReplica = targets.contains { id, target in
+            image.partition(id).map { !target.allSatisfy($0.replicas.contains) } ?? false
+        }
+        guard cluster.network != nil, addsReplica else { return nil }
         let survey = await survey()
         let copies = targets.compactMap { id, target -> (bytes: Int64, to: [Int32])? in
             guard let present = survey.partition(id)?.replicas else { return nil }
@@ -139,9 +143,10 @@ package final class BalancerService: NodeCallHandler, BalancerBackend {
         }
     }
 
-    /// The replicas of each partition, if the topic is to have so many.
+    /// The replicas of these partitions, if they are to have so many.
     package func targets(
-        ofTopic name: String,
+        of partitions: Set<Int32>,
+        inTopic name: String,
         replicas count: Int
     ) async throws(MetadataError) -> [(TopicPartition, [Int32])] {
         let survey = await survey()
@@ -152,7 +157,9 @@ package final class BalancerService: NodeCallHandler, BalancerBackend {
             var usage = survey.usage
             usage.loads = MovePlanner(survey.layout).loads
             var placement = usage.placement(in: survey.image)
-            return survey.layout.partitions.filter { $0.id.topic == name }.map {
+            return survey.layout.partitions.filter {
+                $0.id.topic == name && partitions.contains($0.id.partition)
+            }.map {
                 let kept = placement.reduce($0.replicas, to: count, bytes: $0.bytes)
                 return ($0.id, placement.extend(kept, to: count, bytes: $0.bytes))
             }

@@ -22,8 +22,21 @@ struct GroupPages {
         of selection: GroupSelection,
         where isWanted: @escaping @Sendable (String) -> Bool = { _ in true }
     ) async -> (groups: [GroupLag], isComplete: Bool) {
-        let statistics = client.statistics
-        let (all, isComplete) = await statistics.groups(selection)
+        let (all, isComplete) = await client.statistics.groups(selection)
+        return (await visibleLags(of: all, where: isWanted), isComplete)
+    }
+
+    /// The groups that read a topic; one that the caller may not describe makes them incomplete.
+    func readers(of topic: String) async -> (groups: [GroupLag], isComplete: Bool) {
+        let (all, isComplete) = await client.statistics.groups(.topic(topic))
+        let groups = await visibleLags(of: all) { _ in true }
+        return (groups, isComplete && groups.count == all.count)
+    }
+
+    private func visibleLags(
+        of all: [GroupOffsets],
+        where isWanted: @escaping @Sendable (String) -> Bool
+    ) async -> [GroupLag] {
         let visible = await client.worker.run { [client] in
             let access = client.access(.offsetFetch)
             return all.compactMap { group -> GroupOffsets? in
@@ -38,7 +51,7 @@ struct GroupPages {
                 return GroupOffsets(summary: group.summary, offsets: offsets)
             }
         }
-        return (await statistics.lag(of: visible), isComplete)
+        return await client.statistics.lag(of: visible)
     }
 
     /// Finds a group; an id that is not UTF-8 is found by the text that the list shows for it.

@@ -29,14 +29,16 @@ struct TopicReassignment: ConsoleChange {
         try client.require(.alter, on: .cluster, for: .alterPartitionReassignments)
         let name = try parameters.text("topic")
         let topic = try client.topic(name, for: .describe, .alterPartitionReassignments)
-        let partitions = try parameters.partitions(of: topic).map { topic.partitions[Int($0)] }
+        let chosen = try parameters.partitions(of: topic)
+        let partitions = chosen.map { topic.partitions[Int($0)] }
         if let busy = partitions.first(where: \.assignment.isReassigning) {
             throw ConsoleError(
                 409,
-                "\(name)-\(busy.index) is being moved; wait for that, or see `chronik cluster moves`"
+                "\(name)-\(busy.index) is being moved; wait for that, or end all moves with "
+                    + "`chronik cluster reassign --cancel`"
             )
         }
-        let (targets, goal) = try await Self.targets(of: topic, parameters, client)
+        let (targets, goal) = try await Self.targets(of: chosen, in: topic, parameters, client)
         let moves = partitions.compactMap { partition -> Move? in
             guard let target = targets[partition.index], Set(target) != Set(partition.replicas)
             else { return nil }
@@ -65,7 +67,8 @@ struct TopicReassignment: ConsoleChange {
     }
 
     private static func targets(
-        of topic: MetadataImage.Topic,
+        of partitions: [Int32],
+        in topic: MetadataImage.Topic,
         _ parameters: ConsoleParameters,
         _ client: ConsoleClient
     ) async throws(ConsoleError) -> ([Int32: [Int32]], goal: String) {
@@ -81,10 +84,10 @@ struct TopicReassignment: ConsoleChange {
                 throw ConsoleError(400, "nodes must name at least one node, and none twice")
             }
             var targets: [Int32: [Int32]] = [:]
-            for partition in topic.partitions {
+            for partition in partitions {
                 // The nodes take turns as the preferred leader.
-                let first = Int(partition.index) % nodes.count
-                targets[partition.index] = Array(nodes[first...] + nodes[..<first])
+                let first = Int(partition) % nodes.count
+                targets[partition] = Array(nodes[first...] + nodes[..<first])
             }
             let noun = nodes.count == 1 ? "node" : "nodes"
             return (targets, "\(counted(nodes.count, "replica")), on \(noun) \(list(nodes))")
@@ -92,7 +95,8 @@ struct TopicReassignment: ConsoleChange {
         let count = try parameters.integer("replication_factor", in: 1...max(1, known.count))
         do {
             let all = try await client.sources.balancer.targets(
-                ofTopic: topic.name,
+                of: Set(partitions),
+                inTopic: topic.name,
                 replicas: count
             )
             return (Dictionary(all.map { ($0.partition, $1) }) { $1 }, counted(count, "replica"))
@@ -110,6 +114,17 @@ struct TopicReassignment: ConsoleChange {
             guard isDraining || !client.cluster.isLive(node) else { continue }
             let state = isDraining ? "draining" : "down"
             throw ConsoleError(409, "node \(node) is \(state) and takes no replica; choose another")
+        }
+        for move in moves {
+            for nodes in [move.from, move.to] {
+                let down = nodes.filter { !client.cluster.isLive($0) }
+                guard 2 * down.count >= nodes.count else { continue }
+                throw ConsoleError(
+                    409,
+                    "\(move.id) can move only with a majority of nodes \(list(nodes)); down: "
+                        + "\(list(down)). Start those, or see `chronik cluster health`"
+                )
+            }
         }
         if let reason = await client.sources.balancer.refusal(of: moves.map { ($0.id, $0.to) }) {
             throw ConsoleError(409, reason)

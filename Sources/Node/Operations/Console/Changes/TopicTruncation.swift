@@ -141,7 +141,7 @@ struct TopicTruncation: ConsoleChange {
         of topic: MetadataImage.Topic,
         _ client: ConsoleClient
     ) async -> [String] {
-        let (groups, isComplete) = await GroupPages(client: client).lags(of: .topic(topic.name))
+        let (groups, isComplete) = await GroupPages(client: client).readers(of: topic.name)
         let lines = groups.compactMap { group -> String? in
             let unread = group.partitions.filter { $0.id.topic == topic.name }.compactMap {
                 deleted[$0.id.partition]?.clamped(to: $0.committedOffset..<Int64.max)
