@@ -103,6 +103,7 @@ def test_bytes_are_evened_out_and_a_plan_that_does_not_fit_is_refused(
     cluster.start().wait_leader()
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 0})
     create(cluster, admin, topic, [[1]] * 7)
+    assert "traffic of 7 partitions is not known" in run(cluster, "cluster rebalance --dry-run")
     fill(cluster, topic, [6, 5, 4, 3, 3, 2, 1])
 
     said = run(cluster, f"cluster reassign {topic} --to 3 --dry-run", code=1)
@@ -129,6 +130,7 @@ def test_bytes_are_evened_out_and_a_plan_that_does_not_fit_is_refused(
     eventually(lambda: max(node["bytes"] for node in status(cluster)["nodes"]) < 1.2 * 8e6,
                "the old replicas are gone")
     assert {move["reason"] for move in status(cluster)["recent"]} == {"bytes"}
+    assert "not known" not in run(cluster, "cluster rebalance --dry-run")
     run(cluster, "cluster decommission 3 --yes")
     assert status(cluster)["pinned_topics"] == []
     assert "does not exist" in run(cluster, "cluster balancer pin nothing", code=1)

@@ -120,7 +120,8 @@ def test_a_plan_changes_nothing_until_it_is_confirmed(shared, admin, topic):
     assert replicas(shared, topic) == [[1]] * 6
     assert ask(shared, "cluster rebalance --yes") == {"reassigned": 4}
     assert sorted(replicas(shared, topic)) == [[1], [1], [2], [2], [3], [3]]
-    assert run(shared, "cluster rebalance") == "The cluster is balanced.\n"
+    again = start(shared, "cluster rebalance")
+    assert (again.communicate(timeout=60)[0], again.returncode) == ("The cluster is balanced.\n", 0)
 
 
 @pytest.mark.parametrize("ending", [signal.SIGINT, signal.SIGKILL])

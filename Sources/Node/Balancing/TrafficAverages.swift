@@ -25,8 +25,10 @@ struct TrafficAverages: Sendable {
 
     subscript(group: UInt64) -> Rates { entries[group]?.rates ?? Rates() }
 
-    /// The groups that have traffic.
-    var totals: [UInt64: Int64] { entries.mapValues(\.rates.total).filter { $0.value > 0 } }
+    /// The groups whose rates are known.
+    var totals: [UInt64: Int64] {
+        entries.compactMapValues { $0.rates.seconds > 0 ? $0.rates.total : nil }
+    }
 
     /// A partition keeps its averages across a change of leader, which has counters of its own.
     mutating func add(_ reports: [Int32: LoadReport], at time: Int64, window: Int64) {

@@ -108,6 +108,12 @@ struct RebalanceCommand: Command {
                 remedy: "wait for it, or take it out with `chronik cluster decommission`"
             )
         }
+        if run.unratedCount > 0, layout.nodes.count > 1 {
+            context.output.warn(
+                "the traffic of \(counted(run.unratedCount, "partition")) is not known yet, and is"
+                    + " left out; measuring it takes a minute and feature level 5"
+            )
+        }
         let overloaded = MovePlanner(layout).overloaded
         let settled =
             overloaded.isEmpty

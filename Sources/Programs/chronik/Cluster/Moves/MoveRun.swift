@@ -42,6 +42,10 @@ struct MoveRun {
     private var sizes: [TopicPartition: Int64] = [:]
     /// They count what the running moves have yet to copy.
     private var disks: [Int32: DiskCapacity] = [:]
+    /// The nodes that are up, but did not describe their disks.
+    private var unmeasured: [Int32] = []
+    /// The partitions of the last layout whose traffic is unknown.
+    private(set) var unratedCount = 0
 
     /// Moves that are not planned, but chosen by hand, pin their topics.
     init(_ context: CommandContext, isPlanned: Bool = false) async throws {
@@ -51,6 +55,10 @@ struct MoveRun {
         reassignments = Reassignments(client: client)
         throttle = try MoveThrottle(clusterID: clusterID, client, context)
         try await refresh()
+        guard !unmeasured.isEmpty else { return }
+        context.output.warn(
+            "the disk and the sizes of node \(abridged(unmeasured)) are unknown, so a plan may not fit"
+        )
     }
 
     mutating func refresh() async throws {
@@ -58,7 +66,9 @@ struct MoveRun {
         partitions = try await reassignments.partitions(of: nil).map {
             .init(id: $0.id, replicas: running[$0.id] ?? $0.replicas)
         }
-        let storage = await reassignments.storage(of: client.routes.brokers.keys.sorted())
+        let nodes = client.routes.brokers.keys.sorted()
+        let storage = await reassignments.storage(of: nodes)
+        unmeasured = nodes.filter { storage[$0] == nil }
         sizes = storage.values.reduce(into: [:]) { $0.merge($1.sizes, uniquingKeysWith: max) }
         disks = storage.compactMapValues(\.disk)
         for (id, target) in running {
@@ -69,7 +79,10 @@ struct MoveRun {
     }
 
     /// The layout with the sizes, disks and rates by which the balancer plans too.
-    func layout(of cluster: ClusterMembership, _ admin: AdminClient) async throws -> ReplicaLayout {
+    mutating func layout(
+        of cluster: ClusterMembership,
+        _ admin: AdminClient
+    ) async throws -> ReplicaLayout {
         var layout = cluster.layout(of: partitions)
         var rates: [String: [JSONValue]] = [:]
         if cluster.featureLevel >= 5 {
@@ -79,10 +92,12 @@ struct MoveRun {
             }
         }
         for (index, node) in layout.nodes.enumerated() { layout.nodes[index].disk = disks[node.id] }
+        unratedCount = 0
         for (index, id) in partitions.map(\.id).enumerated() {
-            let rate =
-                rates[id.topic]?.dropFirst(max(0, Int(id.partition))).first?.integerValue ?? 0
-            layout.partitions[index].traffic = min(max(0, rate), ReplicaLayout.Partition.maxAmount)
+            let rate = rates[id.topic]?.dropFirst(max(0, Int(id.partition))).first?.integerValue
+            if rate == nil { unratedCount += 1 }
+            let traffic = min(max(0, rate ?? 0), ReplicaLayout.Partition.maxAmount)
+            layout.partitions[index].traffic = traffic
             layout.partitions[index].bytes = sizes[id] ?? 0
         }
         return layout
