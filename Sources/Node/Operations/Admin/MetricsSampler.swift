@@ -42,6 +42,7 @@ final class MetricsSampler: Sendable {
     func sample() async {
         async let disk = statistics.diskSpace()
         async let health = healthCheck.healthForMetrics()
+        let hasAllGroups = topicsAndGroups.isEnabled ? await statistics.hasLoadedGroups() : false
         async let lags = topicsAndGroups.isEnabled ? scrapeGroups() : []
         let began = cluster.loop.clock.monotonicNanoseconds
         let readings = await cluster.readings()
@@ -62,6 +63,7 @@ final class MetricsSampler: Sendable {
                     replicas: sorted.map { ($0.key, $0.value.statistics) },
                     readDuring: began...now,
                     groups: groups,
+                    hasAllGroups: hasAllGroups,
                     disk: space
                 )
             )

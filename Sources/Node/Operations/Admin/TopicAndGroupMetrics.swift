@@ -28,6 +28,8 @@ final class TopicAndGroupMetrics: Sendable {
         /// The monotonic time from before the first replica was read until after the last.
         let readDuring: ClosedRange<Int64>
         let groups: [ScrapedGroup]
+        /// False while a coordinator is loading.
+        let hasAllGroups: Bool
         let disk: DiskSpace?
     }
 
@@ -67,7 +69,7 @@ final class TopicAndGroupMetrics: Sendable {
         let groups = sources.groups
         if let disk = sources.disk { set.add(disk) }
         if leadsMetadata { set.add(brokers: sources.view.image.brokers) }
-        if isEnabled { set.add(statesOf: groups) }
+        if sources.hasAllGroups { set.add(statesOf: groups) }
         for group in groups where group.use == .hasMembers { set.add(sumsOf: group) }
         for (topic, replicas) in topics { set.add(sumsOf: topic, replicas, totals[topic]) }
         for (topic, partitions) in statuses {

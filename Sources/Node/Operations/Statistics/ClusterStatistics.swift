@@ -201,6 +201,8 @@ package final class ClusterStatistics: NodeCallHandler {
         }
     }
 
+    func hasLoadedGroups() async -> Bool { await coordinators.readAll { _ in } != nil }
+
     /// The counters of the groups that this node coordinates, per coordinator partition.
     func localCounters() async -> [[String: GroupCounters]] {
         var parts: [[String: GroupCounters]] = []
