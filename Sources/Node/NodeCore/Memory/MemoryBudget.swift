@@ -21,7 +21,8 @@ package final class MemoryBudget: Sendable {
     package let messages: MessageLimits
     package let responses: ResponsePool
     package let limit: Int
-    private let heldLimit: Int
+    /// At so many held bytes, connections stop reading.
+    package let heldLimit: Int
     private let batchesLimit: Int
     private let ordinaryLength: Int
     private let ordinary: ArrivalPool

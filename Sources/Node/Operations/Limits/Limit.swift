@@ -5,6 +5,7 @@ import NodeCore
 /// Each has a row in docs/reference/limits.md.
 enum Limit: String, CaseIterable {
     case connections
+    case memoryBytes = "memory_bytes"
     case walBytes = "wal_bytes"
     case quarantineBytes = "quarantine_bytes"
     case shareSessions = "share_sessions"
@@ -52,6 +53,11 @@ enum Limit: String, CaseIterable {
                 "client connections",
                 "find their owner with `chronik cluster connections`, or raise max.connections"
                     + " and the limit on open files"
+            )
+        case .memoryBytes:
+            (
+                "bytes for requests, responses and unwritten batches",
+                "check the disk's speed, or raise memory.bytes"
             )
         case .walBytes:
             ("bytes of the write-ahead log", "check the disk's speed, or raise wal.total.bytes")

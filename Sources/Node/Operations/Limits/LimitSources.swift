@@ -56,6 +56,7 @@ package struct LimitSources: Sendable {
         let memory = environment.stateMemory
         return switch limit {
         case .connections: await server.usage
+        case .memoryBytes: (environment.budget.heldBytes, environment.budget.heldLimit)
         case .walBytes: (environment.wal.liveBytes, environment.wal.totalBytes)
         case .quarantineBytes: quarantine()
         case .shareSessions: sessions.usage
