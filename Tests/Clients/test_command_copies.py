@@ -83,14 +83,13 @@ def test_a_copy_keeps_a_time_that_looks_like_seconds(chronik, topic):
     assert chronik.run("consume", topic, "-t", "%T").stdout == "1740830400"
 
 
-def test_cr_ends_lines_only_where_no_lf_does(chronik, topic):
-    assert b"each CR ends a record" in chronik.run("produce", topic, input=b"a\rb\r").stderr
+def test_cr_alone_ends_only_lines_of_json(chronik, topic):
+    assert b"line 1 holds a CR" in chronik.run("produce", topic, input=b"a\rb\r").stderr
     chronik.run("produce", topic, "-i", "json", input=b'{"value":1}\r{"value":2}')
     assert b"line 1 holds a CR" in chronik.run("produce", topic, input=b"c\rd\n").stderr
     chronik.run("produce", topic, "--raw", input=b"e\rf")
-    chronik.run("produce", topic, input=b"\b\rg")
     stored = chronik.run("consume", topic, "-t", "%v|", input=b"").stdout
-    assert stored == b"a|b|1|2|c\rd|e\rf|\b\rg|"
+    assert stored == b"a\rb\r|1|2|c\rd|e\rf|"
 
 
 def test_binary_records(chronik, topic):

@@ -53,7 +53,8 @@ struct RecordTextTests {
 
     @Test(arguments: 1...7, ["ab\n\ncde\r\nf", "ab\r\rcde\rf\r"])
     func `lines do not depend on the chunks`(size: Int, input: String) throws {
-        var (splitter, lines, rest) = (LineSplitter(), [ByteSlice](), ByteSlice(input))
+        var splitter = LineSplitter(isJSON: true)
+        var (lines, rest) = ([ByteSlice](), ByteSlice(input))
         while !rest.isEmpty {
             lines += try splitter.lines(in: rest.prefix(size))
             rest = rest.dropFirst(size)

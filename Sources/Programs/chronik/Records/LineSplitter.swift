@@ -2,9 +2,6 @@ import Bytes
 import Glibc
 
 /// Cuts a stream into lines, which share the memory of its chunks.
-///
-/// CR alone ends the lines of a stream that has no other control character than tabs within
-/// ``maxLineBytes``. In any other stream it is part of a line.
 struct LineSplitter {
     /// The maximum size of a batch.
     static let maxLineBytes = 64 << 20
@@ -16,12 +13,14 @@ struct LineSplitter {
     private var unfinished: [UInt8] = []
     private var text: SavedText?
 
-    /// Unless `isRaw`, a byte order mark sets the encoding, and CR LF or CR can end a line.
-    init(isRaw: Bool = false) {
-        if isRaw { ending = .lineFeed } else { text = SavedText() }
+    /// Unless `isRaw`, a byte order mark sets the encoding, and CR LF ends a line as LF does.
+    ///
+    /// JSON without an LF within ``maxLineBytes`` is split at CR. In other text a CR may be part of
+    /// a record, as in HL7.
+    init(isRaw: Bool = false, isJSON: Bool = false) {
+        text = isRaw ? nil : SavedText()
+        ending = isJSON && !isRaw ? nil : .lineFeed
     }
-
-    var splitsAtReturns: Bool { ending == .carriageReturn }
 
     /// The lines that `chunk` ends, without their endings; an empty chunk ends the stream.
     mutating func lines(in chunk: ByteSlice) throws(CommandError) -> [ByteSlice] {
@@ -30,11 +29,7 @@ struct LineSplitter {
             ending = .lineFeed
         } else if ending == nil, chunk.isEmpty || unfinished.count + rest.count > Self.maxLineBytes
         {
-            let whole = unfinished + rest.array
-            let isBinary = whole.contains { $0 < 0x20 && $0 != 0x09 && $0 != 0x0d }
-            (ending, rest, unfinished) = (
-                isBinary ? .lineFeed : .carriageReturn, ByteSlice(whole), []
-            )
+            (ending, rest, unfinished) = (.carriageReturn, ByteSlice(unfinished + rest.array), [])
         }
         while let ending, let end = rest.firstIndex(of: [ending.rawValue]) {
             let line = try finish(rest.prefix(end))

@@ -75,7 +75,7 @@ enum ProduceCommand: Command {
             exit code is 0 only if every record was acknowledged. A topic that does not exist is \
             created if the broker has auto.create.topics.enable.
 
-            A line ends with LF or CR LF, or with CR if the input has no LF. \
+            A line ends with LF or CR LF, or with CR in JSON that has no LF. \
             A byte order mark is dropped, and UTF-16 after one becomes UTF-8. \
             A blank line is skipped where JSON or a key separator is expected. At a line that is \
             refused the command ends: the lines before it are stored, and no others.
@@ -194,7 +194,7 @@ enum ProduceCommand: Command {
         linesDone: inout Int
     ) async throws {
         let stream = StandardInput(context)
-        var splitter = LineSplitter(isRaw: context.arguments[raw])
+        var splitter = LineSplitter(isRaw: context.arguments[raw], isJSON: input.form == .json)
         var isLast = false
         while !isLast {
             let isWhole = input.form == .whole
@@ -213,13 +213,8 @@ enum ProduceCommand: Command {
                 lines.first?.firstIndex(of: [0x0d]) != nil
             {
                 context.output.warn(
-                    "line 1 holds a CR, which ends no line in binary input or beside an LF; "
+                    "line 1 holds a CR, which does not end it; "
                         + #"to split there, pipe it through tr '\r' '\n'"#
-                )
-            }
-            if linesDone == 0, splitter.splitsAtReturns, lines.count > 1 {
-                context.output.warn(
-                    "the input has no LF, so each CR ends a record; --raw keeps it whole"
                 )
             }
             var (drafts, unreadable): ([RecordDraft], CommandError?) = ([], nil)
