@@ -108,7 +108,8 @@ def test_the_jobs_that_a_group_with_kafkas_defaults_lost_are_named_also_after_a_
     broker.restart()
     wait_for(chronik, "jobs_lost", lost)
     alert.wait_for_series()
-    alert.wait_quiet(minutes=61)
+    # The rule's hour then begins after the first loss, and would show a second one.
+    alert.wait_quiet(minutes=45)
     assert chronik.run("consume", "jobs").stdout == "job\n" * 50
     start_in(chronik, "jobs")
     wait_for_none(chronik, "jobs_lost")
