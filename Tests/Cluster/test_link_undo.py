@@ -213,7 +213,7 @@ def test_a_promotion_names_a_compaction_that_has_ended(cluster_factory):
     standby.chronik.run("link", "create", "standby", "--from", primary.bootstrap)
     standby.chronik.run("link", "status", "standby", "--wait", SECONDS)
     has(standby, [b"c"])
-    primary.chronik.run("config", "set", "--topic", "orders", "cleanup.policy=delete", "--yes")
+    primary.chronik.run("config", "set", "--topic", "orders", "cleanup.policy=", "--yes")
 
     def is_named(command="promote"):
         plan = standby.chronik.run("link", command, "standby", "--dry-run", code=None)
@@ -221,6 +221,7 @@ def test_a_promotion_names_a_compaction_that_has_ended(cluster_factory):
 
     eventually(is_named, "the plan names the compaction")
     assert is_named("failover")
-    standby.chronik.run("link", "promote", "standby", "--yes", code=1)
-    standby.chronik.run("link", "promote", "standby", "--accept", "records:orders", "--yes")
+    promote = ("link", "promote", "standby", "--yes", "--accept")
+    standby.chronik.run(*promote, "records:orders", code=1)
+    standby.chronik.run(*promote, "records:orders/compaction")
     assert values(primary.read("orders")) == SENT

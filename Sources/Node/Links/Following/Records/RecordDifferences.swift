@@ -53,9 +53,13 @@ struct RecordDifferences {
 
     /// Where a mirror was compacted under a policy that has ended; each side compacts at its own time.
     func compactedEarlier(_ reports: [TopicPartition: MirrorReport]) -> [Difference] {
-        let rules = Self(topics: topics.filter { $0.topic.configs["cleanup.policy"] == "delete" })
+        let ended = topics.filter {
+            $0.topic.configs["cleanup.policy"]?.split(separator: ",").contains("compact") == false
+        }
         let remedy = "compare it with `chronik link verify`, or delete the topic here and resume it"
-        return rules.perTopic(.records, .decision, remedy: remedy) { id in
+        // It has an id of its own, so that accepting it accepts no other loss of the topic.
+        return Self(topics: ended).perTopic(.records, .decision, "/compaction", remedy: remedy) {
+            id in
             guard let report = reports[id], report.contents.compactedBefore > report.start else {
                 return nil
             }
@@ -124,6 +128,7 @@ struct RecordDifferences {
     private func perTopic(
         _ kind: StateKind,
         _ resolution: Difference.Resolution,
+        _ suffix: String = "",
         effect: Difference.Effect = .loses,
         remedy: String = "",
         reason: (TopicPartition) -> String?
@@ -131,7 +136,8 @@ struct RecordDifferences {
         topics.compactMap { known in
             for id in known.partitions {
                 guard let detail = reason(id) else { continue }
-                return Difference(kind, id.topic, effect, resolution, detail, remedy: remedy)
+                let name = id.topic + suffix
+                return Difference(kind, name, effect, resolution, detail, remedy: remedy)
             }
             return nil
         }
