@@ -133,7 +133,7 @@ def test_only_the_chain_that_lasts_longest_counts(shared, tmp_path):
             assert not warning or f"'CN=root' in {node.directory}/ca.pem expires at" in warning
 
 
-def test_a_listener_reports_its_intermediate_and_a_refused_renewal(shared):
+def test_a_listener_reports_its_intermediate_and_a_refused_renewal(shared, tmp_path):
     node, issuer = shared.node(3), shared.issuer
     file = node.directory / "listener.pem"
     ending = shared.root.certify(issuer, 5, age=365)
@@ -141,6 +141,10 @@ def test_a_listener_reports_its_intermediate_and_a_refused_renewal(shared):
         wait_for(node, "certificate_expiring", "listener SSL: the certificate 'CN=intermediate'")
         assert days_left(node, "chronik") == 5
         assert obstacles(shared) == [None] * 3
+    other = Authority(tmp_path, "other")
+    with changed(file, file.read_text() + other.certify(shared.root, -1)):
+        wait_for(node, "certificate_expiring", "'CN=root' in")
+        assert not reported(node, "certificate_expired"), "clients may trust the root itself"
     with changed(file, "no certificate"):
         wait_for(node, "certificate_refused", "listener SSL")
 

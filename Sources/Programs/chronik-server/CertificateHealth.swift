@@ -19,7 +19,7 @@ struct CertificateHealth {
     func set(_ use: String, to status: CertificateStatus?) {
         conditions.set(
             "certificate.\(use).expiry",
-            to: status.flatMap { Self.expiry(in: $0, of: use, clock, ifExpired: .warning) }
+            to: status.flatMap { Self.expiry(in: $0, of: use, clock, canFail: false) }
         )
         conditions.set(
             "certificate.\(use).refusal",
@@ -31,14 +31,18 @@ struct CertificateHealth {
         in status: CertificateStatus,
         of use: String,
         _ clock: any Clock,
-        ifExpired severity: NodeCondition.Severity = .error
+        canFail: Bool = true
     ) -> NodeCondition? {
         let now = clock.wallMilliseconds / 1_000
-        guard let due = status.expiries.first(where: { $0.isDue(at: now) }) else { return nil }
+        let failed = status.expiries.first { canFail && $0.isRequired && $0.validUntil <= now }
+        guard let due = failed ?? status.expiries.first(where: { $0.isDue(at: now) }) else {
+            return nil
+        }
         let message =
-            "\(use): \(due.description(at: now)); replace it, since new connections depend on it"
-        return due.validUntil <= now
-            ? NodeCondition(severity: severity, kind: "certificate_expired", message: message)
+            "\(use): \(due.description(at: now)); replace it, since new connections"
+            + (due.isRequired ? " depend on it" : " may depend on it")
+        return failed != nil
+            ? NodeCondition(severity: .error, kind: "certificate_expired", message: message)
             : NodeCondition(severity: .warning, kind: "certificate_expiring", message: message)
     }
 

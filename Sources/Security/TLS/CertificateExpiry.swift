@@ -7,6 +7,9 @@ package struct CertificateExpiry: Sendable, Equatable {
     package let file: String
     let validFrom: Int64
     package let validUntil: Int64
+    /// False above a listener's direct issuer: clients may have another chain, as to a root that is
+    /// also cross-signed.
+    package let isRequired: Bool
 
     /// Whether it should have been renewed by now.
     ///
@@ -52,7 +55,7 @@ struct ExpirySearch {
         var search = Self(chain, authorities, role)
         var needed = chain.first.map { search.longestLasting(from: $0, below: []) } ?? []
         if let last = authorities.max(by: { $0.validUntil < $1.validUntil }) { needed.append(last) }
-        return needed.map(search.expiry).sorted { $0.validUntil < $1.validUntil }
+        return needed.enumerated().map { search.expiry(of: $1, at: $0) }.sorted { $0.validUntil < $1.validUntil }
     }
 
     private init(_ chain: [Certificate], _ authorities: [Certificate], _ role: TLSRole) {
@@ -90,13 +93,15 @@ struct ExpirySearch {
         path.reduce(.max) { min($0, $1.validUntil) }
     }
 
-    private func expiry(of certificate: Certificate) -> CertificateExpiry {
+    private func expiry(of certificate: Certificate, at depth: Int) -> CertificateExpiry {
         let isOwn = chain.contains { $0 === certificate }
+        let isListener = if case .listener = role { true } else { false }
         return CertificateExpiry(
             subject: String((certificate.subject ?? "").prefix(255)),
             file: isOwn ? role.certificateFile : role.authorityFile ?? "",
             validFrom: certificate.validFrom,
-            validUntil: certificate.validUntil
+            validUntil: certificate.validUntil,
+            isRequired: !isListener || !isOwn || depth < 2
         )
     }
 }
