@@ -170,7 +170,21 @@ def test_no_node_may_restart_while_the_chain_of_one_has_expired(shared):
         assert "expired at" in own and first == second == f"on node 3, {own}"
 
 
-def test_each_file_that_a_start_needs_is_read_again(shared, tmp_path):
+def test_no_node_may_restart_while_two_do_not_trust_each_other(shared, tmp_path):
+    new, folder = Authority(tmp_path, "root"), shared.node(3).directory
+    both = (folder / "ca.pem").read_text() + pathlib.Path(new.certificate).read_text()
+    with changed(folder / "node.pem", pem(new.server())), contextlib.ExitStack() as trust:
+        assert "fails verification" in obstacles(shared)[2]
+        trust.enter_context(changed(folder / "ca.pem", both))
+        first, _, own = obstacles(shared)
+        assert "node 1 does not trust its certificate" in own
+        assert "it would not trust the certificate of node 3" in first
+        for number in (1, 2):
+            trust.enter_context(changed(shared.node(number).directory / "ca.pem", both))
+        assert obstacles(shared) == [None] * 3
+
+
+def test_each_file_that_a_start_needs_is_read_again(shared):
     folder = shared.node(3).directory
     settings = (folder / "node.properties").read_text()
     for name, text, reason in [
@@ -183,7 +197,6 @@ def test_each_file_that_a_start_needs_is_read_again(shared, tmp_path):
         ("secret", "b" * 32, "share no secret"),
         ("secret", "b" * 32 + "\n" + "a" * 32, None),
         ("listener.pem", pem(shared.issuer.issue("/CN=a", usage="serverAuth", days=-1)), "expired"),
-        ("node.pem", pem(Authority(tmp_path).server()), "fails verification"),
         ("node.pem", pem(shared.issuer.server("IP:127.0.0.9")), "is known as"),
         ("node.pem", pem(shared.issuer.server()), None),
         ("data/meta.properties", "", "meta.properties"),

@@ -1,5 +1,6 @@
 import Admin
 import Broker
+import Bytes
 import Configuration
 import ControlPlane
 import Glibc
@@ -44,14 +45,27 @@ struct DryStart: StartChecker {
         queue = TimedWorkers([worker], loop: platform.loops[0])
     }
 
-    var obstacleForPeers: String? { tls.flatMap(expiredCertificate) }
-
-    func check(within nanoseconds: Int64) async -> StartCheck {
-        await queue.run(timeout: nanoseconds) { run() }
-            ?? .unknown(reason: "reading its files takes too long")
+    func report(within nanoseconds: Int64) async -> StartReport {
+        let read = await queue.run(timeout: nanoseconds) {
+            var report = run()
+            report.running = tls.map(Self.certificates)
+            return report
+        }
+        var report = read ?? StartReport(.unknown(reason: "reading its files takes too long"))
+        report.obstacleForPeers = tls.flatMap(expiredCertificate)
+        return report
     }
 
-    private func run() -> StartCheck {
+    func isTrusted(_ chain: ByteSlice, by authorities: ByteSlice) -> Bool {
+        ChainTrust.reaches(authorities, from: chain)
+    }
+
+    private static func certificates(of tls: NodeTLS) -> StartReport.Certificates {
+        let (chain, authorities) = tls.certificates
+        return StartReport.Certificates(chain: chain, authorities: authorities)
+    }
+
+    private func run() -> StartReport {
         var readsPipe = false
         let invocation = Result {
             try ChronikServer.invocation { (path) throws(ConfigurationError) in
@@ -60,14 +74,13 @@ struct DryStart: StartChecker {
                 return ""
             }
         }
-        if readsPipe { return .unknown(reason: "its configuration comes from a pipe") }
+        if readsPipe { return StartReport(.unknown(reason: "its configuration comes from a pipe")) }
         do {
             return try check(invocation.get())
         } catch {
             let text = "\(error)".split(separator: "\n").joined(separator: "; ")
-            return .failed(
-                reason: String(decoding: text.utf8.prefix(Self.maxReasonBytes), as: UTF8.self)
-            )
+            let reason = String(decoding: text.utf8.prefix(Self.maxReasonBytes), as: UTF8.self)
+            return StartReport(.failed(reason: reason))
         }
     }
 
@@ -77,19 +90,21 @@ struct DryStart: StartChecker {
         return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFIFO
     }
 
-    private func check(_ invocation: CommandLineParser.Invocation) throws -> StartCheck {
+    private func check(_ invocation: CommandLineParser.Invocation) throws -> StartReport {
         switch invocation {
         case .standalone(let configuration, _):
             guard terms == nil else {
                 throw ConfigurationError("the configuration names no cluster; set peers or join")
             }
             try checkDirectory(NodeSettings.make(configuration))
-            try checkCertificates(configuration, nodes: nil)
-            return .passed
+            _ = try checkCertificates(configuration, nodes: nil)
+            return StartReport(.passed)
         case .cluster(let configuration, _):
             try checkDirectory(NodeSettings.make(configuration))
-            try checkCertificates(configuration.server, nodes: NodeSecurity(configuration))
-            return try checkAgreement(PeerTerms(configuration))
+            let next = try checkCertificates(configuration.server, nodes: NodeSecurity(configuration))
+            var report = StartReport(try checkAgreement(PeerTerms(configuration)))
+            report.next = next.map(Self.certificates)
+            return report
         case .directory, .restore, .recover, .print:
             preconditionFailure("the arguments that started this node start none")
         }
@@ -105,10 +120,11 @@ struct DryStart: StartChecker {
         )
     }
 
+    /// Returns the TLS between nodes that a start would use.
     private func checkCertificates(
         _ configuration: ServerConfiguration,
         nodes: NodeSecurity?
-    ) throws {
+    ) throws -> NodeTLS? {
         let stores = try ListenerCertificates.stores(configuration, worker: worker, on: platform)
         var ports = configuration.listeners.compactMap { stores?.settings(of: $0) }
         let hasHTTP = [configuration, configuration.forRegistryPort].contains {
@@ -124,13 +140,14 @@ struct DryStart: StartChecker {
             )
         }
         guard let new = try nodes?.load(listeners: stores, worker: worker, on: platform) else {
-            return
+            return nil
         }
         if let reason = expiredCertificate(of: new) { throw ConfigurationError(reason) }
         // The peers have admitted this node despite the doubts of its last start.
         if let doubt = new.initialDoubts.first(where: { tls?.initialDoubts.contains($0) != true }) {
             throw ConfigurationError("other nodes may refuse its certificate: \(doubt)")
         }
+        return new
     }
 
     private func expiredCertificate(of tls: NodeTLS) -> String? {

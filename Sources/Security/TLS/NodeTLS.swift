@@ -54,6 +54,14 @@ package final class NodeTLS: HostCheckingStage {
 
     package var status: CertificateStatus { store.status }
 
+    /// This node's chain, without its key, and its authorities, as PEM; rereads the files synchronously.
+    package var certificates: (chain: ByteSlice, authorities: ByteSlice) {
+        let current = store.reread()
+        return (
+            ByteSlice(current.chain.flatMap(\.pem)), ByteSlice(current.authorities.flatMap(\.pem))
+        )
+    }
+
     /// Why peers might refuse the certificate that this object began with.
     package var initialDoubts: [String] { store.initialDoubts }
 

@@ -61,7 +61,7 @@ package final class NodeAdmin: AdminView {
             version: version,
             health: healthCheck
         )
-        starts = StartChecks(cluster: cluster, checker: startChecker)
+        starts = StartChecks(cluster: cluster, checker: startChecker, worker: worker)
         sampler = MetricsSampler(
             cluster,
             statistics: statistics,

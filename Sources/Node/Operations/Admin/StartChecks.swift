@@ -8,38 +8,21 @@ import Platform
 /// Repeats the checks of a start while the node runs; the program supplies it.
 package protocol StartChecker: Sendable {
     /// Changes nothing; the result is unknown if it takes longer than `nanoseconds`.
-    func check(within nanoseconds: Int64) async -> StartCheck
-    /// Why no restarted node could connect to this one.
-    var obstacleForPeers: String? { get }
+    func report(within nanoseconds: Int64) async -> StartReport
+    /// False if a node with these authorities is sure to refuse the chain; verifies signatures.
+    func isTrusted(_ chain: ByteSlice, by authorities: ByteSlice) -> Bool
 }
 
 /// Asks every node whether it could come back after a restart.
 struct StartChecks: NodeCallHandler {
-    private struct Report {
-        let check: StartCheck
-        var obstacleForPeers: String?
-    }
-
     /// With a second for the network, it is within the admin port's deadline.
     private static let timeout = Int64.seconds(3)
-    private static let result = Layout<StartCheck>(cases: [
-        Case(1, .passed),
-        Case(2, StartCheck.failed) { if case .failed(let reason) = $0 { reason } else { nil } },
-        Case(3, StartCheck.unknown) { if case .unknown(let reason) = $0 { reason } else { nil } },
-    ])
-    private static let call = NodeCall(
-        .startCheck,
-        request: .nothing,
-        response: Layout(
-            Report.init(check:obstacleForPeers:),
-            fields: Field(\.check, as: result),
-            Field(\.obstacleForPeers)
-        )
-    )
+    private static let call = NodeCall(.startCheck, request: .nothing, response: StartReport.layout)
 
     let cluster: ClusterState
     /// `nil` in a node that was not started from files.
     let checker: (any StartChecker)?
+    let worker: Worker
 
     var routes: [any NodeCallRoute] { [Self.call.route { _, _ in await ownReport() }] }
 
@@ -47,25 +30,54 @@ struct StartChecks: NodeCallHandler {
         let reports = await cluster.loop.mapInTasks(cluster.nodeIDs) { [self] id in
             (id: id, report: await report(of: id))
         }
+        return await worker.run { [checker] in Self.compare(reports, checker) }
+    }
+
+    /// Fails the checks of the nodes that could not connect to a peer.
+    private static func compare(
+        _ reports: [(id: Int32, report: StartReport)],
+        _ checker: (any StartChecker)?
+    ) -> [Int32: StartCheck] {
+        // Most nodes have the same authorities, so each chain is verified about once.
+        var verdicts: [[ByteSlice]: Bool] = [:]
+        func trusts(_ node: StartReport.Certificates?, _ other: StartReport.Certificates?) -> Bool {
+            guard let checker, let node, let other else { return true }
+            let key = [other.chain, node.authorities]
+            let verdict = verdicts[key] ?? checker.isTrusted(other.chain, by: node.authorities)
+            verdicts[key] = verdict
+            return verdict
+        }
+        func obstacle(for own: StartReport, at id: Int32, _ peer: StartReport) -> String? {
+            let remedy = "let all nodes trust both authorities until each has its new certificate"
+            return if let obstacle = peer.obstacleForPeers {
+                "on node \(id), \(obstacle)"
+            } else if !trusts(peer.running, own.next) {
+                "node \(id) does not trust its certificate; \(remedy)"
+            } else if !trusts(own.next, peer.running) {
+                "it would not trust the certificate of node \(id); \(remedy)"
+            } else {
+                nil
+            }
+        }
         var checks: [Int32: StartCheck] = [:]
         for (id, report) in reports {
             checks[id] = report.check
             if case .failed = report.check { continue }
             for peer in reports where peer.id != id {
-                guard let obstacle = peer.report.obstacleForPeers else { continue }
-                checks[id] = .failed(reason: "on node \(peer.id), \(obstacle)")
+                guard let reason = obstacle(for: report, at: peer.id, peer.report) else { continue }
+                checks[id] = .failed(reason: reason)
                 break
             }
         }
         return checks
     }
 
-    private func report(of id: Int32) async -> Report {
+    private func report(of id: Int32) async -> StartReport {
         guard id != cluster.nodeID, let network = cluster.network else { return await ownReport() }
-        guard cluster.isLive(id) else { return Report(check: .unknown(reason: "it is down")) }
+        guard cluster.isLive(id) else { return StartReport(.unknown(reason: "it is down")) }
         guard cluster.image.featureLevel >= .level5 else {
-            return Report(
-                check: .unknown(reason: "below feature level 5, only its own admin port checks it")
+            return StartReport(
+                .unknown(reason: "below feature level 5, only its own admin port checks it")
             )
         }
         let report = try? await network.send(
@@ -74,14 +86,11 @@ struct StartChecks: NodeCallHandler {
             to: id,
             within: Self.timeout + .seconds(1)
         )
-        return report ?? Report(check: .unknown(reason: "it did not respond"))
+        return report ?? StartReport(.unknown(reason: "it did not respond"))
     }
 
-    private func ownReport() async -> Report {
-        guard let checker else { return Report(check: .unknown(reason: "it has no files")) }
-        return Report(
-            check: await checker.check(within: Self.timeout),
-            obstacleForPeers: checker.obstacleForPeers
-        )
+    private func ownReport() async -> StartReport {
+        await checker?.report(within: Self.timeout)
+            ?? StartReport(.unknown(reason: "it has no files"))
     }
 }
