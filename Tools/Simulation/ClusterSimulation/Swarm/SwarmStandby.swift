@@ -89,7 +89,9 @@ struct SwarmStandby: Sendable {
         site.world.narrate("the operator accepts \(difference.id): \(difference.sentence)")
         CoverageMark.lossAccepted.hit()
         switch difference.kind {
-        case .records: site.swarm.ledger.excuse { $0.partition.topic == difference.name }
+        case .records:
+            let topic = String(difference.name.prefix { $0 != "/" })
+            site.swarm.ledger.excuse { $0.partition.topic == topic }
         case .positions, .deliveryState:
             site.swarm.ledger.excuse(for: difference.name) { _ in true }
         default: break
