@@ -130,7 +130,8 @@ package final class BalancerService: NodeCallHandler, BalancerBackend {
     package func refusal(of targets: [(TopicPartition, [Int32])]) async -> String? {
         let image = cluster.image
         let addsReplica = targets.contains { id, target in
-            image.partition(id).map { !target.allSatisfy($0.replicas.contains) } ?? false
+            let partition = image.topic(id.topic)?.partitions[checked: id.partition]
+            return partition.map { !target.allSatisfy($0.replicas.contains) } ?? false
         }
         guard cluster.network != nil, addsReplica else { return nil }
         let survey = await survey()

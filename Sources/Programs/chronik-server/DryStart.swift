@@ -101,7 +101,10 @@ struct DryStart: StartChecker {
             return StartReport(.passed)
         case .cluster(let configuration, _):
             try checkDirectory(NodeSettings.make(configuration))
-            let next = try checkCertificates(configuration.server, nodes: NodeSecurity(configuration))
+            let next = try checkCertificates(
+                configuration.server,
+                nodes: NodeSecurity(configuration)
+            )
             var report = StartReport(try checkAgreement(PeerTerms(configuration)))
             report.next = next.map(Self.certificates)
             return report

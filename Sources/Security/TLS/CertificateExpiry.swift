@@ -55,7 +55,9 @@ struct ExpirySearch {
         var search = Self(chain, authorities, role)
         var needed = chain.first.map { search.longestLasting(from: $0, below: []) } ?? []
         if let last = authorities.max(by: { $0.validUntil < $1.validUntil }) { needed.append(last) }
-        return needed.enumerated().map { search.expiry(of: $1, at: $0) }.sorted { $0.validUntil < $1.validUntil }
+        return needed.enumerated().map { search.expiry(of: $1, at: $0) }.sorted {
+            $0.validUntil < $1.validUntil
+        }
     }
 
     private init(_ chain: [Certificate], _ authorities: [Certificate], _ role: TLSRole) {

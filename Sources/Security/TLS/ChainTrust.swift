@@ -1,4 +1,4 @@
-import Bytes
+package import Bytes
 
 /// Compares one node's certificates with another's authorities, without a handshake.
 package enum ChainTrust {

@@ -39,10 +39,10 @@ struct StartChecks: NodeCallHandler {
         _ checker: (any StartChecker)?
     ) -> [Int32: StartCheck] {
         // Most nodes have the same authorities, so each chain is verified about once.
-        var verdicts: [[ByteSlice]: Bool] = [:]
+        var verdicts: [[[UInt8]]: Bool] = [:]
         func trusts(_ node: StartReport.Certificates?, _ other: StartReport.Certificates?) -> Bool {
             guard let checker, let node, let other else { return true }
-            let key = [other.chain, node.authorities]
+            let key = [other.chain.array, node.authorities.array]
             let verdict = verdicts[key] ?? checker.isTrusted(other.chain, by: node.authorities)
             verdicts[key] = verdict
             return verdict
