@@ -131,10 +131,10 @@ def test_an_almost_full_disk_gets_its_space_back_with_the_purges(large_disk):
             lines = ("x" * (MIB // 2) + "\n") * 48
             chronik.run("produce", topic, "--compression", "none", input=lines)
         broker.restart()
-        _, used, free = shutil.disk_usage(large_disk)
+        total, _, free = shutil.disk_usage(large_disk)
         # One topic's 24 MiB are not enough.
         with open(large_disk / "other", "wb") as file:
-            os.posix_fallocate(file.fileno(), 0, free - (used + free) // 10 + 36 * MIB)
+            os.posix_fallocate(file.fileno(), 0, free - total // 10 + 36 * MIB)
         chronik.run("config", "set", "--topic", "clicks", "retention.ms=1", "--yes")
         chronik.run("topic", "delete", "debug", "--yes")
         for topic in ("debug", "clicks"):
