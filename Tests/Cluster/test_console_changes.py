@@ -181,7 +181,9 @@ def test_a_topic_is_created_configured_grown_and_deleted(office):
 def test_records_are_deleted_after_a_plan_and_return_with_an_undo(office):
     office.do("topic/create", topic="scans",
               configuration=[{"name": "retention.ms", "value": "-1"}])
-    office.write("scans", *[{"value": str(n), "timestamp": 10**12 + n} for n in range(5)])
+    # Every third day from 9 September 2001.
+    times = [10**12 + n * 3 * 86_400_000 for n in range(5)]
+    office.write("scans", *[{"value": str(n), "timestamp": time} for n, time in enumerate(times)])
     office.commit("sorter", "scans", 1)
     office.perform("topics/scans", "Delete records…", ("delete", ("topic", "scans")),
                    "Delete records", fill={"Records": "Before an offset", "Offset": "3"},
@@ -190,8 +192,17 @@ def test_records_are_deleted_after_a_plan_and_return_with_an_undo(office):
     office.browser.wait_column("Messages", "Value", ["4", "3"])
     office.audited("topic/delete-records", "topic:scans")
     office.do("undo/restore", topic="scans")
-    done = office.do("topic/delete-records", topic="scans", before="time", time_ms=10**12 + 2)
-    assert done["summary"] == "Deleted up to 2 records of scans."
+    acl, browser = office.acl("delete", ("topic", "scans")), office.browser
+    office.do("acl/create", **acl)
+    office.show("topics/scans")
+    browser.click("Delete records…")
+    browser.control("Local time", "one.value = '2001-09-13T12:00'")
+    browser.click("Preview")
+    browser.wait("offsets 0 to 1", within="dialog")
+    browser.click("Delete records")
+    browser.wait("Deleted up to 2 records of scans.", within="dialog")
+    browser.click("Done")
+    office.do("acl/delete", **acl)
 
     office.do("topic/create", topic="table",
               configuration=[{"name": "cleanup.policy", "value": "compact"}])
