@@ -3,8 +3,8 @@ import Platform
 
 /// Estimates when a volume will be full, from measurements at regular intervals.
 ///
-/// Retention frees space in steps, so only the lowest free space of each period counts. Growth is
-/// steady if that falls through four periods, which a single burst does not do. The rate is the latest.
+/// Retention frees space in steps, so only the lowest free space of each period counts. The
+/// forecast has the latest rate. A warning needs the slowest of three, so that a burst raises none.
 struct DiskTrend {
     enum Forecast: Equatable {
         /// There are too few measurements, or the growth is not steady.
@@ -48,11 +48,15 @@ struct DiskTrend {
     private var nextLevel: Level {
         if percentFree < (level == .almostFull ? 11 : 10) { return .almostFull }
         let (percent, hours) = level == .normal ? (40.0, 6) : (44.0, 8)
-        guard percentFree < percent, case .full(let seconds) = forecast else { return .normal }
+        guard percentFree < percent, case .full(let seconds) = forecast(bySlowestRate: true) else {
+            return .normal
+        }
         return seconds < hours * 3600 ? .fillingUp : .normal
     }
 
-    var forecast: Forecast {
+    var forecast: Forecast { forecast(bySlowestRate: false) }
+
+    private func forecast(bySlowestRate: Bool) -> Forecast {
         // Newest first.
         let lows = stride(from: samples.count, through: samplesPerPeriod, by: -samplesPerPeriod)
             .compactMap { samples[($0 - samplesPerPeriod)..<$0].min() }
@@ -61,6 +65,7 @@ struct DiskTrend {
         guard latest > 0 else { return .notGrowing }
         guard lows.count == Self.periods, least > 0 else { return .unknown }
         let period = Double(samplesPerPeriod * Self.intervalSeconds)
-        return .full(inSeconds: Int(min(Double(lows[0]) / Double(latest) * period, 1e15)))
+        let fall = Double(bySlowestRate ? least : latest)
+        return .full(inSeconds: Int(min(Double(lows[0]) / fall * period, 1e15)))
     }
 }

@@ -32,15 +32,14 @@ import Testing
 
     @Test func `growth that speeds up shortens the time within a period`() {
         let seen = trends { 350_000 - $0 - 99 * max(0, $0 - 2_000) }
-        expectEqual(seen[200].level, .normal)
         expectEqual(seen[231].forecast, .full(inSeconds: 3_170))
-        expectEqual(seen[231].level, .fillingUp)
+        expectEqual(seen[293].level, .fillingUp)
     }
 
-    @Test func `a burst of five minutes is no trend`() {
+    @Test(arguments: [0, 1]) func `a burst of five minutes is no trend`(growth: Int) {
         let seen = trends { second in
             let burst: Int = min(max(0, second - 1_500), 300)
-            return 350_000 - 700 * burst
+            return 350_000 - 700 * burst - growth * second
         }
         expectEqual(seen.map(\.level).max(), .normal)
     }
