@@ -178,10 +178,10 @@ package struct MovePlanner: Sendable {
     }
 
     /// Moves replicas off the disks that are above the high percentage, until they are at the low one.
-    package mutating func relieveDisks() {
+    package mutating func relieveDisks(except skipped: Set<Int32> = []) {
         layout.fillPercent = DiskCapacity.lowPercent
         var largest: [Int] = []
-        for node in layout.targets {
+        for node in layout.targets where !skipped.contains(layout.placement.nodes[node].id) {
             guard let disk = layout.placement.nodes[node].disk,
                 disk.isAbove(percent: DiskCapacity.highPercent)
             else { continue }

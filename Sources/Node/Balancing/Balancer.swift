@@ -90,11 +90,11 @@ struct Balancer: Sendable {
         if let delay = round.delay { return .init(.waiting, delay) }
         var planner = round.planner
         // A disk still counts the replicas that are leaving it.
-        if !running.contains(.disk) { planner.relieveDisks() }
+        if !running.contains(.disk) { planner.relieveDisks(except: round.survey.foreignSources) }
         if let relief = Plan(.disk, of: planner, in: round) { return follow(relief, round, &batch) }
         // These do not hold back the relief, since they may wait for space on that very disk.
         let foreign = round.survey.foreignMoves
-        guard foreign == 0 else {
+        guard foreign == 0 || running.contains(.disk) else {
             return .init(.waiting, "\(counted(foreign, "other reassignment")) must end first")
         }
         if case .following(let plan) = earlier, Self.isCurrent(plan, in: round.survey) {

@@ -15,6 +15,8 @@ struct ClusterSurvey: Sendable {
     private(set) var layout = ReplicaLayout(nodes: [], partitions: [])
     /// The reassignments under way that are not the balancer's.
     private(set) var foreignMoves = 0
+    /// The nodes from which those take replicas.
+    private(set) var foreignSources: Set<Int32> = []
 
     init(_ image: MetadataImage, _ reports: [Int32: LoadReport], traffic: TrafficAverages = .init())
     {
@@ -55,7 +57,9 @@ struct ClusterSurvey: Sendable {
         planned.traffic = topic.isKept ? 0 : traffic[group].total
         planned.mobility = topic.isKept ? .kept : isFree(partition, of: topic) ? .free : .pinned
         layout.partitions.append(planned)
-        if assignment.isReassigning, image.balancer.moves[group] == nil { foreignMoves += 1 }
+        guard assignment.isReassigning, image.balancer.moves[group] == nil else { return }
+        foreignMoves += 1
+        foreignSources.formUnion(assignment.removing)
     }
 
     /// Whether the balancer may move a partition that needs no healing.

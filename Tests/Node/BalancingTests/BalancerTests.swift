@@ -159,6 +159,15 @@ import Testing
         expectEqual(cluster.activity.reason, "1 other reassignment must end first")
         cluster.given.nodes[0].disk?.used = 80 << 30
         expectEqual(cluster.play().map(\.move.reason), [.disk])
+        cluster.play()
+        expectEqual(cluster.activity.state, .moving)
+    }
+
+    @Test func `a disk that a reassignment relieves is left to it`() {
+        var cluster = ModelCluster(racks: "---", [[0], [0]])
+        cluster.given.nodes[0].disk?.used = 62 << 30
+        cluster.send(.reassignByPlan([.init(topic: "t", partition: 1, replicas: [1])]))
+        expectEqual(cluster.play().count, 0)
     }
 
     @Test func `a replica that a full disk holds back moves, unless its target is lost`() {
