@@ -64,7 +64,8 @@ package struct SpaceShortage: Error, Equatable, CustomStringConvertible {
     }
 
     package var description: String {
-        "the new replicas do not fit on node \(node): they need \(ByteSize.rounded(needed)),"
-            + " and it has \(ByteSize.rounded(available)) of free space beyond its reserve"
+        let need = needed > 0 ? "they need \(ByteSize.rounded(needed)), and " : ""
+        return "the new replicas do not fit on node \(node): \(need)it has"
+            + " \(ByteSize.rounded(available)) of free space beyond its reserve"
     }
 }
