@@ -10,6 +10,8 @@ import pytest
 from alerts import Alert, rules
 from broker import ENVIRONMENT, ROOT, SERVER, Broker
 from command import Chronik
+from test_limits import make_topic, produce, small_disk, start_with_segments_on  # noqa: F401
+from waiting import eventually
 
 PAGE = (ROOT / "docs/operate/runbooks.md").read_text()
 ITEM = re.compile(r"^- `(\w+)` \((.+?)\): ", re.M)
@@ -143,3 +145,21 @@ def test_an_almost_full_disk_gets_its_space_back_with_the_purges(large_disk):
         alert.wait_quiet()
     finally:
         assert broker.stop() == 0, broker.read_log()
+
+
+def test_a_full_volume_of_topics_is_freed_by_a_shorter_retention(tmp_path, small_disk):  # noqa: F811
+    broker = start_with_segments_on(small_disk(tmp_path / "topics", "8M"), tmp_path)
+    chronik = Chronik(CHRONIK_BROKERS=broker.address)
+    try:
+        alert = Alert("ChronikUnhealthy", broker)
+        make_topic(broker, "clicks", 1, {"segment.bytes": str(MIB)})
+        values = [os.urandom(100_000)] * 40
+        settings = {"message.timeout.ms": 3_000, "retries": 0}
+        eventually(lambda: produce(broker, "clicks", values, **settings)[1], "the disk is full")
+        alert.wait_firing()
+        assert "error (disk_full)" in chronik.run("cluster", "health", code=1).stdout
+        chronik.run("config", "set", "--topic", "clicks", "retention.ms=1", "--yes")
+        alert.wait_quiet()
+        assert not produce(broker, "clicks", [b"x"])[1]
+    finally:
+        broker.stop()

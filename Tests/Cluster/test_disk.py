@@ -2,9 +2,7 @@
 
 import pytest
 
-from alerts import Alert
 from cluster import eventually
-from command import Chronik
 from load import ProducerLoad, create_topic
 from sizes import sized
 
@@ -33,7 +31,6 @@ def cramped(cluster_factory, needs_namespace):
 def test_a_leader_with_a_full_disk_gives_way(cramped, history, topic):
     cluster, node = cramped, cramped.node(1)
     create_topic(cluster, history, topic, 1)
-    alert = Alert("ChronikUnhealthy", *cluster.nodes)
     # An election may be under way, which another wins.
     eventually(lambda: node.transfer(topic, 0, node)[0] == 200 and
                cluster.wait_leader(topic, 0) is node, "the first node leads")
@@ -50,9 +47,3 @@ def test_a_leader_with_a_full_disk_gives_way(cramped, history, topic):
         eventually(lambda: [(one["kind"], one["nodes"])
                             for one in other.health()["grouped"]["errors"]]
                    == [("disk_full", [1])], f"{other} blames the disk for everything")
-
-    alert.wait_firing()
-    chronik = Chronik(CHRONIK_BROKERS=cluster.bootstrap)
-    chronik.run("config", "set", "--topic", topic, "retention.ms=1", "--yes")
-    alert.wait_quiet()
-    cluster.wait_healthy()

@@ -204,7 +204,8 @@ struct HealthGroup {
             return Summary(
                 kind: "disk_full",
                 message: Issue.diskFull(node: node).message,
-                remedy: "enlarge the disk, delete topics, or shorten their retention",
+                remedy: "enlarge the disk, delete topics, or shorten their retention; if a deletion"
+                    + " frees no space there, restart the node",
                 covers: { $0.kind == "disk_full" }
             )
         case .logFailed(let node):
