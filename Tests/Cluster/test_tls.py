@@ -237,10 +237,13 @@ def test_changed_certificates_are_used_without_a_restart(secured, authority, tra
         successor.install(node)
     new = [(successor.caller(protocols), greeting) for protocols, greeting in SPOKEN[transport]]
     for node in cluster.nodes:
+        installed = (node.directory / "tls/cert.pem").read_text().split()
         for (stale, greeting), (caller, _) in zip(old, new):
-            eventually(lambda: refused(node, stale, greeting), "the old authority's are refused")
-            answer, certificate = exchange(node, caller, greeting)
-            assert certificate.split() == (node.directory / "tls/cert.pem").read_text().split()
+            # gRPC refuses everybody for a second if it reads the new certificate with the old key.
+            eventually(lambda: exchange(node, caller, greeting)[1].split() == installed,
+                       "the new files are in force")
+            assert refused(node, stale, greeting)
+            answer, _ = exchange(node, caller, greeting)
             assert answer[3] == SETTINGS_FRAME if greeting is PREFACE else not answer
     # Connections that were open go on; a node that comes back makes new ones, with the new files.
     load.wait_acknowledged(sized(STEP, full=30))
