@@ -320,6 +320,7 @@ package enum ServerSettings {
                 .choice(["auto", "unbuffered", "buffered", "reuse"]),
                 "How large batches reach their segments: past the page cache, through it, or over"
                     + " files that retention has dropped. With auto the node measures its disk."
+                    + " The rounds on a saturated disk always use the page cache."
             ),
             Setting(
                 "log.scrub.interval.ms",

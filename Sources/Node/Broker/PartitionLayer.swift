@@ -165,8 +165,10 @@ extension ShardEnvironment {
         calls = { [weak network = boot.network] in network }
         stateMemory = StateMemory(broker, in: boot.metrics)
         directWrites = broker.directWrites
+        writeRounds = WriteRoundSwitch(broker.directWrites.rounds)
         shareWaitingRecords = broker.shareWaitingRecords
         directWriteMetrics = DirectWriteMetrics(in: boot.metrics)
+        checkedRanges = CheckedRanges(clock: platform.clock, metrics: boot.metrics)
         segmentDisk = SegmentDisk(
             broker.segmentWrites,
             clock: platform.clock,

@@ -79,10 +79,11 @@ package actor PartitionShard: LoopActor {
         scheduler = StorageScheduler(
             loop: loop,
             worker: environment.segmentWriter,
-            budget: environment.diskBudget
+            budget: environment.diskBudget,
+            wal: environment.wal
         )
         flusher = SegmentFlusher(
-            loop: loop,
+            manager: manager,
             scheduler: scheduler,
             cache: cache,
             environment: environment

@@ -57,8 +57,10 @@ package struct ShardEnvironment: Sendable {
     package var stateMemory = StateMemory()
     package var shareWaitingRecords = BrokerSettings().shareWaitingRecords
     package var directWrites = DirectWriteLimits()
+    package var writeRounds = WriteRoundSwitch(DirectWriteLimits().rounds)
     package var directWriteMetrics = DirectWriteMetrics()
     package var segmentDisk: SegmentDisk?
+    package var checkedRanges: CheckedRanges?
     /// The node-wide count of produced records, excluding internal topics.
     package let producedRecords = Counter()
 

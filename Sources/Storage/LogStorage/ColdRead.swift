@@ -5,7 +5,8 @@ import Platform
 /// A read from a segment for a consumer, to be performed where blocking is allowed.
 ///
 /// It goes through the page cache, so that consumers of the same batches share one read of the disk.
-/// Each read checks all that it returns (docs/decisions/0101-cold-reads-share-the-page-cache.md).
+/// All that it returns is checked, by itself or by a read just before it
+/// (docs/decisions/0101-cold-reads-share-the-page-cache.md).
 package struct ColdRead: Sendable {
     /// The limit on a read, unless its first batch is longer.
     private static let mostBytes = 4 << 20
@@ -27,6 +28,8 @@ package struct ColdRead: Sendable {
     let minOneBatch: Bool
     /// Whether the records are wanted in memory, by a reader that keeps or encrypts them.
     package var copies = false
+    /// Lets the read share its checks with others.
+    package var checkedRanges: CheckedRanges?
 
     /// The most bytes that the read returns, unless its first batch is longer.
     package var expectedBytes: Int { min(limit, segment.size) }
@@ -41,6 +44,7 @@ package struct ColdRead: Sendable {
     ///
     /// - Throws: ``SegmentDamage`` or `FileError`, when not even the first batch can be read.
     package func perform() throws -> ReadBatches {
+        let version = checkedRanges == nil || copies ? nil : try? segment.files.log().version()
         var reader = try SegmentReader(
             segment,
             from: offset,
@@ -51,7 +55,7 @@ package struct ColdRead: Sendable {
             let first = try reader.peek()
             let span = min(max(limit, first?.byteCount ?? 0), segment.size - reader.position)
             if isFitForRegion(reader.position..<reader.position + span),
-                let found = try region(from: reader)
+                let found = try region(from: reader, version: version)
             {
                 return found
             }
@@ -59,7 +63,8 @@ package struct ColdRead: Sendable {
             // read.
             reader.expect(min(span, limit), chunkBytes: .max)
             var runs = BatchRuns()
-            let found = try collect(&reader) { batch, _ in
+            var unshared: SharedChecks?
+            let found = try collect(&reader, &unshared) { batch, _ in
                 runs.append(batch.bytes)
                 return true
             }
@@ -67,6 +72,7 @@ package struct ColdRead: Sendable {
                 ByteRope(runs.joined(unlessAtLeast: max(Self.copiedBytes, span / 2)))
             )
         } catch let damage as SegmentDamage {
+            checkedRanges?.forgetAll()
             // Drop the cached pages, because the disk may return these bytes correctly the next
             // time.
             let start = damage.position - damage.position % PageCache.unitBytes
@@ -86,13 +92,23 @@ package struct ColdRead: Sendable {
 
     /// The batches as a file region; `nil` if they are small or not adjacent, or the file cannot be
     /// leased.
-    private func region(from start: SegmentReader) throws -> ReadBatches? {
+    ///
+    /// Without the file's `version`, it relies on no other read's check.
+    private func region(from start: SegmentReader, version: FileVersion?) throws -> ReadBatches? {
         var reader = start
         reader.expect(limit, chunkBytes: Self.checkBytes)
         var isAdjacent = true
-        let found = try collect(&reader) { _, follows in
+        var checks = version.flatMap { file in checkedRanges.map { SharedChecks($0, of: file) } }
+        let found = try collect(&reader, &checks) { _, follows in
             isAdjacent = follows
             return follows
+        }
+        checks?.finish()
+        // Sending would read evicted pages again, unchecked and on the event loop.
+        if found.sharedBytes > 0,
+            (try? segment.files.log())?.isCached(found.start..<found.end) != true
+        {
+            return try region(from: start, version: nil)
         }
         // A fetch may have to change a thinned batch at the log's end.
         if found.thinnedTailBytes > 0, found.nextOffset >= min(segment.nextOffset, end) {
@@ -102,20 +118,33 @@ package struct ColdRead: Sendable {
         guard isAdjacent, isFitForRegion(found.start..<found.end),
             let file = try? segment.files.leaseLog()
         else { return nil }
+        checkedRanges?.sharedBytes.increment(by: found.sharedBytes)
         var rope = ByteRope()
         rope.append(ByteRope.FileRegion(file: file, offset: found.start, count: found.count))
         return found.result(rope)
     }
 
     /// Checks the batches to serve and gives each to `take`, until that returns false.
+    ///
+    /// Batches that another read has checked are neither read nor given to `take`.
     private func collect(
         _ reader: inout SegmentReader,
+        _ checks: inout SharedChecks?,
         take: (RecordBatch, _ followsLast: Bool) -> Bool
     ) throws -> ServedBatches {
         var found = ServedBatches(from: offset)
         let last = min(segment.nextOffset, end)
         do {
-            while let header = try reader.peek() {
+            while found.nextOffset < last {
+                if let run = checks?.run(at: reader.position), found.isContinued(by: run),
+                    run.offsets.lowerBound == reader.offset,
+                    found.count + run.bytes.count <= limit, run.offsets.upperBound <= last
+                {
+                    reader.skip(run)
+                    found.append(run)
+                    continue
+                }
+                guard let header = try reader.peek() else { break }
                 guard header.isGap || header.nextOffset <= end else { break }
                 let isLast = header.nextOffset >= last
                 let isServed = !header.isGap || found.count == 0 && isLast
@@ -123,6 +152,7 @@ package struct ColdRead: Sendable {
                 guard !isServed || fits || found.count == 0 && mustTake(header) else { break }
                 let position = reader.position
                 let batch = try reader.take(header)
+                checks?.add(batch, at: position)
                 if isServed {
                     guard take(batch, found.count == 0 || position == found.end) else {
                         return found
@@ -133,6 +163,7 @@ package struct ColdRead: Sendable {
                 if isLast { break }
             }
         } catch {
+            checkedRanges?.forgetAll()
             guard found.count > 0 else { throw error }
         }
         if found.count > 0 { segment.files.setHint(found.nextOffset, found.end) }
@@ -147,6 +178,11 @@ package struct ColdRead: Sendable {
 enum PageCache {
     /// The largest unit of the page cache, which is dropped only as a whole.
     static let unitBytes = 2 << 20
+
+    /// The units that an append of these bytes has filled to their end.
+    static func units(completedBy bytes: Range<Int>) -> Range<Int> {
+        (bytes.lowerBound / unitBytes * unitBytes)..<(bytes.upperBound / unitBytes * unitBytes)
+    }
 }
 
 /// The file range and offsets of the batches of one read.
@@ -158,6 +194,8 @@ private struct ServedBatches {
     private(set) var nextOffset: Offset
     private var isGap = false
     var thinnedTailBytes = 0
+    /// The bytes that other reads have checked.
+    private(set) var sharedBytes = 0
 
     init(from offset: Offset) { nextOffset = offset }
 
@@ -166,6 +204,18 @@ private struct ServedBatches {
         count += header.byteCount
         end = position + header.byteCount
         (nextOffset, isGap) = (header.nextOffset, header.isGap)
+    }
+
+    func isContinued(by run: CheckedRanges.Run) -> Bool {
+        count == 0 || run.bytes.lowerBound == end
+    }
+
+    mutating func append(_ run: CheckedRanges.Run) {
+        if count == 0 { start = run.bytes.lowerBound }
+        count += run.bytes.count
+        sharedBytes += run.bytes.count
+        (end, nextOffset) = (run.bytes.upperBound, run.offsets.upperBound)
+        (isGap, thinnedTailBytes) = (false, run.thinnedTailBytes)
     }
 
     func result(_ records: ByteRope) -> ReadBatches {

@@ -42,7 +42,7 @@ package struct FlushRound: Sendable {
 
     /// The partitions' directories have the same parent.
     ///
-    /// A paced round takes longer, and keeps the syncs of the write-ahead log short (``FlushPacer``).
+    /// A paced round takes longer, and keeps the syncs of the write-ahead log short (``WritePacer``).
     package init(_ work: [FlushWork], isPaced: Bool = false) {
         self.work = work
         self.isPaced = isPaced
@@ -51,7 +51,7 @@ package struct FlushRound: Sendable {
     /// Blocks; returns a result per partition, in their order.
     package func perform() -> [FlushResult] {
         var results = work.map { FlushResult(retired: $0.retired) }
-        let pacer = isPaced ? FlushPacer(for: work.map(\.directory.place)) : nil
+        let pacer = isPaced ? WritePacer(for: work.map(\.directory.place)) : nil
         let volume = openVolume()
         var (shared, others): ([Int], [Int]) = ([], [])
         for (index, flush) in work.enumerated() {
@@ -71,17 +71,13 @@ package struct FlushRound: Sendable {
 
     private func openVolume() -> (any Volume)? {
         guard work.count(where: { !$0.syncsAlone }) > 1 else { return nil }
-        let directory = work[0].directory
-        let parent = FileSystem.parent(of: directory.path)
-        // If this fails, each partition's own attempt fails too, and reports the error.
-        do { try directory.files.createDirectory(parent) } catch { return nil }
-        return directory.files.openVolume(of: parent)
+        return work[0].directory.place.openVolume()
     }
 
     private func perform(
         _ indices: [Int],
         _ sharing: Sharing,
-        _ pacer: FlushPacer?,
+        _ pacer: WritePacer?,
         into results: inout [FlushResult]
     ) {
         let scopes = Dictionary(uniqueKeysWithValues: indices.map { ($0, sharing.makeScope()) })

@@ -96,7 +96,7 @@ package struct FlushWork: Sendable {
     /// as they were at the last checkpoint, and the batches that are written ahead are intact.
     func stage(
         _ scope: SyncScope,
-        pacer: FlushPacer?,
+        pacer: WritePacer?,
         lost: [SegmentFiles]
     ) throws(FileError) -> Staged {
         try directory.stage(scope)

@@ -28,6 +28,7 @@ package struct Leftovers: Sendable {
         var named = Set(checkpoint.paths(in: directory))
         // The next flush writes its checkpoint there.
         if directory.hasCheckpoint { named.insert(top + "/" + Checkpoint.temporaryName) }
+        named.formUnion([directory.identityPath, top + "/" + Checkpoint.fileName])
         let home = directory.segments(ofSnapshot: checkpoint.snapshotIndex).path
         let start = checkpoint.segments.first?.baseOffset ?? checkpoint.logEndOffset
         let isRewritten = checkpoint.segments.contains { $0.generation > 0 }

@@ -51,19 +51,29 @@ package struct PartitionDirectory: Sendable {
 
     var hasCheckpoint: Bool { files.exists(path + "/" + Checkpoint.fileName) }
 
+    /// The volume of the parent directory, which it creates; `nil` if each partition must sync its
+    /// own files.
+    func openVolume() -> (any Volume)? {
+        let parent = FileSystem.parent(of: path)
+        // If this fails, each partition's own attempt fails too, and reports the error.
+        do { try files.createDirectory(parent) } catch { return nil }
+        return files.openVolume(of: parent)
+    }
+
     /// Reads the topic id, and ignores other lines that later versions may add.
     package func owner() throws(FileError) -> Owner {
-        guard files.exists(identityPath) else { return .unnamed }
         let bytes: ByteSlice
         do {
             bytes = try files.readAll(identityPath, limit: Self.identityLimit)
         } catch {
+            guard files.exists(identityPath) else { return .unnamed }
             guard error.reason == .tooLarge else { throw error }
             return .unreadable
         }
-        let text = bytes.withUnsafeBytes { String(decoding: $0, as: UTF8.self) }
-        let ids = text.split(separator: "\n").filter { $0.hasPrefix(Self.idKey) }
-        return ids.count == 1 ? .topic(String(ids[0].dropFirst(Self.idKey.count))) : .unreadable
+        let key = Self.idKey.utf8
+        let ids = bytes.array.split(separator: UInt8(ascii: "\n")).filter { $0.starts(with: key) }
+        guard ids.count == 1 else { return .unreadable }
+        return .topic(String(decoding: ids[0].dropFirst(key.count), as: UTF8.self))
     }
 
     /// Whether the directory looks like a partition's, whole or partly removed.
@@ -146,15 +156,17 @@ package final class ClaimedDirectory: @unchecked Sendable {
     private var identityPath: String { place.identityPath }
 
     /// Takes over a directory that names this topic or none; creates no directory.
-    func open() throws(FileError) {
-        guard files.exists(path) else { return }
-        guard files.exists(identityPath) else {
+    ///
+    /// `synced` is a volume that was synced after the directory's last change.
+    func open(isNamed: Bool, synced: (any Volume)?) throws(FileError) {
+        guard isNamed else {
+            guard files.exists(path) else { return }
             // A first flush on a full disk leaves such a directory; the next write tries again.
             do { try make() } catch { if error.reason != .noSpace { throw error } }
             return
         }
         // A process that was killed may have left a checkpoint under a name that is not durable.
-        try files.syncDirectory(path)
+        if synced?.contains(path) != true { try files.syncDirectory(path) }
         state = .made
     }
 
@@ -190,8 +202,8 @@ package final class ClaimedDirectory: @unchecked Sendable {
         try files.syncDirectory(FileSystem.parent(of: parent))
     }
 
-    /// The same as ``make()`` for a ``FlushRound``, which syncs the volume before ``publish()`` and
-    /// before ``published()``.
+    /// The same as ``make()`` for a round of flushes or writes, which syncs the volume before
+    /// ``publish()`` and before ``published()``.
     func stage(_ scope: SyncScope) throws(FileError) {
         guard case .volume(let volume) = scope, state != .made else { return try make() }
         try volume.createDirectory(path)

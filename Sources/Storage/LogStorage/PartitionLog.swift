@@ -63,6 +63,8 @@ package final class PartitionLog: @unchecked Sendable {
     private var needsCheckpoint = false
     /// The leftovers found at opening, which must be cleared before anything is written.
     package private(set) var leftovers: Leftovers
+    /// Whether, at opening, the newest segment's file was longer than its batches.
+    package let hadTrailingBytes: Bool
     private(set) var tail = BatchWindow()
     /// The last checkpoint that was written.
     private(set) var checkpoint: Checkpoint
@@ -72,16 +74,17 @@ package final class PartitionLog: @unchecked Sendable {
     /// Opens the log as its checkpoint describes it; blocks, and looks at no data.
     ///
     /// Its directory is made when something is flushed or a snapshot arrives. Segments that are
-    /// missing or short are in ``damage``.
+    /// missing or short are in ``damage``. A directory on the volume `synced` needs no sync of its own.
     ///
     /// - Throws: `FileError`, ``ForeignDirectory``, or ``LogDamage`` when the checkpoint is damaged.
     package static func open(
         directory: ClaimedDirectory,
         configuration: LogConfiguration,
-        cache: TailCache
+        cache: TailCache,
+        synced: (any Volume)? = nil
     ) throws -> PartitionLog {
         PartitionLog(
-            try LogRecovery(directory),
+            try LogRecovery(directory, synced: synced),
             directory: directory,
             configuration: configuration,
             cache: cache
@@ -100,6 +103,7 @@ package final class PartitionLog: @unchecked Sendable {
         self.cache = cache
         self.checkpoint = checkpoint
         leftovers = found.leftovers
+        hadTrailingBytes = found.hasTrailingBytes
         logStartOffset = checkpoint.logStartOffset
         logEndOffset = checkpoint.logEndOffset
         flushedOffset = checkpoint.logEndOffset
@@ -460,6 +464,7 @@ package final class PartitionLog: @unchecked Sendable {
         lastGeneration += 1
         rewrite = SegmentRewrite(
             sources,
+            in: directory.place,
             epochs: epochs,
             generation: lastGeneration,
             configuration: configuration

@@ -90,6 +90,17 @@ package struct SegmentReader {
         return batch
     }
 
+    /// Moves past batches that begin at ``position``, and that another reader has checked.
+    mutating func skip(_ run: CheckedRanges.Run) {
+        cursor.advance(
+            over: BatchCursor.Header(
+                byteCount: run.bytes.count,
+                nextOffset: run.offsets.upperBound,
+                isGap: false
+            )
+        )
+    }
+
     /// Uses the next header to distinguish a long batch from a flipped bit in the length.
     private func confirmLength(_ header: BatchCursor.Header) throws {
         var after = self

@@ -36,6 +36,7 @@ package final class SegmentRewrite: @unchecked Sendable {
 
     init(
         _ sources: [Segment],
+        in directory: PartitionDirectory,
         epochs: LeaderEpochs,
         generation: UInt32,
         configuration: LogConfiguration
@@ -48,6 +49,7 @@ package final class SegmentRewrite: @unchecked Sendable {
             in: sources[0].files.directory,
             generation: generation,
             configuration: configuration,
+            pacer: WritePacer(for: [directory]),
             created: sources[0].created
         )
     }
@@ -62,6 +64,7 @@ package final class SegmentRewrite: @unchecked Sendable {
             in: log.directory.place.segments(ofSnapshot: log.checkpoint.snapshotIndex),
             generation: generation,
             configuration: log.configuration,
+            pacer: WritePacer(for: [log.directory.place]),
             created: created
         )
     }

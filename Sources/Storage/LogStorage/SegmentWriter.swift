@@ -20,6 +20,9 @@ final class SegmentWriter {
         case complete
         /// Leaves the indexes to the flush that adopts, and the file open for the next write.
         case directWrite(isBuffered: Bool)
+        /// A direct write in a ``DirectWriteRound``. Even a reused file is written through the page
+        /// cache, so that the partitions do not wait for the disk one after the other.
+        case inRound
     }
 
     /// The same size as the write-ahead log's writes, so that on a busy disk the two take turns.
@@ -35,13 +38,15 @@ final class SegmentWriter {
     private(set) var begun: [SegmentFiles] = []
     /// How the last segment was written, once the writer has finished.
     private(set) var mode: SegmentWriteMode?
+    /// The positions of the last segment's new bytes, once the writer has finished.
+    private var appended = 0..<0
 
     private let directory: SegmentDirectory
     private let generation: UInt32
     private let configuration: LogConfiguration
-    private let scope: SyncScope
-    private let pacer: FlushPacer?
-    private let role: Role
+    let scope: SyncScope
+    private let pacer: WritePacer?
+    let role: Role
     private let spares: SpareSegments?
     private var open: OpenSegment?
 
@@ -50,7 +55,7 @@ final class SegmentWriter {
         generation: UInt32 = 0,
         configuration: LogConfiguration,
         scope: SyncScope = .file,
-        pacer: FlushPacer? = nil,
+        pacer: WritePacer? = nil,
         role: Role = .complete,
         spares: SpareSegments? = nil,
         created: Int64
@@ -106,13 +111,13 @@ final class SegmentWriter {
         )
     }
 
-    private var isBuffered: Bool { role == .directWrite(isBuffered: true) }
+    private var isBuffered: Bool { role == .directWrite(isBuffered: true) || role == .inRound }
 
     private func output(
         continuing segment: Segment,
         partialBlock known: [UInt8]?
     ) throws(FileError) -> (any SegmentOutput)? {
-        // Through the page cache, a write over old bytes would first read them.
+        // Through the page cache, an unaligned write over old bytes would first read them.
         if isBuffered, segment.files.oldBytes == nil {
             let log = try segment.files.logForAppending(direct: false)
             if (segment.size...AlignedOutput.padded(segment.size)).contains(try log.size()) {
@@ -123,7 +128,7 @@ final class SegmentWriter {
         let log =
             try role == .complete
             ? files.open(segment.files.logPath, .readWrite, direct: true)
-            : segment.files.logForAppending(direct: true)
+            : segment.files.logForAppending(direct: role != .inRound)
         var size = try log.size()
         guard size >= segment.size else { return nil }
         // A startup that found damage has left these bytes, which may be old bytes of a reused
@@ -156,7 +161,7 @@ final class SegmentWriter {
             try files.remove(segment.reusedSizePath)
         }
         if isBuffered, !isReused { return BufferedOutput(try files.open(path, .replace), at: 0) }
-        let log = try files.open(path, isReused ? .readWrite : .replace, direct: true)
+        let log = try files.open(path, isReused ? .readWrite : .replace, direct: role != .inRound)
         return AlignedOutput(log, ofSize: try log.size(), at: 0, partialBlock: [], pacer: pacer)
     }
 
@@ -222,6 +227,7 @@ final class SegmentWriter {
             )
             if role == .complete { try current.writeIndexes(syncing: syncingIndexes ? scope : nil) }
             mode = current.output.mode
+            appended = current.before.size..<current.segment.size
             record(current.segment)
             open = nil
             #if CHRONIK_PLANT
@@ -240,6 +246,12 @@ final class SegmentWriter {
         #endif
         if !begun.isEmpty { try scope.syncDirectoryLater(directory.path, directory.files) }
         return end
+    }
+
+    /// Drops the new bytes from the page cache, once the volume's sync has written them.
+    func dropCache() {
+        let units = PageCache.units(completedBy: appended)
+        if !units.isEmpty { try? segments.last?.files.log().dropCache(units) }
     }
 
     /// Fails unless `bytes` can be written without using the reserve for checkpoints.
@@ -271,7 +283,7 @@ private final class OpenSegment {
     let output: any SegmentOutput
     private(set) var segment: Segment
     private(set) var indexes: SegmentIndexBuilder
-    private let before: Segment
+    let before: Segment
 
     init(_ segment: Segment, output: any SegmentOutput, indexes: SegmentIndexBuilder) {
         self.segment = segment

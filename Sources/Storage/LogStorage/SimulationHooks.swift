@@ -6,6 +6,7 @@ extension CoverageMark {
     package static let segmentNotWritten = Self("segment-not-written")
     package static let indexEntriesHeld = Self("index-entries-held")
     package static let flushSyncShared = Self("flush-sync-shared")
+    package static let writeSyncShared = Self("write-sync-shared")
     package static let retentionDropped = Self("retention-dropped")
     package static let snapshotBehindLogStart = Self("snapshot-behind-log-start")
     package static let writtenAheadCut = Self("written-ahead-cut")
@@ -36,6 +37,7 @@ extension CoverageMark {
         snapshotSkipsRemote, prefixDownloaded, writtenUnbuffered, writtenBuffered,
         writtenOverOldBytes, adoptedBesideWrite, segmentFileReused, spareExpired, oldBytesExpired,
         segmentFreedInSteps, retentionHidden, hiddenRecordsDeleted, indexEntriesHeld,
+        writeSyncShared,
     ]
 }
 
@@ -51,6 +53,12 @@ extension PlantedMistake {
     package static let sharedSyncSkipped = Self()
     /// A direct write is referenced in the WAL without an fdatasync of its segment.
     package static let referenceBeforeSync = Self()
+    /// A round of direct writes is referenced in the WAL without a sync of the volume.
+    package static let roundNotSynced = Self()
+    /// A round of direct writes syncs the volume before its last partition is written.
+    package static let roundSyncedEarly = Self()
+    /// A round of direct writes counts as durable although its sync has failed.
+    package static let roundErrorIgnored = Self()
     /// A flush adopts the batch that is written ahead at its offset, whatever its leader epoch.
     package static let adoptedByOffset = Self()
     /// Startup treats the files that only references name as leftovers.

@@ -23,6 +23,8 @@ struct DiskCostEstimator {
     static let leastBytes = 64 << 10
 
     private(set) var costs = DiskCosts()
+    /// The sum of the times by which commits have exceeded twice their cost; less is noise.
+    private(set) var delay: Int64 = 0
     /// The average time of the last few small commits; `.max` before the first.
     private var average = Int64.max
     private var latest = Int64.max
@@ -36,6 +38,8 @@ struct DiskCostEstimator {
 
     mutating func record(bytes: Int, nanoseconds: Int64) {
         latest = nanoseconds
+        let cost = costs.syncNanoseconds + Int64(bytes * 1_000_000 / (costs.bytesPerSecond / 1_000))
+        delay += max(0, nanoseconds - 2 * cost)
         if bytes < Self.leastBytes || nanoseconds < costs.syncNanoseconds {
             recordLatency(nanoseconds)
         }

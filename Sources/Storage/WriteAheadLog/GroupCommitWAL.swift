@@ -17,7 +17,7 @@ import Synchronization
 /// | full | wait; no part of them was written | the disk has free space again |
 /// | poisoned | fail | never: a write or fdatasync failed, and the disk's content is unknown |
 /// | closed | fail | never |
-package final class GroupCommitWAL: Sendable {
+package final class GroupCommitWAL: CommitDelaySource {
     package enum State: UInt8, Sendable {
         case writing
         case short
@@ -58,6 +58,9 @@ package final class GroupCommitWAL: Sendable {
     private let pipeline = Mutex(LazyPipeline.forbidden)
     private let leastSync = Atomic(DiskCosts().syncNanoseconds)
     private let bandwidth = Atomic(DiskCosts().bytesPerSecond)
+    private let delay = Atomic<Int64>(0)
+    private let backlogMeter = Mutex(BacklogMeter())
+    private let backlogWait = Atomic<Int64>(0)
     private let poisonHandler = Mutex(LockedHandler<@Sendable () -> Void>())
     private let pressureHandler = Mutex(LockedHandler<PressureHandler>())
     private let closeCompletion = Mutex<(@Sendable (WALError?) -> Void)?>(nil)
@@ -179,7 +182,9 @@ package final class GroupCommitWAL: Sendable {
             batch.loop.execute { batch.completion(.failure(.tooLarge(bytes: batch.bytes))) }
             return
         }
-        let action = intake.withLock { $0.accept(batch) }
+        var stamped = batch
+        stamped.submittedAt = clock.monotonicNanoseconds
+        let action = intake.withLock { $0.accept(stamped) }
         if case .runNow = action, mayWriteInline(batch) {
             runInline(nil, on: batch.loop)
             return
@@ -303,7 +308,7 @@ package final class GroupCommitWAL: Sendable {
             // notified.
             let mustAsk = writer.takeHasGrown() || (isShort && pressure < .diskLow)
             setState(isShort ? .short : .writing)
-            publishDurable(term: writer.highestTerm, nextNumber: writer.nextNumber)
+            publishDurable(group, term: writer.highestTerm, nextNumber: writer.nextNumber)
             var records = 0
             for index in group.indices {
                 completions.add(.success(writer.positions[index]), for: group[index])
@@ -339,12 +344,21 @@ package final class GroupCommitWAL: Sendable {
         }
     }
 
-    private func publishDurable(term: UInt64, nextNumber: UInt64) {
+    private func publishDurable(_ group: [WALBatch], term: UInt64, nextNumber: UInt64) {
+        let now = clock.monotonicNanoseconds
+        let wait = backlogMeter.withLock { meter in
+            for batch in group {
+                meter.record(bytes: batch.bytes, submittedAt: batch.submittedAt, now: now)
+            }
+            return meter.lasting?.nanoseconds ?? 0
+        }
+        backlogWait.store(wait, ordering: .relaxed)
         durableTerm.store(term, ordering: .relaxed)
         nextBatch.store(nextNumber, ordering: .relaxed)
         expectedCommit.store(writer.estimator.expectedNanoseconds, ordering: .relaxed)
         leastSync.store(writer.estimator.costs.syncNanoseconds, ordering: .relaxed)
         bandwidth.store(writer.estimator.costs.bytesPerSecond, ordering: .relaxed)
+        delay.store(writer.estimator.delay, ordering: .relaxed)
     }
 
     /// Fails `group` and all later batches; nothing is ever written again.
@@ -373,6 +387,14 @@ package final class GroupCommitWAL: Sendable {
             bytesPerSecond: bandwidth.load(ordering: .relaxed)
         )
     }
+
+    /// See ``BacklogMeter/lasting``.
+    package var backlog: WALBacklog? { backlogMeter.withLock { $0.lasting } }
+
+    /// The ``WALBacklog/nanoseconds`` of the ``backlog``; takes no lock.
+    package var backlogNanoseconds: Int64 { backlogWait.load(ordering: .relaxed) }
+
+    package var commitDelay: Int64 { delay.load(ordering: .relaxed) }
 
     /// Whether a batch is synced before its completion runs.
     package var syncs: Bool { configuration.syncs }
@@ -542,7 +564,7 @@ extension GroupCommitWAL: CommitPipelineOwner {
         } else {
             let header = commit.header
             result = .success(writer.record(header, batches: commit.group.count, commit.times))
-            publishDurable(term: header.highestTerm, nextNumber: header.number + 1)
+            publishDurable(commit.group, term: header.highestTerm, nextNumber: header.number + 1)
             if isLast { setState(.writing) }
             for (batch, positions) in zip(commit.group, commit.positions) {
                 completions.add(.success(positions), for: batch)

@@ -14,6 +14,8 @@ package struct WALBatch: Sendable {
     let highestTerm: UInt64
     /// Whether some of the entries have already waited for the sync of another file.
     let hasReferences: Bool
+    /// When the log accepted it, on the monotonic clock.
+    var submittedAt: Int64 = 0
 
     package init(
         records: [WALRecord],

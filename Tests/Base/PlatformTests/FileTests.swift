@@ -31,6 +31,22 @@ import Testing
         }
     }
 
+    @Test func `a file knows its size by name, its version and its cached pages`() throws {
+        try Machine.withDirectory { directory in
+            try expectEqual(files.size(of: directory + "/f"), nil)
+            let file = try files.open(directory + "/f", .create)
+            try write(bytes(10_000), to: file, at: 0)
+            let first = try unwrap(file.version())
+            try expectEqual(files.size(of: file.path), 10_000)
+            try expectEqual(files.open(file.path, .read).version(), first)
+            #expect(file.isCached(5_000..<10_000))
+            // Older kernels take the time of a change from a clock that ticks every few milliseconds.
+            usleep(20_000)
+            try file.truncate(to: 8 << 20)
+            #expect(file.version() != first && !file.isCached(5_000..<8 << 20))
+        }
+    }
+
     @Test func `a file knows of its other names and descriptors`() throws {
         try Machine.withDirectory { directory in
             let file = try files.open(directory + "/f", .create)

@@ -33,7 +33,8 @@ package final class SimulatedPlatform: HostPlatform, @unchecked Sendable {
     }
 
     package func makeWorker(name: String) -> Worker {
-        SimulatedWorker(name: name, simulation, incarnation, machineClock)
+        let disk = (files as? SimulatedFileSystem)?.queue
+        return SimulatedWorker(name: name, simulation, incarnation, machineClock, disk: disk)
     }
 
     package func makeGenerator() -> SeededGenerator { simulation.makeGenerator() }

@@ -13,17 +13,23 @@ package final class SimulatedWorker: Worker, @unchecked Sendable {
     private var isRunning = false
     private var isStopped = false
     private var busyUntil: Int64 = 0
+    private var pausedUntil: Int64 = 0
+    private let disk: DiskQueue?
+    /// Set once a job has added to the disk's queue.
+    private var waitsForDisk = false
 
     init(
         name: String,
         _ simulation: Simulation,
         _ incarnation: MachineIncarnation,
-        _ clock: MachineClock
+        _ clock: MachineClock,
+        disk: DiskQueue?
     ) {
         self.name = name
         self.simulation = simulation
         self.incarnation = incarnation
         self.clock = clock
+        self.disk = disk
         strand = incarnation.nextStrand()
         super.init()
     }
@@ -48,6 +54,10 @@ package final class SimulatedWorker: Worker, @unchecked Sendable {
         }
     }
 
+    package override func pause(for nanoseconds: Int64) {
+        pausedUntil = simulation.clock.now + clock.trueNanoseconds(nanoseconds)
+    }
+
     package override func stop() {
         isStopped = true
         let left = queue
@@ -67,7 +77,13 @@ package final class SimulatedWorker: Worker, @unchecked Sendable {
 
     private func runNext() {
         guard incarnation.isOn, !queue.isEmpty else { return }
-        let earliest = max(incarnation.pausedUntil, incarnation.heldUpUntil[name] ?? 0)
+        let diskBusyUntil = disk?.busyUntil ?? 0
+        let earliest = max(
+            incarnation.pausedUntil,
+            incarnation.heldUpUntil[name] ?? 0,
+            pausedUntil,
+            waitsForDisk ? diskBusyUntil : 0
+        )
         if earliest > simulation.clock.now {
             busyUntil = earliest
             return plan()
@@ -76,6 +92,7 @@ package final class SimulatedWorker: Worker, @unchecked Sendable {
         isRunning = true
         queue.removeFirst()()
         isRunning = false
+        if disk?.busyUntil ?? 0 > diskBusyUntil { waitsForDisk = true }
         busyUntil = simulation.clock.now
         if !queue.isEmpty { plan() }
     }

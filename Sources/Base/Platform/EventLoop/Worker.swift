@@ -21,6 +21,9 @@ open class Worker: @unchecked Sendable {
         preconditionFailure("a worker without an implementation")
     }
 
+    /// Delays the next job by `nanoseconds`; only a job of this worker may call it, at its end.
+    open func pause(for nanoseconds: Int64) {}
+
     /// Makes a worker that repeatedly allocates blocks of many megabytes reuse their pages.
     package func reuseLargeBuffers() {}
 

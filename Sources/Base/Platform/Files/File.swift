@@ -42,6 +42,12 @@ open class File: @unchecked Sendable {
     /// Advises that this handle reads in order, so that the kernel reads further ahead.
     package func adviseSequentialReads() {}
 
+    /// The file's current version; `nil` if it is unknown.
+    open func version() -> FileVersion? { nil }
+
+    /// Whether it is certain that the page cache has all of these bytes.
+    open func isCached(_ range: Range<Int>) -> Bool { false }
+
     /// Returns the file's number of hard links, or `nil` if it is unknown.
     open func linkCount() -> Int? { nil }
 

@@ -41,6 +41,11 @@ open class FileSystem: @unchecked Sendable {
         preconditionFailure("a file system without an implementation")
     }
 
+    /// The size of a file, without opening it where possible; `nil` if it does not exist.
+    open func size(of path: String) throws(FileError) -> Int? {
+        exists(path) ? try open(path, .read).size() : nil
+    }
+
     /// Creates a directory and its parents, unless they exist.
     open func createDirectory(_ path: String) throws(FileError) {
         preconditionFailure("a file system without an implementation")

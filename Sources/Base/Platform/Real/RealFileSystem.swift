@@ -48,6 +48,15 @@ final class RealFileSystem: FileSystem, @unchecked Sendable {
         access(path, F_OK) == 0 || errno != ENOENT && errno != ENOTDIR
     }
 
+    override func size(of path: String) throws(FileError) -> Int? {
+        var status = stat()
+        if stat(path, &status) == 0 { return Int(status.st_size) }
+        guard errno == ENOENT || errno == ENOTDIR else {
+            throw FileError(errno: errno, operation: "stat", path: path)
+        }
+        return nil
+    }
+
     override func createDirectory(_ path: String) throws(FileError) {
         if path.isEmpty || path == "/" || path == "." || exists(path) { return }
         let parent = Self.parent(of: path)
@@ -239,6 +248,28 @@ final class RealFile: File, @unchecked Sendable {
     }
 
     override func adviseSequentialReads() { _ = posix_fadvise(handle, 0, 0, POSIX_FADV_SEQUENTIAL) }
+
+    override func version() -> FileVersion? {
+        var status = stat()
+        guard fstat(handle, &status) == 0 else { return nil }
+        return FileVersion(
+            device: UInt64(status.st_dev),
+            inode: UInt64(status.st_ino),
+            change: Int64(status.st_ctim.tv_sec) &* 1_000_000_000 &+ Int64(status.st_ctim.tv_nsec)
+        )
+    }
+
+    override func isCached(_ range: Range<Int>) -> Bool {
+        let page = Int(getpagesize())
+        let start = range.lowerBound / page * page
+        let length = range.upperBound - start
+        // The mapping is never touched, so a read error cannot raise a signal.
+        let mapping = mmap(nil, length, PROT_NONE, MAP_SHARED, handle, start)
+        guard mapping != MAP_FAILED else { return false }
+        defer { munmap(mapping, length) }
+        var pages = [UInt8](repeating: 0, count: (length + page - 1) / page)
+        return mincore(mapping, length, &pages) == 0 && pages.allSatisfy { $0 & 1 == 1 }
+    }
 
     override func linkCount() -> Int? {
         var status = stat()

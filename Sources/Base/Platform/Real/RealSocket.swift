@@ -204,12 +204,16 @@ final class RealSocket: Socket, @unchecked Sendable {
     override func write(_ rope: ByteRope) async throws(NetworkError) {
         precondition(loop.isCurrent, "a write outside the socket's loop")
         var cursor = RopeCursor(rope)
+        var bytesInTurn = 0
         while let step = cursor.next {
             guard !isClosed else { throw .closed }
             if canWrite {
                 let n = send(step)
                 if n > 0 {
                     cursor.consume(n)
+                    bytesInTurn += n
+                    // The socket is still writable, so the write goes on in the next turn.
+                    if bytesInTurn >= Self.maxBytesPerTurn, cursor.next != nil { canWrite = false }
                     continue
                 }
                 if n == 0 { throw .closed }
@@ -225,8 +229,13 @@ final class RealSocket: Socket, @unchecked Sendable {
                 writer = $0
                 watch.add(writable: true)
             }
+            bytesInTurn = 0
         }
     }
+
+    /// A peer that reads as fast as the loop writes would otherwise keep the loop for a whole
+    /// response, which may have tens of megabytes.
+    private static let maxBytesPerTurn = 512 << 10
 
     override func writeNow(_ bytes: ByteSlice) -> Int { sendNow(.slice(bytes)) }
 

@@ -63,6 +63,10 @@ final class RealWorker: Worker, @unchecked Sendable {
         unlockAndWake()
     }
 
+    override func pause(for nanoseconds: Int64) {
+        if nanoseconds > 0 { usleep(useconds_t(clamping: nanoseconds / 1_000)) }
+    }
+
     override func reuseLargeBuffers() { execute { clinux_reuse_large_buffers() } }
 
     override func stop() {

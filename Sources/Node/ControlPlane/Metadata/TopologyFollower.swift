@@ -21,6 +21,10 @@ package protocol InternalTopicOwners: Sendable {
 /// Starts and removes this node's replicas as the committed metadata says, in its order.
 package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     private static let retryNanoseconds = Int64.seconds(2)
+    /// At startup so many replicas start at once, which share thread wake-ups and WAL commits.
+    private static let concurrentStarts = 256
+    /// With more replicas, one sync of the volume replaces those of their directories.
+    private static let mostSyncedAlone = 8
 
     package nonisolated let loop: EventLoop
 
@@ -51,8 +55,8 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     private var rollback: Rollback?
     private var isJudging = false
     private let isCurrent: @Sendable () async -> Bool
-    /// The group that was taken from the recovered WAL and is not started yet.
-    private var starting: (groupID: UInt64, file: UInt64)?
+    /// The oldest WAL file of each group that was taken from the recovered WAL and is not started yet.
+    private var starting: [UInt64: UInt64] = [:]
     /// Initially true, so that changes wait until the existing replicas are started.
     private var isRunning = true
     /// Whether every group in which this node may have voted or acknowledged before this start has
@@ -67,8 +71,8 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     ///   one.
     private var mayBeOld = false
     private var postponed: [Step] = []
-    /// While the replicas that were there at the start are started.
-    private var startup: (progress: StartupProgress, started: Int, all: Int)?
+    private var lastConfiguration:
+        (topicID: KafkaUUID, version: UInt64, value: EffectiveTopicConfiguration)?
 
     private enum Step {
         case start(groupID: UInt64)
@@ -202,8 +206,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     ///
     /// The node learns only later of topics that the metadata's segments do not name.
     package func startReclaiming() {
-        var files = recovered.oldestFiles
-        if let starting { files[starting.groupID] = starting.file }
+        let files = recovered.oldestFiles.merging(starting) { $1 }
         for (group, file) in files { reclaimer.pin(group, from: file) }
         reclaimer.start(delegate: self)
     }
@@ -229,13 +232,21 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         reportingTo progress: StartupProgress = StartupProgress()
     ) async {
         self.mayBeOld = mayBeOld
-        let starts = image.storedTopics.flatMap(\.partitions)
-            .filter { $0.assignment.isHosted(on: nodeID) }.map { Step.start(groupID: $0.groupID) }
-        queue.insert(contentsOf: starts, at: 0)
+        let groups = image.storedTopics.flatMap(\.partitions)
+            .filter { $0.assignment.isHosted(on: nodeID) }.map(\.groupID)
         await keepTombstones(image)
-        startup = (progress, 0, starts.count)
+        let isMany = groups.count > Self.mostSyncedAlone
+        let volume = isMany ? await shards[0].directories.syncVolume() : nil
+        for first in stride(from: 0, to: groups.count, by: Self.concurrentStarts) {
+            progress.enter(.startingReplicas(started: first, of: groups.count))
+            let starts = groups[first...].prefix(Self.concurrentStarts).map { groupID in
+                Task.immediate(executorPreference: loop) {
+                    await self.start(groupID, synced: volume)
+                }
+            }
+            for start in starts { await start.value }
+        }
         await run()
-        startup = nil
     }
 
     /// The votes and acknowledgements of replicas that have left this node remain binding.
@@ -299,12 +310,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
 
     private func carryOut(_ step: Step) async {
         switch step {
-        case .start(let groupID):
-            if let (progress, started, all) = startup, started < all {
-                progress.enter(.startingReplicas(started: started, of: all))
-                startup?.started += 1
-            }
-            await start(groupID)
+        case .start(let groupID): await start(groupID)
         case .remove(let directory, let topicID, let groupID):
             leaving[groupID] = (directory, topicID)
             if published.current.partition(ofGroup: groupID) == nil {
@@ -401,7 +407,9 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         )
     }
 
-    private func start(_ groupID: UInt64) async {
+    /// `synced` is a volume that was synced after the last change of the replica's directory.
+    private func start(_ groupID: UInt64, synced: (any Volume)? = nil) async {
+        let version = published.version
         // Read together: across a suspension, `mayBeOld` could turn false while `image` stays old.
         let (image, mayBeOld, rollback) = (published.current, mayBeOld, rollback)
         // Deleted again meanwhile, or moved away: the removal follows in the queue.
@@ -414,7 +422,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         // The replica may still be running, or may have to be retired first.
         let isRunning = await shard(of: groupID).partitions[groupID] != nil
         guard leaving[groupID] == nil else { return }
-        let configuration = image.configuration(of: topic, on: nodeID, staticBroker: staticConfigs)
+        let configuration = configuration(of: topic, in: image, version: version)
         guard !isRunning else {
             // The replica has missed the changes made while it was not assigned to this node.
             return await shard(of: groupID)
@@ -451,19 +459,20 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
                 deletedTopics: image.removedTopics
             )
             (start.directory, start.epochFloor) = (directory, topic.epochFloor)
+            start.syncedVolume = synced
             if wentBack {
                 let assignment = topic.partitions[Int(id.partition)].assignment
                 start.abstention = rollback?.abstention(of: nodeID, in: assignment)
             }
             // Clients may know any name from the cluster that this one was restored from.
             start.votedUpTo = Term(UInt64(max(topic.epochFloor, image.restore?.epoch ?? 0)))
-            starting = remembered.map { (groupID, $0.oldestFile) }
+            starting[groupID] = remembered?.oldestFile
             start.state = await coordinators.makeState(of: id, on: shard(of: groupID).loop)
             _ = try await shard(of: groupID).start(start)
-            starting = nil
+            starting[groupID] = nil
             reclaimer.unpin(groupID)
         } catch {
-            starting = nil
+            starting[groupID] = nil
             if remembered == nil, error is PartitionStartError,
                 case .initialVoter(let initialVoters) = beginning, initialVoters != [nodeID]
             {
@@ -471,6 +480,23 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
             }
             await couldNotStart(id, groupID, remembered, error)
         }
+    }
+
+    /// Computing a configuration takes longer than opening a partition, so a topic's partitions
+    /// share one.
+    ///
+    /// `version` is the ``PublishedImage/version`` from before `image` was read.
+    private func configuration(
+        of topic: MetadataImage.Topic,
+        in image: MetadataImage,
+        version: UInt64
+    ) -> EffectiveTopicConfiguration {
+        if let last = lastConfiguration, last.topicID == topic.id, last.version == version {
+            return last.value
+        }
+        let value = image.configuration(of: topic, on: nodeID, staticBroker: staticConfigs)
+        lastConfiguration = (topic.id, version, value)
+        return value
     }
 
     /// Restarts an initial voter whose directory is damaged and of which the WAL has no record.

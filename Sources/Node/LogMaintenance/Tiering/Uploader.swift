@@ -4,6 +4,7 @@ import NodeCore
 import ObjectStorage
 import Partitions
 import Platform
+import WriteAheadLog
 
 /// Uploads the committed batches of the partitions that one loop leads
 /// (docs/decisions/0048-leaders-upload-and-raft-says-what-counts.md).
@@ -18,6 +19,7 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
 
     /// Bounds the time that planning and proposing one object take from the loop.
     private static let partitionsPerObject = 4096
+    private static let longestPause = Int64.milliseconds(250)
     private static let longestBackoff = Int64.seconds(10)
 
     private enum State {
@@ -239,7 +241,7 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
         }
         let (upload, members) = takeDue(into: name)
         guard !members.isEmpty else { return nil }
-        let (outcomes, body) = await storage.buildWorkers[loop.index].run { upload.build() }
+        let (outcomes, body) = await build(upload)
         var included: [PartitionUploads] = []
         for (uploads, outcome) in zip(members, outcomes) {
             if let extent = outcome.extent {
@@ -257,6 +259,18 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
         }
         if included.count > 1 { CoverageMark.uploadPacked.hit() }
         return body.map { (name, $0, included) }
+    }
+
+    /// The next object waits for as long as this one's reads have delayed the WAL's commits.
+    private func build(_ upload: PackedUpload) async -> ([PackedUpload.Outcome], ObjectBody?) {
+        let worker = storage.buildWorkers[loop.index]
+        let step = BackgroundStep(beside: environment.wal, clock: loop.clock)
+        let built = await worker.run { upload.build() }
+        if upload.parts.contains(where: \.batches.readsSegments), !headroom.isUsedUp {
+            let pause = min(step.commitDelay, Self.longestPause)
+            worker.execute { worker.pause(for: pause) }
+        }
+        return built
     }
 
     /// Takes partitions from the queue until they fill an object.

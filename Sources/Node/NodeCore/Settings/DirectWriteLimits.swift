@@ -2,6 +2,19 @@
 ///
 /// Only tests and the simulator change the numbers.
 package struct DirectWriteLimits: Sendable, Equatable {
+    /// The bounds of the rounds in which many partitions' direct writes share one sync.
+    package struct Rounds: Sendable, Equatable {
+        /// Rounds begin once the WAL's queue has been this long, in time and in bytes, for a while.
+        package var backlogNanoseconds = Int64(15_000_000)
+        package var backlogBytes = 1 << 20
+        /// A partition with fewer waiting bytes goes through the WAL.
+        ///
+        /// Cloud volumes charge for a write as much as for 30 to 60 kB, and it saves its bytes twice.
+        package var leastPartitionBytes = 24 << 10
+        /// The limit on a round, of which each of several loops gets a share.
+        package var bytes = 16 << 20
+    }
+
     /// The range of the threshold of waiting bytes at which a partition gets a direct write with
     /// its own sync.
     ///
@@ -16,15 +29,17 @@ package struct DirectWriteLimits: Sendable, Equatable {
     package var parallelWrites = 4
     /// Smaller entries stay in the WAL, and do not count as waiting bytes.
     package var leastEntryBytes = 1 << 10
+    package var rounds = Rounds()
 
     package init() {}
 
-    /// Limits with one threshold, whatever the disk's costs are.
+    /// Limits with one threshold, whatever the disk's costs are, and without rounds.
     package static func fixed(threshold: Int, leastEntryBytes: Int = 1 << 10) -> DirectWriteLimits {
         var limits = DirectWriteLimits()
         limits.threshold = threshold...threshold
         limits.largeEntryBytes = threshold
         limits.leastEntryBytes = leastEntryBytes
+        limits.rounds.backlogNanoseconds = .max
         return limits
     }
 

@@ -115,10 +115,14 @@ final class PartitionReader {
         _ charge: RecordsCharge?
     ) -> SegmentFetch {
         var cold = cold
-        cold.copies = item.copies
+        (cold.copies, cold.checkedRanges) = (item.copies, environment.checkedRanges)
         let fetch = SegmentFetch(cold, at: cursor, of: partition, for: item)
         charge?.add(bytes: fetch.chargedBytes)
-        fetch.start(on: environment.coldReader(of: item.groupID))
+        fetch.start(
+            on: environment.coldReader(of: item.groupID),
+            beside: environment.wal,
+            clock: remote.loop.clock
+        )
         return fetch
     }
 

@@ -2,11 +2,15 @@ import KafkaProtocol
 import LogStorage
 import NodeCore
 import Platform
+import WriteAheadLog
 
 /// A read of one segment for a fetch; it runs on a worker while the loop starts the next.
 final class SegmentFetch: @unchecked Sendable {
     // Unchecked: the worker only reads `cold` and sets `found`, before it fires `done`.
     typealias Found = Result<ReadBatches, any Error>
+
+    /// The worker has other jobs too.
+    private static let longestPause = Int64.milliseconds(20)
 
     let cold: ColdRead
     /// The position at which the read begins.
@@ -31,10 +35,13 @@ final class SegmentFetch: @unchecked Sendable {
         }
     }
 
-    func start(on worker: Worker) {
+    /// The worker then pauses for as long as the read has delayed the WAL's commits.
+    func start(on worker: Worker, beside wal: GroupCommitWAL, clock: any Clock) {
         worker.execute { [self] in
+            let step = BackgroundStep(beside: wal, clock: clock)
             found = Result { try cold.perform() }
             done.fire()
+            worker.pause(for: min(step.commitDelay, Self.longestPause))
         }
     }
 

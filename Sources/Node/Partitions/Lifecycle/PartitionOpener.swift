@@ -136,7 +136,12 @@ struct PartitionOpener: Sendable {
             remoteStorage: remoteStorage
         )
         let log = try await onWriter { [cache] in
-            try PartitionLog.open(directory: directory, configuration: configuration, cache: cache)
+            try PartitionLog.open(
+                directory: directory,
+                configuration: configuration,
+                cache: cache,
+                synced: start.syncedVolume
+            )
         }
         let loader = start.state?.makeLoader()
         if let loader, !log.replay.isEmpty {

@@ -2,6 +2,7 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import NodeCore
+import Platform
 import Raft
 
 /// The parameters for starting a partition's replica.
@@ -28,6 +29,8 @@ package struct PartitionStart: Sendable {
     /// The topics whose deletion is committed; only their directories may be deleted to make way
     /// for this partition.
     var deletedTopics: [KafkaUUID] = []
+    /// A volume that was synced after the last change of the partition's directory.
+    package var syncedVolume: (any Volume)?
     /// For an internal topic: loaded from the segments before the replica campaigns.
     package var state: (any ReplicatedState)?
 

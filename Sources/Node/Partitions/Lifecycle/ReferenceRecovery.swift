@@ -34,7 +34,7 @@ struct ReferenceRecovery: Sendable {
     /// - Throws: `FileError` if a later attempt may succeed.
     func run(cutsRest: Bool) async throws -> Outcome {
         let entries = storage.storedEntries
-        let mayHaveRest = cutsRest && !log.segments.isEmpty && !opener.isInternal
+        let mayHaveRest = cutsRest && log.hadTrailingBytes && !opener.isInternal
         guard !entries.isEmpty || mayHaveRest else { return Outcome() }
         let scan = log.beginScan(
             of: try entries.map { (try BatchLocation(decoding: $0.locator), LeaderEpoch($0.term)) },

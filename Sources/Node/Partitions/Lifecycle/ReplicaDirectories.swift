@@ -25,6 +25,15 @@ package struct ReplicaDirectories: Sendable {
         }
     }
 
+    /// Makes the names in all directories durable with one sync; `nil` if that is not possible.
+    package func syncVolume() async -> (any Volume)? {
+        await environment.segmentWriter.run {
+            let topics = environment.dataDirectory + "/topics"
+            guard let volume = environment.files.openVolume(of: topics) else { return nil }
+            return (try? volume.sync()) == nil ? nil : volume
+        }
+    }
+
     /// Whether the election of a survivor excluded this node's replica.
     package func isStale(_ id: TopicPartition) -> Bool {
         let partition = environment.published.current.partition(inDirectory: id)

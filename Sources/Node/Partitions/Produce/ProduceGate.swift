@@ -92,7 +92,9 @@ package final class ProduceGate: ProduceAdmitting {
         // With this floor a WAL that cannot be reclaimed reaches its limit, where stuck entries are
         // moved and health reports it.
         let free = max(wal.totalBytes - wal.liveBytes, wal.totalBytes / 16)
-        let share = Double(bytes) / Double(free)
+        // Producers that may fill all of the free space by the next release would settle at the limit,
+        // and stall whenever a release is late.
+        let share = Double(bytes) / Double(free / 2)
         let cost = Int64(min(share, 1) * Double(status.expectedWait))
         let now = loop.clock.monotonicNanoseconds
         let delay = pacer.withLock { $0.reserve(cost, oldestFile: status.oldestFile, at: now) }
@@ -100,9 +102,10 @@ package final class ProduceGate: ProduceAdmitting {
     }
 }
 
-/// Paces the produces of all connections so that the WAL's free space lasts until the next release.
+/// Paces the produces of all connections so that half of the WAL's free space lasts until the next
+/// release.
 ///
-/// A produce that takes a hundredth of the free space costs a hundredth of the expected wait. So
+/// A produce that takes a hundredth of that space costs a hundredth of the expected wait. So
 /// the rate falls smoothly as space shrinks and as the wait grows, with no step where pacing
 /// begins.
 struct ProducePacer {

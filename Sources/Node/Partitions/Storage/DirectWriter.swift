@@ -7,20 +7,39 @@ import Raft
 import RaftRuntime
 import WriteAheadLog
 
-/// Writes the large batches of one loop's partitions straight to their segments, before the commit.
+/// Writes the batches of one loop's partitions straight to their segments, before the commit.
 ///
 /// After the segment's sync the WAL gets a reference in place of each batch, so the bytes are
 /// written once. Whenever a direct write is declined, fails or waits too long, the batches go
 /// through the WAL.
 ///
+/// A partition with many waiting bytes gets a write of its own (``DirectWritePolicy``). While the
+/// disk is the limit, all partitions write in rounds instead (``WriteRoundSwitch``).
+///
 /// | state of a partition | its replica's records | the state ends |
 /// |---|---|---|
-/// | idle | go to the WAL | when enough bytes wait (``DirectWritePolicy``) |
-/// | queued | wait, and accumulate | when a writer thread is free and the partition has no exclusive flush due |
+/// | idle | go to the WAL | when a policy takes the waiting bytes |
+/// | queued | wait, and accumulate | when a writer thread is free and the partition has no exclusive flush due; or with the next round |
 /// | writing | wait | with the segment's sync |
 final class DirectWriter: @unchecked Sendable {
     // Unchecked: confined to its loop.
 
+    private enum Rounds {
+        case off
+        /// They are on, and no partition is queued or the next round is about to be planned.
+        case idle
+        case gathering
+        case writing
+    }
+
+    /// A partition's part of the work of a writer thread.
+    private struct Member: Sendable {
+        let store: PartitionEntryStore
+        let entries: [PartitionEntryStore.BatchEntry]
+        let write: DirectWrite
+    }
+
+    private static let gatherInterval = Int64.milliseconds(1)
     /// How long direct writes pause after a write found too little free space.
     private static let lowSpacePause = Int64.seconds(1)
     /// The longest wait in the queue while the worker makes progress.
@@ -38,6 +57,8 @@ final class DirectWriter: @unchecked Sendable {
     private let environment: ShardEnvironment
     private let limiter: LogLimiter
     private var policy: DirectWritePolicy
+    private var roundPolicy: WriteRoundPolicy
+    private var rounds = Rounds.off
     private var stores: [UInt64: PartitionEntryStore] = [:]
     /// The stores in the state `queued`, oldest first.
     private var queue: [PartitionEntryStore] = []
@@ -60,6 +81,7 @@ final class DirectWriter: @unchecked Sendable {
         self.environment = environment
         limiter = LogLimiter(every: .seconds(5), clock: loop.clock)
         policy = DirectWritePolicy(environment.directWrites, loops: environment.loops)
+        roundPolicy = WriteRoundPolicy(environment.directWrites.rounds, loops: environment.loops)
         flusher.directWriter = self
     }
 
@@ -68,7 +90,8 @@ final class DirectWriter: @unchecked Sendable {
     /// Internal topics never write directly: they are loaded from checkpointed segments alone.
     func follow(_ partition: Partition) {
         guard !partition.isInternal else { return }
-        let store = PartitionEntryStore(partition, writer: self, limits: policy.limits)
+        let least = policy.limits.leastEntryBytes
+        let store = PartitionEntryStore(partition, writer: self, leastEntryBytes: least)
         stores[partition.groupID] = store
         // Without syncs, a reference could survive a crash that loses the record that replaces it.
         if environment.wal.syncs { partition.replica.writer.entryStore = store }
@@ -92,10 +115,8 @@ final class DirectWriter: @unchecked Sendable {
     /// Queues a partition for a direct write of the offered entries; false if they should go to the
     /// WAL.
     func enqueue(_ store: PartitionEntryStore, _ offer: EntryOffer) -> Bool {
-        guard store.state != .writing else { return false }
-        let (now, costs) = (now, environment.wal.diskCosts)
-        policy.count(offer, costs: costs, now: now)
-        guard policy.takes(offer, costs: costs, now: now),
+        if queue.isEmpty { updateRounds() }
+        guard store.state != .writing, rounds != .off || isWorthOwnWrite(offer),
             isAvailable(at: now), environment.logFormat() >= .level2
         else { return false }
         // After a term change the replica may offer entries again while it is still queued.
@@ -107,10 +128,35 @@ final class DirectWriter: @unchecked Sendable {
         return true
     }
 
+    private func isWorthOwnWrite(_ offer: EntryOffer) -> Bool {
+        guard policy.limits.mayTake(offer) else { return false }
+        let (now, costs) = (now, environment.wal.diskCosts)
+        policy.count(offer, costs: costs, now: now)
+        return policy.takes(offer, costs: costs, now: now)
+    }
+
+    /// Follows the node's switch, unless a round is under way.
+    private func updateRounds() {
+        guard rounds == .off || rounds == .idle else { return }
+        let (wal, node) = (environment.wal, environment.writeRounds)
+        let isOn =
+            node.mayBeOn(backlogNanoseconds: wal.backlogNanoseconds)
+            && node.update(wal.backlog, now: now)
+        if rounds == .idle, !isOn {
+            roundPolicy.expectedBytes = .max
+            release(queue)
+        }
+        rounds = isOn ? .idle : .off
+    }
+
     private func isAvailable(at now: Int64) -> Bool {
         !isStopped && now >= lowOnSpaceUntil && !flusher.isDiskFull
-            && environment.wal.pressure < .diskLow && !scheduler.hasSharedRound
-            && !scheduler.isStalled(at: now)
+            && environment.wal.pressure < .diskLow && !isWorkerStalled(at: now)
+    }
+
+    /// On a slow disk a round takes long, and the WAL would be no quicker.
+    private func isWorkerStalled(at now: Int64) -> Bool {
+        rounds != .writing && scheduler.isStalled(at: now)
     }
 
     /// Called when the partition has no flush queued or running any more.
@@ -131,12 +177,20 @@ final class DirectWriter: @unchecked Sendable {
     }
 
     private func beginWrites() {
+        defer { planQueueCheck() }
+        updateRounds()
+        guard rounds == .off else {
+            if rounds == .idle { gatherRound(since: now) }
+            return
+        }
         while scheduler.takesDirectWrite,
             let index = queue.firstIndex(where: { !flusher.holdsBackWrites(of: $0.partition) })
         {
-            begin(queue.remove(at: index))
+            if let member = begin(queue.remove(at: index)) { write([member]) {} }
         }
-        planQueueCheck()
+        for store in queue where flusher.holdsBackWrites(of: store.partition) {
+            flusher.hurry(store.partition)
+        }
     }
 
     private func planQueueCheck() {
@@ -149,7 +203,7 @@ final class DirectWriter: @unchecked Sendable {
     private func checkQueue() {
         queueTimer = nil
         let now = now
-        let isStalled = scheduler.isStalled(at: now)
+        let isStalled = isWorkerStalled(at: now)
         cancelQueued { store in
             guard case .queued(let since) = store.state else { return true }
             return isStalled || now - since > Self.queueTimeout
@@ -159,22 +213,81 @@ final class DirectWriter: @unchecked Sendable {
 
     private func cancelQueued(where isCancelled: (PartitionEntryStore) -> Bool) {
         let cancelled = queue.filter(isCancelled)
-        for store in cancelled { fallBack(store) }
+        environment.directWriteMetrics.fallbacks.increment(by: cancelled.count)
+        release(cancelled)
+    }
+
+    private func fallBack(_ store: PartitionEntryStore) {
+        environment.directWriteMetrics.fallbacks.increment()
+        release([store])
+    }
+
+    /// Sends the waiting records of these partitions through the WAL.
+    private func release(_ stores: [PartitionEntryStore]) {
+        for store in stores {
+            store.state = .idle
+            store.partition.replica.endStoreWrite([])
+        }
         queue.removeAll { $0.state == .idle }
     }
 
-    /// Sends the waiting records through the WAL.
-    private func fallBack(_ store: PartitionEntryStore) {
-        store.state = .idle
-        environment.directWriteMetrics.fallbacks.increment()
-        store.partition.replica.endStoreWrite([])
+    // MARK: Rounds
+
+    /// Waits a moment for the batches that producers send in response to the last round, since a
+    /// partition's write costs the same with them.
+    ///
+    /// Queued replicas make no further offers, so their waiting bytes are polled.
+    private func gatherRound(since: Int64) {
+        rounds = .idle
+        guard !queue.isEmpty else { return }
+        let (candidates, backlog) = (queue.map(\.candidate), environment.wal.backlogNanoseconds)
+        if scheduler.takesDirectWrite,
+            roundPolicy.isGathered(candidates, after: now - since, walBacklog: backlog)
+        {
+            return beginRound(among: candidates)
+        }
+        _ = loop.schedule(after: Self.gatherInterval) { [weak self] in
+            self?.gatherRound(since: since)
+        }
+        rounds = .gathering
+    }
+
+    private func beginRound(among candidates: [WriteRoundPolicy.Candidate]) {
+        var (chosen, others): ([PartitionEntryStore], [PartitionEntryStore]) = ([], [])
+        var gatheredBytes = 0
+        for (index, choice) in roundPolicy.choose(among: candidates).enumerated()
+        where choice != .laterRound {
+            let store = queue[index]
+            gatheredBytes += candidates[index].waitingBytes
+            if choice == .round, !flusher.holdsBackRounds(of: store.partition) {
+                store.state = .idle
+                chosen.append(store)
+            } else {
+                others.append(store)
+            }
+        }
+        release(others)
+        let members = chosen.compactMap(begin)
+        guard !members.isEmpty else { return planWrites() }
+        rounds = .writing
+        environment.writeRounds.beginRound()
+        environment.directWriteMetrics.rounds.increment()
+        let bytes = members.reduce(0) { $0 + $1.write.byteCount }
+        write(members) { [self, gatheredBytes] in
+            environment.writeRounds.endRound(bytes: bytes)
+            roundPolicy.expectedBytes = queue.reduce(gatheredBytes) {
+                $0 + $1.candidate.waitingBytes
+            }
+            rounds = .idle
+        }
     }
 
     // MARK: Writing
 
-    private func begin(_ store: PartitionEntryStore) {
+    /// `nil` if the partition's entries go through the WAL after all.
+    private func begin(_ store: PartitionEntryStore) -> Member? {
         store.state = .idle
-        guard let range = store.partition.replica.beginStoreWrite() else { return }
+        guard let range = store.partition.replica.beginStoreWrite() else { return nil }
         let entries = store.largeEntries(in: range)
         guard !entries.isEmpty,
             let write = store.partition.log.beginDirectWrite(
@@ -184,14 +297,25 @@ final class DirectWriter: @unchecked Sendable {
                 reserveBytes: 2 * environment.wal.fileBytes,
                 now: environment.clusterClock.now
             )
-        else { return fallBack(store) }
+        else {
+            fallBack(store)
+            return nil
+        }
         let now = now
         policy.countWrite(now: now, previous: store.lastWrite)
         (store.state, store.lastWrite) = (.writing, now)
-        scheduler.write(write) { [self] result in
-            finish(store, entries, result)
-            // This precedes the next write, so that a waiting flush goes first.
-            flusher.directWriteEnded(of: store.partition)
+        return Member(store: store, entries: entries, write: write)
+    }
+
+    /// `ended` is called before the next writes begin.
+    private func write(_ members: [Member], ended: @escaping @Sendable () -> Void) {
+        scheduler.write(DirectWriteRound(members.map(\.write))) { [self] results in
+            for (member, result) in zip(members, results) {
+                finish(member.store, member.entries, result)
+                // This precedes the next write, which a waiting flush then holds back.
+                flusher.directWriteEnded(of: member.store.partition)
+            }
+            ended()
             beginWrites()
         }
     }
@@ -229,6 +353,7 @@ final class DirectWriter: @unchecked Sendable {
         case .lowOnSpace:
             lowOnSpaceUntil = now + Self.lowSpacePause
             flushOverdue(at: now)
+        case .noSharedSync: environment.writeRounds.giveUp(now: now)
         case .file(let error):
             guard !partition.isRemoved else { return }
             limiter.limited { suppressed in

@@ -24,7 +24,7 @@ final class PartitionEntryStore: EntryStore, @unchecked Sendable {
     }
 
     let partition: Partition
-    private let limits: DirectWriteLimits
+    let leastEntryBytes: Int
     var state = State.idle
     /// When its last direct write began.
     var lastWrite: Int64?
@@ -33,15 +33,20 @@ final class PartitionEntryStore: EntryStore, @unchecked Sendable {
     var heldSince: Int64?
     private unowned let writer: DirectWriter
 
-    init(_ partition: Partition, writer: DirectWriter, limits: DirectWriteLimits) {
+    init(_ partition: Partition, writer: DirectWriter, leastEntryBytes: Int) {
         self.partition = partition
         self.writer = writer
-        self.limits = limits
+        self.leastEntryBytes = leastEntryBytes
     }
 
-    var leastEntryBytes: Int { limits.leastEntryBytes }
+    func takes(_ offer: EntryOffer) -> Bool { writer.enqueue(self, offer) }
 
-    func takes(_ offer: EntryOffer) -> Bool { limits.mayTake(offer) && writer.enqueue(self, offer) }
+    var candidate: WriteRoundPolicy.Candidate {
+        WriteRoundPolicy.Candidate(
+            waitingBytes: partition.replica.writer.waitingEntries?.bytes ?? 0,
+            olderBytes: partition.log.unwrittenBytes
+        )
+    }
 
     /// The batches that are not applied yet, from `last` down to the first that is not in memory.
     func unappliedBatches(downFrom last: LogIndex) -> some Sequence<BatchEntry> {

@@ -11,7 +11,8 @@ import WriteAheadLog
 /// A partition is flushed when it holds enough for a large write, when memory is short, or when the
 /// WAL needs to release files. Once it is flushed and synced, its part of the WAL is dropped. Until
 /// a flush succeeds, the WAL has the batches, or references to those that ``DirectWriter`` has
-/// already written; a flush only adopts those.
+/// already written; a flush only adopts those. Rounds go at a ``FlushPace``, but a flush that
+/// something waits for goes first, and at once.
 ///
 /// | state | effect of a flush request | the state ends |
 /// |---|---|---|
@@ -29,10 +30,6 @@ package final class SegmentFlusher: @unchecked Sendable {
     /// Commits report added memory in steps of this size, because all loops share the node's
     /// counter.
     private static let reportBytes = 64 << 10
-    /// A round takes no more partitions once it reaches either limit, because it frees memory and
-    /// WAL space only at its end.
-    private static let roundBytes = 16 << 20
-    private static let roundPartitions = 512
     private static let firstRetry = Int64.milliseconds(100)
     private static let lastRetry = Int64.seconds(2)
 
@@ -70,6 +67,8 @@ package final class SegmentFlusher: @unchecked Sendable {
         var retryDelay = SegmentFlusher.firstRetry
         /// Whether the WAL needs its space back, even if followers still need the entries.
         var mustRelease = false
+        /// Whether something waits for its queued flush.
+        var isUrgent = false
         /// Whether the last flush failed for a reason other than lack of space.
         var hasFailed = false
         /// The bytes that consumers had fetched from this replica as of its last flush.
@@ -81,6 +80,7 @@ package final class SegmentFlusher: @unchecked Sendable {
         init(_ partition: Partition) { self.partition = partition }
     }
 
+    private let manager: RaftReplicaManager
     private let loop: EventLoop
     private let scheduler: StorageScheduler
     private let cache: TailCache
@@ -91,7 +91,11 @@ package final class SegmentFlusher: @unchecked Sendable {
     private var retained: RetainedEntries
     /// The entries to flush; some may since have left the state `queued`.
     private var queue = Queue<Entry>()
+    /// The entries whose flush something waits for; they may be in `queue` too.
+    private var urgent = Queue<Entry>()
     private var isRoundPlanned = false
+    /// Set during a pause between rounds.
+    private var pauseTimer: LoopTimer?
     private var reportedUnflushed = 0
     /// The number of unflushed bytes at which the largest partitions are next searched for.
     private var looksFrom = 0
@@ -102,12 +106,13 @@ package final class SegmentFlusher: @unchecked Sendable {
     weak var directWriter: DirectWriter?
 
     init(
-        loop: EventLoop,
+        manager: RaftReplicaManager,
         scheduler: StorageScheduler,
         cache: TailCache,
         environment: ShardEnvironment
     ) {
-        self.loop = loop
+        self.manager = manager
+        loop = manager.loop
         self.scheduler = scheduler
         self.cache = cache
         self.environment = environment
@@ -167,6 +172,24 @@ package final class SegmentFlusher: @unchecked Sendable {
         return !partition.log.isAdopting && !overlapsWrites(entry)
     }
 
+    /// The same for a write in a round, which may pass a queued flush that is not urgent.
+    ///
+    /// On a saturated disk most partitions have one, and after the write it only has to adopt.
+    func holdsBackRounds(of partition: Partition) -> Bool {
+        guard let entry = entries[partition.groupID] else { return false }
+        if entry.state == .queued(.everything), !entry.isUrgent { return false }
+        return holdsBackWrites(of: partition)
+    }
+
+    /// Makes the partition's queued flush the next, because something waits for it.
+    func hurry(_ partition: Partition) {
+        guard let entry = entries[partition.groupID], case .queued = entry.state, !entry.isUrgent
+        else { return }
+        entry.isUrgent = true
+        urgent.append(entry)
+        planRounds()
+    }
+
     /// Whether the flush may run during direct writes.
     ///
     /// A waiting caller gets an exclusive flush, which also replaces lost files.
@@ -180,6 +203,7 @@ package final class SegmentFlusher: @unchecked Sendable {
             case .behindDirectWrite(let scope) = entry.state
         else { return }
         enter(.queued(scope), entry)
+        hurry(partition)
     }
 
     /// Requests a flush because the WAL needs to release the files with the partition's oldest
@@ -217,6 +241,7 @@ package final class SegmentFlusher: @unchecked Sendable {
             let signal = Signal()
             entry.waiting.append(signal)
             request(entry)
+            hurry(entry.partition)
             return signal
         }
         var timer: LoopTimer?
@@ -276,28 +301,58 @@ package final class SegmentFlusher: @unchecked Sendable {
         entry.flushingBytes = state.isFlushDue ? entry.partition.log.unflushedMemory : 0
         flushingBytes += entry.flushingBytes
         if !state.isFlushDue { directWriter?.flushEnded(of: entry.partition) }
+        entry.isUrgent = false
         guard case .queued = state else { return }
+        guard entry.waiting.isEmpty else { return hurry(entry.partition) }
         queue.append(entry)
         planRounds()
     }
 
+    /// The pace that the free memory and the WAL's free space allow.
+    private var pace: FlushPace {
+        guard !isDiskFull, manager.waitingReplays == 0 else { return .full }
+        let wal = environment.wal
+        return FlushPace(
+            pressure: wal.pressure,
+            walShare: Double(wal.liveBytes) / Double(wal.totalBytes),
+            cacheShare: Double(cache.unflushedBytes) / Double(cache.budget)
+        )
+    }
+
+    /// The pace of a round that may begin now.
+    private var nextPace: FlushPace? {
+        guard !urgent.isEmpty || !queue.isEmpty else { return nil }
+        let pace = urgent.isEmpty ? pace : .full
+        let isDue = scheduler.flushRounds < pace.mostRounds && (pace != .slow || pauseTimer == nil)
+        return isDue ? pace : nil
+    }
+
     /// Begins rounds after this turn, so that the requests of one turn share a round.
     private func planRounds() {
-        guard !isRoundPlanned, !queue.isEmpty, scheduler.takesFlushRound else { return }
+        guard !isRoundPlanned, nextPace != nil else { return }
         isRoundPlanned = true
         loop.execute { [self] in
-            while !queue.isEmpty, scheduler.takesFlushRound { beginRound() }
+            while let pace = nextPace { beginRound(at: pace) }
             isRoundPlanned = false
         }
     }
 
-    private func beginRound() {
+    private func pause(for nanoseconds: Int64) {
+        guard nanoseconds > 0, pauseTimer == nil else { return }
+        pauseTimer = loop.schedule(after: nanoseconds) { [weak self] in
+            self?.pauseTimer = nil
+            self?.planRounds()
+        }
+    }
+
+    private func beginRound(at pace: FlushPace) {
         var members: [Entry] = []
         var work: [FlushWork] = []
         var bytes = 0
         let (now, format) = (environment.clusterClock.now, environment.logFormat())
-        while bytes < Self.roundBytes, work.count < Self.roundPartitions,
-            let entry = queue.popFirst()
+        let isUrgent = !urgent.isEmpty
+        while bytes < pace.roundBytes, work.count < pace.roundPartitions,
+            let entry = isUrgent ? urgent.popFirst() : queue.popFirst()
         {
             guard case .queued(let scope) = entry.state else { continue }
             if entry.partition.log.isWritingDirectly, !overlapsWrites(entry) {
@@ -315,13 +370,10 @@ package final class SegmentFlusher: @unchecked Sendable {
             bytes += flush.byteCount
         }
         guard !work.isEmpty else { return }
-        let began = loop.clock.monotonicNanoseconds
-        // Pacing keeps the WAL's syncs short, but takes longer to free memory and WAL files.
-        let isPaced =
-            !cache.isOverBudget && environment.wal.pressure == .normal
-            && members.allSatisfy(\.waitingInRound.isEmpty)
-        scheduler.flush(work, isPaced: isPaced) { [self, members] results in
-            let duration = (loop.clock.monotonicNanoseconds - began) / Int64(members.count)
+        let step = BackgroundStep(beside: environment.wal, clock: loop.clock)
+        scheduler.flush(work, isPaced: pace != .full) { [self, members] results in
+            let duration = step.duration / Int64(members.count)
+            pause(for: pace.pause(afterDelayingCommitsBy: step.commitDelay))
             for (entry, result) in zip(members, results) { finish(entry, result, duration) }
             reportMemory()
             // Check here, because there may be no later commit to notice that the cache is over

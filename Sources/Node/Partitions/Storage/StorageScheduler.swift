@@ -1,11 +1,12 @@
 import LogStorage
 import Platform
 import Synchronization
+import WriteAheadLog
 
 /// Orders all work on the segments of one loop's partitions, on that loop's writer.
 ///
-/// Direct writes and flushes, which also carry out retention, are never throttled: producers depend
-/// on them. Repairs, cleaning and scrubbing run between them, one bounded step at a time, within the
+/// Direct writes and flushes, which also carry out retention, go to the worker at once: producers
+/// depend on them. Repairs, cleaning and scrubbing run between them, one bounded step at a time, within the
 /// node's ``DiskBudget``. One ``SegmentWorker`` does it all, so changes to a directory keep their order.
 package final class StorageScheduler: @unchecked Sendable {
     // Unchecked: confined to its loop.
@@ -25,14 +26,6 @@ package final class StorageScheduler: @unchecked Sendable {
     /// loop.
     private typealias Step = @Sendable () -> (bytes: Int, completion: @Sendable () -> Void)
 
-    /// The limit on flush rounds at the worker: one in progress and the next, so that it never
-    /// idles.
-    ///
-    /// More would delay other users of the worker, and a waiting partition's flush includes the
-    /// batches that arrive meanwhile.
-    private static let mostRounds = 2
-    /// A round with more partitions shares its syncs, and may take long.
-    private static let mostUnsharedPartitions = 8
     /// A worker that completes no flush and no direct write for this long is stalled.
     private static let stallTimeout = Int64.milliseconds(250)
     /// How long a step yields to flushes that keep the worker busy.
@@ -41,32 +34,29 @@ package final class StorageScheduler: @unchecked Sendable {
     private let loop: EventLoop
     private let worker: SegmentWorker
     private let budget: DiskBudget
-    /// The number of partitions in each flush round at the worker, oldest first.
-    private var rounds: [Int] = []
+    private let wal: any CommitDelaySource
+    /// The number of flush rounds at the worker.
+    private(set) var flushRounds = 0
     private var directWrites = 0
     /// When the worker last completed a flush round or a direct write, or received one while idle.
     private var lastProgress: Int64 = 0
     private var steps = Priority.allCases.map { _ in Queue<Step>() }
     private var state = State.idle
 
-    init(loop: EventLoop, worker: SegmentWorker, budget: DiskBudget) {
+    init(loop: EventLoop, worker: SegmentWorker, budget: DiskBudget, wal: any CommitDelaySource) {
+        self.wal = wal
         self.loop = loop
         self.worker = worker
         self.budget = budget
     }
 
-    var takesFlushRound: Bool { rounds.count < Self.mostRounds }
-
     /// Whether a writer thread is free; a waiting partition's write includes the batches that
     /// arrive meanwhile.
     var takesDirectWrite: Bool { directWrites < worker.writerCount }
 
-    /// Whether a direct write would wait behind the flushes of many partitions.
-    var hasSharedRound: Bool { rounds.contains { $0 > Self.mostUnsharedPartitions } }
-
     /// Whether something slow holds up the worker, such as the removal of a large file.
     func isStalled(at now: Int64) -> Bool {
-        rounds.count + directWrites > 0 && now - lastProgress > Self.stallTimeout
+        flushRounds + directWrites > 0 && now - lastProgress > Self.stallTimeout
     }
 
     /// Hands a round to the worker at once; `completion` is called on the loop.
@@ -77,18 +67,21 @@ package final class StorageScheduler: @unchecked Sendable {
     ) {
         let round = FlushRound(work, isPaced: isPaced)
         let job = job({ round.perform() }) { [self] results in
-            rounds.removeFirst()
+            flushRounds -= 1
             completion(results)
         }
         worker.executeBesideWrites(job)
-        rounds.append(work.count)
+        flushRounds += 1
     }
 
-    /// Hands a direct write to the worker at once; `completion` is called on the loop.
-    func write(_ write: DirectWrite, completion: @escaping @Sendable (DirectWriteResult) -> Void) {
-        let job = job({ write.perform() }) { [self] result in
+    /// Hands direct writes to one writer thread at once; `completion` is called on the loop.
+    func write(
+        _ round: DirectWriteRound,
+        completion: @escaping @Sendable ([DirectWriteResult]) -> Void
+    ) {
+        let job = job({ round.perform() }) { [self] results in
             directWrites -= 1
-            completion(result)
+            completion(results)
         }
         worker.executeDirectWrite(job)
         directWrites += 1
@@ -98,7 +91,7 @@ package final class StorageScheduler: @unchecked Sendable {
         _ work: @escaping @Sendable () -> Result,
         completion: @escaping @Sendable (Result) -> Void
     ) -> @Sendable () -> Void {
-        if rounds.count + directWrites == 0 { lastProgress = loop.clock.monotonicNanoseconds }
+        if flushRounds + directWrites == 0 { lastProgress = loop.clock.monotonicNanoseconds }
         return { [self] in
             let result = work()
             loop.execute { [self] in
@@ -133,7 +126,7 @@ package final class StorageScheduler: @unchecked Sendable {
         state = .waiting
         let delay = max(
             budget.delay(now: loop.clock.monotonicNanoseconds),
-            takesFlushRound && takesDirectWrite ? 0 : Self.flushPrecedence
+            flushRounds < FlushPace.full.mostRounds && takesDirectWrite ? 0 : Self.flushPrecedence
         )
         _ = loop.schedule(after: delay) { [weak self] in self?.runNextStep() }
     }
@@ -144,9 +137,9 @@ package final class StorageScheduler: @unchecked Sendable {
         else { return }
         state = .running
         let body: @Sendable () -> Void = { [self] in
-            let began = loop.clock.monotonicNanoseconds
+            let measured = BackgroundStep(beside: wal, clock: loop.clock)
             let (bytes, completion) = step()
-            budget.charge(bytes, from: began, to: loop.clock.monotonicNanoseconds)
+            budget.charge(bytes, for: measured)
             loop.execute { [self] in
                 if state == .running { state = .idle }
                 completion()
@@ -163,6 +156,9 @@ package final class StorageScheduler: @unchecked Sendable {
 
 /// Limits the disk bandwidth and CPU time of a whole node's background work.
 package final class DiskBudget: Sendable {
+    /// Work that nobody waits for pauses this many times as long as it has delayed the WAL's commits.
+    static let yieldFactor: Int64 = 3
+
     private let bytesPerSecond: Int
     /// The time until which past steps have used up the budget, on the monotonic clock.
     private let paidUntil = Mutex(Int64(0))
@@ -174,11 +170,12 @@ package final class DiskBudget: Sendable {
 
     func delay(now: Int64) -> Int64 { max(0, paidUntil.withLock { $0 } - now) }
 
-    /// Charges a step for its bytes, and for at least twice its duration, because decompression
-    /// moves few bytes.
-    func charge(_ bytes: Int, from began: Int64, to ended: Int64) {
+    /// Charges a step for its bytes, for the commits that it has delayed, and for at least twice its
+    /// duration, because decompression moves few bytes.
+    func charge(_ bytes: Int, for step: BackgroundStep) {
         let transfer = Int64(Double(bytes) / Double(bytesPerSecond) * 1e9)
-        let cost = max(transfer, 2 * (ended - began))
-        paidUntil.withLock { $0 = max($0, began) + cost }
+        let duration = step.duration
+        let cost = max(transfer, duration + max(duration, Self.yieldFactor * step.commitDelay))
+        paidUntil.withLock { $0 = max($0, step.began) + cost }
     }
 }

@@ -168,6 +168,11 @@ package final class LogWriter {
 
     // MARK: The entry store
 
+    /// The entries that wait for the entry store, with those that were staged after its offer.
+    package var waitingEntries: EntryOffer? {
+        entryStore.flatMap { walStorage?.staged.offer(ofEntriesFrom: $0.leastEntryBytes) }
+    }
+
     func beginStoreWrite() -> ClosedRange<LogIndex>? {
         walStorage?.staged.beginStoreWrite(through: stagedNumber)
     }

@@ -25,6 +25,8 @@ package final class RaftReplicaManager: @unchecked Sendable {
     /// The dirty replicas that the turn works on; it swaps with `dirty`, so both keep their capacity.
     private var processing: [PartitionReplica] = []
     private var batches = TurnBatchPool()
+    /// The replicas that wait for free memory before they read more entries from the WAL.
+    package private(set) var waitingReplays = 0
     /// Set once, on the loop; without one no replica caches entries.
     package var journal: CacheJournal?
     private var active: [PartitionReplica] = []
@@ -453,7 +455,9 @@ package final class RaftReplicaManager: @unchecked Sendable {
         for replica: PartitionReplica
     ) {
         guard pressure.admission(of: .replay) == .accept else {
+            waitingReplays += 1
             _ = loop.schedule(after: Self.throttleNanoseconds) { [self] in
+                waitingReplays -= 1
                 fetch(range, positions, into: storage, for: replica)
             }
             return

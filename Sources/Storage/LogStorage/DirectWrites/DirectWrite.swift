@@ -10,7 +10,7 @@ package struct DirectWrite: Sendable {
     /// After ample free space was found, it is not checked again for this many milliseconds.
     private static let spaceCheckInterval: Int64 = 50
 
-    private let directory: ClaimedDirectory
+    let directory: ClaimedDirectory
     private let home: SegmentDirectory
     private let batches: [RecordBatch]
     /// The segment that the batches follow, and whether they must begin a new one.
@@ -46,6 +46,39 @@ package struct DirectWrite: Sendable {
 
     /// Blocks; if it succeeds, the batches are durable and so are the names of their files.
     package func perform() -> DirectWriteResult {
+        let disk = directory.place.disk
+        let start = disk?.clock.monotonicNanoseconds ?? 0
+        let writer = makeWriter(ownScope, .directWrite(isBuffered: disk?.buffersAppends == true))
+        let result = perform(with: writer)
+        if result.error == nil, let mode = writer.mode {
+            disk?.record(mode, bytes: byteCount, since: start)
+        }
+        return result
+    }
+
+    /// The result of a write that is not attempted.
+    func declined(_ error: DirectWriteError) -> DirectWriteResult {
+        DirectWriteResult(homePath: home.path, end: end, error: error)
+    }
+
+    /// The writer for a ``DirectWriteRound``, which syncs the volume afterwards.
+    func makeWriter(sharing volume: any Volume) -> SegmentWriter {
+        makeWriter(.volume(volume), .inRound)
+    }
+
+    private func makeWriter(_ scope: SyncScope, _ role: SegmentWriter.Role) -> SegmentWriter {
+        SegmentWriter(
+            in: home,
+            configuration: configuration,
+            scope: scope,
+            role: role,
+            spares: directory.spares,
+            created: now
+        )
+    }
+
+    /// Blocks; the batches are then as durable as the writer's scope makes them.
+    func perform(with writer: SegmentWriter) -> DirectWriteResult {
         var result = DirectWriteResult(homePath: home.path, end: end)
         guard !batches.isEmpty else { return result }
         do throws(FileError) {
@@ -53,10 +86,10 @@ package struct DirectWrite: Sendable {
                 result.error = .lowOnSpace
                 return result
             }
-            try directory.make()
+            try directory.stage(writer.role == .inRound ? writer.scope : .file)
             try remains?.remove(from: home)
             result.hasRemovedRemains = remains != nil
-            (result.written, result.end) = try write()
+            (result.written, result.end) = try write(with: writer)
         } catch {
             result.error = .file(error)
         }
@@ -87,17 +120,9 @@ package struct DirectWrite: Sendable {
         }
     }
 
-    private func write() throws(FileError) -> ([WrittenAhead.Batch], SegmentWriter.SegmentEnd?) {
-        let disk = directory.place.disk
-        let start = disk?.clock.monotonicNanoseconds ?? 0
-        let writer = SegmentWriter(
-            in: home,
-            configuration: configuration,
-            scope: scope,
-            role: .directWrite(isBuffered: disk?.buffersAppends == true),
-            spares: directory.spares,
-            created: now
-        )
+    private func write(
+        with writer: SegmentWriter
+    ) throws(FileError) -> ([WrittenAhead.Batch], SegmentWriter.SegmentEnd?) {
         var written: [WrittenAhead.Batch] = []
         written.reserveCapacity(batches.count)
         do {
@@ -105,24 +130,26 @@ package struct DirectWrite: Sendable {
             for batch in batches {
                 written.append(WrittenAhead.Batch(batch, endOf: try writer.append(batch)))
             }
-            let newEnd = try writer.finish()
-            if let mode = writer.mode { disk?.record(mode, bytes: byteCount, since: start) }
-            return (written, newEnd)
+            return (written, try writer.finish())
         } catch {
-            CoverageMark.segmentNotWritten.hit()
-            writer.abandon()
-            // Trim the segment, since no live batch lies beyond `last`. The write-ahead log may
-            // need the space, and after a failed sync the page cache marks bytes as clean that the
-            // disk does not have.
-            if let last {
-                last.files.closeForAppending()
-                SegmentWriter.trim(last)
-            }
+            undo(writer)
             throw error
         }
     }
 
-    private var scope: SyncScope {
+    /// Removes what the writer has written, after a failed write or sync.
+    func undo(_ writer: SegmentWriter) {
+        CoverageMark.segmentNotWritten.hit()
+        writer.abandon()
+        // Trim the segment, since no live batch lies beyond `last`. The write-ahead log may need the
+        // space, and after a failed sync the page cache marks bytes as clean that the disk does not
+        // have.
+        guard let last else { return }
+        last.files.closeForAppending()
+        SegmentWriter.trim(last)
+    }
+
+    private var ownScope: SyncScope {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .referenceBeforeSync,
             let volume = home.files.openVolume(of: home.path)
@@ -148,6 +175,8 @@ package struct DirectWriteResult: Sendable {
 package enum DirectWriteError: Error, Equatable {
     /// Nothing was written.
     case lowOnSpace
+    /// Nothing was written, because the volume cannot be synced as a whole for a round.
+    case noSharedSync
     /// The log begins no other direct write until a flush has succeeded.
     case file(FileError)
 }

@@ -206,6 +206,12 @@ extension PartitionLog {
     /// Whether the newest segment has, or may be getting, batches beyond its size in the manifest.
     var isNewestHeld: Bool { isFlushing || segments.last.map(writtenAhead.continues) == true }
 
+    /// The bytes of the committed batches that no segment has yet.
+    package var unwrittenBytes: Int {
+        let written = writtenAhead.lastSegment(or: nil)?.nextOffset ?? flushedOffset
+        return tail.bytes(from: max(written, flushedOffset))
+    }
+
     /// Where a batch is durable beyond the checkpoint; `nil` if it is not.
     package func location(of batch: RecordBatch) -> BatchLocation? {
         writtenAhead.location(of: batch)

@@ -5,7 +5,8 @@ import KafkaProtocol
 ///
 /// A segment that is removed before it is read counts as damaged; its log ignores that report.
 package struct LocalBatches: Sendable {
-    private static let chunkBytes = 1 << 20
+    /// Small, because a commit may wait for the read that is under way.
+    private static let chunkBytes = 256 << 10
 
     private let start: Offset
     private let segments: [Segment]
@@ -26,6 +27,8 @@ package struct LocalBatches: Sendable {
         epochs = log.epochs
         inMemory = log.tail.batches(from: memoryStart, maxBytes: maxBytes)
     }
+
+    package var readsSegments: Bool { !segments.isEmpty }
 
     /// Calls `body` with each checked batch, gaps included, until it returns false; blocks.
     ///

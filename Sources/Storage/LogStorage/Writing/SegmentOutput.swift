@@ -47,12 +47,11 @@ final class BufferedOutput: SegmentOutput {
         #endif
         try scope.sync(file)
         // Most consumers read these batches from memory, so the pages would only displace others.
-        let unit = PageCache.unitBytes
-        file.dropCache((start - start % unit)..<(end - end % unit))
+        if case .file = scope { file.dropCache(PageCache.units(completedBy: start..<end)) }
     }
 }
 
-/// Writes from an aligned buffer, bypassing the page cache.
+/// Writes whole blocks from an aligned buffer, as a file that bypasses the page cache needs.
 ///
 /// The last block is padded with zeros, and rewritten with the next bytes. Any old bytes are
 /// preceded by at least a batch header's length of zeros, at which every scan of the batches ends.
@@ -64,7 +63,7 @@ final class AlignedOutput: SegmentOutput {
     private let start: Int
     private let fileSize: Int
     private let buffer = TransferBuffer()
-    private let pacer: FlushPacer?
+    private let pacer: WritePacer?
     private let writeBytes: Int
     private var filled: Int
     /// The file position of the buffer's first byte; a multiple of the block size.
@@ -75,12 +74,12 @@ final class AlignedOutput: SegmentOutput {
         ofSize fileSize: Int,
         at position: Int,
         partialBlock: [UInt8],
-        pacer: FlushPacer?
+        pacer: WritePacer?
     ) {
         self.file = file
         self.fileSize = fileSize
         self.pacer = pacer
-        writeBytes = pacer == nil ? SegmentWriter.bufferBytes : FlushPacer.writeBytes
+        writeBytes = pacer == nil ? SegmentWriter.bufferBytes : WritePacer.writeBytes
         mode = fileSize > Self.padded(position) ? .reuse : .unbuffered
         start = position
         filled = partialBlock.count

@@ -3,6 +3,7 @@ import Simulator
 import Synchronization
 import TestSupport
 import Testing
+import WriteAheadLog
 
 @testable import Partitions
 
@@ -10,6 +11,13 @@ import Testing
 @Suite struct StorageSchedulerTests {
     private final class Steps: Sendable {
         let done = Mutex<[(priority: StorageScheduler.Priority, time: Int64)]>([])
+    }
+
+    /// Commits that every step delays for its whole duration, or not at all.
+    private struct Commits: CommitDelaySource {
+        var clock: (any Platform.Clock)?
+
+        var commitDelay: Int64 { clock?.monotonicNanoseconds ?? 0 }
     }
 
     private let simulation = Simulation(seed: 1)
@@ -27,7 +35,8 @@ import Testing
             StorageScheduler(
                 loop: $0,
                 worker: SegmentWorker(on: platform),
-                budget: budget
+                budget: budget,
+                wal: Commits()
             )
         }
         for job in jobs {
@@ -78,7 +87,12 @@ import Testing
         let (main, writer) = (HeldWorker(), HeldWorker())
         let worker = SegmentWorker(main: main, writers: [writer])
         let budget = DiskBudget(bytesPerSecond: 10_000_000)
-        let scheduler = StorageScheduler(loop: platform.loops[0], worker: worker, budget: budget)
+        let scheduler = StorageScheduler(
+            loop: platform.loops[0],
+            worker: worker,
+            budget: budget,
+            wal: Commits()
+        )
         Task(executorPreference: platform.loops[0]) { await scheduler.run(priority) { ((), 0) } }
         _ = simulation.run(for: .seconds(1))
         worker.executeDirectWrite {}
@@ -86,6 +100,15 @@ import Testing
         expectEqual(writer.jobs.count, (priority == .repair ? 0 : 1))
         main.finishOne()
         _ = simulation.run(for: .seconds(1))
+    }
+
+    @Test(arguments: [(false, 10), (true, 30)])
+    func `a step that delays commits is followed by a longer pause`(delays: Bool, pause: Int) {
+        let (clock, budget) = (simulation.clock, DiskBudget(bytesPerSecond: 10_000_000))
+        let step = BackgroundStep(beside: Commits(clock: delays ? clock : nil), clock: clock)
+        simulation.spend(.milliseconds(10))
+        budget.charge(1, for: step)
+        expectEqual(budget.delay(now: clock.monotonicNanoseconds), .milliseconds(Int64(pause)))
     }
 
     @Test func `no step begins once the node stops`() {

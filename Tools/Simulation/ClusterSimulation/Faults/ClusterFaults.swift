@@ -44,6 +44,8 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
     package static let losses = ClusterFaults(rawValue: 1 << 15)
     /// Network routes with little bandwidth.
     package static let slowLinks = ClusterFaults(rawValue: 1 << 46)
+    /// Disks with few bytes and operations per second, so that writes queue.
+    package static let slowDisks = ClusterFaults(rawValue: 1 << 52)
     /// Clocks that run fast or slow.
     package static let drift = ClusterFaults(rawValue: 1 << 16)
     /// Files that cannot be read, for a while.
@@ -122,7 +124,7 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
     package static let all: ClusterFaults = [
         .diskMistakes,
         .unequalSettings, .wrongNode,
-        .slowLinks,
+        .slowLinks, .slowDisks,
         .clogs, .resets, .partitions, .oneWay, .pauses, .kills, .powerCuts, .blackouts, .restarts,
         .emptyDisks,
         .syncErrors, .fullDisks, .damage, .wipes, .clocks, .targeted, .losses, .drift, .readErrors,
@@ -136,7 +138,7 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
         ("power-cuts", .powerCuts), ("blackouts", .blackouts), ("restarts", .restarts),
         ("sync-errors", .syncErrors), ("full-disks", .fullDisks), ("damage", .damage),
         ("wipes", .wipes), ("clocks", .clocks), ("targeted", .targeted),
-        ("slow-links", .slowLinks),
+        ("slow-links", .slowLinks), ("slow-disks", .slowDisks),
         ("empty-disks", .emptyDisks), ("damaged-survivors", .damagedSurvivors),
         ("losses", .losses), ("drift", .drift), ("read-errors", .readErrors),
         ("unequal-settings", .unequalSettings),

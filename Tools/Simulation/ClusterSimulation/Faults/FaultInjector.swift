@@ -28,6 +28,7 @@ final class FaultInjector {
     private(set) lazy var interruptedWrites = InterruptedWrites(world) { [unowned self] in
         self.narrate($0)
     }
+    private lazy var slowDisks = SlowDisks(world) { [unowned self] in self.narrate($0) }
     private(set) lazy var diskMistakes = DiskMistakes(world, self)
     /// The nodes whose disk could not be written or read, with the incarnation that saw the error.
     private var failed: [Int32: Int] = [:]
@@ -177,6 +178,7 @@ final class FaultInjector {
             injectDiskFault(fault)
         case .segmentDamage, .indexDamage, .checkpointDamage: fileDamage.begin(fault)
         case .emptyDisks, .damagedSurvivors: injectDiskFault(.wipes)
+        case .slowDisks: slowDisks.begin()
         case .targeted: targeted.begin()
         case .unequalSettings: UnequalSettings.begin(in: world, &generator).map(narrate)
         case .wrongSettings, .wrongClock: WrongNode.begin(fault, in: world, &generator).map(narrate)
@@ -551,6 +553,7 @@ final class FaultInjector {
             if world.shares != nil { node.correctClock() }
             node.disk.capacity = .max
             node.disk.failure = nil
+            node.disk.limits = nil
         }
         diskMistakes.end()
         world.narrate("all faults are healed")

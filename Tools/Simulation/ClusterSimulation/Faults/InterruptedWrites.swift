@@ -157,10 +157,14 @@ final class InterruptedWrites {
         guard node.isUp, node.disk.failure == nil else { return }
         let failing: SimulatedFileSystem.Operation = generator.chance(3, in: 4) ? .sync : .write
         narrate("a \(failing.rawValue) of a segment of node \(node.id) is to fail")
-        node.disk.failure = { [unowned node] operation, path in
-            guard operation == failing, path.hasSuffix(".log"), !path.hasPrefix("/data/topics/__")
-            else { return nil }
+        node.disk.failure = { [unowned node, unowned self] operation, path in
+            let isSegment = path.hasSuffix(".log") && !path.hasPrefix("/data/topics/__")
+            guard operation == failing, isSegment || path == "/data/topics" else { return nil }
             node.disk.failure = nil
+            // The bytes that the disk has lost are missed only after a power cut.
+            if generator.chance(1, in: 2) {
+                after(drawDelay(upTo: [3_000, 30_000])) { [self] in crash(node) }
+            }
             return .inputOutput
         }
     }

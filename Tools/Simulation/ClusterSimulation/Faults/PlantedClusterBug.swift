@@ -65,6 +65,9 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case bufferedNotSynced = "buffered-not-synced"
     case reusedNameNotSynced = "reused-name-not-synced"
     case flushOverlapsWrite = "flush-overlaps-write"
+    case roundNotSynced = "round-not-synced"
+    case roundSyncedEarly = "round-synced-early"
+    case roundErrorIgnored = "round-error-ignored"
     case indexEntryTrusted = "index-entry-trusted"
     case retiredBeforeCheckpoint = "retired-before-checkpoint"
     case compactedPrefixKept = "compacted-prefix-kept"
@@ -238,6 +241,9 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .bufferedNotSynced: .bufferedNotSynced
         case .reusedNameNotSynced: .reusedNameNotSynced
         case .flushOverlapsWrite: .flushOverlapsWrite
+        case .roundNotSynced: .roundNotSynced
+        case .roundSyncedEarly: .roundSyncedEarly
+        case .roundErrorIgnored: .roundErrorIgnored
         case .indexEntryTrusted: .indexEntryTrusted
         case .retiredBeforeCheckpoint: .retiredBeforeCheckpoint
         case .compactedPrefixKept: .compactedPrefixKept

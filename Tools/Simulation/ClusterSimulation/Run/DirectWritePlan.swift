@@ -39,6 +39,13 @@ struct DirectWritePlan {
             limits.fewPartitions = 1
             limits.prefersWALWhileIdle = floor > 1
         }
+        if generator.chance(2, in: 3) {
+            // A slow disk begins rounds, and with the shortest backlog any disk does.
+            limits.rounds.backlogNanoseconds = .milliseconds([0, 0, 3][generator.below(3)])
+            limits.rounds.backlogBytes = 0
+            limits.rounds.leastPartitionBytes = [1, 1, 200][generator.below(3)]
+            limits.rounds.bytes = [1 << 10, 16 << 20][generator.below(2)]
+        }
         return limits
     }
 }

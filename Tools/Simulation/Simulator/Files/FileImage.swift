@@ -13,6 +13,8 @@ final class FileImage {
 
     /// The bytes that a reader gets.
     private(set) var bytes: [UInt8] = []
+    /// Counts the changes of those bytes.
+    private(set) var changeCount = 0
     /// The bytes that survive any power cut.
     private var durable: [UInt8] = []
     /// The range that the last sync wrote.
@@ -27,14 +29,25 @@ final class FileImage {
     var inode: Int?
 
     var count: Int { bytes.count }
+    var hasGrown: Bool { bytes.count > durable.count }
+
+    /// The bytes that the next sync writes.
+    var unsyncedBytes: Int {
+        unsynced.reduce(0) { sum, change in
+            if case .write(_, let bytes) = change { sum + bytes.count } else { sum }
+        }
+    }
+
     var memoryBytes: Int { bytes.capacity + durable.capacity }
 
     func write(_ source: UnsafeRawBufferPointer, at offset: Int) {
+        changeCount += 1
         Self.put(source, at: offset, into: &bytes)
         unsynced.append(.write(offset: offset, bytes: Array(source)))
     }
 
     func resize(to size: Int) {
+        changeCount += 1
         Self.resize(&bytes, to: size)
         unsynced.append(.resize(size))
     }
@@ -105,6 +118,7 @@ final class FileImage {
 
     /// Corrupts bytes on the disk and in the cache, outside of any write.
     func damage(_ body: (inout [UInt8]) -> Void) {
+        changeCount += 1
         body(&bytes)
         body(&durable)
     }

@@ -33,6 +33,12 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
     package var capacity = Int.max
     /// The reported size, and the part of it that other programs leave; `nil` for an own, large disk.
     package var volume: (total: Int, usable: Int)?
+    /// The limits of a slow disk; `nil` for a disk that no load saturates.
+    package var limits: DiskLimits? {
+        get { queue.limits }
+        set { queue.limits = newValue }
+    }
+    let queue = DiskQueue()
     /// The power fails in the middle of this change, counted from now as 1.
     package var changesUntilPowerCut = Int.max
     /// The process is killed right after this change, counted from now as 1; the machine goes on.
@@ -50,6 +56,8 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
     package fileprivate(set) var writtenBytes = 0
     /// Whether the disk can be synced as a whole; each such sync counts among ``syncs``.
     package var hasVolumeSync = true
+    /// Whether the bytes that were read stay in the page cache.
+    package var cachesReads = true
     /// Direct reads and writes refused because they were not aligned.
     package private(set) var misaligned = 0
     /// Ends the process that runs.
@@ -292,6 +300,7 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
 
     fileprivate func sync(_ image: FileImage, _ path: String) throws(FileError) {
         syncs += 1
+        queue.sync([image], at: simulation.clock.now)
         let isCut: Bool
         do {
             isCut = try begin(.sync, path)
@@ -349,6 +358,11 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
 
     package override func exists(_ path: String) -> Bool { isOn && tree.entry(path) != nil }
 
+    package override func size(of path: String) throws(FileError) -> Int? {
+        guard isOn else { throw error(.powerCut, .read, path) }
+        return tree.file(path)?.count
+    }
+
     package override func createDirectory(_ path: String) throws(FileError) {
         if path.isEmpty || path == "/" || exists(path) { return }
         let parent = Self.parent(of: path)
@@ -391,6 +405,7 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
 
     package override func syncDirectory(_ path: String) throws(FileError) {
         directorySyncs += 1
+        queue.commitJournal(at: simulation.clock.now)
         let isCut = try begin(.syncDirectory, path)
         try end(isCut, .syncDirectory, path)
         if !lies.aboutDirectorySync { tree.sync(path) }
@@ -411,6 +426,7 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
     /// A failure spares the files outside `path`, whose owners would get errors of their own.
     fileprivate func syncVolume(_ path: String) throws(FileError) {
         syncs += 1
+        if limits != nil { queue.sync(tree.files.map(\.image), at: simulation.clock.now) }
         let isCut: Bool
         do {
             isCut = try begin(.sync, path)
@@ -492,12 +508,20 @@ private final class SimulatedFile: File, @unchecked Sendable {
 
     override func linkCount() -> Int? { system.tree.linkCount(of: image) }
 
-    override func cacheIdentity() -> String? {
+    private var inode: Int {
         system.inodes += 1
         let inode = image.inode ?? system.inodes
         image.inode = inode
-        return "\(system.boots) \(inode)"
+        return inode
     }
+
+    override func cacheIdentity() -> String? { "\(system.boots) \(inode)" }
+
+    override func version() -> FileVersion? {
+        FileVersion(inode: UInt64(inode), change: Int64(image.changeCount))
+    }
+
+    override func isCached(_ range: Range<Int>) -> Bool { system.cachesReads }
 
     override func isOnlyHandle() -> Bool { image.handles[process] == 1 }
 

@@ -1,18 +1,18 @@
 import Platform
 
-/// Keeps a round of flushes from delaying the write-ahead log; blocks.
+/// Keeps a round of flushes or a rewrite from delaying the write-ahead log; blocks.
 ///
-/// A WAL sync waits for everything that the disk has queued or cached. So the round writes small
+/// A WAL sync waits for everything that the disk has queued or cached. So the work writes small
 /// pieces, and flushes the disk's cache between them by syncing an unchanged file. Syncing the
 /// growing segment would also commit the file system's journal, which would be pure cost on a disk
 /// without a volatile cache.
-final class FlushPacer {
+final class WritePacer {
     static let writeBytes = 256 << 10
     private static let cachedBytes = 512 << 10
 
     private let directories: [PartitionDirectory]
     private var unsyncedBytes = 0
-    /// The unchanged file to sync; `nil` while no partition of the round has a directory.
+    /// The unchanged file to sync; `nil` while none of the directories exists.
     private lazy var unchanged = directories.reduce(File?.none) { found, directory in
         found ?? (try? directory.files.open(directory.identityPath, .read))
     }

@@ -1,0 +1,270 @@
+import Bytes
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import LogStorage
+import Platform
+import RaftRuntime
+import ServerDefaults
+import Simulator
+import Synchronization
+import TestSupport
+import Testing
+import WriteAheadLog
+
+@testable import Broker
+@testable import NodeCore
+@testable import Partitions
+
+/// Nodes on the model of a cloud volume, under the keyed load of Kafka's Java producer.
+@Suite struct SlowVolumeTests {
+    private final class ResponseCounter: Sendable {
+        let count = Atomic(0)
+    }
+
+    private static let partitions = 100
+
+    /// Every size and the bandwidth are the defaults divided by `scale`.
+    private func makeCluster(nodes: Int, scale: Int) throws -> DirectWriteCluster {
+        var limits = DirectWriteLimits()
+        limits.rounds.backlogBytes /= scale
+        limits.rounds.leastPartitionBytes /= scale
+        limits.rounds.bytes /= scale
+        limits.leastEntryBytes /= scale
+        let cluster = try DirectWriteCluster(nodes, partitions: Self.partitions, limits: limits) {
+            $0.broker.options.memoryBytes = (1 << 30) / scale
+            $0.wal = WALConfiguration(
+                directory: "/data/wal",
+                fileBytes: (64 << 20) / scale,
+                totalBytes: (1 << 30) / scale
+            )
+            $0.wal.firstFileBytes /= scale
+            $0.wal.growthBytes /= scale
+        }
+        for machine in cluster.nodes.machines {
+            machine.disk.limits = DiskLimits(
+                bytesPerSecond: 125_000_000 / scale,
+                operationsPerSecond: 3_000
+            )
+        }
+        return cluster
+    }
+
+    /// Sends requests with a batch for up to 64 of a leader's partitions in turn; returns the batches' bytes.
+    private func produce(
+        to cluster: DirectWriteCluster,
+        requests: Int,
+        inFlight: Int,
+        batchBytes: Int,
+        halfway: @escaping @Sendable () -> Void = {}
+    ) throws -> Int {
+        let leaders = try (0..<Int32(Self.partitions)).map {
+            try unwrap(cluster.leader(of: $0)).address
+        }
+        let value = cluster.makeValue(bytes: batchBytes)
+        let single = ProduceRequest(value, to: DirectWriteCluster.topic, 0)
+        let lanes = cluster.nodes.machines.flatMap { machine in
+            (0..<inFlight).map { (address: machine.address, number: $0) }
+        }
+        let half = requests * cluster.nodes.machines.count / 2
+        return try cluster.nodes.perform { loop in
+            let responses = ResponseCounter()
+            let producers = lanes.map { lane in
+                Task(executorPreference: loop) { () throws -> Int in
+                    let own = leaders.indices.filter { leaders[$0] == lane.address }
+                    let count = min(own.count, 64)
+                    let client = try await TestClient.open(lane.address, on: loop)
+                    defer { client.socket.close() }
+                    for number in 0..<requests / inFlight {
+                        var request = single
+                        let first = (number * inFlight + lane.number) * count
+                        request.topicData[0].partitionData = (first..<first + count).map {
+                            var data = single.topicData[0].partitionData[0]
+                            data.index = Int32(own[$0 % own.count])
+                            return data
+                        }
+                        let response = try await client.call(request, version: 9)
+                        let results = response.responses[0].partitionResponses
+                        try #require(results.allSatisfy { $0.errorCode == 0 })
+                        if responses.count.add(1, ordering: .relaxed).newValue == half { halfway() }
+                    }
+                    return requests / inFlight * count * batchBytes
+                }
+            }
+            var bytes = 0
+            for producer in producers { bytes += try await producer.value }
+            return bytes
+        }
+    }
+
+    @Test(arguments: [(1, 1), (3, sized(4, full: 1))])
+    func `at the volume's limit each node writes a byte at most 1.4 times`(
+        nodes: Int,
+        scale: Int
+    ) throws {
+        let cluster = try makeCluster(nodes: nodes, scale: scale)
+        // In the first half the volume becomes the limit, and the WAL fills its files with zeros.
+        let machines = cluster.nodes.machines
+        nonisolated(unsafe) var before: [Int] = []
+        let bytes = try produce(to: cluster, requests: 240, inFlight: 5, batchBytes: 16_000 / scale)
+        {
+            before = machines.map(\.disk.writtenBytes)
+        }
+        try #require(before.count == nodes)
+        cluster.run(seconds: 1)
+        for (machine, before) in zip(cluster.nodes.machines, before) {
+            try cluster.nodes.flush(machine)
+            let ratio = Double(machine.disk.writtenBytes - before) / Double(bytes / 2)
+            #expect((0.9...1.4).contains(ratio), "node \(machine.id)")
+        }
+    }
+
+    @Test func `below the limit every batch goes through the WAL, also after rounds`() throws {
+        let cluster = try makeCluster(nodes: 1, scale: 8)
+        func rounds(inFlight: Int, batchBytes: Int) throws -> Int {
+            let before = cluster.count(\.rounds, on: cluster[1])
+            _ = try produce(to: cluster, requests: 100, inFlight: inFlight, batchBytes: batchBytes)
+            cluster.run(seconds: 2)
+            return cluster.count(\.rounds, on: cluster[1]) - before
+        }
+        try expectEqual(rounds(inFlight: 1, batchBytes: 200), 0)
+        #expect(try rounds(inFlight: 5, batchBytes: 2_000) > 0)
+        try expectEqual(rounds(inFlight: 1, batchBytes: 200), 0)
+    }
+
+    @Test func `flushes that nothing waits for go in small rounds`() throws {
+        let cluster = try makeCluster(nodes: 1, scale: 8)
+        let (machine, clock) = (cluster[1], cluster.nodes.simulation.clock)
+        _ = try produce(to: cluster, requests: 4, inFlight: 1, batchBytes: 2_000)
+        try cluster.nodes.flush(machine)
+        _ = try produce(to: cluster, requests: 4, inFlight: 1, batchBytes: 2_000)
+        var volumeSyncs = 0
+        machine.disk.failure = { operation, path in
+            if operation == .sync, path == "/data/topics" { volumeSyncs += 1 }
+            return nil
+        }
+        let shards = try unwrap(machine.node).admin.shards
+        try cluster.nodes.perform { _ in
+            for shard in shards { _ = await shard.readEach { $0.events.flusher.requestFlush($0) } }
+        }
+        let end = clock.monotonicNanoseconds + .seconds(1)
+        while clock.monotonicNanoseconds < end { try cluster.produce(bytes: 200) }
+        // Each of the two loops has 50 partitions, and so two small rounds with two syncs each.
+        expectEqual(volumeSyncs, 8)
+    }
+}
+
+@Suite struct WriteRoundPolicyTests {
+    private typealias Candidate = WriteRoundPolicy.Candidate
+
+    private static func backlog(milliseconds: Int64 = 40, at now: Int64) -> WALBacklog {
+        WALBacklog(
+            bytes: 5 << 20,
+            nanoseconds: .milliseconds(milliseconds),
+            bytesPerSecond: 100_000_000,
+            measuredAt: now
+        )
+    }
+
+    private static func begun() -> WriteRoundSwitch {
+        let rounds = WriteRoundSwitch(DirectWriteLimits().rounds)
+        #expect(rounds.update(backlog(at: 0), now: 0))
+        return rounds
+    }
+
+    @Test func `one stall of the disk is no lasting backlog`() {
+        var meter = BacklogMeter()
+        meter.record(bytes: 1, submittedAt: 0, now: 0)
+        for (period, wait) in [1, 200, 1, 40, 50].enumerated() {
+            let end = Int64(period + 1) * BacklogMeter.period
+            meter.record(bytes: 1 << 20, submittedAt: end - .milliseconds(Int64(wait)), now: end)
+            let isLong = meter.lasting?.nanoseconds ?? 0 > .milliseconds(15)
+            expectEqual(isLong, (period == 4))
+        }
+    }
+
+    @Test func `rounds begin only behind a long and recent backlog`() {
+        let rounds = WriteRoundSwitch(DirectWriteLimits().rounds)
+        #expect(!rounds.update(Self.backlog(milliseconds: 5, at: 0), now: 0))
+        #expect(!rounds.update(Self.backlog(at: 0), now: .seconds(1)))
+        #expect(!rounds.mayBeOn(backlogNanoseconds: .milliseconds(5)))
+        #expect(Self.begun().mayBeOn(backlogNanoseconds: 0))
+    }
+
+    @Test(arguments: [(25_000_000, true), (15_000_000, false)])
+    func `rounds last while they carry more than the WAL could`(bytes: Int, lasts: Bool) {
+        let rounds = Self.begun()
+        rounds.beginRound()
+        #expect(rounds.update(nil, now: .milliseconds(500)))
+        rounds.endRound(bytes: bytes)
+        expectEqual(rounds.update(nil, now: .milliseconds(500)), lasts)
+    }
+
+    @Test func `attempts that are no faster than the WAL become rarer, up to a limit`() {
+        let rounds = Self.begun()
+        var (attempts, wasOn) = ([Int64](), true)
+        for now in stride(from: 0, to: Int64.seconds(32), by: Int(Int64.milliseconds(500))) {
+            let isOn = rounds.update(Self.backlog(at: now), now: now)
+            if isOn, !wasOn { attempts.append(now / .seconds(1)) }
+            wasOn = isOn
+        }
+        expectEqual(attempts, [2, 5, 10, 19, 28])
+    }
+
+    @Test(arguments: [(32, 0, 50), (32, 90, 90), (32, 900, 250), (48, 90, 15), (52, 90, 0)])
+    func `a round waits for the bytes in flight, and longer while its writes are small`(
+        kibibytes: Int,
+        backlog: Int64,
+        milliseconds: Int64
+    ) {
+        var policy = WriteRoundPolicy(DirectWriteLimits().rounds)
+        policy.expectedBytes = 5 << 20
+        let one = Candidate(waitingBytes: kibibytes << 10, olderBytes: 0)
+        let wait = (0...300 as ClosedRange<Int64>).first {
+            policy.isGathered(
+                Array(repeating: one, count: 100),
+                after: .milliseconds($0),
+                walBacklog: .milliseconds(backlog)
+            )
+        }
+        expectEqual(wait, milliseconds)
+    }
+
+    @Test func `a round is bounded, and takes older bytes a few partitions at a time`() {
+        let small = Candidate(waitingBytes: 16 << 10, olderBytes: 0)
+        let behind = Candidate(waitingBytes: 50 << 10, olderBytes: 5 << 20)
+        let large = Candidate(waitingBytes: 4 << 20, olderBytes: 0)
+        expectEqual(
+            WriteRoundPolicy(DirectWriteLimits().rounds).choose(among: [
+                small, behind, behind, behind, large, large, large,
+            ]),
+            [.wal, .round, .round, .wal, .round, .round, .laterRound]
+        )
+    }
+}
+
+@Suite struct CleanStartTests {
+    @Test(arguments: [1, 3])
+    func `a clean start opens no segment of an unused partition, and syncs no directory of one`(
+        nodes: Int
+    ) throws {
+        let cluster = try DirectWriteCluster(nodes, partitions: 20)
+        let machine = cluster[1]
+        try cluster.produceToAll(batches: 1, bytes: 300)
+        try cluster.produceToAll(batches: 1, bytes: DirectWriteCluster.large)
+        cluster.run(seconds: 1)
+        _ = try machine.stop()
+        var touched: Set<String> = []
+        machine.disk.failure = { operation, path in
+            let isSmallFile = path.hasSuffix("/checkpoint") || path.hasSuffix("/partition.metadata")
+            if path.hasPrefix("/data/topics/t-"), !isSmallFile { touched.insert(path) }
+            return nil
+        }
+        try cluster.restart(machine)
+        try cluster.waitForLeaders()
+        cluster.run(seconds: 5)
+        expectEqual(touched, [])
+        try cluster.expectAllStored()
+        #expect(touched.contains { $0.hasSuffix(".log") })
+    }
+}
