@@ -49,7 +49,7 @@ final class UndoRound: @unchecked Sendable {
     private var actedAt: Int64 = 0
     /// Whether one act holds all that is destroyed, and no other can follow.
     private var isOneAct = true
-    private let acceptsMissing: Bool
+    private var acceptsMissing: Bool
     private let prefersOtherName: Bool
 
     private var client: SimulatedClient { requests.client }
@@ -331,7 +331,14 @@ final class UndoRound: @unchecked Sendable {
         // Unless a fault explains what an undo plan reports as missing, the ledger must still hold.
         let accepts = acceptsMissing || (mayBeFinal && world.isHealed)
         switch await calls.undo(act.summary, as: name, acceptingMissing: accepts) {
-        case .failed(let reason): return "the undo of act \(id) fails: \(reason)"
+        case .failed(let reason):
+            // An act during an upgrade, or while a coordinator is down, cannot save the positions.
+            if world.isHealed, !world.faults.isEmpty,
+                reason.split(separator: ":").contains(" Not all earlier positions were saved")
+            {
+                acceptsMissing = true
+            }
+            return "the undo of act \(id) fails: \(reason)"
         case .begun(let missing):
             world.narrate("act \(id) of \(topic.name) is undone, with \(missing) missing")
             if missing.isEmpty, isOneAct { stage = .guaranteed }
