@@ -33,7 +33,7 @@ def no_machine_wide_sync(monkeypatch, tmp_path):
 
 
 def test_every_kind_of_client_gets_all_its_records_through(tmp_path):
-    wanted = ("low rate", "lagging", "TLS", "transactions")
+    wanted = ("low rate", "lagging", "beside", "TLS", "transactions", "restart")
     loads = [it for it in catalog("standalone") if any(word in it.name for word in wanted)]
     runner = Runner(Generator(Path(SERVER).with_name("chronik-bench"), 200), 1, 0.2, 0, 0)
     with contenders.Build("chronik", Path(SERVER)).deployed(1, loads) as deployment:
@@ -42,9 +42,13 @@ def test_every_kind_of_client_gets_all_its_records_through(tmp_path):
             with runner.topic(deployment, load, []) as topic:
                 samples.append(runner.run(deployment, load, topic))
                 assert topics.in_sync_counts(topic) == {1}
-    keyed, lagging, tls, transactions = samples
+                if len(samples) == 1:
+                    flushed = runner.flush(deployment, samples[0])
+    keyed, lagging, live, tls, transactions, restart = samples
+    assert flushed.processor_seconds > keyed.processor_seconds and flushed.rate == keyed.rate
+    assert restart.start_seconds > 0 and restart.processor_seconds[0] > 0
     # The groups also read the record with which each partition was first tried.
-    assert (keyed.records, lagging.records, tls.records) == (40, 4 * 45, 40)
+    assert (keyed.records, live.records, tls.records, lagging.records % (4 * 25)) == (40, 40, 40, 0)
     assert transactions.records % 5 == 0
     assert all(it.latency_ms["p99"] > 0 for it in (keyed, tls, transactions))
 

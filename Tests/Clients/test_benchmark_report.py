@@ -44,8 +44,8 @@ def test_costs_are_those_of_all_nodes_and_what_was_not_measured_stays_empty():
     usage = {"processor_seconds": [1, 3], "disk_bytes": [1_100_000_000, 2_000_000_000]}
     own = run(500_000, 12.34, resident_bytes=640 << 20, idle_percent=40, **usage)
     _, ours, theirs = tables.figures(of(keyed(Round({"chronik": own, "kafka": run(1)}))), "users")
-    assert ours[2] == "500,000" and ours[4:] == ["6.17", "12.3", "4.00", "640", "40.0", "1.55"]
-    assert theirs[6:] == [""] * 4
+    assert ours[2] == "500,000" and ours[4:] == ["6.17", "12.3", "4.00", "640", "40.0", "1.55", ""]
+    assert theirs[6:] == [""] * 5
 
 
 def test_disk_bytes_count_over_all_runs_and_reading_has_none():
@@ -61,6 +61,12 @@ def test_the_disks_limit_is_compared_with_all_replicas_and_the_syncs_with_the_me
         ["keyed", "MB/s", "300", "600", "0.50 (0.50–0.50)"],
         ["keyed", "p50 ms", "0.25", "0.20", "1.25 (1.25–1.25)"],
     ]
+
+
+def test_the_time_of_the_flush_counts_and_each_node_has_its_own_slow_volume():
+    slow = keyed(Round({"chronik": run(125_000, flush_seconds=0.5)}, 125), limit="volume")
+    assert column(of(slow), "records/s") == ["100,000"]
+    assert tables.limits(of(slow, nodes=3))[1][2:] == ["100", "125", "0.80 (0.80–0.80)"]
 
 
 def test_the_readme_gets_the_users_loads_that_both_ran_and_the_failover(capsys):

@@ -20,7 +20,7 @@ from benchmarks.scenarios import retention_configs
 class Script:
     """Stands in for the runner and the brokers, and records what they are asked to do."""
 
-    nodes, seconds = 3, 1
+    nodes, seconds, produced_bytes = 3, 1, 0
 
     def __init__(self, outcome=lambda name, turn: 1_000):
         self.outcome, self.events, self.saved = outcome, [], []
@@ -44,7 +44,11 @@ class Script:
     def run(self, deployment, load, topic):
         self.events.append(deployment.name)
         records = self.outcome(deployment.name, self.events.count(deployment.name))
-        return Sample(records, 1.0, target_rate=load.rate)
+        return Sample(records, 1.0, self.produced_bytes, target_rate=load.rate)
+
+    def flush(self, deployment, sample):
+        self.events.append("flush")
+        return sample
 
     def contender(self, name):
         return ForeignBroker(name, "")
@@ -92,9 +96,20 @@ def test_an_interruption_keeps_the_finished_rounds_and_deletes_the_topic():
 
     script = Script(outcome)
     with pytest.raises(KeyboardInterrupt):
-        script.measure(Load("load", "users", Scenario.KEYED), "a")
+        script.measure(Load("load", "users", Scenario.KEYED, rate=1), "a")
     assert len(script.saved[-1].loads[0].rounds) == 1
     assert script.events == ["create a", *"aaa", "delete a"]
+
+
+@pytest.mark.parametrize(
+    ("suite", "rate", "expected"),
+    [("users", None, "aafafaf"), ("users", 10, "aaaaf"), ("bursts", None, "aaaa")],
+)
+def test_a_run_pays_for_what_it_leaves_to_write_unless_the_next_continues_it(suite, rate, expected):
+    script = Script()
+    script.produced_bytes = 1
+    script.measure(Load("load", suite, Scenario.KEYED, rate=rate), "a")
+    assert "".join(event[0] for event in script.events if event in ("a", "flush")) == expected
 
 
 def test_each_contender_gets_half_of_its_own_top_rate():
@@ -119,6 +134,8 @@ def test_a_foreign_broker_skips_the_loads_that_need_more_than_its_address():
     assert [load.name for load in catalog("cluster") if broker.reason_to_skip(load)] == [
         "librdkafka with TLS and lz4",
         "keyed, on a slow volume",
+        "the top rate on a slow volume",
+        "a restart with 10,000 partitions",
         "failover and rejoin",
     ]
 

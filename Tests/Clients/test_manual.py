@@ -61,7 +61,9 @@ BENCHMARKS = "docs/reference/benchmarks.md"
 
 @pytest.mark.parametrize(("heading", "suite"), [("One broker", "users"), ("Bursts", "bursts")])
 def test_the_benchmark_page_has_figures_for_every_load_of_a_suite(heading, suite):
-    shown = [row[0] for row in rows(BENCHMARKS, heading) if len(row) == 10 and row[1] == "chronik"]
+    # The restart has a table of its own, with four columns.
+    figures = [row for row in rows(BENCHMARKS, heading) if len(row) in (4, 10)]
+    shown = [row[0] for row in figures if row[1] == "chronik"]
     assert shown == [load.name for load in loads.catalog("standalone") if load.suite == suite]
 
 

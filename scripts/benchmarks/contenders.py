@@ -1,6 +1,7 @@
 """The brokers that are compared: builds that the script starts, and brokers that already run."""
 
 import contextlib
+import os
 import subprocess
 import time
 from collections.abc import Callable, Iterator
@@ -11,7 +12,7 @@ from typing import Protocol
 
 from benchmarks.harness import BenchmarkError, Broker, Launch, directory, run_tool, running
 from benchmarks.loads import Load, Scenario
-from benchmarks.usage import open_files
+from benchmarks.usage import Usage, counters, open_files, stop_metered
 
 TIMEOUT_SECONDS = 120
 
@@ -35,6 +36,12 @@ class Deployment(Protocol):
     def pids(self) -> list[int]: ...
 
     def wait_until_deleted(self, topic: str) -> None: ...
+
+    def flushed(self) -> AbstractContextManager[Usage]:
+        """Writes all that the broker still has to write; yields what its processes used for it.
+
+        The broker serves again after the block.
+        """
 
     def without_one_node(self) -> AbstractContextManager[None]:
         """Kills a node other than the bootstrap one, and starts it again after the block."""
@@ -73,6 +80,17 @@ class LocalNodes:
             lambda: not any(topic in path for pid in self.pids() for path in open_files(pid)),
             f"{topic} still has open files",
         )
+
+    @contextlib.contextmanager
+    def flushed(self) -> Iterator[Usage]:
+        """A clean stop flushes every partition."""
+        try:
+            yield stop_metered([broker.process for broker in self.brokers])
+        finally:
+            for broker in self.brokers:
+                broker.start()
+            for broker in self.brokers:
+                broker.wait_until_ready()
 
     @contextlib.contextmanager
     def without_one_node(self) -> Iterator[None]:
@@ -116,9 +134,11 @@ class Build:
                 yield LocalNodes(brokers, tls)
 
 
-def build_slow_volume(folder: Path) -> Path:
+def build_slow_volume(folder: Path, slowdown: int = 1) -> Path:
+    """`slowdown` divides the volume's limits."""
     source, library = Path(__file__).with_name("slow_volume.c"), folder / "slow_volume.so"
-    run_tool(["cc", "-O2", "-shared", "-fPIC", "-o", str(library), str(source), "-ldl"])
+    options = ["-O2", "-shared", "-fPIC", f"-DSLOWDOWN={slowdown}"]
+    run_tool(["cc", *options, "-o", str(library), str(source), "-ldl"])
     return library
 
 
@@ -152,6 +172,8 @@ class ForeignBroker:
             return "it needs --stop-node and --start-node"
         if load.scenario is Scenario.TLS and not self.tls:
             return "it needs --tls-listener and --tls-ca"
+        if load.scenario is Scenario.RESTART:
+            return "only a broker that the script starts is restarted"
         if load.on_slow_volume:
             return "only a broker that the script starts gets the slow volume"
         return None
@@ -165,6 +187,13 @@ class ForeignBroker:
     def wait_until_deleted(self, topic: str) -> None:
         """Kafka's protocol does not say when the files are gone."""
         wait_until_gone(topic, self.log_dirs)
+
+    @contextlib.contextmanager
+    def flushed(self) -> Iterator[Usage]:
+        """The kernel writes the dirty pages, which counted as disk bytes when they became dirty."""
+        os.sync()
+        known = counters(self.process_ids)
+        yield Usage([0] * len(known.processor_seconds), [0] * len(known.disk_bytes))
 
     @contextlib.contextmanager
     def without_one_node(self) -> Iterator[None]:

@@ -26,7 +26,7 @@ def sample(report: dict[str, Any], latency: str | None) -> Sample:
         records=report["records"],
         seconds=report["seconds"],
         produced_bytes=report["records"] * report.get("record_bytes", 0),
-        latency_ms={it: times[it] / 1e3 for it in ("p50", "p99") if it in times},
+        latency_ms={it: times[it] / 1e3 for it in ("p50", "p99", "max") if it in times},
     )
 
 

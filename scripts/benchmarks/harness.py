@@ -77,11 +77,16 @@ class Launch:
 FINAL_DELETIONS = "undo.retention.ms=0"
 
 
+def inherited_environment() -> dict[str, str]:
+    """A variable with the server's prefix would be a setting which the report does not show."""
+    return {key: value for key, value in os.environ.items() if not key.startswith("CHRONIK_")}
+
+
 @functools.cache
 def keeps_deleted_topics(server: Path) -> bool:
     """Earlier runs' topics would then fill the disk. Releases before 0.4.0 refuse the setting."""
     check = [str(server), "standalone", "--config-check", "--set", FINAL_DELETIONS]
-    return subprocess.run(check, capture_output=True, check=False).returncode == 0
+    return subprocess.run(check, capture_output=True, env=inherited_environment()).returncode == 0
 
 
 class Broker:
@@ -96,9 +101,7 @@ class Broker:
         self.command = [str(launch.server), mode, "--listen-addr", listeners]
         self.command += ["--admin-addr", self.admin, "--data-dir", str(data)]
         self.command += [part for setting in settings for part in ("--set", setting)]
-        # A variable of that prefix would be a setting which the report does not show.
-        inherited = {key: it for key, it in os.environ.items() if not key.startswith("CHRONIK_")}
-        self.environment = inherited | launch.environment
+        self.environment = inherited_environment() | launch.environment
         self.data, self.log = data, tempfile.TemporaryFile("a+", errors="replace")
         self.start()
 
@@ -106,14 +109,15 @@ class Broker:
         self.process = subprocess.Popen(self.command, stderr=self.log, env=self.environment)
 
     def wait_until_ready(self) -> None:
-        for _ in range(15_000):
+        for _ in range(1_200):
             if self.process.poll() is not None:
                 raise BenchmarkError(f"the server has ended: {self.log_tail()}")
             with contextlib.suppress(OSError):
                 urllib.request.urlopen(f"http://{self.admin}/readyz", timeout=10).close()
                 return
-            time.sleep(0.002)
-        raise BenchmarkError(f"the server is not ready after 30 s: {self.log_tail()}")
+            # A starting node pays for each request.
+            time.sleep(0.05)
+        raise BenchmarkError(f"the server is not ready after 60 s: {self.log_tail()}")
 
     def log_tail(self) -> str:
         self.log.seek(0)

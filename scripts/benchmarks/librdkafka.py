@@ -52,7 +52,7 @@ def sample(load: Load, records: int, began: int, latencies: list[int]) -> Sample
     seconds, ordered = (time.monotonic_ns() - began) / 1e9, sorted(latencies)
     shares = {"p50": 0.5, "p99": 0.99}
     times = {name: ordered[int(it * len(ordered))] / 1e6 for name, it in shares.items()}
-    return Sample(records, seconds, records * load.record_bytes, times)
+    return Sample(records, seconds, records * load.record_bytes, times | {"max": ordered[-1] / 1e6})
 
 
 def exchange(

@@ -6,11 +6,17 @@ from enum import Enum, auto
 NODES = {"standalone": 1, "cluster": 3}
 SUITES = ("users", "bursts", "sustained")
 KIB = 1024
+# Shorter runs of the users' loads can miss the flushes. A burst has to fit into the page cache.
+USER_SECONDS, BURST_SECONDS = 30, 3
+# As in slow_volume.c.
+SLOW_VOLUME_MEGABYTES = 125
 
 
 class Scenario(Enum):
     KEYED = auto()
     LAGGING_GROUPS = auto()
+    BESIDE_LAGGING_GROUPS = auto()
+    RESTART = auto()
     TLS = auto()
     TRANSACTIONS = auto()
     FAILOVER = auto()
@@ -24,6 +30,8 @@ class Limit(Enum):
 
     APPEND = "append"
     SYNC = "sync"
+    # The bandwidth of the slow volume.
+    VOLUME = "volume"
 
 
 @dataclass(frozen=True)
@@ -45,8 +53,9 @@ class Load:
     @property
     def keeps_topic(self) -> bool:
         """Whether all rounds use one topic; otherwise each has a new one."""
-        kept = (Scenario.KEYED, Scenario.TLS, Scenario.TRANSACTIONS, Scenario.READ_BACK)
-        return self.scenario in kept
+        kept = (Scenario.TLS, Scenario.TRANSACTIONS, Scenario.READ_BACK, Scenario.RESTART)
+        # Unthrottled runs would fill the disk.
+        return self.scenario in kept or self.scenario is Scenario.KEYED and bool(self.rate)
 
 
 def users(kind: str) -> list[Load]:
@@ -55,16 +64,21 @@ def users(kind: str) -> list[Load]:
     # On two cores, the low rate leaves Kafka processor time to spare, and the high one does not.
     low, high = (10_000, 25_000) if kind == "standalone" else (1_000, 5_000)
     top = replace(keyed, name="keyed, unthrottled")
+    live = replace(keyed, scenario=Scenario.BESIDE_LAGGING_GROUPS)
+    slow = replace(keyed, on_slow_volume=True)
     return [
         replace(keyed, name="keyed, at a low rate", rate=low),
         replace(keyed, name="keyed, at a high rate", rate=high),
         top,
         replace(keyed, name="keyed, at half of the top rate", half_of=top.name),
         replace(keyed, name="four lagging groups", scenario=Scenario.LAGGING_GROUPS),
+        replace(live, name="a live load beside them", rate=low / 5),
         Load("librdkafka with TLS and lz4", "users", Scenario.TLS, partitions=16, rate=10_000),
         Load("transactions over 10 partitions", "users", Scenario.TRANSACTIONS, partitions=10),
         replace(keyed, name="one consumer on 2,000 partitions", partitions=2_000, rate=2_000),
-        replace(keyed, name="keyed, on a slow volume", rate=high, on_slow_volume=True),
+        replace(slow, name="keyed, on a slow volume", rate=high),
+        replace(slow, name="the top rate on a slow volume", limit=Limit.VOLUME),
+        Load("a restart with 10,000 partitions", "users", Scenario.RESTART, partitions=10_000),
     ]
 
 

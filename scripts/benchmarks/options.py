@@ -9,7 +9,7 @@ from pathlib import Path
 
 from benchmarks.contenders import Build, Contender, ForeignBroker, TLSListener
 from benchmarks.harness import BENCH, SERVER
-from benchmarks.loads import NODES, SUITES, Load, catalog
+from benchmarks.loads import BURST_SECONDS, NODES, SUITES, USER_SECONDS, Load, catalog
 from benchmarks.usage import is_running
 
 CURRENT = "chronik"
@@ -73,7 +73,7 @@ def add_run_options(parser: argparse.ArgumentParser) -> None:
     add("--suite", choices=[*SUITES, "all"], action="append", help="may be repeated [users]")
     add("--only", action="append", metavar="WORDS", help="loads with this in the name; repeatable")
     add("--skip", action="append", default=[], metavar="WORDS", help="but not these; repeatable")
-    add("--runs", type=at_least(1), default=5, metavar="N", help="measured rounds [5]")
+    add("--runs", type=at_least(1), default=3, metavar="N", help="measured rounds [3]")
     add("--warm-ups", type=at_least(0), default=1, metavar="N", help="short rounds before them [1]")
     add(
         "--warm-until-steady",
@@ -82,7 +82,12 @@ def add_run_options(parser: argparse.ArgumentParser) -> None:
         help="first warm each --broker for up to S seconds, and keep all nodes running",
     )
     add("--limit-seconds", type=positive, metavar="S", help="of a limit's turn [--seconds]")
-    add("--seconds", type=positive, default=5, metavar="S", help="of a run [5]")
+    add(
+        "--seconds",
+        type=positive,
+        metavar="S",
+        help=f"of a run [{USER_SECONDS}, and {BURST_SECONDS} for a burst]",
+    )
     add("--sustained-seconds", type=positive, default=300, metavar="S", help="[300]")
     add(
         "--retention-mib",

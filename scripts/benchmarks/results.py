@@ -26,13 +26,22 @@ class Sample:
     # Of the whole machine, on which the load generator runs too.
     idle_percent: float | None = None
     target_rate: float | None = None
+    # What an unthrottled run has left to write took this long.
+    flush_seconds: float = 0
+    # Of a restart, until the node was ready.
+    start_seconds: float | None = None
     # Of a failover.
     stall_seconds: float | None = None
     rejoin_seconds: float | None = None
 
     @property
     def rate(self) -> float:
-        return self.records / self.seconds
+        return self.records / (self.seconds + self.flush_seconds)
+
+    @property
+    def is_of_load(self) -> bool:
+        """False for a failover and a restart, which have tables of their own."""
+        return self.stall_seconds is None and self.start_seconds is None
 
 
 @dataclass
@@ -40,7 +49,7 @@ class Round:
     """One turn of every contender, and of the load's limit."""
 
     samples: dict[str, Sample] = field(default_factory=dict)
-    # MB/s for the append limit, milliseconds for the sync limit.
+    # Milliseconds for the sync limit, and MB/s for the others.
     limit: float | None = None
 
 

@@ -10,14 +10,14 @@ from dataclasses import dataclass, field, replace
 from benchmarks import librdkafka, warmup
 from benchmarks.contenders import Contender, Deployment, ForeignBroker
 from benchmarks.harness import BenchmarkError
-from benchmarks.loads import Limit, Load, Scenario
+from benchmarks.loads import BURST_SECONDS, SLOW_VOLUME_MEGABYTES, Limit, Load, Scenario
 from benchmarks.results import LoadResult, Results, Round, Sample
 from benchmarks.scenarios import NEED_LIBRDKAFKA, Runner
 from benchmarks.topics import Topic
 
 WARM_UP_SECONDS, MAX_WARM_UP_PARTITIONS = 1.5, 100
 # Their runs take long, and each begins anew.
-WITHOUT_WARM_UP = (Scenario.FAILOVER, Scenario.RETENTION)
+WITHOUT_WARM_UP = (Scenario.FAILOVER, Scenario.RETENTION, Scenario.RESTART)
 
 
 @dataclass
@@ -55,6 +55,7 @@ class Comparison:
     results: Results
     save: Callable[[], None]
     limit_seconds: float | None = None
+    burst_seconds: float = BURST_SECONDS
     # By contender, the nodes that serve all loads.
     kept: dict[str, Deployment] = field(default_factory=dict)
 
@@ -116,7 +117,7 @@ class Comparison:
                 samples = {}
                 for name in rotated([it for it in entrants if it not in result.failed], number):
                     with noting_failure(result, name):
-                        samples[name] = self.turn(entrants[name], is_warm_up=number < 0)
+                        samples[name] = self.turn(entrants[name], number < 0, number == runs - 1)
                 if number >= 0 and samples:
                     result.rounds.append(Round(samples))
                     self.save()
@@ -142,18 +143,22 @@ class Comparison:
     @contextlib.contextmanager
     def entered(self, contender: Contender, load: Load) -> Iterator[Entrant]:
         with contextlib.ExitStack() as stack:
-            kept = None if load.on_slow_volume else self.kept.get(contender.name)
+            is_alone = load.on_slow_volume or load.scenario is Scenario.RESTART
+            kept = None if is_alone else self.kept.get(contender.name)
             deployment = kept or stack.enter_context(contender.deployed(self.runner.nodes, [load]))
             entrant = Entrant(contender, deployment, load)
             if load.keeps_topic:
                 topic = self.runner.topic(deployment, load, contender.topic_configs)
                 entrant.topic = stack.enter_context(topic)
                 if load.scenario is Scenario.READ_BACK:
-                    self.runner.write_backlog(entrant.topic, load)
+                    self.runner_of(load).write_backlog(entrant.topic, load)
             yield entrant
 
-    def turn(self, entrant: Entrant, is_warm_up: bool) -> Sample:
-        runner, deployment, load = self.runner, entrant.deployment, entrant.load
+    def runner_of(self, load: Load) -> Runner:
+        return self.runner.shortened(self.burst_seconds) if load.suite == "bursts" else self.runner
+
+    def turn(self, entrant: Entrant, is_warm_up: bool, is_last: bool = False) -> Sample:
+        runner, deployment, load = self.runner_of(entrant.load), entrant.deployment, entrant.load
         if is_warm_up:
             runner = runner.shortened(WARM_UP_SECONDS)
         with contextlib.ExitStack() as stack:
@@ -162,13 +167,21 @@ class Comparison:
             )
             # No contender pays for the dirty pages of the one before it.
             os.sync()
-            return runner.run(deployment, load, topic)
+            sample = runner.run(deployment, load, topic)
+            # Runs at a fixed rate continue each other, so that they meet the flushes of a long one.
+            is_continued = sample.target_rate and load.keeps_topic and not is_last
+            if load.suite == "bursts" or is_warm_up or is_continued or not sample.produced_bytes:
+                return sample
+            return runner.flush(deployment, sample)
 
     def limit(self, load: Load, samples: dict[str, Sample]) -> float | None:
         if load.limit is None:
             return None
+        if load.limit is Limit.VOLUME:
+            return SLOW_VOLUME_MEGABYTES
         os.sync()
-        runner, seconds = self.runner, self.limit_seconds or self.runner.seconds
+        runner = self.runner_of(load)
+        seconds = self.limit_seconds or runner.seconds
         if load.limit is Limit.SYNC:
             return runner.generator.sync_limit(seconds)
         produced = max(it.produced_bytes for it in samples.values())

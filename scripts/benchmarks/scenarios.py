@@ -7,6 +7,7 @@ import uuid
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
+from operator import add
 
 from benchmarks import librdkafka, topics
 from benchmarks.contenders import Deployment, wait_until
@@ -15,7 +16,7 @@ from benchmarks.harness import BenchmarkError
 from benchmarks.loads import Load, Scenario
 from benchmarks.results import Sample
 from benchmarks.topics import Topic
-from benchmarks.usage import metered
+from benchmarks.usage import counters, metered
 
 # Every contender gets the same backlog to read: this many records per second of a run.
 BACKLOG_RATE = 200_000
@@ -86,15 +87,18 @@ class Runner:
             case Scenario.TRANSACTIONS:
                 with librdkafka.transactions(topic, load, rate, seconds) as run:
                     sample = measured(deployment, run)
+            case Scenario.BESIDE_LAGGING_GROUPS:
+                sample = self.beside_lagging_groups(deployment, load, topic)
             case Scenario.RETENTION:
                 sample = self.sustain(deployment, load, topic)
             # The remaining loads have no rate to keep up with.
             case Scenario.LAGGING_GROUPS:
-                self.write_backlog(topic, load)
-                groups = LAGGING_GROUPS
-                return measured(deployment, lambda: generator.consume_in_groups(topic, groups))
+                return measured(deployment, self.lagging_groups(topic, load))
             case Scenario.READ_BACK:
-                return measured(deployment, lambda: self.read_back(topic, load))
+                read = self.repeated(lambda: generator.consume(topic, load.partitions))
+                return measured(deployment, read)
+            case Scenario.RESTART:
+                return self.restart(deployment, load, topic)
             case Scenario.FAILOVER:
                 return self.fail_over(deployment, load, topic)
         return replace(sample, target_rate=rate)
@@ -104,14 +108,52 @@ class Runner:
         self.generator.fill(topic, load, max(1, round(rate * self.seconds)))
         os.sync()
 
-    def read_back(self, topic: Topic, load: Load) -> Sample:
-        """Reads the backlog again and again, for the time of a run."""
-        sample, end = Sample(0, 0), time.monotonic() + self.seconds
-        while time.monotonic() < end:
-            one = self.generator.consume(topic, load.partitions)
-            sample.records += one.records
-            sample.seconds += one.seconds
+    def flush(self, deployment: Deployment, sample: Sample) -> Sample:
+        """Adds the cost of the bytes that the broker has left to write."""
+        began = time.monotonic()
+        with deployment.flushed() as usage:
+            seconds = time.monotonic() - began
+        return replace(
+            sample,
+            processor_seconds=list(map(add, sample.processor_seconds, usage.processor_seconds)),
+            disk_bytes=list(map(add, sample.disk_bytes, usage.disk_bytes)),
+            flush_seconds=0 if sample.target_rate else seconds,
+        )
+
+    def repeated(self, read: Callable[[], Sample]) -> Callable[[], Sample]:
+        """A run that reads a backlog again and again, until its time is up."""
+
+        def run() -> Sample:
+            sample, end = Sample(0, 0), time.monotonic() + self.seconds
+            while time.monotonic() < end:
+                one = read()
+                sample.records += one.records
+                sample.seconds += one.seconds
+            return sample
+
+        return run
+
+    def lagging_groups(self, topic: Topic, load: Load) -> Callable[[], Sample]:
+        """Writes a backlog, and returns the run in which the groups read it."""
+        replace(self, seconds=self.seconds / 2).write_backlog(topic, load)
+        return self.repeated(lambda: self.generator.consume_in_groups(topic, LAGGING_GROUPS))
+
+    def beside_lagging_groups(self, deployment: Deployment, load: Load, topic: Topic) -> Sample:
+        """Without usage, which is mostly the groups'."""
+        with self.topic(deployment, load, []) as backlog, ThreadPoolExecutor(1) as thread:
+            reading = thread.submit(self.lagging_groups(backlog, load))
+            sample = self.generator.keyed(topic, load, self.seconds)
+            reading.result()
         return sample
+
+    def restart(self, deployment: Deployment, load: Load, topic: Topic) -> Sample:
+        """A standalone node is ready once it leads every partition."""
+        with deployment.flushed():
+            began = time.monotonic()
+        seconds = time.monotonic() - began
+        used = counters(deployment.pids()).processor_seconds
+        wait_until(lambda: topics.has_leaders(topic), "a partition has no leader", 1)
+        return Sample(load.partitions, seconds, processor_seconds=used, start_seconds=seconds)
 
     def fail_over(self, deployment: Deployment, load: Load, topic: Topic) -> Sample:
         """Kills a node under load, writes a backlog without it, and starts it again."""

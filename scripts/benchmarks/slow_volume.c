@@ -17,11 +17,15 @@
 #include <time.h>
 #include <unistd.h>
 
+#ifndef SLOWDOWN
+#define SLOWDOWN 1
+#endif
+
 enum {
     SECOND = 1000000000,
     LATENCY = 1000000,
-    IOS_PER_SECOND = 3000,
-    BYTES_PER_SECOND = 125000000,
+    IOS_PER_SECOND = 3000 / SLOWDOWN,
+    BYTES_PER_SECOND = 125000000 / SLOWDOWN,
     MAX_IO_BYTES = 256 << 10,
     // How much unused capacity may be spent at once.
     BURST = 20000000,

@@ -70,14 +70,16 @@ def figures(results: Results, suite: str) -> Table:
         "resident MiB": resident_mebibytes,
         "machine idle, %": lambda sample: sample.idle_percent,
     }
-    table = [["load", "broker", "records/s", f"rate / {last}", *columns, "disk bytes / byte"]]
+    table = [["load", "broker", "records/s", f"rate / {last}", *columns]]
+    table[0] += ["disk bytes / byte", "longest wait, ms"]
     for load in results.loads:
         for name in results.contenders if load.suite == suite else []:
-            if runs := [it for it in load.samples(name) if it.stall_seconds is None]:
+            if runs := [it for it in load.samples(name) if it.is_of_load]:
                 row = [load.name, name, median(map(rate, runs))]
                 row.append(spread(rate_ratios(load, name, last)))
                 row += [median(map(measure, runs)) for measure in columns.values()]
-                table.append([*row, number(disk_per_byte(runs))])
+                waits = [it.latency_ms["max"] for it in runs if "max" in it.latency_ms]
+                table.append([*row, number(disk_per_byte(runs)), number(max(waits, default=None))])
     return table
 
 
@@ -89,11 +91,13 @@ def limits(results: Results) -> Table:
         pairs = []
         for it in load.rounds:
             if it.limit and (run := it.samples.get(current)):
-                megabytes = results.nodes * run.produced_bytes / run.seconds / 1e6
-                own = megabytes if load.limit == Limit.APPEND.value else run.latency_ms["p50"]
+                megabytes = run.produced_bytes / (run.seconds + run.flush_seconds) / 1e6
+                # Each node has a slow volume of its own.
+                megabytes *= results.nodes if load.limit == Limit.APPEND.value else 1
+                own = run.latency_ms["p50"] if load.limit == Limit.SYNC.value else megabytes
                 pairs.append((own, it.limit))
         if pairs:
-            unit = "MB/s" if load.limit == Limit.APPEND.value else "p50 ms"
+            unit = "p50 ms" if load.limit == Limit.SYNC.value else "MB/s"
             sides = [median(values) for values in zip(*pairs, strict=True)]
             table.append([load.name, unit, *sides, spread([own / bound for own, bound in pairs])])
     return table
@@ -114,6 +118,17 @@ def failover(results: Results, cell: Callable[[list[float]], str]) -> Table:
     return table
 
 
+def restarts(results: Results) -> Table:
+    table = [["load", "broker", "until it is ready, s", "processor seconds"]]
+    for load in results.loads:
+        for name in results.contenders:
+            runs = load.samples(name)
+            if starts := [it.start_seconds for it in runs if it.start_seconds is not None]:
+                costs = [sum(it.processor_seconds) for it in runs]
+                table.append([load.name, name, spread(starts), spread(costs)])
+    return table
+
+
 def summary(files: list[Results]) -> Table:
     """The users' loads of the first contender beside the last, where both have run them."""
     columns = {
@@ -126,7 +141,7 @@ def summary(files: list[Results]) -> Table:
         names = dict.fromkeys([results.contenders[0], results.contenders[-1]])
         for load in results.loads:
             sides = [load.samples(name) for name in names]
-            if load.suite == "users" and all(sides) and sides[0][0].stall_seconds is None:
+            if load.suite == "users" and all(sides) and sides[0][0].is_of_load:
                 pairs = [[median(map(it, runs)) for runs in sides] for it in columns.values()]
                 label = load.name + (", three nodes" if results.nodes > 1 else "")
                 table.append([label, *(" / ".join(it) if all(it) else "" for it in pairs)])
@@ -162,6 +177,7 @@ def report(files: list[Results]) -> None:
         for suite in dict.fromkeys(load.suite for load in results.loads):
             show(f"The suite {suite}", figures(results, suite))
         show("Beside the machine's limits", limits(results))
+        show("Restarts", restarts(results))
         show("Failover and rejoin", failover(results, spread))
         if lines := notes(results):
             print("".join(f"- {line}\n" for line in lines))

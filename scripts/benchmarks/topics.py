@@ -3,6 +3,7 @@
 import socket
 import struct
 import time
+from collections.abc import Iterator
 from dataclasses import dataclass
 from io import BytesIO
 
@@ -67,18 +68,27 @@ def controller(bootstrap: str) -> str:
 
 def in_sync_counts(topic: Topic) -> set[int]:
     """The sizes of the partitions' in-sync sets."""
+    return {count for _, count in partitions(topic)}
+
+
+def has_leaders(topic: Topic) -> bool:
+    return all(leader >= 0 for leader, _ in partitions(topic))
+
+
+def partitions(topic: Topic) -> Iterator[tuple[int, int]]:
+    """The leader of each, and the size of its in-sync set."""
     response = call(topic.bootstrap, METADATA, (1).to_bytes(4) + string(topic.name) + b"\0")
     read_cluster(response)
     response.read(6)  # one topic, and its error
     read_string(response)  # its name
     response.read(1)  # whether it is internal
-    counts = set()
     for _ in range(read_integer(response, 4)):
-        response.read(10)  # error, index and leader
+        response.read(6)  # error and index
+        leader = read_integer(response, 4)
         response.read(4 * read_integer(response, 4))  # replicas
-        counts.add(count := read_integer(response, 4))
+        count = read_integer(response, 4)
         response.read(4 * count)
-    return counts
+        yield leader, count
 
 
 def change(topic: Topic, api: tuple[int, int], details: bytes, tail: bytes) -> None:

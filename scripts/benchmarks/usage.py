@@ -3,6 +3,7 @@
 import contextlib
 import os
 import re
+import subprocess
 import threading
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -11,6 +12,7 @@ from pathlib import Path
 from benchmarks.harness import BenchmarkError
 
 SAMPLING_SECONDS = 0.1
+BLOCK_BYTES = 512
 
 
 @dataclass
@@ -72,6 +74,20 @@ def counters(pids: list[int]) -> Usage:
         return Usage([processor_seconds(pid) for pid in pids], disk_bytes(pids), resident)
     except OSError as error:
         raise BenchmarkError(f"one of the processes {pids} has ended: {error}") from error
+
+
+def stop_metered(processes: list[subprocess.Popen[bytes]]) -> Usage:
+    """Stops our own child processes cleanly; returns what they use until they have ended."""
+    before, usage = counters([it.pid for it in processes]), Usage()
+    for process in processes:
+        process.terminate()
+    for index, process in enumerate(processes):
+        _, status, total = os.wait4(process.pid, 0)
+        process.returncode = os.waitstatus_to_exitcode(status)
+        seconds = total.ru_utime + total.ru_stime
+        usage.processor_seconds.append(seconds - before.processor_seconds[index])
+        usage.disk_bytes.append(total.ru_oublock * BLOCK_BYTES - before.disk_bytes[index])
+    return usage
 
 
 @contextlib.contextmanager
