@@ -1,15 +1,17 @@
 """The file systems that the installing guide names, each on a loop device of its own."""
 
 import contextlib
+import ctypes
 import fcntl
 import os
 import struct
+from pathlib import Path
 
 import pytest
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from installed import run
 
-from broker import Broker
+from broker import ROOT, Broker
 from command import Chronik
 
 pytestmark = pytest.mark.install
@@ -17,6 +19,7 @@ pytestmark = pytest.mark.install
 PARTITIONS = 24  # enough for flushes to share a syncfs
 # FS_IOC_SHUTDOWN without a flush of the journal: nothing more reaches the disk, as in a power cut.
 SHUTDOWN, NO_FLUSH = 0x8004587D, 2
+FLUSH_REQUESTS = 15  # a field of a block device's statistics
 
 
 @contextlib.contextmanager
@@ -126,6 +129,33 @@ def test_cached_records_are_in_doubt_once_their_disk_is_mounted_again(tmp_path, 
             else:
                 assert chronik.json("topic", "describe", "t")["possible_losses"] == 1
     disk.unlink()
+
+
+@pytest.mark.parametrize("kind", ["ext4", "xfs"])
+def test_a_shared_sync_of_overwritten_bytes_flushes_the_cache_of_the_disk(tmp_path, kind):
+    """A shutdown of the file system keeps that cache, so the tests above cannot see this."""
+    disk, library, source = tmp_path / "disk", tmp_path / "clinux.so", ROOT / "Sources/C/CLinux"
+    run("cc", "-shared", "-fPIC", "-I", source / "include", "-o", library, source / "clinux.c")
+    sync = ctypes.CDLL(library).clinux_sync_file_system
+    run("truncate", "--size", "2G", disk)
+    run(f"mkfs.{kind}", "-q", disk)
+    with mounted(tmp_path / "a disk", "-o", "loop", disk) as folder, contextlib.ExitStack() as ends:
+        volume, file = os.open(folder, os.O_RDONLY), os.open(folder / "f", os.O_CREAT | os.O_RDWR)
+        ends.callback(os.close, volume)
+        ends.callback(os.close, file)
+        device = folder.stat().st_dev
+        counters = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat")
+        flushes = []
+        for number in range(4):
+            os.pwrite(file, os.urandom(4096), 0)
+            # Another thread's sync commits the journal, with the file's new time but not its bytes.
+            (folder / str(number)).touch()
+            os.fsync(volume)
+            before = int(counters.read_text().split()[FLUSH_REQUESTS])
+            assert sync(volume) == 0
+            flushes.append(int(counters.read_text().split()[FLUSH_REQUESTS]) - before)
+    disk.unlink()
+    assert all(flushes), flushes
 
 
 def test_the_doctor_warns_of_a_directory_in_memory(tmp_path):

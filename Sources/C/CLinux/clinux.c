@@ -13,6 +13,7 @@
 #include <sys/fsuid.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/utsname.h>
 #include <sys/vfs.h>
 #include <unistd.h>
@@ -33,7 +34,14 @@ int clinux_is_tmpfs_or_overlay(int fd) {
     if (fstatfs(fd, &volume) != 0) return 0;
     return volume.f_type == TMPFS_MAGIC || volume.f_type == OVERLAYFS_SUPER_MAGIC;
 }
-int clinux_sync_file_system(int fd) { return syncfs(fd); }
+int clinux_sync_file_system(int fd) {
+    struct statfs volume;
+    if (syncfs(fd) != 0 || fstatfs(fd, &volume) != 0) return -1;
+    if (volume.f_type != XFS_SUPER_MAGIC) return 0;
+    /* XFS's syncfs flushes the disk's cache only if it writes the journal, which an overwrite does
+       not need. So the directory gets a change to commit. */
+    return futimens(fd, NULL) == 0 ? fsync(fd) : -1;
+}
 int clinux_sync_file_system_is_reliable(int fd) {
     struct utsname system;
     struct statfs volume;
