@@ -54,6 +54,11 @@ def test_disk_bytes_count_over_all_runs_and_reading_has_none():
     assert column(of(late, reading), "disk bytes / byte") == ["2.00", ""]
 
 
+def test_the_processor_time_of_the_last_runs_flush_counts():
+    late = keyed(*(Round({"chronik": run(500_000, processor_seconds=[it])}) for it in (1, 1, 4)))
+    assert column(of(late), "processor µs / record") == ["2.00"]
+
+
 def test_the_disks_limit_is_compared_with_all_replicas_and_the_syncs_with_the_median():
     rounds = Round({"chronik": run(100_000)}, 600.0), Round({"chronik": run(1)})
     single = keyed(Round({"chronik": run(1, 0.5)}, 0.2), limit="sync")

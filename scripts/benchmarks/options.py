@@ -79,9 +79,9 @@ def add_run_options(parser: argparse.ArgumentParser) -> None:
         "--warm-until-steady",
         type=positive,
         metavar="S",
-        help="first warm each --broker for up to S seconds, and keep all nodes running",
+        help="first warm each --broker for up to S seconds, and use the same nodes for all loads",
     )
-    add("--limit-seconds", type=positive, metavar="S", help="of a limit's turn [--seconds]")
+    add("--limit-seconds", type=positive, metavar="S", help="of a limit's turn [as a run]")
     add(
         "--seconds",
         type=positive,

@@ -56,7 +56,8 @@ class Runner:
     @contextlib.contextmanager
     def topic(self, deployment: Deployment, load: Load, configs: list[str]) -> Iterator[Topic]:
         """A new topic. Its name is random, so none of a foreign broker's own is ever deleted."""
-        topic = Topic(deployment.bootstrap, f"chronik-benchmark-{uuid.uuid4().hex[:12]}")
+        name = f"chronik-benchmark-{uuid.uuid4().hex[:12]}"
+        topic = Topic(deployment.bootstrap, name, tuple(configs))
         if load.scenario is Scenario.RETENTION:
             replicas = load.partitions * self.nodes
             configs = retention_configs(self.retention_bytes, replicas) + configs
@@ -140,7 +141,8 @@ class Runner:
 
     def beside_lagging_groups(self, deployment: Deployment, load: Load, topic: Topic) -> Sample:
         """Without usage, which is mostly the groups'."""
-        with self.topic(deployment, load, []) as backlog, ThreadPoolExecutor(1) as thread:
+        configs = list(topic.configs)
+        with self.topic(deployment, load, configs) as backlog, ThreadPoolExecutor(1) as thread:
             reading = thread.submit(self.lagging_groups(backlog, load))
             sample = self.generator.keyed(topic, load, self.seconds)
             reading.result()

@@ -4,7 +4,8 @@
 // nothing to write is free. Buffered writes are charged when they are synced, and the sync of a file
 // that has grown pays for the file system's journal. Calls of several threads overlap.
 //
-// Not modelled: reads through the page cache, and write-back without a sync.
+// Not modelled: reads through the page cache, write-back without a sync, and the rounding of
+// buffered writes to pages. Files that use the same descriptor between two syncs count as one.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>

@@ -7,6 +7,7 @@ from benchmarks.loads import Limit
 from benchmarks.results import LoadResult, Results, Sample
 
 Measure = Callable[[Sample], float | None]
+Column = Callable[[list[Sample]], str]
 # The first row is the header.
 Table = list[list[str]]
 
@@ -19,10 +20,10 @@ def latency(quantile: str) -> Measure:
     return lambda sample: sample.latency_ms.get(quantile)
 
 
-def processor_microseconds(sample: Sample) -> float | None:
-    """Per record, of all nodes together."""
-    seconds = sample.processor_seconds
-    return 1e6 * sum(seconds) / sample.records if seconds else None
+def processor_microseconds(samples: list[Sample]) -> str:
+    """Per record, of all nodes and over all runs: only the last may have paid for the flush."""
+    seconds = [node for it in samples for node in it.processor_seconds]
+    return number(1e6 * sum(seconds) / sum(it.records for it in samples)) if seconds else ""
 
 
 def resident_mebibytes(sample: Sample) -> float | None:
@@ -48,6 +49,10 @@ def median(values: Iterable[float | None]) -> str:
     return number(statistics.median(known)) if known else ""
 
 
+def median_of(measure: Measure) -> Column:
+    return lambda samples: median(map(measure, samples))
+
+
 def spread(values: list[float]) -> str:
     return f"{median(values)} ({number(min(values))}–{number(max(values))})" if values else ""
 
@@ -63,12 +68,12 @@ def rate_ratios(load: LoadResult, name: str, other: str) -> list[float]:
 def figures(results: Results, suite: str) -> Table:
     """Ratios refer to the last contender."""
     last = results.contenders[-1]
-    columns: dict[str, Measure] = {
-        "p50 ms": latency("p50"),
-        "p99 ms": latency("p99"),
+    columns: dict[str, Column] = {
+        "p50 ms": median_of(latency("p50")),
+        "p99 ms": median_of(latency("p99")),
         "processor µs / record": processor_microseconds,
-        "resident MiB": resident_mebibytes,
-        "machine idle, %": lambda sample: sample.idle_percent,
+        "resident MiB": median_of(resident_mebibytes),
+        "machine idle, %": median_of(lambda sample: sample.idle_percent),
     }
     table = [["load", "broker", "records/s", f"rate / {last}", *columns]]
     table[0] += ["disk bytes / byte", "longest wait, ms"]
@@ -77,7 +82,7 @@ def figures(results: Results, suite: str) -> Table:
             if runs := [it for it in load.samples(name) if it.is_of_load]:
                 row = [load.name, name, median(map(rate, runs))]
                 row.append(spread(rate_ratios(load, name, last)))
-                row += [median(map(measure, runs)) for measure in columns.values()]
+                row += [column(runs) for column in columns.values()]
                 waits = [it.latency_ms["max"] for it in runs if "max" in it.latency_ms]
                 table.append([*row, number(disk_per_byte(runs)), number(max(waits, default=None))])
     return table
@@ -91,7 +96,7 @@ def limits(results: Results) -> Table:
         pairs = []
         for it in load.rounds:
             if it.limit and (run := it.samples.get(current)):
-                megabytes = run.produced_bytes / (run.seconds + run.flush_seconds) / 1e6
+                megabytes = run.rate * run.produced_bytes / run.records / 1e6
                 # Each node has a slow volume of its own.
                 megabytes *= results.nodes if load.limit == Limit.APPEND.value else 1
                 own = run.latency_ms["p50"] if load.limit == Limit.SYNC.value else megabytes
@@ -131,9 +136,9 @@ def restarts(results: Results) -> Table:
 
 def summary(files: list[Results]) -> Table:
     """The users' loads of the first contender beside the last, where both have run them."""
-    columns = {
-        "records/s": rate,
-        "p99 ms": latency("p99"),
+    columns: dict[str, Column] = {
+        "records/s": median_of(rate),
+        "p99 ms": median_of(latency("p99")),
         "processor µs / record": processor_microseconds,
     }
     table = [["load", *columns]]
@@ -142,7 +147,7 @@ def summary(files: list[Results]) -> Table:
         for load in results.loads:
             sides = [load.samples(name) for name in names]
             if load.suite == "users" and all(sides) and sides[0][0].is_of_load:
-                pairs = [[median(map(it, runs)) for runs in sides] for it in columns.values()]
+                pairs = [[column(runs) for runs in sides] for column in columns.values()]
                 label = load.name + (", three nodes" if results.nodes > 1 else "")
                 table.append([label, *(" / ".join(it) if all(it) else "" for it in pairs)])
     return table

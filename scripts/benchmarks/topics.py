@@ -19,6 +19,8 @@ MAX_RESPONSE_BYTES = 1 << 20
 class Topic:
     bootstrap: str
     name: str
+    # The contender's own, as KEY=VALUE.
+    configs: tuple[str, ...] = ()
 
 
 def string(text: str) -> bytes:

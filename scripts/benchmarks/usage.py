@@ -87,6 +87,8 @@ def stop_metered(processes: list[subprocess.Popen[bytes]]) -> Usage:
         seconds = total.ru_utime + total.ru_stime
         usage.processor_seconds.append(seconds - before.processor_seconds[index])
         usage.disk_bytes.append(total.ru_oublock * BLOCK_BYTES - before.disk_bytes[index])
+    if failed := [it.returncode for it in processes if it.returncode]:
+        raise BenchmarkError(f"a node did not stop cleanly: it ended with status {failed[0]}")
     return usage
 
 
