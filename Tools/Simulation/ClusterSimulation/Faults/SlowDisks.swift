@@ -6,6 +6,8 @@ final class SlowDisks {
     private unowned let world: ClusterWorld
     private var generator: ClusterGenerator
     private let narrate: (String) -> Void
+    /// By node, the faults that have begun and not ended.
+    private var openFaults: [Int32: Int] = [:]
 
     init(_ world: ClusterWorld, narrate: @escaping (String) -> Void) {
         self.world = world
@@ -22,9 +24,13 @@ final class SlowDisks {
                 "node \(node.id)'s disk does \(bytes >> 20) MiB and \(operations) writes a second"
             )
             node.disk.limits = DiskLimits(bytesPerSecond: bytes, operationsPerSecond: operations)
+            openFaults[node.id, default: 0] += 1
         }
-        world.simulation.after(.milliseconds(Int64(1_000 + generator.below(8_000)))) {
-            for node in nodes { node.disk.limits = nil }
+        world.simulation.after(.milliseconds(Int64(1_000 + generator.below(8_000)))) { [self] in
+            for node in nodes {
+                openFaults[node.id, default: 0] -= 1
+                if openFaults[node.id] == 0 { node.disk.limits = nil }
+            }
         }
     }
 }
