@@ -44,6 +44,7 @@ struct ClusterEntry {
         gate = ProduceGate(
             wal: boot.wal,
             reclaimer: reclaimer,
+            flushes: environment.flushMeter,
             budget: environment.budget,
             // In a cluster the leaderships move away then, and clients must learn of it.
             stallTimeout: boot.network == nil

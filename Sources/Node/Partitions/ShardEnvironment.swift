@@ -59,6 +59,7 @@ package struct ShardEnvironment: Sendable {
     package var directWrites = DirectWriteLimits()
     package var writeRounds = WriteRoundSwitch(DirectWriteLimits().rounds)
     package var directWriteMetrics = DirectWriteMetrics()
+    package let flushMeter = FlushMeter()
     package var segmentDisk: SegmentDisk?
     package var checkedRanges: CheckedRanges?
     /// The node-wide count of produced records, excluding internal topics.

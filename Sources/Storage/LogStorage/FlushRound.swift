@@ -13,7 +13,7 @@ import Platform
 /// unsynced writes of other programs (docs/decisions/0036-flushes-share-their-syncs.md).
 package struct FlushRound: Sendable {
     /// The most partitions that are synced file by file.
-    private static let mostSyncedAlone = 8
+    package static let mostSyncedAlone = 8
 
     /// How the partitions that go through the steps together share their syncs.
     private enum Sharing {

@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import LogStorage
 import NodeCore
 import Partitions
 import Platform
@@ -23,8 +24,6 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     private static let retryNanoseconds = Int64.seconds(2)
     /// At startup so many replicas start at once, which share thread wake-ups and WAL commits.
     private static let concurrentStarts = 256
-    /// With more replicas, one sync of the volume replaces those of their directories.
-    private static let mostSyncedAlone = 8
 
     package nonisolated let loop: EventLoop
 
@@ -235,7 +234,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         let groups = image.storedTopics.flatMap(\.partitions)
             .filter { $0.assignment.isHosted(on: nodeID) }.map(\.groupID)
         await keepTombstones(image)
-        let isMany = groups.count > Self.mostSyncedAlone
+        let isMany = groups.count > FlushRound.mostSyncedAlone
         let volume = isMany ? await shards[0].directories.syncVolume() : nil
         for first in stride(from: 0, to: groups.count, by: Self.concurrentStarts) {
             progress.enter(.startingReplicas(started: first, of: groups.count))

@@ -22,6 +22,7 @@ package final class ProduceGate: ProduceAdmitting {
 
     private let wal: GroupCommitWAL
     private let reclaimer: WALReclaimer
+    private let flushes: FlushMeter
     private let budget: MemoryBudget
     private let stallTimeout: Int64
     private let pacer = Mutex(ProducePacer())
@@ -33,12 +34,14 @@ package final class ProduceGate: ProduceAdmitting {
     package init(
         wal: GroupCommitWAL,
         reclaimer: WALReclaimer,
+        flushes: FlushMeter,
         budget: MemoryBudget,
         stallTimeout: Int64,
         metrics: MetricsRegistry
     ) {
         self.wal = wal
         self.reclaimer = reclaimer
+        self.flushes = flushes
         self.budget = budget
         self.stallTimeout = stallTimeout
         waits = metrics.histogram(
@@ -88,26 +91,19 @@ package final class ProduceGate: ProduceAdmitting {
     }
 
     private func pace(_ bytes: Int, on loop: EventLoop) async {
-        let status = reclaimer.status
-        // With this floor a WAL that cannot be reclaimed reaches its limit, where stuck entries are
-        // moved and health reports it.
-        let free = max(wal.totalBytes - wal.liveBytes, wal.totalBytes / 16)
-        // Producers that may fill all of the free space by the next release would settle at the limit,
-        // and stall whenever a release is late.
-        let share = Double(bytes) / Double(free / 2)
-        let cost = Int64(min(share, 1) * Double(status.expectedWait))
-        let now = loop.clock.monotonicNanoseconds
+        let (status, now) = (reclaimer.status, loop.clock.monotonicNanoseconds)
+        let cost = ProducePacer.cost(
+            ofBytes: bytes,
+            in: (wal.totalBytes, wal.liveBytes, wal.fileBytes),
+            expectedWait: status.expectedWait,
+            flushedPerSecond: flushes.bytesPerSecond(at: now)
+        )
         let delay = pacer.withLock { $0.reserve(cost, oldestFile: status.oldestFile, at: now) }
         if delay > 0 { await reclaimer.waitForRelease(after: status, atMost: delay, on: loop) }
     }
 }
 
-/// Paces the produces of all connections so that half of the WAL's free space lasts until the next
-/// release.
-///
-/// A produce that takes a hundredth of that space costs a hundredth of the expected wait. So
-/// the rate falls smoothly as space shrinks and as the wait grows, with no step where pacing
-/// begins.
+/// Paces the produces of all connections, so that the WAL's free space lasts until the next release.
 struct ProducePacer {
     static let maxDelay = Int64.seconds(1)
     /// Shorter delays are not worth a timer; they add up until they are.
@@ -115,6 +111,29 @@ struct ProducePacer {
 
     private var nextStart = Int64.min
     private var oldestFile: UInt64 = 0
+
+    /// The nanoseconds that a produce takes at the higher of two rates, which both fall with the
+    /// free space.
+    ///
+    /// One follows the flushes, which run evenly although files are released in bursts. The other
+    /// keeps producers going while flushes write little: it fills half of the free space by the
+    /// next release.
+    static func cost(
+        ofBytes bytes: Int,
+        in wal: (totalBytes: Int, liveBytes: Int, fileBytes: Int),
+        expectedWait: Int64,
+        flushedPerSecond: Double
+    ) -> Int64 {
+        let free = wal.totalBytes - wal.liveBytes
+        // With this floor a WAL that cannot be reclaimed reaches its limit, where stuck entries are
+        // moved and health reports it.
+        let share = Double(bytes) / Double(max(free, wal.totalBytes / 16) / 2)
+        let untilRelease = min(share, 1) * Double(expectedWait)
+        // The WAL reaches its limit as it begins the last file but one.
+        let perFlushedByte = Double(free - 2 * wal.fileBytes) / Double(wal.totalBytes / 6)
+        let rate = flushedPerSecond * perFlushedByte
+        return Int64(rate > 0 ? min(untilRelease, Double(bytes) * 1e9 / rate) : untilRelease)
+    }
 
     /// Reserves the next `cost` nanoseconds, and returns the delay until they begin.
     mutating func reserve(_ cost: Int64, oldestFile: UInt64, at now: Int64) -> Int64 {

@@ -141,7 +141,7 @@ final class DirectWriter: @unchecked Sendable {
         let (wal, node) = (environment.wal, environment.writeRounds)
         let isOn =
             node.mayBeOn(backlogNanoseconds: wal.backlogNanoseconds)
-            && node.update(wal.backlog, now: now)
+            && node.update(wal.backlog, pressure: wal.pressure, now: now)
         if rounds == .idle, !isOn {
             roundPolicy.expectedBytes = .max
             release(queue)
@@ -154,9 +154,13 @@ final class DirectWriter: @unchecked Sendable {
             && environment.wal.pressure < .diskLow && !isWorkerStalled(at: now)
     }
 
-    /// On a slow disk a round takes long, and the WAL would be no quicker.
+    /// On a saturated disk every flush and round takes long, and the WAL would be no quicker.
     private func isWorkerStalled(at now: Int64) -> Bool {
-        rounds != .writing && scheduler.isStalled(at: now)
+        switch rounds {
+        case .off: scheduler.isStalled(at: now)
+        case .idle, .gathering: scheduler.areWritesStalled(at: now)
+        case .writing: false
+        }
     }
 
     /// Called when the partition has no flush queued or running any more.
@@ -244,7 +248,7 @@ final class DirectWriter: @unchecked Sendable {
         if scheduler.takesDirectWrite,
             roundPolicy.isGathered(candidates, after: now - since, walBacklog: backlog)
         {
-            return beginRound(among: candidates)
+            return beginRound(among: candidates, gatherTime: now - since)
         }
         _ = loop.schedule(after: Self.gatherInterval) { [weak self] in
             self?.gatherRound(since: since)
@@ -252,7 +256,7 @@ final class DirectWriter: @unchecked Sendable {
         rounds = .gathering
     }
 
-    private func beginRound(among candidates: [WriteRoundPolicy.Candidate]) {
+    private func beginRound(among candidates: [WriteRoundPolicy.Candidate], gatherTime: Int64) {
         var (chosen, others): ([PartitionEntryStore], [PartitionEntryStore]) = ([], [])
         var gatheredBytes = 0
         for (index, choice) in roundPolicy.choose(among: candidates).enumerated()
@@ -273,8 +277,13 @@ final class DirectWriter: @unchecked Sendable {
         environment.writeRounds.beginRound()
         environment.directWriteMetrics.rounds.increment()
         let bytes = members.reduce(0) { $0 + $1.write.byteCount }
-        write(members) { [self, gatheredBytes] in
-            environment.writeRounds.endRound(bytes: bytes)
+        write(members) { [self, gatheredBytes, began = now] in
+            environment.writeRounds.endRound(
+                bytes: bytes,
+                gatherTime: gatherTime,
+                writeTime: now - began
+            )
+            environment.flushMeter.record(bytes: bytes, at: now)
             roundPolicy.expectedBytes = queue.reduce(gatheredBytes) {
                 $0 + $1.candidate.waitingBytes
             }

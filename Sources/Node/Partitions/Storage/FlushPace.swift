@@ -14,11 +14,21 @@ enum FlushPace {
     private static let longestPause = Int64.milliseconds(250)
 
     /// The shares are those of the WAL's limit that is in use, and of the cache that is unflushed.
-    init(pressure: WritePressure, walShare: Double, cacheShare: Double) {
+    ///
+    /// On a saturated disk each piece waits behind the WAL's queue, so steady flushes would fall
+    /// behind.
+    init(
+        pressure: WritePressure,
+        walShare: Double,
+        cacheShare: Double,
+        isSaturated: @autoclosure () -> Bool
+    ) {
         if pressure != .normal || cacheShare >= 1 {
             self = .full
+        } else if walShare > 0.5 || cacheShare > 0.75 {
+            self = isSaturated() ? .full : .steady
         } else {
-            self = walShare > 0.5 || cacheShare > 0.75 ? .steady : .slow
+            self = .slow
         }
     }
 

@@ -158,6 +158,8 @@ package final class SegmentFlusher: @unchecked Sendable {
             updatePressure(entry)
         }
         if cache.isOverBudget(without: flushingBytes) { flushLargest() }
+        // A pause ends early if space runs short.
+        if pauseTimer != nil { planRounds() }
     }
 
     /// The threshold varies by group, so that partitions that grow at the same rate are not flushed
@@ -315,7 +317,8 @@ package final class SegmentFlusher: @unchecked Sendable {
         return FlushPace(
             pressure: wal.pressure,
             walShare: Double(wal.liveBytes) / Double(wal.totalBytes),
-            cacheShare: Double(cache.unflushedBytes) / Double(cache.budget)
+            cacheShare: Double(cache.unflushedBytes) / Double(cache.budget),
+            isSaturated: environment.writeRounds.isSaturated(wal.backlog, pressure: wal.pressure)
         )
     }
 
@@ -350,9 +353,10 @@ package final class SegmentFlusher: @unchecked Sendable {
         var work: [FlushWork] = []
         var bytes = 0
         let (now, format) = (environment.clusterClock.now, environment.logFormat())
-        let isUrgent = !urgent.isEmpty
+        // Other flushes would delay the urgent ones, but must not starve while space is short.
+        let takesOthers = urgent.isEmpty || self.pace == .full
         while bytes < pace.roundBytes, work.count < pace.roundPartitions,
-            let entry = isUrgent ? urgent.popFirst() : queue.popFirst()
+            let entry = urgent.popFirst() ?? (takesOthers ? queue.popFirst() : nil)
         {
             guard case .queued(let scope) = entry.state else { continue }
             if entry.partition.log.isWritingDirectly, !overlapsWrites(entry) {
@@ -371,10 +375,11 @@ package final class SegmentFlusher: @unchecked Sendable {
         }
         guard !work.isEmpty else { return }
         let step = BackgroundStep(beside: environment.wal, clock: loop.clock)
-        scheduler.flush(work, isPaced: pace != .full) { [self, members] results in
+        scheduler.flush(work, isPaced: pace != .full) { [self, members, bytes] results in
             let duration = step.duration / Int64(members.count)
             pause(for: pace.pause(afterDelayingCommitsBy: step.commitDelay))
             for (entry, result) in zip(members, results) { finish(entry, result, duration) }
+            environment.flushMeter.record(bytes: bytes, at: loop.clock.monotonicNanoseconds)
             reportMemory()
             // Check here, because there may be no later commit to notice that the cache is over
             // budget.

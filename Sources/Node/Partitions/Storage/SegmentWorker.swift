@@ -70,6 +70,9 @@ package final class SegmentWorker: Worker, @unchecked Sendable {
 
     func executeDirectWrite(_ body: @escaping @Sendable () -> Void) { submit(.directWrite, body) }
 
+    /// Whether a direct write would have to wait for an earlier job.
+    var holdsBackWrites: Bool { state.withLock { $0.exclusiveJobs > 0 || !$0.waiting.isEmpty } }
+
     private func submit(_ kind: Kind, _ body: @escaping @Sendable () -> Void) {
         update { $0.waiting.append(Job(kind: kind, body: body)) }
     }

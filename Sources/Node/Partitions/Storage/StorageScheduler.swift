@@ -59,6 +59,9 @@ package final class StorageScheduler: @unchecked Sendable {
         flushRounds + directWrites > 0 && now - lastProgress > Self.stallTimeout
     }
 
+    /// The same, but a slow flush does not count, since direct writes run beside it.
+    func areWritesStalled(at now: Int64) -> Bool { isStalled(at: now) && worker.holdsBackWrites }
+
     /// Hands a round to the worker at once; `completion` is called on the loop.
     func flush(
         _ work: [FlushWork],

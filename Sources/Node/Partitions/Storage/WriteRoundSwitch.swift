@@ -6,14 +6,24 @@ import WriteAheadLog
 /// Decides when a node's partitions write directly in rounds that share one sync; used from all loops.
 ///
 /// Rounds trade latency for rate, so they begin only once writes queue in front of the WAL. They end
-/// when they carry less than the WAL could: the load has fallen, or it has too many partitions for
-/// this disk (docs/decisions/0125-rounds-write-once-when-the-disk-is-the-limit.md). All loops switch
-/// together, because the first ones would shorten the queue that the others go by.
+/// when they carry less than the WAL could, or leave the disk mostly idle
+/// (docs/decisions/0125-rounds-write-once-when-the-disk-is-the-limit.md). All loops switch together,
+/// because the first ones would shorten the queue that the others go by.
 package final class WriteRoundSwitch: Sendable {
+    /// Sums over the rounds that have ended since `began`.
+    private struct Period {
+        let began: Int64
+        var bytes = 0
+        var gatherTime: Int64 = 0
+        var writeTime: Int64 = 0
+    }
+
     private struct Rounds {
         /// The highest rate that the WAL or the rounds have reached.
         var peakBytesPerSecond: Int
-        var period: (began: Int64, bytes: Int)
+        var period: Period
+        /// The end of the last period in which the disk had no time to write the bytes twice.
+        var busyAt: Int64
         var hasOutrunWAL = false
     }
 
@@ -26,11 +36,19 @@ package final class WriteRoundSwitch: Sendable {
         var position = Position.off(until: .min)
         /// The pause after the next attempt that is no faster than the WAL.
         var pause = Int64.seconds(1)
+        /// How long rounds continue on a mostly idle disk.
+        ///
+        /// It grows if they are needed again soon: burst credit makes a volume seem idle.
+        var idleTimeout = Int64.seconds(1)
+        var idleTimeoutEndedAt = Int64.min / 2
         var roundsUnderWay = 0
     }
 
     private static let period = Int64.milliseconds(500)
     private static let longestPause = Int64.seconds(8)
+    private static let longestIdleTimeout = Int64.seconds(64)
+    /// The WAL has carried a load once it has also met that load's flushes.
+    private static let walTrial = Int64.seconds(20)
 
     private let limits: DirectWriteLimits.Rounds
     private let state = Mutex(State())
@@ -43,16 +61,31 @@ package final class WriteRoundSwitch: Sendable {
         isSwitchedOn.load(ordering: .relaxed) || backlogNanoseconds >= limits.backlogNanoseconds
     }
 
+    /// Whether that queue in front of the WAL shows that the disk is the limit.
+    ///
+    /// Under pressure its bytes say little, because most wait at the ``ProduceGate`` or at a leader.
+    func isSaturated(_ backlog: WALBacklog?, pressure: WritePressure) -> Bool {
+        guard let backlog, backlog.nanoseconds >= limits.backlogNanoseconds else { return false }
+        return backlog.bytes >= limits.backlogBytes || pressure >= .walNearLimit
+    }
+
     /// Turns rounds on or off, and returns whether they are on.
-    func update(_ backlog: WALBacklog?, now: Int64) -> Bool {
+    func update(_ backlog: WALBacklog?, pressure: WritePressure = .normal, now: Int64) -> Bool {
         change { state in
             switch state.position {
             case .off(let until):
-                guard let backlog, backlog.nanoseconds >= limits.backlogNanoseconds,
-                    backlog.bytes >= limits.backlogBytes, backlog.measuredAt > until,
+                guard let backlog, isSaturated(backlog, pressure: pressure),
+                    backlog.measuredAt > until,
                     now - backlog.measuredAt < 2 * BacklogMeter.period
                 else { return }
-                let rounds = Rounds(peakBytesPerSecond: backlog.bytesPerSecond, period: (now, 0))
+                state.idleTimeout =
+                    now - state.idleTimeoutEndedAt < Self.walTrial
+                    ? min(4 * state.idleTimeout, Self.longestIdleTimeout) : .seconds(1)
+                let rounds = Rounds(
+                    peakBytesPerSecond: backlog.bytesPerSecond,
+                    period: Period(began: now),
+                    busyAt: now
+                )
                 state.position = .on(rounds)
             case .on(let rounds): Self.judge(rounds, &state, now: now)
             }
@@ -66,10 +99,18 @@ package final class WriteRoundSwitch: Sendable {
         let rate = Int(Double(rounds.period.bytes) * 1e9 / Double(length))
         // With its flushes, the WAL carries at most half of the peak.
         if rate > rounds.peakBytesPerSecond * 2 / 5 {
-            let peak = max(rounds.peakBytesPerSecond, rate)
-            state.position = .on(
-                Rounds(peakBytesPerSecond: peak, period: (now, 0), hasOutrunWAL: true)
+            let isBusy = 3 * rounds.period.writeTime >= 2 * rounds.period.gatherTime
+            let next = Rounds(
+                peakBytesPerSecond: max(rounds.peakBytesPerSecond, rate),
+                period: Period(began: now),
+                busyAt: isBusy ? now : rounds.busyAt,
+                hasOutrunWAL: true
             )
+            if now - next.busyAt < state.idleTimeout {
+                state.position = .on(next)
+            } else {
+                (state.position, state.idleTimeoutEndedAt) = (.off(until: now), now)
+            }
             state.pause = .seconds(1)
         } else if rounds.hasOutrunWAL {
             state.position = .off(until: now)
@@ -81,11 +122,13 @@ package final class WriteRoundSwitch: Sendable {
 
     func beginRound() { change { $0.roundsUnderWay += 1 } }
 
-    func endRound(bytes: Int) {
+    func endRound(bytes: Int, gatherTime: Int64, writeTime: Int64) {
         change { state in
             state.roundsUnderWay -= 1
             guard case .on(var rounds) = state.position else { return }
             rounds.period.bytes += bytes
+            rounds.period.gatherTime += gatherTime
+            rounds.period.writeTime += writeTime
             state.position = .on(rounds)
         }
     }

@@ -191,13 +191,38 @@ import WriteAheadLog
         #expect(Self.begun().mayBeOn(backlogNanoseconds: 0))
     }
 
+    @Test func `while produces are paced, a slow backlog of few bytes begins rounds`() {
+        let rounds = WriteRoundSwitch(DirectWriteLimits().rounds)
+        let few = WALBacklog(bytes: 1, nanoseconds: .seconds(1), bytesPerSecond: 1, measuredAt: 0)
+        #expect(!rounds.update(few, now: 0))
+        #expect(rounds.update(few, pressure: .walNearLimit, now: 0))
+    }
+
     @Test(arguments: [(25_000_000, true), (15_000_000, false)])
     func `rounds last while they carry more than the WAL could`(bytes: Int, lasts: Bool) {
         let rounds = Self.begun()
         rounds.beginRound()
         #expect(rounds.update(nil, now: .milliseconds(500)))
-        rounds.endRound(bytes: bytes)
+        rounds.endRound(bytes: bytes, gatherTime: 0, writeTime: .milliseconds(500))
         expectEqual(rounds.update(nil, now: .milliseconds(500)), lasts)
+    }
+
+    /// The seconds for which rounds last at a steady rate, up to 100.
+    private static func seconds(of rounds: WriteRoundSwitch, from: Int64, busy: Int64) -> Int64? {
+        #expect(rounds.update(backlog(at: .seconds(from)), now: .seconds(from)))
+        return (1...100).first { second in
+            rounds.beginRound()
+            rounds.endRound(bytes: 100_000_000, gatherTime: 100 - busy, writeTime: busy)
+            return !rounds.update(nil, now: .seconds(from + second))
+        }
+    }
+
+    @Test func `rounds that leave the disk idle end, and later if they were needed again`() {
+        let rounds = WriteRoundSwitch(DirectWriteLimits().rounds)
+        let starts: [Int64] = [0, 5, 15, 35, 105, 300]
+        let lengths: [Int64?] = starts.map { Self.seconds(of: rounds, from: $0, busy: 30) }
+        expectEqual(lengths, [1, 4, 16, 64, 64, 1])
+        expectNil(Self.seconds(of: rounds, from: 400, busy: 50))
     }
 
     @Test func `attempts that are no faster than the WAL become rarer, up to a limit`() {

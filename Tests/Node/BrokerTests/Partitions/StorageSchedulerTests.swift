@@ -71,6 +71,23 @@ import WriteAheadLog
         )
     }
 
+    @Test func `a slow flush stalls direct writes only once an exclusive job waits for it`() {
+        let platform = SimulatedPlatform(simulation, host: "node", loopCount: 1)
+        defer { platform.end() }
+        let worker = SegmentWorker(on: platform)
+        let scheduler = StorageScheduler(
+            loop: platform.loops[0],
+            worker: worker,
+            budget: DiskBudget(bytesPerSecond: 1),
+            wal: Commits()
+        )
+        scheduler.flush([], isPaced: true) { _ in }
+        let later = platform.clock.monotonicNanoseconds + .seconds(1)
+        #expect(scheduler.isStalled(at: later) && !scheduler.areWritesStalled(at: later))
+        worker.execute {}
+        #expect(scheduler.areWritesStalled(at: later))
+    }
+
     @Test func `a repair goes before cleaning, and cleaning before scrubbing`() {
         let done = run([(0, .scrubbing, 3), (0, .cleaning, 3), (0, .repair, 3)])
         let last = StorageScheduler.Priority.allCases.compactMap { priority in

@@ -178,6 +178,24 @@ import WriteAheadLog
 }
 
 @Suite struct ProducePacerTests {
+    @Test(arguments: [(800, 60, 90), (900, 60, 60), (1_000, 60, 30), (1_100, 60, 10), (800, 0, 40)])
+    func `produces follow the flushes, and go on without them`(live: Int, flushed: Int, rate: Int) {
+        let cost = ProducePacer.cost(
+            ofBytes: rate,
+            in: (totalBytes: 1_200, liveBytes: live, fileBytes: 50),
+            expectedWait: .seconds(5),
+            flushedPerSecond: Double(flushed)
+        )
+        expectEqual(cost, Int64.seconds(1))
+    }
+
+    @Test func `the rate of flushes is their recent average, and falls when they stop`() {
+        let meter = FlushMeter()
+        for round in 0..<Int64(40) { meter.record(bytes: 15, at: .milliseconds(250 * round)) }
+        expectEqual(meter.bytesPerSecond(at: .seconds(10)).rounded(), 60)
+        expectEqual(meter.bytesPerSecond(at: .seconds(20)).rounded(), 7)
+    }
+
     @Test func `short delays add up, a delay is bounded, and a release clears them`() {
         var pacer = ProducePacer()
         let delays = (0..<4).map { _ in pacer.reserve(.milliseconds(1), oldestFile: 1, at: 0) }

@@ -1,0 +1,30 @@
+import Platform
+import Synchronization
+
+/// Measures the rate at which a node's flushes write batches; used from all loops.
+///
+/// Rounds of direct writes count too, since they do the flushes' writing.
+package final class FlushMeter: Sendable {
+    /// The time over which the rate is averaged; it covers several rounds of flushes.
+    private static let windowSeconds = 1.0
+
+    private struct Average {
+        var bytesPerSecond = 0.0
+        var updatedAt: Int64 = 0
+
+        func decayed(until now: Int64) -> Double {
+            bytesPerSecond / (1 + Double(max(0, now - updatedAt)) / 1e9 / windowSeconds)
+        }
+    }
+
+    private let average = Mutex(Average())
+
+    func record(bytes: Int, at now: Int64) {
+        average.withLock {
+            let rate = $0.decayed(until: now) + Double(bytes) / Self.windowSeconds
+            $0 = Average(bytesPerSecond: rate, updatedAt: now)
+        }
+    }
+
+    func bytesPerSecond(at now: Int64) -> Double { average.withLock { $0.decayed(until: now) } }
+}
