@@ -87,7 +87,10 @@ package final class WriteRoundSwitch: Sendable {
                     busyAt: now
                 )
                 state.position = .on(rounds)
-            case .on(let rounds): Self.judge(rounds, &state, now: now)
+            case .on(var rounds):
+                // While a round gathers, the WAL may be waiting for the disk.
+                if backlog?.nanoseconds ?? 0 >= limits.backlogNanoseconds { rounds.busyAt = now }
+                Self.judge(rounds, &state, now: now)
             }
         }
     }
