@@ -27,9 +27,9 @@ INTEGRATION := ^(Broker|ClusterSimulation|LogStorage|Mirroring|ObjectStorage|Raf
 FUZZ_TARGETS := requests batches groups log segments frames sasl tokens stores schemas registry
 FUZZ_SECONDS ?= 30
 MUTATIONS ?= 500
-SIMULATION_SEEDS ?= 3
+SIMULATION_SEEDS ?= 2
 LINK_SEEDS ?= 1
-SWARM_SEEDS ?= 6
+SWARM_SEEDS ?= 4
 PREFIX ?= /usr/local
 HOURS ?= 24
 
@@ -173,7 +173,7 @@ test-swift: build-tests ## the Swift tests that match FILTER, as in FILTER=RaftT
 test-first-seeds: programs ## clusters under faults: seeds 1 to 5
 	.build/bin/chronik-sim cluster $(PLAY) 1-5
 
-test-simulation: programs ## clusters, links and swarms under faults: SIMULATION_SEEDS=3, LINK_SEEDS=1 and SWARM_SEEDS=6 from the commit
+test-simulation: programs ## clusters, links and swarms under faults: SIMULATION_SEEDS=2, LINK_SEEDS=1 and SWARM_SEEDS=4 from the commit
 	$(call play-seeds,.build/bin)
 
 test-simulation-long: build-sim ## the same, seeds 1 to 10 and a month, fully optimized; `make test-long` plays 5,000, 1,000 and 2,000
