@@ -62,7 +62,7 @@ BENCHMARKS = "docs/reference/benchmarks.md"
 @pytest.mark.parametrize(("heading", "suite"), [("One broker", "users"), ("Bursts", "bursts")])
 def test_the_benchmark_page_has_figures_for_every_load_of_a_suite(heading, suite):
     # The restart has a table of its own, with four columns.
-    figures = [row for row in rows(BENCHMARKS, heading) if len(row) in (4, 10)]
+    figures = [row for row in rows(BENCHMARKS, heading) if len(row) in (4, 11)]
     shown = [row[0] for row in figures if row[1] == "chronik"]
     assert shown == [load.name for load in loads.catalog("standalone") if load.suite == suite]
 
@@ -72,18 +72,17 @@ def test_the_benchmark_page_describes_every_load():
     assert {tuple(row[:3]) for row in rows(BENCHMARKS, "Loads")} == offered
 
 
-def test_the_figures_of_the_readme_are_the_medians_of_the_benchmarks():
+def test_the_figures_of_the_readme_are_those_of_the_benchmarks_and_of_one_commit():
+    pages = [(ROOT / name).read_text() for name in ("README.md", BENCHMARKS)]
+    readme, benchmarks = (set(re.findall(r"\b[0-9a-f]{8}\b", page)) for page in pages)
+    assert len(readme) == 1 and readme == benchmarks
     expected = {}
-    for heading, suffix in (("One broker", ""), ("Three nodes", ", three nodes")):
-        figures = {tuple(row[:2]): row for row in rows(BENCHMARKS, heading) if len(row) == 10}
-        for (load, broker), kafka in figures.items():
-            if broker == "kafka":
-                # The rate, p99 and processor time.
-                pairs = [(figures[load, "chronik"][it], kafka[it]) for it in (2, 5, 6)]
-                expected[load + suffix] = [" / ".join(it) if all(it) else "" for it in pairs]
-    for label, *cells in rows(BENCHMARKS, "Three nodes"):
-        if len(cells) == 2:
-            expected[label] = [cell.split(" (")[0] for cell in cells]
+    figures = {tuple(row[:2]): row for row in rows(BENCHMARKS, "One broker") if len(row) == 11}
+    for (load, broker), kafka in figures.items():
+        if broker == "kafka":
+            # The rate, p99 and processor time.
+            pairs = [(figures[load, "chronik"][it], kafka[it]) for it in (2, 5, 6)]
+            expected[load] = [" / ".join(it) if all(it) else "" for it in pairs]
     assert expected and {row[0]: row[1:] for row in rows("README.md", "Performance")} == expected
 
 
