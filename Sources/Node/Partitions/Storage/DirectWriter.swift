@@ -24,14 +24,6 @@ import WriteAheadLog
 final class DirectWriter: @unchecked Sendable {
     // Unchecked: confined to its loop.
 
-    private enum Rounds {
-        case off
-        /// They are on, and no partition is queued or the next round is about to be planned.
-        case idle
-        case gathering
-        case writing
-    }
-
     /// A partition's part of the work of a writer thread.
     private struct Member: Sendable {
         let store: PartitionEntryStore
@@ -57,8 +49,7 @@ final class DirectWriter: @unchecked Sendable {
     private let environment: ShardEnvironment
     private let limiter: LogLimiter
     private var policy: DirectWritePolicy
-    private var roundPolicy: WriteRoundPolicy
-    private var rounds = Rounds.off
+    private var rounds: WriteRounds
     private var stores: [UInt64: PartitionEntryStore] = [:]
     /// The stores in the state `queued`, oldest first.
     private var queue: [PartitionEntryStore] = []
@@ -81,7 +72,7 @@ final class DirectWriter: @unchecked Sendable {
         self.environment = environment
         limiter = LogLimiter(every: .seconds(5), clock: loop.clock)
         policy = DirectWritePolicy(environment.directWrites, loops: environment.loops)
-        roundPolicy = WriteRoundPolicy(environment.directWrites.rounds, loops: environment.loops)
+        rounds = WriteRounds(environment)
         flusher.directWriter = self
     }
 
@@ -116,7 +107,7 @@ final class DirectWriter: @unchecked Sendable {
     /// WAL.
     func enqueue(_ store: PartitionEntryStore, _ offer: EntryOffer) -> Bool {
         if queue.isEmpty { updateRounds() }
-        guard store.state != .writing, rounds != .off || isWorthOwnWrite(offer),
+        guard store.state != .writing, rounds.state != .off || isWorthOwnWrite(offer),
             isAvailable(at: now), environment.logFormat() >= .level2
         else { return false }
         // After a term change the replica may offer entries again while it is still queued.
@@ -135,18 +126,8 @@ final class DirectWriter: @unchecked Sendable {
         return policy.takes(offer, costs: costs, now: now)
     }
 
-    /// Follows the node's switch, unless a round is under way.
     private func updateRounds() {
-        guard rounds == .off || rounds == .idle else { return }
-        let (wal, node) = (environment.wal, environment.writeRounds)
-        let isOn =
-            node.mayBeOn(backlogNanoseconds: wal.backlogNanoseconds)
-            && node.update(wal.backlog, pressure: wal.pressure, now: now)
-        if rounds == .idle, !isOn {
-            roundPolicy.expectedBytes = .max
-            release(queue)
-        }
-        rounds = isOn ? .idle : .off
+        if rounds.followSwitch(now: now) { release(queue) }
     }
 
     private func isAvailable(at now: Int64) -> Bool {
@@ -156,7 +137,7 @@ final class DirectWriter: @unchecked Sendable {
 
     /// On a saturated disk every flush and round takes long, and the WAL would be no quicker.
     private func isWorkerStalled(at now: Int64) -> Bool {
-        switch rounds {
+        switch rounds.state {
         case .off: scheduler.isStalled(at: now)
         case .idle, .gathering: scheduler.areWritesStalled(at: now)
         case .writing: false
@@ -183,14 +164,18 @@ final class DirectWriter: @unchecked Sendable {
     private func beginWrites() {
         defer { planQueueCheck() }
         updateRounds()
-        guard rounds == .off else {
-            if rounds == .idle { gatherRound(since: now) }
+        guard rounds.state == .off else {
+            if rounds.state == .idle { gatherRound(since: now) }
             return
         }
         while scheduler.takesDirectWrite,
             let index = queue.firstIndex(where: { !flusher.holdsBackWrites(of: $0.partition) })
         {
-            if let member = begin(queue.remove(at: index)) { write([member]) {} }
+            guard let member = begin(queue.remove(at: index)) else { continue }
+            scheduler.write(DirectWriteRound([member.write])) { [self] results in
+                finish([member], results)
+                beginWrites()
+            }
         }
         for store in queue where flusher.holdsBackWrites(of: store.partition) {
             flusher.hurry(store.partition)
@@ -242,25 +227,18 @@ final class DirectWriter: @unchecked Sendable {
     ///
     /// Queued replicas make no further offers, so their waiting bytes are polled.
     private func gatherRound(since: Int64) {
-        rounds = .idle
+        let (candidates, waited) = (queue.map(\.candidate), now - since)
+        let canWrite = scheduler.takesDirectWrite
+        guard let choices = rounds.gather(candidates, after: waited, canWrite: canWrite) else {
+            _ = loop.schedule(after: Self.gatherInterval) { [weak self] in
+                self?.gatherRound(since: since)
+            }
+            return
+        }
         guard !queue.isEmpty else { return }
-        let (candidates, backlog) = (queue.map(\.candidate), environment.wal.backlogNanoseconds)
-        if scheduler.takesDirectWrite,
-            roundPolicy.isGathered(candidates, after: now - since, walBacklog: backlog)
-        {
-            return beginRound(among: candidates, gatherTime: now - since)
-        }
-        _ = loop.schedule(after: Self.gatherInterval) { [weak self] in
-            self?.gatherRound(since: since)
-        }
-        rounds = .gathering
-    }
-
-    private func beginRound(among candidates: [WriteRoundPolicy.Candidate], gatherTime: Int64) {
         var (chosen, others): ([PartitionEntryStore], [PartitionEntryStore]) = ([], [])
         var gatheredBytes = 0
-        for (index, choice) in roundPolicy.choose(among: candidates).enumerated()
-        where choice != .laterRound {
+        for (index, choice) in choices.enumerated() where choice != .laterRound {
             let store = queue[index]
             gatheredBytes += candidates[index].waitingBytes
             if choice == .round, !flusher.holdsBackRounds(of: store.partition) {
@@ -271,23 +249,19 @@ final class DirectWriter: @unchecked Sendable {
             }
         }
         release(others)
-        let members = chosen.compactMap(begin)
+        writeRound(chosen.compactMap(begin), gatheredBytes: gatheredBytes, gatherTime: waited)
+    }
+
+    private func writeRound(_ members: [Member], gatheredBytes: Int, gatherTime: Int64) {
         guard !members.isEmpty else { return planWrites() }
-        rounds = .writing
-        environment.writeRounds.beginRound()
-        environment.directWriteMetrics.rounds.increment()
         let bytes = members.reduce(0) { $0 + $1.write.byteCount }
-        write(members) { [self, gatheredBytes, began = now] in
-            environment.writeRounds.endRound(
-                bytes: bytes,
-                gatherTime: gatherTime,
-                writeTime: now - began
-            )
-            environment.flushMeter.record(bytes: bytes, at: now)
-            roundPolicy.expectedBytes = queue.reduce(gatheredBytes) {
-                $0 + $1.candidate.waitingBytes
-            }
-            rounds = .idle
+        rounds.begin(
+            .init(bytes: bytes, gatheredBytes: gatheredBytes, gatherTime: gatherTime, began: now)
+        )
+        scheduler.write(DirectWriteRound(members.map(\.write))) { [self] results in
+            finish(members, results)
+            rounds.end(waitingBytes: queue.reduce(0) { $0 + $1.candidate.waitingBytes }, now: now)
+            beginWrites()
         }
     }
 
@@ -316,16 +290,11 @@ final class DirectWriter: @unchecked Sendable {
         return Member(store: store, entries: entries, write: write)
     }
 
-    /// `ended` is called before the next writes begin.
-    private func write(_ members: [Member], ended: @escaping @Sendable () -> Void) {
-        scheduler.write(DirectWriteRound(members.map(\.write))) { [self] results in
-            for (member, result) in zip(members, results) {
-                finish(member.store, member.entries, result)
-                // This precedes the next write, which a waiting flush then holds back.
-                flusher.directWriteEnded(of: member.store.partition)
-            }
-            ended()
-            beginWrites()
+    private func finish(_ members: [Member], _ results: [DirectWriteResult]) {
+        for (member, result) in zip(members, results) {
+            finish(member.store, member.entries, result)
+            // This precedes the next write, which a waiting flush then holds back.
+            flusher.directWriteEnded(of: member.store.partition)
         }
     }
 
