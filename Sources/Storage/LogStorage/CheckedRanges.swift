@@ -79,16 +79,22 @@ package final class CheckedRanges: Sendable {
 struct SharedChecks {
     private let ranges: CheckedRanges
     private let file: FileVersion
+    /// The page cache had all bytes of the read below this position when the read began.
+    private let cachedEnd: Int
     private var open: CheckedRanges.Run?
 
     /// `file` is the version from before the read's first byte, so that a later write voids its runs.
-    init(_ ranges: CheckedRanges, of file: FileVersion) {
+    init(_ ranges: CheckedRanges, of file: FileVersion, cachedEnd: Int) {
         self.ranges = ranges
         self.file = file
+        self.cachedEnd = cachedEnd
     }
 
     func run(at position: Int) -> CheckedRanges.Run? {
-        open == nil ? ranges.run(of: file, at: position) : nil
+        guard open == nil, position < cachedEnd, let run = ranges.run(of: file, at: position) else {
+            return nil
+        }
+        return run.bytes.upperBound <= cachedEnd ? run : nil
     }
 
     /// Adds a batch that has passed its checks.

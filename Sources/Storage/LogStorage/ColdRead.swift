@@ -44,18 +44,18 @@ package struct ColdRead: Sendable {
     ///
     /// - Throws: ``SegmentDamage`` or `FileError`, when not even the first batch can be read.
     package func perform() throws -> ReadBatches {
-        let version = checkedRanges == nil || copies ? nil : try? segment.files.log().version()
         var reader = try SegmentReader(
             segment,
             from: offset,
             epochs: epochs,
             chunkBytes: Self.searchBytes
         )
+        let checks = sharedChecks(from: reader.position)
         do {
             let first = try reader.peek()
             let span = min(max(limit, first?.byteCount ?? 0), segment.size - reader.position)
             if isFitForRegion(reader.position..<reader.position + span),
-                let found = try region(from: reader, version: version)
+                let found = try region(from: reader, sharing: checks)
             {
                 return found
             }
@@ -81,6 +81,16 @@ package struct ColdRead: Sendable {
         }
     }
 
+    /// Must precede the first read, whose read-ahead would bring evicted pages back unchecked.
+    private func sharedChecks(from position: Int) -> SharedChecks? {
+        let count = min(limit, segment.size - position)
+        guard let checkedRanges, !copies, count >= Self.copiedBytes,
+            let log = try? segment.files.log(), let version = log.version()
+        else { return nil }
+        let isCached = log.isCached(position..<position + count)
+        return SharedChecks(checkedRanges, of: version, cachedEnd: isCached ? position + count : 0)
+    }
+
     /// Whether the bytes can be sent as a file region.
     ///
     /// An append drops the cached pages at the segment's end, which sending would then read again
@@ -92,24 +102,18 @@ package struct ColdRead: Sendable {
 
     /// The batches as a file region; `nil` if they are small or not adjacent, or the file cannot be
     /// leased.
-    ///
-    /// Without the file's `version`, it relies on no other read's check.
-    private func region(from start: SegmentReader, version: FileVersion?) throws -> ReadBatches? {
+    private func region(from start: SegmentReader, sharing: SharedChecks?) throws -> ReadBatches? {
         var reader = start
         reader.expect(limit, chunkBytes: Self.checkBytes)
         var isAdjacent = true
-        var checks = version.flatMap { file in checkedRanges.map { SharedChecks($0, of: file) } }
+        var checks = sharing
         let found = try collect(&reader, &checks) { _, follows in
             isAdjacent = follows
             return follows
         }
-        checks?.finish()
-        // Sending would read evicted pages again, unchecked and on the event loop.
-        if found.sharedBytes > 0,
-            (try? segment.files.log())?.isCached(found.start..<found.end) != true
-        {
-            return try region(from: start, version: nil)
-        }
+        // The failure has voided the checks that this read relied on.
+        if found.hasFailed, found.sharedBytes > 0 { return try region(from: start, sharing: nil) }
+        if !found.hasFailed { checks?.finish() }
         // A fetch may have to change a thinned batch at the log's end.
         if found.thinnedTailBytes > 0, found.nextOffset >= min(segment.nextOffset, end) {
             return nil
@@ -165,6 +169,7 @@ package struct ColdRead: Sendable {
         } catch {
             checkedRanges?.forgetAll()
             guard found.count > 0 else { throw error }
+            found.hasFailed = true
         }
         if found.count > 0 { segment.files.setHint(found.nextOffset, found.end) }
         return found
@@ -194,6 +199,8 @@ private struct ServedBatches {
     private(set) var nextOffset: Offset
     private var isGap = false
     var thinnedTailBytes = 0
+    /// Whether the batches end before one that could not be read.
+    var hasFailed = false
     /// The bytes that other reads have checked.
     private(set) var sharedBytes = 0
 

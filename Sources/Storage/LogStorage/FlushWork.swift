@@ -222,7 +222,7 @@ package struct FlushResult: Sendable {
     /// With an ``error``, a power cut may leave either checkpoint, so the data that the new one
     /// names must be kept.
     var written: FlushWork.Staged?
-    var error: FileError?
+    package internal(set) var error: FileError?
     /// Retired files that are still there.
     var retired: [SegmentFiles]
     var hasRemovedRemains = false

@@ -22,7 +22,11 @@ import Testing
     }
 
     /// Reads up to `maxBytes`, compares them with the log, and returns the share of shared checks.
-    private func read(from offset: Int, maxBytes: Int = 1 << 20) throws -> Double {
+    private func read(
+        from offset: Int,
+        maxBytes: Int = 1 << 20,
+        after prepare: () -> Void = {}
+    ) throws -> Double {
         let result = written.log.read(
             from: Offset(Int64(offset)),
             maxBytes: maxBytes,
@@ -31,6 +35,7 @@ import Testing
         guard case .cold(var cold) = result else { throw CancellationError() }
         let alone = try cold.perform()
         cold.checkedRanges = ranges
+        prepare()
         let before = ranges.sharedBytes.current
         let found = try cold.perform()
         let expected = written.batches[offset..<Int(alone.end.rawValue)].flatMap(\.bytes.array)
@@ -54,6 +59,36 @@ import Testing
         written.disk.cachesReads = true
         written.simulation.spend(3 * CheckedRanges.period)
         try expectEqual(read(from: 0), 0)
+    }
+
+    @Test func `a check does not count for pages that the read's own read-ahead brings back`()
+        throws
+    {
+        _ = try read(from: 0)
+        let disk = written.disk
+        defer { disk.failure = nil }
+        let shared = try read(from: 0) {
+            disk.cachesReads = false
+            disk.failure = { operation, path in
+                if operation == .read, path.hasSuffix(".log") { disk.cachesReads = true }
+                return nil
+            }
+        }
+        expectEqual(shared, 0)
+    }
+
+    @Test func `a read that fails after shared checks checks those batches itself`() throws {
+        _ = try read(from: 0, maxBytes: 500_000)
+        var reads = 0
+        let shared = try read(from: 0) {
+            written.disk.failure = { operation, path in
+                guard operation == .read, path.hasSuffix(".log") else { return nil }
+                reads += 1
+                // The first read finds the first batch, and the second follows the shared checks.
+                return reads == 2 ? .inputOutput : nil
+            }
+        }
+        expectEqual(shared, 0)
     }
 
     @Test func `no check counts after a read has failed`() throws {

@@ -137,11 +137,7 @@ final class DirectWriter: @unchecked Sendable {
 
     /// On a saturated disk every flush and round takes long, and the WAL would be no quicker.
     private func isWorkerStalled(at now: Int64) -> Bool {
-        switch rounds.state {
-        case .off: scheduler.isStalled(at: now)
-        case .idle, .gathering: scheduler.areWritesStalled(at: now)
-        case .writing: false
-        }
+        rounds.state == .off ? scheduler.isStalled(at: now) : scheduler.areWritesStalled(at: now)
     }
 
     /// Called when the partition has no flush queued or running any more.
@@ -227,8 +223,11 @@ final class DirectWriter: @unchecked Sendable {
     ///
     /// Queued replicas make no further offers, so their waiting bytes are polled.
     private func gatherRound(since: Int64) {
-        let (candidates, waited) = (queue.map(\.candidate), now - since)
-        let canWrite = scheduler.takesDirectWrite
+        // At the worker, a round would wait for an exclusive job however long that takes.
+        let (waited, isHeldBack) = (now - since, scheduler.holdsBackWrites)
+        if isHeldBack, waited > StorageScheduler.stallTimeout { cancelQueued { _ in true } }
+        let candidates = queue.map(\.candidate)
+        let canWrite = scheduler.takesDirectWrite && !isHeldBack
         guard let choices = rounds.gather(candidates, after: waited, canWrite: canWrite) else {
             _ = loop.schedule(after: Self.gatherInterval) { [weak self] in
                 self?.gatherRound(since: since)
@@ -254,13 +253,15 @@ final class DirectWriter: @unchecked Sendable {
 
     private func writeRound(_ members: [Member], gatheredBytes: Int, gatherTime: Int64) {
         guard !members.isEmpty else { return planWrites() }
-        let bytes = members.reduce(0) { $0 + $1.write.byteCount }
-        rounds.begin(
-            .init(bytes: bytes, gatheredBytes: gatheredBytes, gatherTime: gatherTime, began: now)
-        )
+        rounds.begin(.init(gatheredBytes: gatheredBytes, gatherTime: gatherTime, began: now))
         scheduler.write(DirectWriteRound(members.map(\.write))) { [self] results in
             finish(members, results)
-            rounds.end(waitingBytes: queue.reduce(0) { $0 + $1.candidate.waitingBytes }, now: now)
+            let written = zip(members, results).filter { $1.error == nil }
+            rounds.end(
+                writtenBytes: written.reduce(0) { $0 + $1.0.write.byteCount },
+                waitingBytes: queue.reduce(0) { $0 + $1.candidate.waitingBytes },
+                now: now
+            )
             beginWrites()
         }
     }

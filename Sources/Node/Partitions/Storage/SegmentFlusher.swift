@@ -375,11 +375,13 @@ package final class SegmentFlusher: @unchecked Sendable {
         }
         guard !work.isEmpty else { return }
         let step = BackgroundStep(beside: environment.wal, clock: loop.clock)
-        scheduler.flush(work, isPaced: pace != .full) { [self, members, bytes] results in
+        let sizes = work.map(\.byteCount)
+        scheduler.flush(work, isPaced: pace != .full) { [self, members] results in
             let duration = step.duration / Int64(members.count)
             pause(for: pace.pause(afterDelayingCommitsBy: step.commitDelay))
             for (entry, result) in zip(members, results) { finish(entry, result, duration) }
-            environment.flushMeter.record(bytes: bytes, at: loop.clock.monotonicNanoseconds)
+            let written = zip(sizes, results).reduce(0) { $0 + ($1.1.error == nil ? $1.0 : 0) }
+            environment.flushMeter.record(bytes: written, at: loop.clock.monotonicNanoseconds)
             reportMemory()
             // Check here, because there may be no later commit to notice that the cache is over
             // budget.

@@ -27,7 +27,7 @@ package final class StorageScheduler: @unchecked Sendable {
     private typealias Step = @Sendable () -> (bytes: Int, completion: @Sendable () -> Void)
 
     /// A worker that completes no flush and no direct write for this long is stalled.
-    private static let stallTimeout = Int64.milliseconds(250)
+    static let stallTimeout = Int64.milliseconds(250)
     /// How long a step yields to flushes that keep the worker busy.
     private static let flushPrecedence = Int64.milliseconds(100)
 
@@ -54,13 +54,16 @@ package final class StorageScheduler: @unchecked Sendable {
     /// arrive meanwhile.
     var takesDirectWrite: Bool { directWrites < worker.writerCount }
 
+    /// Whether a direct write would have to wait for an exclusive job.
+    var holdsBackWrites: Bool { worker.holdsBackWrites }
+
     /// Whether something slow holds up the worker, such as the removal of a large file.
     func isStalled(at now: Int64) -> Bool {
         flushRounds + directWrites > 0 && now - lastProgress > Self.stallTimeout
     }
 
     /// The same, but a slow flush does not count, since direct writes run beside it.
-    func areWritesStalled(at now: Int64) -> Bool { isStalled(at: now) && worker.holdsBackWrites }
+    func areWritesStalled(at now: Int64) -> Bool { isStalled(at: now) && holdsBackWrites }
 
     /// Hands a round to the worker at once; `completion` is called on the loop.
     func flush(

@@ -25,6 +25,8 @@ package final class WriteRoundSwitch: Sendable {
         /// The end of the last period in which the disk had no time to write the bytes twice.
         var busyAt: Int64
         var hasOutrunWAL = false
+        /// Whether the last period carried less than the WAL could.
+        var wasSlow = false
     }
 
     private enum Position {
@@ -39,13 +41,14 @@ package final class WriteRoundSwitch: Sendable {
         /// How long rounds continue on a mostly idle disk.
         ///
         /// It grows if they are needed again soon: burst credit makes a volume seem idle.
-        var idleTimeout = Int64.seconds(1)
+        var idleTimeout = WriteRoundSwitch.shortestIdleTimeout
         var idleTimeoutEndedAt = Int64.min / 2
         var roundsUnderWay = 0
     }
 
     private static let period = Int64.milliseconds(500)
     private static let longestPause = Int64.seconds(8)
+    private static let shortestIdleTimeout = Int64.seconds(2)
     private static let longestIdleTimeout = Int64.seconds(64)
     /// The WAL has carried a load once it has also met that load's flushes.
     private static let walTrial = Int64.seconds(20)
@@ -80,7 +83,7 @@ package final class WriteRoundSwitch: Sendable {
                 else { return }
                 state.idleTimeout =
                     now - state.idleTimeoutEndedAt < Self.walTrial
-                    ? min(4 * state.idleTimeout, Self.longestIdleTimeout) : .seconds(1)
+                    ? min(4 * state.idleTimeout, Self.longestIdleTimeout) : Self.shortestIdleTimeout
                 let rounds = Rounds(
                     peakBytesPerSecond: backlog.bytesPerSecond,
                     period: Period(began: now),
@@ -115,6 +118,14 @@ package final class WriteRoundSwitch: Sendable {
                 (state.position, state.idleTimeoutEndedAt) = (.off(until: now), now)
             }
             state.pause = .seconds(1)
+        } else if !rounds.wasSlow, rounds.period.bytes > 0,
+            length - rounds.period.writeTime < 2 * period
+        {
+            // One slow period proves little, unless the load has paused. A first round waits behind
+            // the disk's queue, and the load dips while other nodes change over.
+            var next = rounds
+            (next.period, next.wasSlow) = (Period(began: now), true)
+            state.position = .on(next)
         } else if rounds.hasOutrunWAL {
             state.position = .off(until: now)
         } else {

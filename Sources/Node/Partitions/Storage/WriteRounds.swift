@@ -5,7 +5,6 @@ import WriteAheadLog
 /// The state of one loop's rounds of direct writes, for its ``DirectWriter``.
 struct WriteRounds {
     struct Round: Equatable {
-        let bytes: Int
         /// The bytes that waited for the round, including those that it left to the WAL.
         let gatheredBytes: Int
         let gatherTime: Int64
@@ -42,7 +41,7 @@ struct WriteRounds {
         return haveEnded
     }
 
-    /// The way of each candidate; `nil` if the round waits for more bytes, or for a writer thread.
+    /// The way of each candidate; `nil` if the round waits for more bytes, or for the worker.
     mutating func gather(
         _ candidates: [WriteRoundPolicy.Candidate],
         after waited: Int64,
@@ -63,14 +62,14 @@ struct WriteRounds {
     }
 
     /// Ends the round that is being written, behind which `waitingBytes` have queued.
-    mutating func end(waitingBytes: Int, now: Int64) {
+    mutating func end(writtenBytes: Int, waitingBytes: Int, now: Int64) {
         guard case .writing(let round) = state else { preconditionFailure("no round is under way") }
         environment.writeRounds.endRound(
-            bytes: round.bytes,
+            bytes: writtenBytes,
             gatherTime: round.gatherTime,
             writeTime: now - round.began
         )
-        environment.flushMeter.record(bytes: round.bytes, at: now)
+        environment.flushMeter.record(bytes: writtenBytes, at: now)
         policy.expectedBytes = round.gatheredBytes + waitingBytes
         state = .idle
     }

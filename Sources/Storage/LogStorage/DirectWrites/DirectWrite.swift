@@ -168,7 +168,7 @@ package struct DirectWriteResult: Sendable {
     var written: [WrittenAhead.Batch] = []
     var hasRemovedRemains = false
     var ampleSpaceAt: Int64?
-    var error: DirectWriteError?
+    package internal(set) var error: DirectWriteError?
 }
 
 /// Why the entries of a direct write must go through the write-ahead log.

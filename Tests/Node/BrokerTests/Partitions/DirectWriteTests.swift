@@ -125,6 +125,49 @@ import WriteAheadLog
         try cluster.expectAllStored()
     }
 
+    /// A node that has just written its first round.
+    private func makeClusterInRounds() throws -> DirectWriteCluster {
+        var limits = DirectWriteCluster.limits
+        limits.rounds.backlogNanoseconds = 0
+        limits.rounds.backlogBytes = 0
+        limits.rounds.leastPartitionBytes = 1
+        let cluster = try DirectWriteCluster(1, limits: limits)
+        try cluster.nodes.eventually("the node writes in rounds") {
+            (try? cluster.produce()) != nil && cluster.count(\.rounds, on: cluster[1]) > 0
+        }
+        return cluster
+    }
+
+    @Test func `a round does not wait for a slow exclusive job`() throws {
+        let cluster = try makeClusterInRounds()
+        let (machine, clock) = (cluster[1], cluster.nodes.simulation.clock)
+        machine.platform?.holdUp(workers: "segments", for: .seconds(3))
+        for shard in try unwrap(machine.node).admin.shards {
+            shard.environment.segmentWriter.execute {}
+        }
+        let start = clock.monotonicNanoseconds
+        try cluster.produce()
+        #expect(clock.monotonicNanoseconds - start < .milliseconds(300))
+        #expect(cluster.acknowledged[0].suffix(1).allSatisfy { cluster.isInWAL($0, on: machine) })
+        cluster.run(seconds: 4)
+        try cluster.expectAllStored()
+    }
+
+    @Test func `failed rounds and flushes add nothing to the rate that paces produces`() throws {
+        let cluster = try makeClusterInRounds()
+        let (machine, clock) = (cluster[1], cluster.nodes.simulation.clock)
+        let meter = try unwrap(machine.node).admin.shards[0].environment.flushMeter
+        machine.disk.failure = { operation, path in
+            operation == .write && path.hasPrefix("/data/topics/t-0/") ? .inputOutput : nil
+        }
+        let end = clock.monotonicNanoseconds + .seconds(1)
+        let before = meter.bytesPerSecond(at: end)
+        try cluster.produce()
+        cluster.run(seconds: 1)
+        expectEqual(cluster.count(\.fallbacks, on: machine), 1)
+        #expect(meter.bytesPerSecond(at: end) <= before)
+    }
+
     @Test func `a topic that is deleted during a direct write leaves no file`() throws {
         let cluster = try DirectWriteCluster(1)
         let machine = cluster[1]

@@ -198,13 +198,21 @@ import WriteAheadLog
         #expect(rounds.update(few, pressure: .walNearLimit, now: 0))
     }
 
-    @Test(arguments: [(25_000_000, true), (15_000_000, false)])
-    func `rounds last while they carry more than the WAL could`(bytes: Int, lasts: Bool) {
+    @Test(arguments: [
+        ([25, 25, 25], true), ([15, 25, 15], true), ([25, 15, 15], false), ([15, 15], false),
+    ])
+    func `rounds last until two periods in a row carry less than the WAL could`(
+        megabytes: [Int],
+        lasts: Bool
+    ) {
         let rounds = Self.begun()
-        rounds.beginRound()
-        #expect(rounds.update(nil, now: .milliseconds(500)))
-        rounds.endRound(bytes: bytes, gatherTime: 0, writeTime: .milliseconds(500))
-        expectEqual(rounds.update(nil, now: .milliseconds(500)), lasts)
+        for (index, count) in megabytes.enumerated() {
+            let end = Int64.milliseconds(500) * Int64(index + 1)
+            rounds.beginRound()
+            #expect(rounds.update(nil, now: end))
+            rounds.endRound(bytes: count * 1_000_000, gatherTime: 0, writeTime: .milliseconds(500))
+            expectEqual(rounds.update(nil, now: end), lasts || index < megabytes.count - 1)
+        }
     }
 
     /// The seconds for which rounds last at a steady rate, up to 100.
@@ -219,9 +227,9 @@ import WriteAheadLog
 
     @Test func `rounds that leave the disk idle end, and later if they were needed again`() {
         let rounds = WriteRoundSwitch(DirectWriteLimits().rounds)
-        let starts: [Int64] = [0, 5, 15, 35, 105, 300]
+        let starts: [Int64] = [0, 5, 15, 50, 120, 300]
         let lengths: [Int64?] = starts.map { Self.seconds(of: rounds, from: $0, busy: 30) }
-        expectEqual(lengths, [1, 4, 16, 64, 64, 1])
+        expectEqual(lengths, [2, 8, 32, 64, 64, 2])
         expectNil(Self.seconds(of: rounds, from: 400, busy: 50))
     }
 
