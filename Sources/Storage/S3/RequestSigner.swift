@@ -4,12 +4,20 @@ import HTTP
 
 /// AWS Signature Version 4, in the Authorization header or in a URL.
 struct RequestSigner: Sendable {
+    /// Google's store also takes the same algorithm under its own names.
+    enum Dialect: String {
+        case aws = "AWS4"
+        case google = "GOOG4"
+    }
+
     /// Replaces the hash of a body that a signed checksum header protects.
     static let unsignedPayload = "UNSIGNED-PAYLOAD"
-    private static let algorithm = "AWS4-HMAC-SHA256"
 
     let region: String
     var service = "s3"
+    var dialect = Dialect.aws
+
+    private var algorithm: String { dialect.rawValue + "-HMAC-SHA256" }
 
     /// Signs the method, the URL and all headers that the request has.
     func sign(
@@ -20,11 +28,15 @@ struct RequestSigner: Sendable {
     ) {
         let time = Timestamp.basic(milliseconds: now)
         request.headers["host"] = request.url.authority
-        request.headers["x-amz-date"] = time
-        request.headers["x-amz-security-token"] = credentials.sessionToken?.value
+        switch dialect {
+        case .aws:
+            request.headers["x-amz-date"] = time
+            request.headers["x-amz-security-token"] = credentials.sessionToken?.value
+        case .google: request.headers["x-goog-date"] = time
+        }
         let signature = signature(of: request, payloadHash, credentials, at: time)
         request.headers["authorization"] =
-            "\(Self.algorithm) Credential=\(credential(credentials, at: time)), "
+            "\(algorithm) Credential=\(credential(credentials, at: time)), "
             + "SignedHeaders=\(request.headers.keys.sorted().joined(separator: ";")), "
             + "Signature=\(signature)"
     }
@@ -40,7 +52,7 @@ struct RequestSigner: Sendable {
     ) -> HTTPURL {
         let time = Timestamp.basic(milliseconds: now)
         var all = parameters
-        all["X-Amz-Algorithm"] = Self.algorithm
+        all["X-Amz-Algorithm"] = algorithm
         all["X-Amz-Credential"] = credential(credentials, at: time)
         all["X-Amz-Date"] = time
         all["X-Amz-Expires"] = String(seconds)
@@ -55,7 +67,7 @@ struct RequestSigner: Sendable {
     }
 
     private func scope(at time: String) -> [String] {
-        [String(time.prefix(8)), region, service, "aws4_request"]
+        [String(time.prefix(8)), region, service, dialect.rawValue.lowercased() + "_request"]
     }
 
     private func credential(_ credentials: Credentials, at time: String) -> String {
@@ -78,10 +90,10 @@ struct RequestSigner: Sendable {
         let hash = HashFunction.sha256.hash(ByteSlice(canonical.joined(separator: "\n")))
             .hexadecimal
         let scope = scope(at: time)
-        let key = scope.reduce(Array("AWS4\(credentials.secretAccessKey.value)".utf8)) {
+        let key = scope.reduce(Array((dialect.rawValue + credentials.secretAccessKey.value).utf8)) {
             HashFunction.sha256.hmac(Array($1.utf8), key: $0)
         }
-        let signed = "\(Self.algorithm)\n\(time)\n\(scope.joined(separator: "/"))\n\(hash)"
+        let signed = "\(algorithm)\n\(time)\n\(scope.joined(separator: "/"))\n\(hash)"
         return HashFunction.sha256.hmac(Array(signed.utf8), key: key).hexadecimal
     }
 }

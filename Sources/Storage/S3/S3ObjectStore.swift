@@ -351,8 +351,18 @@ package final class S3ObjectStore: ObjectStore {
         let hash =
             request.headers["x-amz-content-sha256"]
             ?? HashFunction.sha256.hash(request.body).hexadecimal
-        request.headers["x-amz-content-sha256"] = hash
-        RequestSigner(region: settings.region).sign(
+        var signer = RequestSigner(region: settings.region)
+        if settings.vendor == .google, request.headers.removeValue(forKey: "if-none-match") != nil {
+            // Google's store ignores If-None-Match on a PUT, and refuses its own condition beside
+            // any x-amz header.
+            signer = RequestSigner(region: "auto", service: "storage", dialect: .google)
+            request.headers = request.headers.filter { !$0.key.hasPrefix("x-amz-") }
+            request.headers["x-goog-if-generation-match"] = "0"
+            request.headers["x-goog-content-sha256"] = hash
+        } else {
+            request.headers["x-amz-content-sha256"] = hash
+        }
+        signer.sign(
             &request,
             payloadHash: hash,
             credentials: credentials,

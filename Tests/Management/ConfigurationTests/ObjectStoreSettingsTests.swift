@@ -56,6 +56,15 @@ import Testing
         )
     }
 
+    @Test(arguments: [
+        ("gs://b/p", "https://storage.googleapis.com"), ("az://b/p", "Azure"),
+        ("s3://b/p --object-store-endpoint https://shop.blob.core.windows.net", "Azure"),
+    ])
+    func `an address of Google or Azure is refused with its remedy`(url: String, remedy: String) {
+        let message = Parsed.refusal { try Parsed("standalone --object-store-url " + url) }
+        #expect(message.contains(remedy), "\(message)")
+    }
+
     @Test func `warnings name secrets without showing them`() throws {
         let twice = "object.store.session.token=hunter2a\nobject.store.session.token=hunter2b"
         let warnings = try Parsed(properties: twice).warnings

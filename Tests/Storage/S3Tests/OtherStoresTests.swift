@@ -95,6 +95,48 @@ import Testing
         expectEqual(methods.count, 17)
     }
 
+    @Test func `the store of Google gets its own condition, and no checksum header`() throws {
+        let store = try world.store { $0.endpoint = HTTPURL("https://storage.googleapis.com") }
+        world.respond = { [world] request in
+            let names = request.headers.keys
+            let mixes = ["x-amz-", "x-goog-"].allSatisfy { prefix in
+                names.contains { $0.hasPrefix(prefix) }
+            }
+            if mixes || names.contains("x-amz-checksum-crc32c") {
+                return .error(400, "ExcessHeaderValues")
+            }
+            return world.requests.count > 1 && request.headers["x-goog-if-generation-match"] == "0"
+                ? .error(412, "PreconditionFailed") : .reply(200, "", Self.md5)
+        }
+        try world.run { try await Self.put(store) }
+        let error = #expect(throws: ObjectStoreError.self) {
+            try world.run { try await Self.put(store) }
+        }
+        expectEqual(error?.reason, .alreadyExists)
+        try world.run { try await store.put("a", ByteSlice("123456789"), checksum: 0, .always) }
+        let algorithms = world.requests.map { $0.headers["authorization"]?.prefix { $0 != "-" } }
+        expectEqual(algorithms, ["GOOG4", "GOOG4", "AWS4"])
+    }
+
+    /// The signature is that of `curl --aws-sigv4 goog:goog:auto:storage`.
+    @Test func `a request is signed in the dialect of Google`() throws {
+        let url = try unwrap(HTTPURL("https://storage.googleapis.com/bucket/key"))
+        var request = HTTPRequest(.get, url)
+        request.headers["x-goog-if-generation-match"] = "0"
+        RequestSigner(region: "auto", service: "storage", dialect: .google).sign(
+            &request,
+            payloadHash: "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855",
+            credentials: try unwrap(Credentials(id: "GOOG1EXAMPLE", secret: "secret", token: nil)),
+            atMilliseconds: 1_369_353_600_000
+        )
+        expectEqual(
+            request.headers["authorization"],
+            "GOOG4-HMAC-SHA256 Credential=GOOG1EXAMPLE/20130524/auto/storage/goog4_request, "
+                + "SignedHeaders=host;x-goog-date;x-goog-if-generation-match, "
+                + "Signature=5cf021e1ec246b91dddbcc406e3ef5769e2142b1da26c66be0e5d7f85c4a9421"
+        )
+    }
+
     static let services = """
         endpoint_url = http://general
         services = own

@@ -8,7 +8,9 @@ package enum ObjectStoreURL: Sendable, Equatable, CustomStringConvertible {
 
     package static let expected =
         "s3://BUCKET/PREFIX, of letters, digits and . _ - = with / between the prefix's parts, "
-        + "or file:///PATH"
+        + "or file:///PATH. For Google Cloud Storage, write s3:// and set object.store.endpoint to "
+        + "https://storage.googleapis.com. Azure Blob Storage is not supported; use an S3 server "
+        + "or a shared directory"
 
     package init?(_ text: String) {
         if text.lowercased().hasPrefix("s3://") {

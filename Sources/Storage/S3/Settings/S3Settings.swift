@@ -42,7 +42,13 @@ package struct S3SetupError: Error, Equatable, CustomStringConvertible {
 
 /// An S3 store's address and credentials, completed from the environment and AWS's files.
 package struct S3Settings: Sendable, CustomStringConvertible {
+    /// Whose store it is, as far as requests differ.
+    enum Vendor: Sendable {
+        case google, other
+    }
+
     let location: S3Location
+    let vendor: Vendor
     let region: String
     /// With the bucket in its host or in its path.
     let bucketURL: HTTPURL
@@ -66,8 +72,18 @@ package struct S3Settings: Sendable, CustomStringConvertible {
         self.timeoutMilliseconds = timeoutMilliseconds
         region = aws.region
         authorityFile = options.authorityFile ?? aws["AWS_CA_BUNDLE"] ?? aws.profile?["ca_bundle"]
+        let custom = if let given = options.endpoint { given } else { try aws.endpoint(of: "s3") }
+        var url = custom ?? aws.defaultEndpoint(of: "s3")
+        guard !url.host.hasSuffix(".core.windows.net") else {
+            throw S3SetupError(
+                "Azure Blob Storage does not speak S3; set object.store.endpoint to an S3 server, "
+                    + "or object.store.url to a directory that all nodes share"
+            )
+        }
+        vendor = url.host.hasSuffix(".googleapis.com") ? .google : .other
         credentials = try CredentialChoice(options, aws).source()
-        sendsChecksum = options.sendsChecksum
+        // Google's store has refused uploads with AWS's checksum headers.
+        sendsChecksum = options.sendsChecksum && vendor != .google
         kmsKeyID = options.kmsKeyID
         encryption = options.encryption ?? (options.kmsKeyID == nil ? nil : "aws:kms")
         guard options.kmsKeyID == nil || options.encryption != "AES256" else {
@@ -77,8 +93,6 @@ package struct S3Settings: Sendable, CustomStringConvertible {
             )
         }
 
-        let custom = if let given = options.endpoint { given } else { try aws.endpoint(of: "s3") }
-        var url = custom ?? aws.defaultEndpoint(of: "s3")
         if options.usesPathStyle ?? (custom != nil || !location.fitsHostName) {
             url = url.appending(location.bucket)
         } else if url.hasAddress {
