@@ -130,6 +130,11 @@ CLIENT_PROPERTIES |= {
     for key in ("client.credentials.client.id", "client.credentials.client.secret", "client.id", "client.secret",
                 "extensions", "header.urlencode", "scope", "token.endpoint.url")
 }
+CLIENT_PROPERTIES |= {
+    f"oauth.{key}"
+    for key in ("audience", "client.id", "client.secret", "scope", "ssl.truststore.location",
+                "ssl.truststore.type", "token.endpoint.uri")
+}
 # Of clients of the schema registry.
 CLIENT_PROPERTIES |= {"normalize.schemas", "use.latest.version"}
 CLIENT_PROPERTIES |= {"basic.auth.user.info", "bearer.auth.credentials.source"}

@@ -112,6 +112,45 @@ import Testing
         #expect(throws: ConfigurationError.self) { try grant([key: value]) }
     }
 
+    private static let strimzi = #"""
+        oauth.token.endpoint.uri="https://login.invalid/token" oauth.client.id="id" \#
+        oauth.client.secret="s:1"
+        """#
+
+    @Test func `the options of Strimzi ask as its library does`() throws {
+        let more = #" oauth.scope="a" oauth.audience="kafka" oauth.sasl.extension.pool="p""#
+        let grant = try unwrap(try properties([:], jaas: Self.strimzi + more).grant())
+        expectEqual(grant.endpoint.text, "https://login.invalid/token")
+        expectEqual(grant.request.headers["authorization"], "Basic aWQ6cyUzQTE=")
+        expectEqual(
+            grant.request.body,
+            ByteSlice("audience=kafka&grant_type=client_credentials&scope=a")
+        )
+        expectEqual(grant.extensions, ["pool": "p"])
+    }
+
+    @Test(arguments: [
+        (#"oauth.token.endpoint.uri="http://login.invalid""#, "https in oauth.token.endpoint.uri"),
+        (#"oauth.refresh.token.location="/t""#, "remove oauth.refresh.token.location"),
+        (#"oauth.password.grant.username="ada""#, "remove oauth.password.grant.username"),
+        (#"oauth.client.credentials.grant.type="other""#, "remove oauth.client.credentials.grant"),
+    ])
+    func `an option of Strimzi that cannot be followed is refused`(option: String, remedy: String) {
+        let error = #expect(throws: ConfigurationError.self) {
+            try properties([:], jaas: Self.strimzi + " " + option).grant()
+        }
+        #expect(error?.message.contains(remedy) == true)
+    }
+
+    @Test func `the provider's authority is a PEM file`() throws {
+        let store = #"oauth.ssl.truststore.location="/store""#
+        let pem = try properties([:], jaas: store + #" oauth.ssl.truststore.type="PEM""#)
+        try expectEqual(pem.authority().file, "/store")
+        #expect(throws: ConfigurationError.self) { try properties([:], jaas: store).authority() }
+        let remedied = try properties(["https.ca.location": "/ca"], jaas: store)
+        try expectEqual(remedied.authority().file, "/ca")
+    }
+
     @Test func `a token's lifetime is the response's, else its own, else a minute`() throws {
         let jwt = "e30." + Base64.url.encode(Array(#"{"exp":1500}"#.utf8)) + ".c"
         let bodies = [

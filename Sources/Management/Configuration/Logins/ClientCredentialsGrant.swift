@@ -14,6 +14,7 @@ struct ClientCredentialsGrant: Sendable {
     let clientID: String
     let secret: KeyPassword
     let scope: String?
+    let audience: String?
     /// The RFC requires id and secret to be percent-encoded; Kafka's default, and some providers,
     /// do not.
     let encodesHeader: Bool
@@ -23,6 +24,7 @@ struct ClientCredentialsGrant: Sendable {
         let login = [clientID, secret.text].map { encodesHeader ? $0.percentEncoded() : $0 }
         var form = ["grant_type": "client_credentials"]
         form["scope"] = scope
+        form["audience"] = audience
         var request = HTTPRequest(.post, endpoint)
         request.headers = [
             "accept": "application/json", "content-type": "application/x-www-form-urlencoded",

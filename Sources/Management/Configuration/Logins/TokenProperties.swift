@@ -10,6 +10,12 @@ package struct TokenProperties: Sendable, Equatable {
     static let mskMechanism = "AWS_MSK_IAM"
     private static let timeoutMilliseconds = 5_000
     private static let endpointKey = "sasl.oauthbearer.token.endpoint.url"
+    private static let strimziEndpointKey = "oauth.token.endpoint.uri"
+    /// Strimzi prefers these to the client's secret, so ignoring one would log in as someone else.
+    private static let otherStrimziLogins = [
+        "oauth.access.token", "oauth.access.token.location", "oauth.refresh.token",
+        "oauth.refresh.token.location", "oauth.password.grant.username",
+    ]
 
     private let properties: [String: KeyPassword]
     /// The options of the JAAS configuration.
@@ -87,38 +93,60 @@ package struct TokenProperties: Sendable, Equatable {
 
     // MARK: OAuth
 
-    /// Each value has Kafka's property, its older JAAS option, and librdkafka's property.
+    /// Each value has Kafka's property, its older JAAS option, librdkafka's property, and Strimzi's
+    /// JAAS option.
     func grant() throws(ConfigurationError) -> ClientCredentialsGrant? {
-        guard let text = property(Self.endpointKey) else { return nil }
+        guard let text = property(Self.endpointKey) ?? option(Self.strimziEndpointKey) else {
+            return nil
+        }
+        let isForStrimzi = property(Self.endpointKey) == nil
+        let key = isForStrimzi ? Self.strimziEndpointKey : Self.endpointKey
         guard let url = HTTPURL(text, allowsQuery: true) else {
-            throw ConfigurationError("\(Self.endpointKey) must be an http or https URL")
+            throw ConfigurationError("\(key) must be an http or https URL")
         }
         guard url.isSecure || url.isLoopback || !usesTLS else {
             throw ConfigurationError(
-                "the client secret would cross the network unencrypted; use https in"
-                    + " \(Self.endpointKey)"
+                "the client secret would cross the network unencrypted; use https in \(key)"
+            )
+        }
+        if isForStrimzi, let name = unsupportedStrimziOption {
+            throw ConfigurationError(
+                "only the grant client_credentials is supported; remove \(name), and set"
+                    + " oauth.client.id and oauth.client.secret"
             )
         }
         let prefix = "sasl.oauthbearer."
-        guard
-            let id = property(prefix + "client.credentials.client.id") ?? option("clientId")
-                ?? property(prefix + "client.id"),
-            let secret = property(prefix + "client.credentials.client.secret")
-                ?? option("clientSecret") ?? property(prefix + "client.secret")
+        let ids = [
+            property(prefix + "client.credentials.client.id"), option("clientId"),
+            property(prefix + "client.id"), option("oauth.client.id"),
+        ]
+        let secrets = [
+            property(prefix + "client.credentials.client.secret"), option("clientSecret"),
+            property(prefix + "client.secret"), option("oauth.client.secret"),
+        ]
+        guard let id = ids.compactMap(\.self).first, let secret = secrets.compactMap(\.self).first
         else {
+            let client = isForStrimzi ? "oauth.client" : prefix + "client.credentials.client"
             throw ConfigurationError(
-                "OAUTHBEARER needs \(prefix)client.credentials.client.id and"
-                    + " \(prefix)client.credentials.client.secret; assertions are not supported"
+                "OAUTHBEARER needs \(client).id and \(client).secret; assertions are not supported"
             )
         }
+        let encodesHeader = property(prefix + "header.urlencode").map { $0.lowercased() == "true" }
         return ClientCredentialsGrant(
             endpoint: url,
             clientID: id,
             secret: KeyPassword(secret),
-            scope: property(prefix + "scope") ?? option("scope"),
-            encodesHeader: property(prefix + "header.urlencode")?.lowercased() == "true",
+            scope: property(prefix + "scope") ?? option("scope") ?? option("oauth.scope"),
+            audience: option("oauth.audience"),
+            encodesHeader: encodesHeader ?? isForStrimzi,
             extensions: try extensions()
         )
+    }
+
+    private var unsupportedStrimziOption: String? {
+        let type = "oauth.client.credentials.grant.type"
+        guard option(type) ?? "client_credentials" == "client_credentials" else { return type }
+        return Self.otherStrimziLogins.first { option($0) != nil }
     }
 
     private func extensions() throws(ConfigurationError) -> [String: String] {
@@ -127,8 +155,10 @@ package struct TokenProperties: Sendable, Equatable {
             let key = pair.prefix { $0 != "=" }
             all[String(key)] = String(pair.dropFirst(key.count + 1))
         }
-        for (name, value) in options where name.hasPrefix("extension_") {
-            all[String(name.dropFirst("extension_".count))] = value.text
+        for prefix in ["oauth.sasl.extension.", "extension_"] {
+            for (name, value) in options where name.hasPrefix(prefix) {
+                all[String(name.dropFirst(prefix.count))] = value.text
+            }
         }
         for (key, value) in all {
             guard !key.isEmpty, key.allSatisfy({ $0.isASCII && $0.isLetter }), key != "auth",
@@ -144,14 +174,19 @@ package struct TokenProperties: Sendable, Equatable {
     }
 
     /// The provider's trusted authorities, which are separate from the brokers', as in Kafka.
-    private func authority() throws(ConfigurationError) -> (file: String?, setting: String) {
-        let store = option("ssl.truststore.location")
-        guard store == nil || option("ssl.truststore.type")?.uppercased() == "PEM" else {
+    func authority() throws(ConfigurationError) -> (file: String?, setting: String) {
+        let setting = "https.ca.location"
+        if let file = property(setting) { return (file, setting) }
+        let prefix = option("ssl.truststore.location") == nil ? "oauth." : ""
+        let store = option(prefix + "ssl.truststore.location")
+        guard option("oauth.ssl.truststore.certificates") == nil,
+            store == nil || option(prefix + "ssl.truststore.type")?.uppercased() == "PEM"
+        else {
             throw ConfigurationError(
-                "the token endpoint's trust store must be PEM; name such a file in https.ca.location"
+                "the token endpoint's trust store must be a PEM file; name one in \(setting)"
             )
         }
-        return (property("https.ca.location") ?? store, "https.ca.location")
+        return (store, setting)
     }
 
     // MARK: MSK
