@@ -122,13 +122,13 @@ extension ServerSettings {
                 "object.store.sts.endpoint",
                 optional: \.objectStore.s3.stsEndpoint,
                 .endpoint,
-                "Address of the service that exchanges that token; else AWS_ENDPOINT_URL_STS, AWS_ENDPOINT_URL, the profile's services or endpoint_url, or AWS in the region."
+                "Address of the service that exchanges that token, or grants a profile's role; else AWS_ENDPOINT_URL_STS, AWS_ENDPOINT_URL, the profile's services or endpoint_url, or AWS in the region."
             ),
             Setting(
                 "object.store.credentials.service",
                 \.objectStore.s3.credentialService,
                 .credentialService,
-                "Get credentials from the service of the container (ECS, EKS Pod Identity) or of the instance (EC2). Neither is asked without this."
+                "Get credentials from the service of the container (ECS, EKS Pod Identity) or of the instance (EC2). Neither is asked without this, or a profile's credential_source."
             ),
             Setting(
                 "object.store.credentials.endpoint",

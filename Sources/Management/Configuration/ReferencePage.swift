@@ -45,15 +45,16 @@ enum ReferencePage {
         |---|---|---|---|
         | access keys | `object.store.access.key.id` and `object.store.secret.access.key` | `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` | by a restart |
         | web identity | `object.store.web.identity.token.file` and `object.store.role.arn` | `AWS_WEB_IDENTITY_TOKEN_FILE`, `AWS_ROLE_ARN`, `AWS_ROLE_SESSION_NAME` | before they expire |
-        | profile | `object.store.profile` | `AWS_PROFILE`, else `default` | its keys are read again every minute |
+        | profile | `object.store.profile` | `AWS_PROFILE`, else `default` | its keys are read again every minute, and its role before it expires |
         | container | `object.store.credentials.service = "container"` | never | before they expire |
         | instance | `object.store.credentials.service = "instance"` | never | before they expire |
 
         - Temporary credentials are renewed 15 minutes before they expire, or after half of a shorter
           lifetime. Requests use the old ones meanwhile. Token files are read for each renewal.
         - A profile is in `~/.aws/credentials` or `~/.aws/config` (`AWS_SHARED_CREDENTIALS_FILE`,
-          `AWS_CONFIG_FILE`), and has keys or a web identity. One with SSO, `credential_process`,
-          `credential_source` or `source_profile` is an error.
+          `AWS_CONFIG_FILE`), and has keys or a `role_arn`. The role is assumed with
+          `web_identity_token_file`, with `source_profile`, or with a `credential_source` of `Environment`,
+          `EcsContainer` or `Ec2InstanceMetadata`. SSO, `credential_process` and a role's `mfa_serial` are errors.
         - A container's service is at `AWS_CONTAINER_CREDENTIALS_RELATIVE_URI` or
           `AWS_CONTAINER_CREDENTIALS_FULL_URI`, and is sent the token of
           `AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE` or `AWS_CONTAINER_AUTHORIZATION_TOKEN`. Without

@@ -26,7 +26,8 @@ package struct MSKOptions: Sendable, Equatable {
     package var accessKeyID: Secret?
     package var secretAccessKey: Secret?
     package var sessionToken: Secret?
-    package var credentialService = S3Options.CredentialService.none
+    /// `nil` for the container's role if nothing else has credentials, as in AWS's library.
+    package var credentialService: S3Options.CredentialService?
     package var credentialEndpoint: HTTPURL?
     /// A role to assume with the credentials above.
     package var role: Role?
@@ -56,8 +57,6 @@ package struct MSKSigner: Sendable {
 
     private let region: String
     private let loader: SourceLoader
-    private let assumed: (role: MSKOptions.Role, endpoint: HTTPURL, region: String)?
-    private let clock: any Clock
 
     /// Reads AWS's files, and contacts nothing.
     package init(
@@ -76,7 +75,7 @@ package struct MSKSigner: Sendable {
         (given.region, given.profile) = (options.region, options.profile)
         (given.accessKeyID, given.secretAccessKey) = (options.accessKeyID, options.secretAccessKey)
         given.sessionToken = options.sessionToken
-        given.credentialService = options.credentialService
+        given.credentialService = options.credentialService ?? .none
         given.credentialEndpoint = options.credentialEndpoint
         let aws = try AWSEnvironment(environment, given, readFile: read)
         let named = [
@@ -86,38 +85,38 @@ package struct MSKSigner: Sendable {
             throw S3SetupError("the brokers' names do not say their region; set aws.region")
         }
         region = aws.region
-        loader = SourceLoader(
-            source: try CredentialChoice(given, aws, wording: Self.wording).source(),
-            http: http,
-            files: platform.files,
-            worker: worker
-        )
-        assumed = try options.role.map { role throws(S3SetupError) in
+        var source = try CredentialChoice(given, aws, wording: Self.wording)
+            .source(lastResort: options.credentialService == nil ? .container : .none)
+        if let role = options.role {
             given.region = role.region ?? aws.region
             let sts = try AWSEnvironment(environment, given, readFile: read)
-            return (role, try sts.endpoint(of: "sts") ?? sts.defaultEndpoint(of: "sts"), sts.region)
+            let assumed = AssumedRole(
+                arn: role.arn,
+                session: role.session,
+                externalID: role.externalID,
+                endpoint: try sts.endpoint(of: "sts") ?? sts.defaultEndpoint(of: "sts"),
+                region: sts.region
+            )
+            source = .role(assumed, caller: source)
         }
-        clock = platform.clock
+        loader = SourceLoader(
+            source: source,
+            http: http,
+            files: platform.files,
+            worker: worker,
+            clock: platform.clock
+        )
     }
 
     /// Creates a token, which expires no later than the credentials that signed it.
     package func token() async throws(S3SetupError) -> (text: String, milliseconds: Int64) {
         let credentials: Credentials
         do {
-            if let (role, endpoint, region) = assumed {
-                credentials = try await loader.load(
-                    assuming: role,
-                    at: endpoint,
-                    region: region,
-                    clock: clock
-                )
-            } else {
-                credentials = try await loader.load()
-            }
+            credentials = try await loader.load()
         } catch {
             throw S3SetupError(error.detail)
         }
-        let now = clock.wallMilliseconds
+        let now = loader.clock.wallMilliseconds
         return (
             Self.token(region: region, credentials: credentials, atMilliseconds: now),
             min(Self.lifetimeSeconds * 1_000, credentials.expiration.map { $0 - now } ?? .max)

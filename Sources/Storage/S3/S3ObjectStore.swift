@@ -69,7 +69,8 @@ package final class S3ObjectStore: ObjectStore {
                 source: settings.credentials,
                 http: http,
                 files: platform.files,
-                worker: worker
+                worker: worker,
+                clock: platform.clock
             ),
             loop: platform.loops[0]
         )

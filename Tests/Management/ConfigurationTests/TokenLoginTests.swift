@@ -183,7 +183,7 @@ import Testing
             .mskOptions()
         expectEqual(options.region, "eu-west-1")
         expectEqual(options.profile, "link")
-        expectEqual(options.credentialService, .none)
+        expectNil(options.credentialService)
         expectEqual(
             options.role,
             MSKOptions.Role(arn: "arn:r", session: nil, externalID: nil, region: nil)

@@ -228,7 +228,6 @@ import Testing
         #expect(source(Self.home, ["AWS_WEB_IDENTITY_TOKEN_FILE": "/t"]).contains("needs both"))
         #expect(source(S3World.keys) { $0.accessKeyID = Secret("a") }.contains("set both"))
         #expect(source(Self.home, ["AWS_PROFILE": "typo"]).contains("no readable file has"))
-        #expect(source(Self.home, ["AWS_PROFILE": "chained"]).contains("source_profile"))
         #expect(source { $0.credentialService = .container }.contains("has no role"))
         #expect(
             source { ($0.profile, $0.credentialService) = ("a", .instance) }.contains("keep one")

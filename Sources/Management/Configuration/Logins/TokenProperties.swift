@@ -204,11 +204,11 @@ package struct TokenProperties: Sendable, Equatable {
             throw ConfigurationError("awsMskRegionProvider is not supported; set aws.region")
         }
         msk.profile = option("awsProfileName")
-        let service = property("aws.credentials.service") ?? "none"
-        guard let known = S3Options.CredentialService(rawValue: service) else {
-            throw ConfigurationError("aws.credentials.service must be container or instance")
+        let service = property("aws.credentials.service")
+        msk.credentialService = service.flatMap(S3Options.CredentialService.init)
+        guard service == nil || msk.credentialService != nil else {
+            throw ConfigurationError("aws.credentials.service must be container, instance or none")
         }
-        msk.credentialService = known
         if let text = property("aws.credentials.endpoint") {
             guard let url = HTTPURL(text) else {
                 throw ConfigurationError("aws.credentials.endpoint must be \(HTTPURL.expected)")

@@ -44,6 +44,15 @@ extension Credentials {
     }
 }
 
+/// A role, and the service that lets another identity assume it.
+struct AssumedRole: Sendable, Equatable {
+    let arn: String
+    let session: String?
+    let externalID: String?
+    let endpoint: HTTPURL
+    let region: String
+}
+
 /// Where credentials come from; there is no fallback to another source.
 enum CredentialSource: Sendable, Equatable, CustomStringConvertible {
     enum ContainerToken: Sendable, Equatable {
@@ -56,6 +65,15 @@ enum CredentialSource: Sendable, Equatable, CustomStringConvertible {
     case webIdentity(tokenFile: String, role: String, session: String, endpoint: HTTPURL)
     case container(HTTPURL, ContainerToken?)
     case instance(HTTPURL)
+    indirect case role(AssumedRole, caller: CredentialSource)
+
+    var tokenFile: String? {
+        switch self {
+        case .webIdentity(let file, _, _, _), .container(_, .file(let file)): file
+        case .role(_, let caller): caller.tokenFile
+        case .fixed, .profile, .container, .instance: nil
+        }
+    }
 
     var description: String {
         switch self {
@@ -64,6 +82,8 @@ enum CredentialSource: Sendable, Equatable, CustomStringConvertible {
         case .webIdentity(_, let role, _, let endpoint): "the role \(role) at \(endpoint)"
         case .container(let url, _): "the container's service at \(url)"
         case .instance(let url): "the instance's service at \(url)"
+        case .role(let role, let caller):
+            "the role \(role.arn) at \(role.endpoint), assumed with \(caller)"
         }
     }
 }

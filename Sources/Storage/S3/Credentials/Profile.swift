@@ -2,7 +2,7 @@ import Platform
 
 /// A profile's name, and the two files of AWS's tools that may have it.
 struct ProfileLocation: Sendable, Equatable {
-    let name: String
+    var name: String
     let credentialsFile: String?
     let configFile: String?
 }
@@ -12,8 +12,10 @@ struct Profile {
     /// Ways to get credentials that are not implemented.
     ///
     /// Using the profile's keys instead would act under another identity than AWS's tools do.
-    private static let unsupportedKeys = [
-        "source_profile", "credential_source", "credential_process", "sso_session", "sso_start_url",
+    private static let unsupportedKeys = ["credential_process", "sso_session", "sso_start_url"]
+    /// The keys that say who assumes `role_arn`.
+    private static let callerKeys = [
+        "source_profile", "credential_source", "web_identity_token_file",
     ]
 
     /// A nested value has the key `parent.child`.
@@ -37,7 +39,20 @@ struct Profile {
 
     subscript(key: String) -> String? { values[key].flatMap { $0.isEmpty ? nil : $0 } }
 
-    var unsupportedKey: String? { Self.unsupportedKeys.first { self[$0] != nil } }
+    var unsupportedKey: String? {
+        let assumesRole = (self["source_profile"] ?? self["credential_source"]) != nil
+        return (Self.unsupportedKeys + (assumesRole ? ["mfa_serial"] : [])).first {
+            self[$0] != nil
+        }
+    }
+
+    var callers: [String] { Self.callerKeys.filter { self[$0] != nil } }
+
+    /// False for a profile that has only other values, such as a region.
+    var namesCredentials: Bool {
+        let own = ["role_arn", "aws_access_key_id", "aws_secret_access_key"]
+        return (own + Self.callerKeys + Self.unsupportedKeys).contains { self[$0] != nil }
+    }
 
     var credentials: Credentials? {
         Credentials(

@@ -8,10 +8,11 @@ import Platform
 struct SourceLoader: CredentialLoader {
     private static let maxFileBytes = 1 << 20
 
-    let source: CredentialSource
+    var source: CredentialSource
     let http: any HTTPClient
     let files: FileSystem
     let worker: Worker
+    let clock: any Clock
 
     func load() async throws(CredentialError) -> Credentials {
         switch source {
@@ -21,6 +22,7 @@ struct SourceLoader: CredentialLoader {
             try await assume(role, session: session, token: token(in: file), at: endpoint)
         case .container(let url, let token): try await container(url, token)
         case .instance(let url): try await instance(url)
+        case .role(let role, let caller): try await assume(role, as: caller)
         }
     }
 
@@ -32,23 +34,23 @@ struct SourceLoader: CredentialLoader {
         return credentials
     }
 
-    /// AssumeRole, signed with this source's credentials.
-    func load(
-        assuming role: MSKOptions.Role,
-        at endpoint: HTTPURL,
-        region: String,
-        clock: any Clock
+    /// AssumeRole, signed with the credentials from `source`.
+    private func assume(
+        _ role: AssumedRole,
+        as source: CredentialSource
     ) async throws(CredentialError) -> Credentials {
-        let caller = try await load()
+        var loader = self
+        loader.source = source
+        let caller = try await loader.load()
         var form = [
             "Action": "AssumeRole", "Version": "2011-06-15", "RoleArn": role.arn,
             "RoleSessionName": role.session ?? "chronik",
         ]
         form["ExternalId"] = role.externalID
-        var request = HTTPRequest(.post, endpoint)
+        var request = HTTPRequest(.post, role.endpoint)
         request.headers["content-type"] = "application/x-www-form-urlencoded; charset=utf-8"
         request.body = ByteSlice(HTTPURL.encode(form))
-        RequestSigner(region: region, service: "sts").sign(
+        RequestSigner(region: role.region, service: "sts").sign(
             &request,
             payloadHash: HashFunction.sha256.hash(request.body).hexadecimal,
             credentials: caller,

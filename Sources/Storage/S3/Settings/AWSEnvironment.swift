@@ -14,8 +14,8 @@ struct AWSEnvironment {
     ]
 
     let profileLocation: ProfileLocation
-    /// `nil` if no file has the profile.
-    let profile: Profile?
+    /// The selected profile and those that `source_profile` leads to, as far as a file has them.
+    let profiles: [String: Profile]
     let region: String
     private let variables: [String: String]
 
@@ -35,10 +35,15 @@ struct AWSEnvironment {
             credentialsFile: path("AWS_SHARED_CREDENTIALS_FILE", "credentials"),
             configFile: path("AWS_CONFIG_FILE", "config")
         )
-        profile = Profile(profileLocation, read: readFile)
+        var (location, found) = (profileLocation, [String: Profile]())
+        while found[location.name] == nil, let profile = Profile(location, read: readFile) {
+            found[location.name] = profile
+            location.name = profile["source_profile"] ?? location.name
+        }
+        profiles = found
         let regions = [
             options.region, variables["AWS_REGION"], variables["AWS_DEFAULT_REGION"],
-            profile?["region"],
+            found[profileLocation.name]?["region"],
         ]
         region = regions.compactMap { $0 }.first ?? "us-east-1"
         guard S3Options.isRegion(region) else {
@@ -48,6 +53,9 @@ struct AWSEnvironment {
             )
         }
     }
+
+    /// `nil` if no file has the selected profile.
+    var profile: Profile? { profiles[profileLocation.name] }
 
     /// The value of a variable; an empty variable counts as not set.
     subscript(name: String) -> String? { variables[name] }

@@ -3,12 +3,23 @@ import HTTP
 /// Chooses the source of credentials: the one that a setting names, else the environment, else the
 /// profile.
 ///
-/// The credential service of a container or an instance is used only if its setting selects it.
+/// The credential service of a container or an instance is used only if a setting or a profile
+/// selects it, or as the caller's last resort.
 struct CredentialChoice {
     private static let containerHost = "169.254.170.2"
     /// Where ECS and EKS serve credentials without TLS.
     private static let containerHosts = [containerHost, "169.254.170.23", "[fd00:ec2::23]"]
     private static let instanceHost = "169.254.169.254"
+    private static let containerVariables = [
+        "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+    ]
+
+    /// What is used if nothing else has credentials.
+    enum LastResort {
+        case none
+        /// The container's role, if a variable has its address.
+        case container
+    }
 
     /// The names that errors use for the user of the credentials and for its settings.
     struct Wording {
@@ -37,7 +48,7 @@ struct CredentialChoice {
         self.aws = aws
     }
 
-    func source() throws(S3SetupError) -> CredentialSource {
+    func source(lastResort: LastResort = .none) throws(S3SetupError) -> CredentialSource {
         let hasKeys =
             (options.accessKeyID ?? options.secretAccessKey ?? options.sessionToken) != nil
         let hasRole = (options.roleARN ?? options.webIdentityTokenFile) != nil
@@ -67,7 +78,13 @@ struct CredentialChoice {
             return try keysOfEnvironment()
         }
         if aws["AWS_WEB_IDENTITY_TOKEN_FILE"] != nil { return try webIdentity() }
-        if aws["AWS_PROFILE"] != nil || aws.profile != nil { return try profile() }
+        if aws["AWS_PROFILE"] != nil || aws.profile?.namesCredentials == true {
+            return try profile()
+        }
+        if lastResort == .container, Self.containerVariables.contains(where: { aws[$0] != nil }) {
+            return try container()
+        }
+        if aws.profile != nil { return try profile() }
         throw S3SetupError(
             "there are no credentials for \(wording.subject); \(wording.alternatives)"
         )
@@ -105,63 +122,113 @@ struct CredentialChoice {
     }
 
     private func profile() throws(S3SetupError) -> CredentialSource {
-        let location = aws.profileLocation
-        guard let profile = aws.profile else {
+        try profile(aws.profileLocation.name, sourceOf: [])
+    }
+
+    /// `chain` has the profiles whose `source_profile` led here.
+    private func profile(
+        _ name: String,
+        sourceOf chain: [String]
+    ) throws(S3SetupError) -> CredentialSource {
+        var location = aws.profileLocation
+        location.name = name
+        guard let profile = aws.profiles[name] else {
             let files = [location.credentialsFile, location.configFile].compactMap { $0 }
             throw S3SetupError(
-                "no readable file has the profile \(location.name)"
+                "no readable file has the profile \(name)"
                     + (files.isEmpty ? "" : " (tried \(files.joined(separator: " and ")))")
                     + "; add it, or set AWS_SHARED_CREDENTIALS_FILE"
             )
         }
         if let key = profile.unsupportedKey {
             throw S3SetupError(
-                "the profile \(location.name) has \(key), which is not supported; "
-                    + wording.alternatives
+                "the profile \(name) has \(key), which is not supported; use a profile with keys, "
+                    + "or with a role that needs no other login"
             )
         }
-        if (profile["role_arn"] ?? profile["web_identity_token_file"]) != nil {
-            return try webIdentity(
-                file: profile["web_identity_token_file"],
-                role: profile["role_arn"],
-                session: profile["role_session_name"],
-                needs: "web_identity_token_file and role_arn in the profile \(location.name)"
-            )
+        // As in AWS's command, a source's keys win over its role, so a profile can be its own source.
+        let lendsKeys =
+            !chain.isEmpty && profile.credentials != nil
+            && profile["web_identity_token_file"] == nil
+        if !lendsKeys, profile["role_arn"] != nil || !profile.callers.isEmpty {
+            guard !chain.contains(name) else {
+                throw S3SetupError(
+                    "source_profile leads back to the profile \(name); name a profile with keys"
+                )
+            }
+            return try role(of: profile, named: name, chain: chain + [name])
         }
         guard profile.credentials != nil else {
             throw S3SetupError(
-                "the profile \(location.name) has no valid aws_access_key_id and "
+                "the profile \(name) has no valid aws_access_key_id and "
                     + "aws_secret_access_key; add them, or \(wording.alternatives)"
             )
         }
         return .profile(location)
     }
 
-    private func webIdentity() throws(S3SetupError) -> CredentialSource {
-        try webIdentity(
-            file: options.webIdentityTokenFile ?? aws["AWS_WEB_IDENTITY_TOKEN_FILE"],
-            role: options.roleARN ?? aws["AWS_ROLE_ARN"],
-            session: aws["AWS_ROLE_SESSION_NAME"],
-            needs: "object.store.web.identity.token.file (or AWS_WEB_IDENTITY_TOKEN_FILE) and "
-                + "object.store.role.arn (or AWS_ROLE_ARN)"
+    private func role(
+        of profile: Profile,
+        named name: String,
+        chain: [String]
+    ) throws(S3SetupError) -> CredentialSource {
+        let (callers, session) = (profile.callers, profile["role_session_name"])
+        let has = "the profile \(name) has \(callers.joined(separator: " and "))"
+        guard callers.count <= 1 else { throw S3SetupError("\(has); keep one") }
+        guard let arn = profile["role_arn"] else { throw S3SetupError("\(has); add role_arn") }
+        if let file = profile["web_identity_token_file"] {
+            return try webIdentity(file: file, role: arn, session: session)
+        }
+        let role = AssumedRole(
+            arn: arn,
+            session: session,
+            externalID: profile["external_id"],
+            endpoint: try stsEndpoint(),
+            region: aws.region
         )
+        if let source = profile["source_profile"] {
+            return .role(role, caller: try self.profile(source, sourceOf: chain))
+        }
+        switch profile["credential_source"]?.lowercased() {
+        case "environment": return .role(role, caller: try keysOfEnvironment())
+        case "ecscontainer": return .role(role, caller: try container())
+        case "ec2instancemetadata": return .role(role, caller: try instance())
+        default:
+            throw S3SetupError(
+                "the role of the profile \(name) needs source_profile, web_identity_token_file, or "
+                    + "a credential_source of Environment, EcsContainer or Ec2InstanceMetadata"
+            )
+        }
+    }
+
+    private func webIdentity() throws(S3SetupError) -> CredentialSource {
+        guard let file = options.webIdentityTokenFile ?? aws["AWS_WEB_IDENTITY_TOKEN_FILE"],
+            let role = options.roleARN ?? aws["AWS_ROLE_ARN"]
+        else {
+            throw S3SetupError(
+                "a web identity needs both object.store.web.identity.token.file (or "
+                    + "AWS_WEB_IDENTITY_TOKEN_FILE) and object.store.role.arn (or AWS_ROLE_ARN)"
+            )
+        }
+        return try webIdentity(file: file, role: role, session: aws["AWS_ROLE_SESSION_NAME"])
     }
 
     private func webIdentity(
-        file: String?,
-        role: String?,
-        session: String?,
-        needs: String
+        file: String,
+        role: String,
+        session: String?
     ) throws(S3SetupError) -> CredentialSource {
-        guard let file, let role else { throw S3SetupError("a web identity needs both \(needs)") }
-        let custom =
-            if let given = options.stsEndpoint { given } else { try aws.endpoint(of: "sts") }
-        return .webIdentity(
+        .webIdentity(
             tokenFile: file,
             role: role,
             session: session ?? "chronik",
-            endpoint: custom ?? aws.defaultEndpoint(of: "sts")
+            endpoint: try stsEndpoint()
         )
+    }
+
+    private func stsEndpoint() throws(S3SetupError) -> HTTPURL {
+        if let given = options.stsEndpoint { return given }
+        return try aws.endpoint(of: "sts") ?? aws.defaultEndpoint(of: "sts")
     }
 
     private func container() throws(S3SetupError) -> CredentialSource {
@@ -191,10 +258,11 @@ struct CredentialChoice {
         if url == nil { url = try aws.url("AWS_CONTAINER_CREDENTIALS_FULL_URI", allowsQuery: true) }
         guard let url else {
             throw S3SetupError(
-                "\(wording.prefix).credentials.service is container, but the container has no role: "
-                    + "neither AWS_CONTAINER_CREDENTIALS_RELATIVE_URI nor "
-                    + "AWS_CONTAINER_CREDENTIALS_FULL_URI is set; give it one, or set "
-                    + "\(wording.prefix).credentials.endpoint"
+                "the container has no role: neither "
+                    + "\(Self.containerVariables.joined(separator: " nor ")) is set; give it one, or "
+                    + (options.credentialService == .container
+                        ? "set \(wording.prefix).credentials.endpoint"
+                        : "change the profile's credential_source")
             )
         }
         guard url.isSecure || url.isLoopback || Self.containerHosts.contains(url.host) else {

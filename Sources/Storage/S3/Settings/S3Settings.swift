@@ -110,11 +110,5 @@ package struct S3Settings: Sendable, CustomStringConvertible {
     }
 
     /// The files that requests will read.
-    package var files: [String] {
-        switch credentials {
-        case .webIdentity(let file, _, _, _), .container(_, .file(let file)):
-            [authorityFile, file].compactMap { $0 }
-        default: authorityFile.map { [$0] } ?? []
-        }
-    }
+    package var files: [String] { [authorityFile, credentials.tokenFile].compactMap { $0 } }
 }
