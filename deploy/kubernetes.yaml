@@ -318,6 +318,9 @@ spec:
               evict_next_pod() {
                   local pod=$STATEFUL_SET-${outdated[0]}
                   read_health -1
+                  if [[ -z $problem && $body =~ \"kind\":\ *\"certificate_(expired|refused)\" ]]; then
+                      problem="a certificate has expired or was refused, so the pod might not come back"
+                  fi
                   if [ -n "$problem" ]; then
                       pause "$problem"
                       return
