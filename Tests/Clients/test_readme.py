@@ -237,8 +237,14 @@ def test_settings_that_are_named_exist(broker):
 
 def chart_values():
     values = yaml.safe_load((ROOT / "deploy/helm/chronik/values.yaml").read_text())
-    return {f"{table}.{key}" for table, keys in values.items() if isinstance(keys, dict)
-            for key in keys}
+
+    def names(table, prefix):
+        for key, value in table.items():
+            yield prefix + key
+            if isinstance(value, dict):
+                yield from names(value, f"{prefix}{key}.")
+
+    return set(names(values, ""))
 
 
 def is_file(name):

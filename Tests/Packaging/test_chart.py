@@ -28,6 +28,8 @@ PASSWORD = "it's $secret: \\ 100%"
 SECURED = {"tls": {"secret": "tls"}, "sasl": {"secret": "admin"}, "racks": {"enabled": True}}
 BALANCED = {"type": "LoadBalancer", "host": "kafka-{id}.example.com",
             "annotations": {"dns": "kafka-{id}.example.com"}}
+OWN_CERTIFICATE = {"tls": {"secret": "public"}}
+ROUTED = {"externalTrafficPolicy": "Local", "loadBalancerClass": "example.com/balancer"}
 MONITORED = {"serviceMonitor": True, "alerts": True, "dashboard": True, "labels": {"team": "a"}}
 
 
@@ -69,7 +71,7 @@ def members(nodes):
 
 @pytest.mark.parametrize("values", [
     {},
-    SECURED | {"external": BALANCED, "storage": {"className": "fast"}},
+    SECURED | {"external": BALANCED | OWN_CERTIFICATE | ROUTED, "storage": {"className": "fast"}},
     SECURED | {"external": {"type": "NodePort"}, "bucket": {"url": "s3://b/p", "secret": "s3"}},
     {"podAnnotations": {"a": "b"}, "extraEnv": [{"name": "A", "value": "b"}],
      "extraVolumes": [{"name": "a", "emptyDir": {}}],
@@ -87,6 +89,7 @@ def test_the_objects_fit_the_schemas_of_kubernetes(values, tmp_path):
     ({"tls": {"clientAuth": "required"}}, "needs tls.secret"),
     ({"external": BALANCED}, "would admit everyone"),
     (SECURED | {"external": {"type": "LoadBalancer"}}, "set external.host"),
+    (SECURED | {"external": ROUTED | {"type": "NodePort"}}, "needs external.type=LoadBalancer"),
     ({"settings": {"num": {"partitions": 3}}}, "write each key whole"),
     ({"podLabels": {"app.kubernetes.io/name": "a"}}, "choose another"),
     ({"commonLabels": {"app.kubernetes.io/component": "nodes"}}, "choose another"),
@@ -115,6 +118,17 @@ def find(objects, kind):
 def test_the_event_loops_follow_the_cpu_request(values, loops):
     settings = tomllib.loads(find(render(**values), "ConfigMap")["data"]["chronik.toml"])
     assert settings.get("event.loops") == loops
+
+
+def test_the_outside_services_are_routed_as_the_values_say():
+    def routing(external):
+        return [{key: item["spec"][key] for key in ROUTED.keys() & item["spec"].keys()}
+                for item in render(**SECURED, external=external)
+                if item["metadata"]["name"].endswith("-external")]
+
+    assert routing(BALANCED | ROUTED) == [ROUTED] * 3
+    # As after `helm upgrade --reuse-values` from a chart without these values.
+    assert routing(BALANCED | dict.fromkeys([*ROUTED, "tls"])) == [{}] * 3
 
 
 def test_without_its_rollout_the_chart_needs_no_role():
@@ -186,6 +200,27 @@ def test_a_secured_cluster_grows_and_restarts_without_a_failed_produce(nodes, au
     options = [f"-X{key}={value}" for key, value in outside.items()]
     assert "broker 3 at kafka-3.example.com:9094" in run(*nodes.network.prefix, "kcat", "-L",
                                                          *options)
+
+
+@pytest.mark.parametrize("inside", [{}, {"secret": "tls", "clientAuth": "required"}])
+def test_outside_clients_get_their_own_certificate(nodes, tmp_path, inside):
+    public = Authority(tmp_path, "public")
+    certificate, key = (Path(path).read_text() for path in public.server(f"DNS:*.{NODES}"))
+    nodes.secrets["public"] = {"tls.crt": certificate, "tls.key": key}
+    nodes.apply(render(tls=inside, sasl={"secret": "admin"}, external=BALANCED | OWN_CERTIFICATE,
+                       replicas=1, founders=1))
+    chronik(nodes, "produce greetings", input="hello\n")
+    client = {"security.protocol": "SASL_SSL", "ssl.ca.location": public.certificate,
+              "sasl.mechanism": "SCRAM-SHA-512", "sasl.username": "admin",
+              "sasl.password": PASSWORD}
+    if inside:
+        for name, text in nodes.secrets["tls"].items():
+            (tmp_path / name).write_text(text)
+        client |= {"ssl.certificate.location": tmp_path / "tls.crt",
+                   "ssl.key.location": tmp_path / "tls.key"}
+    listed = run(*nodes.network.prefix, "kcat", "-L", "-b", f"kafka-0.{NODES}:9094",
+                 *(f"-X{key}={value}" for key, value in client.items()))
+    assert "broker 0 at kafka-0.example.com:9094" in listed
 
 
 def test_one_node_grows_to_three_founders(nodes):

@@ -73,6 +73,13 @@ external:
   # Of each Service; {id} works here too.
   annotations: {}
   loadBalancerSourceRanges: []
+  # Such as service.k8s.aws/nlb. Kubernetes refuses to change it on an existing load balancer.
+  loadBalancerClass: ""
+  # Local keeps the clients' addresses; Kubernetes' default, Cluster, replaces them.
+  externalTrafficPolicy: ""
+  tls:
+    # A Secret with `tls.crt` and `tls.key` for these clients only; else they get that of tls.secret.
+    secret: ""
   # Without SASL or required certificates, access from outside needs this.
   allowAnonymous: false
 

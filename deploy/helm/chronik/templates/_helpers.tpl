@@ -69,6 +69,11 @@ securityContext:
 {{ if .Values.sasl.secret }}SASL_{{ end }}{{ if .Values.tls.secret }}SSL{{ else }}PLAINTEXT{{ end }}
 {{- end }}
 
+{{/* The Secret with the outside listener's own certificate. After --reuse-values, its table may be missing. */}}
+{{- define "chronik.externalSecret" -}}
+{{ if .Values.external.type }}{{ (.Values.external.tls | default dict).secret }}{{ end }}
+{{- end }}
+
 {{- define "chronik.adminScheme" -}}
 http{{ if and .Values.tls.secret .Values.tls.admin }}s{{ end }}
 {{- end }}

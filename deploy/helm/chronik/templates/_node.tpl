@@ -3,7 +3,8 @@
 {{- $scheme := include "chronik.adminScheme" . | upper }}
 {{- $selector := include "chronik.selector" . | fromYaml }}
 {{- $secrets := dict "cluster" (include "chronik.secret" .) "tls" .Values.tls.secret
-      "sasl" .Values.sasl.secret "encryption" .Values.bucket.encryptionSecret -}}
+      "sasl" .Values.sasl.secret "encryption" .Values.bucket.encryptionSecret
+      "external" (include "chronik.externalSecret" .) -}}
 metadata:
   labels:
     {{- merge (dict) $selector (.Values.podLabels | default dict) (.Values.commonLabels | default dict) | toYaml | nindent 4 }}

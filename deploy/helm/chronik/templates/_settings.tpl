@@ -3,12 +3,14 @@
 {{- $bind := .Values.bindAddress }}
 {{- $protocol := include "chronik.protocol" . }}
 {{- $external := .Values.external.type }}
+{{- $externalSecret := include "chronik.externalSecret" . }}
+{{- $externalProtocol := $externalSecret | empty | ternary $protocol (replace "PLAINTEXT" "SSL" $protocol) }}
 {{- $short := printf "%s.%s" (include "chronik.name" .) .Release.Namespace }}
 cluster.name: {{ .Release.Name | quote }}
 # Below the volume's root, which belongs to root and may hold lost+found.
 data.dir: /var/lib/chronik/data
 listeners: "INTERNAL://{{ $bind }}:9092{{ if $external }},EXTERNAL://{{ $bind }}:9094{{ end }}"
-listener.security.protocol.map: "INTERNAL:{{ $protocol }}{{ if $external }},EXTERNAL:{{ $protocol }}{{ end }}"
+listener.security.protocol.map: "INTERNAL:{{ $protocol }}{{ if $external }},EXTERNAL:{{ $externalProtocol }}{{ end }}"
 raft.addr: "{{ $bind }}:5001"
 raft.secret.file: /run/secrets/cluster/raft-secret
 admin.addr: "{{ $bind }}:9644"
@@ -44,6 +46,11 @@ admin.tls.cert.file: /run/secrets/tls/tls.crt
 admin.tls.key.file: /run/secrets/tls/tls.key
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{- if $externalSecret }}
+listener.name.external.ssl.cert.file: /run/secrets/external/tls.crt
+listener.name.external.ssl.key.file: /run/secrets/external/tls.key
 {{- end }}
 
 {{- if .Values.sasl.secret }}

@@ -11,6 +11,9 @@
 {{- if and (eq .external.type "LoadBalancer") (not (contains "{id}" .external.host)) }}
   {{- fail "each load balancer needs its own name: set external.host, as in kafka-{id}.example.com" }}
 {{- end }}
+{{- if and .external.loadBalancerClass (eq .external.type "NodePort") }}
+  {{- fail "external.loadBalancerClass needs external.type=LoadBalancer" }}
+{{- end }}
 {{- if and .external.type (not (or .sasl.secret (eq .tls.clientAuth "required") .external.allowAnonymous)) }}
   {{- fail "external.type would admit everyone: set sasl.secret, tls.clientAuth=required or external.allowAnonymous" }}
 {{- end }}

@@ -44,6 +44,12 @@ spec:
   type: {{ $external.type }}
   # A node leads some partitions while others still catch up.
   publishNotReadyAddresses: true
+  {{- with $external.externalTrafficPolicy }}
+  externalTrafficPolicy: {{ . }}
+  {{- end }}
+  {{- with $external.loadBalancerClass }}
+  loadBalancerClass: {{ quote . }}
+  {{- end }}
   {{- with $external.loadBalancerSourceRanges }}
   loadBalancerSourceRanges: {{ toJson . }}
   {{- end }}
