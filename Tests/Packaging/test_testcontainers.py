@@ -42,17 +42,21 @@ def started(image, network, tmp_path):
             )
         with contextlib.closing(container):
             network.publish(PUBLISHED_PORT, module.port)
-            script = tmp_path / "script"
-            script.write_text("\n".join(["#!/bin/bash", *module.script]))
-            script.chmod(module.mode)
-            script.rename(root / module.path.lstrip("/"))
+            text = "\n".join(["#!/bin/bash", *module.script])
+            if module.is_written_inside:
+                container.run("sh", "-c", 'echo "$0" > $1.new && mv $1.new $1', text, module.path)
+            else:
+                script = tmp_path / "script"
+                script.write_text(text)
+                script.chmod(module.mode)
+                script.rename(root / module.path.lstrip("/"))
             yield container, log
 
     return start
 
 
 @pytest.mark.parametrize("name", MODULES)
-def test_a_module_gets_a_broker_that_serves(started, host, name):
+def test_a_module_gets_a_broker_that_serves(started, image, host, name):
     module = MODULES[name]
     with started(module) as (container, log):
 
@@ -62,7 +66,10 @@ def test_a_module_gets_a_broker_that_serves(started, host, name):
             # Java's match is the strictest: of one whole line.
             return any(re.fullmatch(module.awaited, line) for line in text.splitlines())
 
-        eventually(awaited, "the awaited line")
+        if module.awaited:
+            eventually(awaited, "the awaited line")
+        else:
+            container.wait_for(*image.config["Healthcheck"]["Test"][1:])
         # At once and without a retry: the line must not come before the listeners.
         for check in PORT_CHECKS:
             container.run("/bin/sh", "-c", check.format(port=module.port))

@@ -1,10 +1,13 @@
-"""How Testcontainers' Kafka modules start a container: Java 2.0.5, Python 4.15.0 and Go 0.44.0.
+"""How Testcontainers' Kafka modules start a container.
 
+The versions are Java 2.0.5, Python 4.15.0, Go 0.44.0, Rust 0.15.0, Node 12.1.0 and .NET 4.13.0.
 Each starts a shell that waits for a script. Once the engine has chosen the published port, the
-module copies that script in as root, and waits for a line of the log.
+module puts that script in place, and waits for a line of the log or for the image's health check.
 """
 
 from typing import NamedTuple
+
+from port_proxy import CONTAINER_ADDRESS
 
 HOSTNAME, ALIAS = "0123456789ab", "kafka"
 PUBLISHED_PORT = 32768
@@ -14,7 +17,8 @@ CONFLUENT = "/etc/confluent/docker"
 class Module(NamedTuple):
     variables: dict[str, str]
     script: list[str]
-    awaited: str
+    # None for the image's health check.
+    awaited: str | None
     # For the machine's clients, and for those in the container's network.
     port: int = 9093
     internal: str = f"{HOSTNAME}:9092"
@@ -22,6 +26,8 @@ class Module(NamedTuple):
     mode: int = 0o777
     interpreter: str = ""
     replaces_entrypoint: bool = False
+    # Whether the image's user writes the script; otherwise it is copied in as root.
+    is_written_inside: bool = False
 
     @property
     def command(self):
@@ -99,6 +105,27 @@ PYTHON_LAUNCH = [
     advertise("BROKER://$(hostname -i):9092"), f". {CONFLUENT}/bash-config", *CONFIGURE_AND_LAUNCH,
 ]
 
+RUST_SCRIPT = "/opt/kafka/testcontainers_start.sh"
+RUST = JAVA_LISTENERS | {"CLUSTER_ID": "5L6g3nShT-eMCtK--X86sw"} | kafka(
+    broker_id=1, process_roles="broker,controller", controller_listener_names="CONTROLLER",
+    controller_quorum_voters="1@localhost:9094", inter_broker_listener_name="BROKER",
+    offsets_topic_replication_factor=1,
+    advertised_listeners="PLAINTEXT://localhost:9092,BROKER://localhost:9092",
+)
+
+NODE = COMMON | kafka(
+    transaction_state_log_min_isr=1, log_flush_interval_messages=2**63 - 1,
+    confluent_support_metrics_enable="false", advertised_listeners="BROKER://localhost:9092",
+)
+NODE_ADVERTISE = (
+    f"export KAFKA_ADVERTISED_LISTENERS=BROKER://{HOSTNAME}:9092,"
+    f"PLAINTEXT://localhost:{PUBLISHED_PORT}"
+)
+
+DOTNET = JAVA | JAVA_LISTENERS | kafka(
+    broker_id=1, listeners="PLAINTEXT://:9092,BROKER://:9093,CONTROLLER://:9094",
+)
+
 MODULES = {
     # The package org.testcontainers.kafka.
     "java": Module(
@@ -147,6 +174,28 @@ MODULES = {
          *format_storage('"$(kafka-storage random-uuid)"'), SKIP_CHECKS, *CONFIGURE_AND_LAUNCH],
         RUNNING, path="/usr/sbin/testcontainers_start.sh", mode=0o755, interpreter="bash",
         replaces_entrypoint=True,
+    ),
+    # kafka::apache::Kafka.
+    "rust": Module(
+        RUST, [advertise("BROKER://localhost:9093"), "/etc/kafka/docker/run"],
+        ".*Kafka Server started.*", port=9092, internal="localhost:9093", path=RUST_SCRIPT,
+        interpreter=f"chmod 755 {RUST_SCRIPT} &&", replaces_entrypoint=True, is_written_inside=True,
+    ),
+    "node": Module(
+        NODE | ZOOKEEPER_LISTENERS | kafka(zookeeper_connect="localhost:2181"),
+        [NODE_ADVERTISE, SKIP_CHECKS, *start_zookeeper("zookeeper.properties"), f"{CONFLUENT}/run"],
+        None, replaces_entrypoint=True,
+    ),
+    "node-kraft": Module(
+        NODE | KRAFT | KRAFT_LISTENERS | {"CLUSTER_ID": JAVA_ID},
+        [NODE_ADVERTISE, f"{CONFLUENT}/run"],
+        None, replaces_entrypoint=True,
+    ),
+    # With the vendor Apache. The list of advertised listeners ends with a comma.
+    "dotnet": Module(
+        DOTNET, [advertise(f"BROKER://{CONTAINER_ADDRESS}:9093,"), "exec /etc/kafka/docker/run"],
+        RUNNING, port=9092, internal=f"{CONTAINER_ADDRESS}:9093", path="/testcontainers.sh",
+        mode=0o755, replaces_entrypoint=True,
     ),
 }
 
