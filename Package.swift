@@ -97,6 +97,7 @@ let package = Package(
         systemLibrary("CMicroHTTPD", apt: "libmicrohttpd-dev"),
         .target(name: "CGRPC", path: "Sources/C/CGRPC"),
         .target(name: "CCurl", path: "Sources/C/CCurl"),
+        .target(name: "CKerberos", path: "Sources/C/CKerberos"),
         systemLibrary("CJOSE", apt: "libcjose-dev"),
         systemLibrary("CJansson", apt: "libjansson-dev"),
         systemLibrary("CExpat", apt: "libexpat1-dev"),
@@ -136,6 +137,7 @@ let package = Package(
         module("Security", in: .security, ["Platform"]),
         module("KeyStores", in: .security, ["Security", "Cryptography", "COpenSSL"]),
         module("Authentication", in: .security, ["KafkaWire", "Security", "Cryptography"]),
+        module("Kerberos", in: .security, ["Authentication", "PrincipalMapping", "CKerberos"]),
         module("KafkaClient", in: .kafka, ["KafkaMessages", "KafkaProtocol", "Authentication"]),
         publicModule("Raft", in: .raft),
         module("RaftScript", in: .simulation, ["Raft", "Platform"]),
@@ -220,13 +222,16 @@ let package = Package(
 
         program(
             "chronik",
-            ["KafkaTLS", "Configuration", "ClusterMetadata", "SchemaRegistry", "ConsoleAssets"]
+            [
+                "KafkaTLS", "Kerberos", "Configuration", "ClusterMetadata", "SchemaRegistry",
+                "ConsoleAssets",
+            ]
         ),
         program(
             "chronik-server",
             [
                 "AdminHTTP", "Configuration", "RaftGRPC", "KafkaTLS", "Inspection", "OIDC",
-                "ConsoleAssets", "Broker",
+                "Kerberos", "ConsoleAssets", "Broker",
             ]
         ),
         program(
@@ -342,7 +347,7 @@ if Context.environment["CHRONIK_FUZZ"] != nil {
         fuzzer("fuzz-tokens", path: "Tokens", ["OIDC", "FuzzDriver"]),
         fuzzer("fuzz-stores", path: "Stores", ["Configuration", "FuzzDriver"]),
         fuzzer("fuzz-schemas", path: "Schemas", ["Schemas", "FuzzDriver"]),
-        fuzzer("fuzz-sasl", path: "Sasl", ["Authentication", "FuzzDriver"]),
+        fuzzer("fuzz-sasl", path: "Sasl", ["Kerberos", "FuzzDriver"]),
         fuzzer("fuzz-registry", path: "Registry", ["SchemaRegistry", "FuzzDriver"]),
         fuzzer("fuzz-log", path: "Log", ["WriteAheadLog", "FuzzDriver"]),
         fuzzer(

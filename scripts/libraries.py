@@ -12,7 +12,7 @@ from pathlib import Path
 
 # What every distribution has under these names, and keeps patched.
 SYSTEM = re.compile(r"(ld-linux.*|lib(c|m|resolv|stdc\+\+|gcc_s|z|ssl|crypto))\.so\.\d+")
-LOADED_ON_DEMAND = ["libcurl.so.4", "libgrpc.so.29"]
+LOADED_ON_DEMAND = ["libcurl.so.4", "libgrpc.so.29", "libgssapi_krb5.so.2"]
 COMPILED_IN = ["libexpat1-dev", "libprotobuf-dev", "libtomlplusplus-dev"]
 
 

@@ -23,6 +23,7 @@ class Broker:
         self.data_dir = pathlib.Path(data_dir)
         self.options = options
         self.loops = event_loops.environment("the broker")
+        self.variables = {}
         self.process = None
         self.port = free_port()
         self.admin_address = free_address()
@@ -50,7 +51,7 @@ class Broker:
             ],
             stdin=subprocess.DEVNULL,
             stderr=subprocess.PIPE,
-            env=ENVIRONMENT | self.loops,
+            env=ENVIRONMENT | self.loops | self.variables,
         )
         os.set_blocking(self.process.stderr.fileno(), False)
         self.log = ""

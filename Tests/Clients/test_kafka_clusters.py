@@ -221,7 +221,7 @@ def test_the_initial_controllers_of_a_dynamic_quorum_are_the_peers(checked, tmp_
         ("default.replication.factor=1\ntransaction.state.log.replication.factor=1", "lose their"),
         ("remote.log.storage.system.enable=true", "topics cannot be tiered"),
         ("max.connection.creation.rate=10", "is not enforced"),
-        ("delegation.token.secret.key=x", "have no effect"),
+        ("delegation.token.expiry.check.interval.ms=1", "have no effect"),
         ("log.message.timestamp.difference.max.ms=60000", 'timestamp.before.max.ms = "1m"'),
     ],
 )

@@ -147,6 +147,7 @@ CLIENT_PROPERTIES |= {"metadata.recovery.strategy", "metadata.cluster.check.enab
 CLIENT_PROPERTIES |= {"enable.metrics.push", "interval.ms"}
 # The reference names these to say that they are no settings here.
 KAFKA_ONLY = {"authorizer.class.name", "controller.quorum.voters", "security.inter.broker.protocol"}
+    "delegation.token.expiry.check.interval.ms",
 KAFKA_ONLY |= {
     "client.quota.callback.class", "control.plane.listener.name", "inter.broker.listener.name",
     "log.cleaner.enable", "log.message.timestamp.difference.max.ms", "max.connection.creation.rate",
@@ -317,7 +318,9 @@ def test_the_table_of_apis_is_what_the_broker_answers(broker):
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
 def test_links_lead_to_files(page):
-    for target in re.findall(r"\]\(([^)\s]+)\)", page.read_text()):
+    # A Kerberos rule in a code span looks like a link.
+    text = re.sub(r"`RULE:[^`]+`", "", page.read_text())
+    for target in re.findall(r"\]\(([^)\s]+)\)", text):
         if re.match(r"[a-z]+:", target):
             continue
         path, _, anchor = target.partition("#")

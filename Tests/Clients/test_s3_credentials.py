@@ -312,7 +312,7 @@ def test_a_node_shows_its_secrets_nowhere(bucket, s3_proxy, tmp_path, monkeypatc
         "object.store.session.token", "bootstrap.users.jaas.config", "plain.sasl.jaas.config",
         "password.encoder.secret", "ssl.key.password", "ssl.keystore.certificate.chain",
         "ssl.keystore.key", "ssl.keystore.password", "ssl.truststore.certificates",
-        "ssl.truststore.password",
+        "ssl.truststore.password", "gssapi.sasl.jaas.config", "delegation.token.secret.key",
     }
     assert entries["object.store.url"].value == bucket.url
     text = "\n".join([node.log, *shown, *(entry.value or "" for entry in entries.values())])

@@ -1,5 +1,6 @@
 """SASL against one real broker: sessions, wrong protocols, and what reaches its log."""
 
+import contextlib
 import subprocess
 import time
 import urllib.request
@@ -9,6 +10,7 @@ import kafka
 import pytest
 
 from broker import Broker
+from raw_requests import RawClient, blob, frame, string
 
 PASSWORD = "s3cret:of,the=admin"
 TOKEN = "a-token-for-the-metrics-0123456789"
@@ -108,6 +110,20 @@ def test_kafka_python_renews_its_session_while_it_produces(secured):
     produce()
     producer.close()
     assert offsets == list(range(len(offsets)))
+
+
+def test_a_fleet_behind_one_address_logs_in_beside_guesses_and_clients_that_left(secured):
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(RawClient(secured)) for _ in range(300)]
+        for client in clients:
+            assert client.ask(frame(17, 1, string("PLAIN"))).take("h") == 0
+        for number, client in enumerate(clients):
+            password = PASSWORD if number >= 70 else "a guess"
+            client.socket.sendall(frame(36, 1, blob(f"\0admin\0{password}".encode())))
+        for client in clients[200:]:
+            client.socket.close()
+        assert [client.receive().take("h") for client in clients[:200]] == [58] * 70 + [0] * 130
+    until(lambda: "the client left while" in secured.log, lambda: secured.read_log(1))
 
 
 @pytest.mark.parametrize(

@@ -77,6 +77,8 @@ class Node:
         self.server = SERVER
         self.loops = event_loops.environment(str(self))
         self.extra = []
+        # The address of a SASL_PLAINTEXT listener beside the first.
+        self.sasl_address = None
         # What goes before the server on the command line.
         self.wrapper = []
         self.log_from = 0
@@ -87,6 +89,11 @@ class Node:
     def __repr__(self):
         return f"node {self.number}"
 
+    @property
+    def listen_addresses(self):
+        both = f"PLAINTEXT://{self.address},SASL_PLAINTEXT://{self.sasl_address}"
+        return both if self.sasl_address else self.address
+
     def command(self):
         cluster = self.cluster
         peers = self.peers or [other for other in cluster.nodes if other is not self]
@@ -96,7 +103,7 @@ class Node:
             *self.wrapper,
             self.server, "cluster",
             "--node-id", str(self.number),
-            "--listen-addr", self.address,
+            "--listen-addr", self.listen_addresses,
             "--raft-addr", self.raft_address,
             *(["--join", self.seed] if self.seed else ["--peers", listed]),
             "--data-dir", str(self.data_dir),
@@ -456,7 +463,7 @@ def stand_alone(cluster):
     for node in cluster.nodes:
         node.command = lambda node=node: [
             *cluster.prefix(node), *node.wrapper, SERVER, "standalone",
-            "--node-id", str(node.number), "--listen-addr", node.address,
+            "--node-id", str(node.number), "--listen-addr", node.listen_addresses,
             "--admin-addr", node.admin_address, "--data-dir", str(node.data_dir),
             *cluster.options, *node.extra,
         ]

@@ -10,6 +10,7 @@ import json
 import registry
 import share_groups
 from cluster import SECONDS, NotServed
+from command import Chronik
 
 
 def ask(site, *words):
@@ -187,6 +188,33 @@ class User:
         return [one for one in ask(site, "user", "list") if one["user"] == self.name(tag)]
 
 
+class DelegationToken:
+    """Whether it logs in; the nodes have a SASL listener for that."""
+
+    def __init__(self):
+        self.tokens = {}
+
+    def name(self, tag):
+        return self.tokens[tag]["id"]
+
+    def client(self, site, password, **login):
+        address = site.cluster.up[0].sasl_address
+        return Chronik(CHRONIK_BROKERS=address, CHRONIK_SASL_PASSWORD=password, **login)
+
+    def fill(self, site, tag):
+        site.chronik.run("user", "create", f"job-{tag}", "--password-stdin", input="password")
+        owner = self.client(site, "password", CHRONIK_SASL_USER=f"job-{tag}")
+        self.tokens[tag] = owner.json("token", "create")
+
+    def read(self, site, tag):
+        token = self.tokens[tag]
+        job = self.client(site, token["secret"], CHRONIK_SASL_DELEGATION_TOKEN=token["id"])
+        done = job.run("topic", "list", code=None)
+        if done.returncode != 0 and "invalid credentials" not in done.stderr:
+            raise NotServed(done.stderr)
+        return done.returncode == 0
+
+
 class ClientMetrics:
     def name(self, tag):
         return f"probe-{tag}"
@@ -231,6 +259,7 @@ ROWS = {
     "acl": Acl(),
     "quota": Quota(),
     "user": User(),
+    "delegation-token": DelegationToken(),
     "client-metrics": ClientMetrics(),
     "link": Link(),
 }

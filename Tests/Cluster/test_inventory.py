@@ -16,11 +16,14 @@ from cluster import SECONDS, eventually
 from command import Chronik
 from inventory_rows import ROWS
 from links import Site
+from ports import free_address
 
 SETTINGS = [
     registry.SETTING,
     "authorization.enable=true",
     "super.users=User:ANONYMOUS",
+    "allow.anonymous.clients=true",
+    "delegation.token.secret.key=the-same-in-every-cluster",
     "log.retention.check.interval.ms=300",
     # Five links go on for most of the test, and each round asks for every kind of state.
     "link.sync.interval.ms=1s",
@@ -82,6 +85,9 @@ class Clusters:
         self.successor, self.standby, upstream = (
             Site(factory, *SETTINGS, count=1) for _ in range(3)
         )
+        for site in (self.primary, self.restored, self.successor, self.standby):
+            for node in site.cluster.nodes:
+                node.sasl_address = free_address()
         for site in (self.primary, self.successor, self.standby, upstream):
             site.upstream = upstream
             site.start()

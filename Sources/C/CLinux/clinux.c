@@ -4,6 +4,7 @@
 #include <linux/falloc.h>
 #include <linux/magic.h>
 #include <linux/securebits.h>
+#include <poll.h>
 #include <pthread.h>
 #include <sched.h>
 #include <signal.h>
@@ -33,6 +34,10 @@ int clinux_is_tmpfs_or_overlay(int fd) {
     struct statfs volume;
     if (fstatfs(fd, &volume) != 0) return 0;
     return volume.f_type == TMPFS_MAGIC || volume.f_type == OVERLAYFS_SUPER_MAGIC;
+}
+int clinux_peer_has_closed(int socket) {
+    struct pollfd request = {.fd = socket, .events = POLLRDHUP};
+    return poll(&request, 1, 0) > 0;
 }
 int clinux_sync_file_system(int fd) {
     struct statfs volume;

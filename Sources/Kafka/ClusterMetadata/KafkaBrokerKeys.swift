@@ -47,7 +47,7 @@ enum KafkaBrokerKeys {
             ["share.coordinator.cached.buffer.max.bytes": positive]
         ),
         ignored(
-            because: "there is no Kerberos, and a node logs in nowhere with SASL",
+            because: "a node reads the settings of its logins only at its start",
             [
                 "sasl.kerberos.kinit.cmd": .text,
                 "sasl.kerberos.min.time.before.relogin": .long(Int64.min...Int64.max),

@@ -43,6 +43,8 @@ package struct MetadataCommand: Sendable, Equatable {
         case link(LinkCommand)
         /// Needs ``FeatureLevel/level4``.
         case undo(UndoCommand)
+        /// Needs ``FeatureLevel/level5``.
+        case delegationToken(DelegationTokenCommand)
     }
 
     package var request: Request

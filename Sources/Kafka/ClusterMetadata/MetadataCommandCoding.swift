@@ -104,6 +104,9 @@ extension MetadataCommand.Request: BinaryCodable {
         Case(141, Self.pin) {
             if case .pin(let topic, let isPinned) = $0 { (topic, isPinned) } else { nil }
         },
+        Case(150, Self.delegationToken) {
+            if case .delegationToken(let command) = $0 { command } else { nil }
+        },
     ])
 }
 

@@ -230,6 +230,7 @@ package struct MetadataImage: Sendable {
         case .security(let record):
             security.replay(record)
             links.copiedRules.setOwner(of: record, to: nil)
+        case .delegationToken(let record): security.replay(record)
         case .policy(let record): policies.replay(record)
         case .link(let record): replayLink(record)
         case .undo(let record): replayUndo(record)

@@ -60,6 +60,8 @@ package enum MetadataRecord: Equatable, Sendable {
     case undo(UndoRecord)
     /// Needs ``FeatureLevel/level5``.
     case balancer(BalancerRecord)
+    /// Needs ``FeatureLevel/level5``.
+    case delegationToken(DelegationTokenRecord)
 
     // These records occur only in snapshots.
     case partitionState(topicID: KafkaUUID, MetadataImage.Partition)

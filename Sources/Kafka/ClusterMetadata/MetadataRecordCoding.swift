@@ -94,6 +94,9 @@ extension MetadataRecord: BinaryCodable {
         Case(125, Self.link) { if case .link(let record) = $0 { record } else { nil } },
         Case(130, Self.undo) { if case .undo(let record) = $0 { record } else { nil } },
         Case(140, Self.balancer) { if case .balancer(let record) = $0 { record } else { nil } },
+        Case(150, Self.delegationToken) {
+            if case .delegationToken(let record) = $0 { record } else { nil }
+        },
     ]
 
     private static func assignment(_ tag: UInt8, hasElection: Bool) -> Case<Self> {

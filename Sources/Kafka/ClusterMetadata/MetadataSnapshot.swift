@@ -162,6 +162,7 @@ package struct MetadataSnapshotWriter: Sendable {
         records += configs.entityRecords
         records += image.epochFloors.records
         records += image.securityRecords.map { .security($0) }
+        records += image.delegationTokens.all().map { .delegationToken(.token($0)) }
         records += image.policies.records.map { .policy($0) }
         records += image.links.records.map { .link($0) }
         records += image.undo.records.map { .undo($0) }

@@ -1,11 +1,12 @@
 import Bytes
 import Security
 
-/// The users, ACLs and quotas of an image, and their size as records.
+/// The users, ACLs and quotas of an image, their size as records, and the delegation tokens.
 struct SecurityState: Sendable {
     private(set) var users = UserTable()
     private(set) var acls = AclSet()
     private(set) var quotas = QuotaTable()
+    private(set) var delegationTokens = DelegationTokenTable()
     /// The number of ``records``.
     private(set) var recordCount = 0
     private(set) var byteCount = 0
@@ -26,14 +27,24 @@ struct SecurityState: Sendable {
         switch record {
         case .credential(let user, let credential):
             users.set(credential.mechanism, of: user, to: credential)
-        case .removeCredential(let user, let mechanism): users.set(mechanism, of: user, to: nil)
-        case .bootstrapMark(let user, let isSuperUser): users.mark(user, isSuperUser: isSuperUser)
+        case .removeCredential(let user, let mechanism):
+            guard users.credential(of: user, mechanism) != nil else { break }
+            users.set(mechanism, of: user, to: nil)
+            if users.user(user) == nil { delegationTokens.removeAll(of: Principal(user: user)) }
+        case .bootstrapMark(let user, let isSuperUser):
+            // An earlier user of the name must not become a super user through a token.
+            if isSuperUser, !users.isBootstrapUser(user) {
+                delegationTokens.removeAll(of: Principal(user: user))
+            }
+            users.mark(user, isSuperUser: isSuperUser)
         case .acl(let binding): acls.insert(binding)
         case .removeAcl(let binding): acls.remove(binding)
         case .quota(let entity, let key, let value): quotas.set(key, to: value, of: entity)
         }
         count(stored(for: record), by: 1)
     }
+
+    mutating func replay(_ record: DelegationTokenRecord) { delegationTokens.replay(record) }
 
     /// The one of ``records`` that this record would replace or remove.
     func stored(for record: SecurityRecord) -> SecurityRecord? {
@@ -61,6 +72,10 @@ extension MetadataImage {
     package var users: UserTable { security.users }
     package var acls: AclSet { security.acls }
     package var quotas: QuotaTable { security.quotas }
+    package var delegationTokens: DelegationTokenTable { security.delegationTokens }
+
+    /// Whether clients can log in by this metadata.
+    package var hasCredentials: Bool { !users.isEmpty || delegationTokens.count > 0 }
 
     /// The records that users, ACLs and quotas take in a snapshot.
     package var securityRecordCount: Int { security.recordCount }
@@ -68,9 +83,9 @@ extension MetadataImage {
     /// The records of users, ACLs and quotas.
     package var securityRecords: [SecurityRecord] { security.records }
 
-    /// The same image for a place that must hold no credential.
+    /// The same image for a place that must hold no credential, of a user or of a token.
     package var withoutUsers: MetadataImage {
-        guard !users.records.isEmpty else { return self }
+        guard !users.records.isEmpty || delegationTokens.count > 0 else { return self }
         var image = self
         image.security = SecurityState()
         for record in security.rules { image.security.replay(record) }

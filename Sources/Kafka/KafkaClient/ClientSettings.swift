@@ -36,21 +36,30 @@ package protocol ConnectionCheck: Sendable {
 /// A SASL mechanism with its credentials.
 package enum SaslLogin: Sendable {
     case plain(user: String, password: [UInt8])
-    case scram(ScramMechanism, user: String, password: [UInt8], nonces: SecureRandom)
+    /// With `isToken`, the user is the id of a delegation token, and the password its secret.
+    case scram(
+        ScramMechanism,
+        user: String,
+        password: [UInt8],
+        isToken: Bool = false,
+        nonces: SecureRandom
+    )
     case oauthBearer(any TokenSource)
+    case gssapi(any TicketSource)
 
-    /// `nil` for a token, whose subject the broker decides.
+    /// `nil` for a token or a ticket, whose user the broker decides.
     package var user: String? {
         switch self {
-        case .plain(let user, _), .scram(_, let user, _, _): user
-        case .oauthBearer: nil
+        case .plain(let user, _), .scram(_, let user, _, false, _): user
+        case .scram, .oauthBearer, .gssapi: nil
         }
     }
 
     package var mechanism: SaslMechanism {
         switch self {
         case .plain: .plain
-        case .scram(let hash, _, _, _): hash.sasl
+        case .scram(let hash, _, _, _, _): hash.sasl
+        case .gssapi: .gssapi
         case .oauthBearer: .oauthBearer
         }
     }

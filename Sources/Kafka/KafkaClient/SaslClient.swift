@@ -16,11 +16,31 @@ struct SaslClient {
         switch login {
         case .plain(let user, let password):
             return try await send(PlainMessage(user: user, password: password).bytes).lifetime
-        case .scram(let hash, let user, let password, let nonces):
+        case .scram(let hash, let user, let password, let isToken, let nonces):
             let nonce = Scram.nonce(from: nonces)
-            return try await scram(ScramClient(hash, user: user, password: password, nonce: nonce))
+            return try await scram(
+                ScramClient(hash, user: user, password: password, isToken: isToken, nonce: nonce)
+            )
         case .oauthBearer(let source): return try await present(tokenOf: source)
+        case .gssapi(let source): return try await present(ticketOf: source)
         }
+    }
+
+    private func present(ticketOf source: any TicketSource) async throws(ClientError) -> Int64 {
+        var lifetime: Int64 = 0
+        try await source.logIn(at: connection.address.host) {
+            failure($0.description)
+        } send: { (message) async throws(ClientError) in
+            do throws(ClientError) {
+                let response = try await send(message)
+                lifetime = response.lifetime
+                return response.message
+            } catch {
+                if case .authentication = error { source.discardTickets() }
+                throw error
+            }
+        }
+        return lifetime
     }
 
     private func present(tokenOf source: any TokenSource) async throws(ClientError) -> Int64 {

@@ -11,6 +11,16 @@ package struct AuthorizationOptions: Sendable {
     package init() {}
 }
 
+/// The settings of delegation tokens, with Kafka's defaults; times are in milliseconds.
+package struct DelegationTokenOptions: Sendable {
+    /// Without it, tokens are turned off.
+    package var secretKey: KeyPassword?
+    package var renewPeriod: Int64 = 86_400_000
+    package var maxLifetime: Int64 = 7 * 86_400_000
+
+    package init() {}
+}
+
 /// The settings that protect topics, and the setting that allows clients without a login.
 package struct ProtectionOptions: Sendable {
     package var allowsTopicDeletion = true

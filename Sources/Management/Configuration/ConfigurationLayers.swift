@@ -305,7 +305,8 @@ struct ConfigurationLayers {
             )
         }
         errors += TLSChecks(it).errors + nodeTraffic.errors
-        errors += it.saslErrors + it.oidcErrors + kafkaOnly.securityErrors(with: it.listeners)
+        errors += it.saslErrors + it.kerberosErrors
+        errors += it.oidcErrors + kafkaOnly.securityErrors(with: it.listeners)
         errors += it.groupOptions.contradictions + it.objectStoreContradictions
         if let maxLag = it.cleanerMaxLagMilliseconds, it.cleanerMinLagMilliseconds > maxLag {
             errors.append(
@@ -366,7 +367,7 @@ struct ConfigurationLayers {
     var warnings: [String] {
         var found = kafkaOnly.warnings + notes + kafkaWarnings
         found += configuration.objectStoreWarnings + configuration.saslWarnings
-        found += configuration.oidcWarnings
+        found += configuration.oidcWarnings + configuration.kerberosWarnings
         found += TLSChecks(configuration).warnings
         found += configuration.authorization.warnings
         if let limit = machine.memoryLimit, configuration.broker.memoryBytes > limit / 2 {

@@ -4,7 +4,7 @@ import Security
 /// The settings of SASL, each of which a listener may override.
 struct SaslOptions: Sendable {
     /// Any names are accepted here and checked only where a listener uses them, so that a Kafka
-    /// file which names GSSAPI beside plaintext listeners starts.
+    /// file which names a custom mechanism beside plaintext listeners starts.
     var mechanisms = SaslSettings().mechanisms.map(\.rawValue)
     var maxSessionMilliseconds = SaslSettings().maxSessionMilliseconds
     var maxReceiveBytes = SaslSettings().maxReceiveBytes
@@ -37,7 +37,7 @@ struct SaslOptions: Sendable {
                 "sasl.server.max.receive.size",
                 \.sasl.maxReceiveBytes,
                 .bytes(1...Int(Int32.max)),
-                "Largest request with a bearer token; other requests before authentication may have 8 KiB."
+                "Largest request with a bearer token or a Kerberos ticket; other requests before authentication may have 8 KiB."
             ),
             Setting(
                 "connection.failed.authentication.delay.ms",
@@ -49,7 +49,7 @@ struct SaslOptions: Sendable {
                 "sasl.authentication.timeout.ms",
                 \.sasl.timeoutMilliseconds,
                 .duration(.milliseconds, 1...Int(Int32.max)),
-                "Time that a client has to authenticate before its connection is closed."
+                "Time that a client has to authenticate before its connection is closed; its wait for the node does not count."
             ),
             Setting(
                 "plain.sasl.jaas.config",
@@ -62,7 +62,7 @@ struct SaslOptions: Sendable {
                 "sasl.jaas.file",
                 optional: \.sasl.jaasPath,
                 .path("FILE", "a file"),
-                "JAAS file whose KafkaServer section has those users; else java.security.auth.login.config in KAFKA_OPTS."
+                "JAAS file whose KafkaServer section has those users, or the keytab; else java.security.auth.login.config in KAFKA_OPTS."
             )
         ]
     )
@@ -89,15 +89,21 @@ struct SaslOptions: Sendable {
     /// `nil` where the listener has no JAAS configuration, or does not offer PLAIN.
     private func plainUsers(on listener: String) throws(ConfigurationError) -> PlainUsers? {
         guard mechanisms.contains(SaslMechanism.plain.rawValue) else { return nil }
-        if let plainJaas {
-            return try LoginModule.plainUsers(of: [JaasParser.module(in: plainJaas.text)])
-        }
+        return try modules(on: listener, given: plainJaas).map(LoginModule.plainUsers)
+    }
+
+    /// The module of a mechanism's own setting, or else those of the JAAS file; `nil` without both.
+    func modules(
+        on listener: String,
+        given: KeyPassword?
+    ) throws(ConfigurationError) -> [LoginModule]? {
+        if let given { return [try JaasParser.module(in: given.text)] }
         guard let jaasFile else { return nil }
         let own = listener.lowercased() + ".KafkaServer"
         guard let modules = try jaasFile.modules(of: own, "KafkaServer") else {
             throw ConfigurationError("expected a section KafkaServer or \(own)")
         }
-        return try LoginModule.plainUsers(of: modules)
+        return modules
     }
 
     func resolved(on listener: String) -> SaslSettings {
@@ -176,7 +182,8 @@ extension ServerConfiguration {
                     + "to a PlainLoginModule in its JAAS configuration"
             }
             let own = forListener($0.name).sasl
-            guard $0.sasl.plainUsers == nil, own.plainJaas != nil || own.jaasFile != nil else {
+            let isUnused = own.plainJaas != nil || own.jaasFile != nil && !$0.takesTickets
+            guard $0.sasl.plainUsers == nil, isUnused else {
                 return nil
             }
             return "listener \($0.name) does not offer PLAIN, so its JAAS configuration is ignored"

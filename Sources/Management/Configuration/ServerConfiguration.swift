@@ -21,6 +21,8 @@ package struct ServerConfiguration: Sendable {
     package var listenerOptions = ListenerOptions()
     var tls = TLSOptions()
     var sasl = SaslOptions()
+    var kerberos = KerberosOptions()
+    package var delegationTokens = DelegationTokenOptions()
     var oidc = OIDCOptions()
     package var dataDirectory = Defaults.dataDirectory
     package var nodeID = Defaults.nodeID

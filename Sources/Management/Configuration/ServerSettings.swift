@@ -8,7 +8,7 @@ package enum ServerSettings {
     package static let groups: [SettingGroup] =
         [place] + clusterGroups + [
             log, machine, connections, TLSOptions.settings, SaslOptions.settings,
-            OIDCOptions.settings,
+            OIDCOptions.settings, KerberosOptions.settings, DelegationTokenOptions.settings,
             AuthorizationOptions.settings, ProtectionOptions.settings, BalancerOptions.settings,
             topics, retention, compaction, objectStore,
             objectStoreCredentials, tiering, groupsAndProducers, ConsumerGroupOptions.settings,

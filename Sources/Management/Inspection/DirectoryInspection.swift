@@ -266,7 +266,7 @@ package final class DirectoryInspection {
             DirectoryLayout.propertiesName, DirectoryLayout.lockName, DirectoryLayout.restoreName,
             DirectoryLayout.repairJournalName, DirectoryLayout.scrubProgressName,
             DirectoryLayout.clockName, ClusterDescription.fileName, "listener-stores", "node-tls",
-            "node-password", "wal", "topics",
+            "node-password", DirectoryLayout.replayCacheName, "wal", "topics",
         ]
         for name in try names(in: path) where !own.contains(name) {
             all.append(Finding(.note, "\(path)/\(name)", unexplained))

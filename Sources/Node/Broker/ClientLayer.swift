@@ -64,6 +64,7 @@ struct ClientLayer: Sendable {
             metrics: metrics,
             on: platform
         )
+        boot.conditions.sample { [tokens = apis.delegationTokens] in tokens.condition }
         router = RequestRouter(
             handlers: apis.handlers,
             budget: budget,
@@ -72,7 +73,9 @@ struct ClientLayer: Sendable {
             authenticator: Authenticator(
                 listeners: broker.listeners,
                 tokens: boot.settings.tokenValidator,
+                tickets: boot.settings.ticketAcceptors,
                 users: StoredUsers(boot.published),
+                delegationTokens: apis.delegationTokens,
                 audit: audit,
                 metrics: metrics,
                 on: platform

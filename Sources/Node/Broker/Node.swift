@@ -36,6 +36,8 @@ package final class Node: Sendable {
         package var bootstrapUser: BootstrapUser?
         /// Needed by listeners that offer OAUTHBEARER.
         package var tokenValidator: (any TokenValidator)?
+        /// By name, for the listeners that offer GSSAPI.
+        package var ticketAcceptors: [String: any TicketAcceptor] = [:]
         /// Called before the node proposes a credential, and when it learns of one.
         package var credentialProtection: (any CredentialProtection)?
         package var auditSink: any AuditSink = AuditLogger()

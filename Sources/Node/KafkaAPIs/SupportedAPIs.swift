@@ -3,6 +3,7 @@ import ClientMetrics
 import ClusterMetadata
 import ControlPlane
 import Coordination
+import Cryptography
 import KafkaMessages
 import KafkaServer
 import NodeCore
@@ -53,6 +54,9 @@ package struct SupportedAPIs {
     let clientMetrics: ClientMetricsReceiver
     let telemetryWorker: Worker
     let clock: any Clock
+    package let delegationTokens: StoredTokens
+    /// `nil` while delegation tokens are turned off.
+    let tokenHashing: DelegationTokenService.Hashing?
     let levels: FeatureLevels
     package let creator: TopicCreator
     let sessions: [FetchSessions]
@@ -109,6 +113,17 @@ package struct SupportedAPIs {
         telemetryWorker = platform.makeWorker(name: "client-metrics")
         clock = platform.clock
         let published = cache.published
+        delegationTokens = StoredTokens(
+            settings.delegationTokens,
+            in: published,
+            clock: environment.clusterClock
+        )
+        tokenHashing = delegationTokens.key.map { _ in
+            .init(
+                random: SecureRandom(platform),
+                worker: platform.makeWorker(name: "token-secrets")
+            )
+        }
         levels = FeatureLevels(
             published: published,
             metadata: metadata,

@@ -119,6 +119,8 @@ extension PlantedMistake {
     package static let refusedRecordsAppended = Self()
     /// A SASL session is served after its end.
     package static let expiredSessionServed = Self()
+    /// A session goes on after its delegation token is removed.
+    package static let removedTokenServed = Self()
     /// A restore leaves out the ACLs and quotas.
     package static let aclsNotRestored = Self()
     /// A peer with the directory of another cluster is admitted.

@@ -69,6 +69,8 @@ enum ChronikServer {
     }
 
     private static func startLogging(_ configuration: ServerConfiguration, _ warnings: [String]) {
+        // The log's queue is the first thread.
+        JavaOptions.adoptKerberosConfiguration()
         // A log collector that is gone must not end the process, even at its first line.
         signal(SIGPIPE, SIG_IGN)
         // Tools send SIGHUP to mean "reload", and systemd does not restart a process that SIGHUP
@@ -143,6 +145,10 @@ enum ChronikServer {
                 )
             }
             settings.tokenValidator = try TokenValidators.make(configuration, on: platform)
+            settings.ticketAcceptors = try TicketAcceptors.make(
+                configuration,
+                worker: platform.makeWorker(name: "kerberos")
+            )
             settings.objectStorage = try ObjectStores.nodeSettings(configuration, on: platform)
         } catch {
             printError("\(error)")

@@ -123,11 +123,12 @@ struct DryStart: StartChecker {
         )
     }
 
-    /// Returns the TLS between nodes that a start would use.
+    /// Also reads the keytabs, and returns the TLS between nodes that a start would use.
     private func checkCertificates(
         _ configuration: ServerConfiguration,
         nodes: NodeSecurity?
     ) throws -> NodeTLS? {
+        _ = try TicketAcceptors.make(configuration, worker: worker)
         let stores = try ListenerCertificates.stores(configuration, worker: worker, on: platform)
         var ports = configuration.listeners.compactMap { stores?.settings(of: $0) }
         let hasHTTP = [configuration, configuration.forRegistryPort].contains {

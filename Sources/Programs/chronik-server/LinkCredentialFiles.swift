@@ -3,6 +3,7 @@ import Configuration
 import Cryptography
 import KafkaClient
 import KafkaTLS
+import Kerberos
 import Links
 import Platform
 import Security
@@ -16,6 +17,8 @@ final class LinkCredentialFiles: LinkCredentials {
     private let environment: [String: String]
     private let platform: RealPlatform
     private let worker: Worker
+    /// A KDC that does not respond must not hold up the links that need none.
+    private let kerberosWorker: Worker
     private let nonces: SecureRandom
     /// The token sources by path: all connections share a file's token while the file is unchanged.
     private let tokens = Mutex<[String: (properties: TokenProperties, source: any TokenSource)]>([:]
@@ -26,6 +29,7 @@ final class LinkCredentialFiles: LinkCredentials {
         self.environment = environment
         self.platform = platform
         worker = platform.makeWorker(name: "link-credentials")
+        kerberosWorker = platform.makeWorker(name: "link-kerberos")
         nonces = SecureRandom(platform)
     }
 
@@ -78,19 +82,26 @@ final class LinkCredentialFiles: LinkCredentials {
         return .oauthBearer(source)
     }
 
-    private func login(in file: ClientProperties) throws(LinkError) -> SaslLogin? {
+    private func login(in file: ClientProperties) throws -> SaslLogin? {
         guard let name = file.values[.saslMechanism] else { return nil }
         guard let mechanism = SaslMechanism(rawValue: name) else {
             throw LinkError(
-                "sasl.mechanism must be PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM"
+                "sasl.mechanism must be PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, GSSAPI, OAUTHBEARER or AWS_MSK_IAM"
             )
         }
-        guard let user = file.values[.saslUser], let text = file.values[.saslPassword] else {
+        if mechanism == .gssapi {
+            if let error = file.mechanismError { throw LinkError(error) }
+            let identity = KerberosIdentity { file.values[$0] }
+            return .gssapi(try KerberosInitiator(identity, worker: kerberosWorker))
+        }
+        let token = file.values[.saslDelegationToken]
+        guard let user = token ?? file.values[.saslUser], let text = file.values[.saslPassword]
+        else {
             throw LinkError("it needs a username and a password in sasl.jaas.config")
         }
         let password = Array(text.utf8)
         if mechanism == .plain { return .plain(user: user, password: password) }
         let hash: ScramMechanism = mechanism == .scramSHA512 ? .sha512 : .sha256
-        return .scram(hash, user: user, password: password, nonces: nonces)
+        return .scram(hash, user: user, password: password, isToken: token != nil, nonces: nonces)
     }
 }

@@ -141,6 +141,7 @@ enum NodeSettings {
         broker.options = configuration.broker
         broker.connection.options = configuration.connection
         broker.authorization = configuration.authorization
+        broker.delegationTokens = configuration.delegationTokens
         broker.protection = configuration.protection
         broker.listeners = configuration.listeners
         broker.isTrial = configuration.isTrial

@@ -48,6 +48,7 @@ enum ChronikProgram {
         guard let command = commands.command(at: arguments.command[...]) else {
             preconditionFailure("\(arguments.command) was parsed, but is not a command")
         }
+        JavaOptions.adoptKerberosConfiguration()
         let platform = RealPlatform(loopCount: 1)
         let context = CommandContext(
             arguments: arguments,

@@ -27,6 +27,11 @@ struct CredentialLookup: Sendable {
         isDecoy = stored == nil
     }
 
+    init(_ token: DelegatedLogin) {
+        credential = token.credential
+        isDecoy = false
+    }
+
     func matches(storedKey: [UInt8]) -> Bool {
         ConstantTime.equal(storedKey, credential.storedKey) && !isDecoy
     }

@@ -3,31 +3,24 @@ import Cryptography
 import KafkaWire
 import Platform
 import Security
-import Synchronization
 
-/// Checks passwords against the stored SCRAM credentials, on a worker, with a bounded queue.
+/// Checks passwords against the stored SCRAM credentials, on one worker, which bounds the rate of guesses.
+///
+/// The queue refuses nobody, or guesses could lock out a right password. Each check has a connection
+/// that waits for it, so the limits on connections bound the queue.
 package final class PasswordVerifier: Sendable {
     package enum Verdict: Equatable, Sendable {
         case accepted
         /// The reason is for the audit log, never for the client.
         case rejected(reason: String)
-        /// Too many checks are waiting; nothing is known about the password.
-        case busy
-    }
-
-    /// The maximum number of waiting or running checks; each takes a few milliseconds.
-    package static let maxPending = 512
-    /// The maximum per client address, so that one address cannot keep others from logging in.
-    package static let maxPendingPerHost = 64
-
-    private struct Pending {
-        var total = 0
-        var byHost: [String: Int] = [:]
+        /// The client has left; nothing is known about the password.
+        case abandoned
     }
 
     private let users: any CredentialSource
     private let worker: Worker
-    private let pending = Mutex(Pending())
+    /// With a second check, the worker does not wait for the next one's event loop.
+    private let queue = FairQueue(width: 2)
 
     package init(users: any CredentialSource, worker: Worker) {
         self.users = users
@@ -37,14 +30,23 @@ package final class PasswordVerifier: Sendable {
     /// Accepts a password that matches either of the user's credentials.
     ///
     /// `user` has the form of a decoded protocol string; see `String(wireBytes:)`.
-    package func verify(user: String, password: [UInt8], from host: String) async -> Verdict {
+    ///
+    /// A client that has left by its turn costs no hash, so that clients which time out and retry
+    /// cannot make the queue grow without end.
+    package func verify(
+        user: String,
+        password: [UInt8],
+        from host: String,
+        hasLeft: () -> Bool = { false }
+    ) async -> Verdict {
         // HMAC pads its key with zeros, so a password would also match with NUL appended.
         guard !password.isEmpty, !password.contains(0) else {
             return .rejected(reason: "the password is empty or contains NUL")
         }
-        guard enqueue(host) else { return .busy }
-        defer { dequeue(host) }
-        return await worker.run { [users] in Self.check(user, password, in: users) }
+        return await queue.run(for: host) {
+            if hasLeft() { return .abandoned }
+            return await worker.run { [users] in Self.check(user, password, in: users) }
+        }
     }
 
     /// A rejection always costs one hash per mechanism, whichever credentials the user has.
@@ -66,25 +68,6 @@ package final class PasswordVerifier: Sendable {
             if !lookup.isDecoy { isKnown = true }
         }
         return .rejected(reason: isKnown ? "wrong password" : "unknown user")
-    }
-
-    private func enqueue(_ host: String) -> Bool {
-        pending.withLock { pending in
-            let ofHost = pending.byHost[host] ?? 0
-            guard pending.total < Self.maxPending, ofHost < Self.maxPendingPerHost else {
-                return false
-            }
-            pending.total += 1
-            pending.byHost[host] = ofHost + 1
-            return true
-        }
-    }
-
-    private func dequeue(_ host: String) {
-        pending.withLock { pending in
-            pending.total -= 1
-            pending.byHost[host] = pending.byHost[host].flatMap { $0 > 1 ? $0 - 1 : nil }
-        }
     }
 }
 

@@ -35,9 +35,16 @@ package struct PlainServer: SaslExchange {
     private let verifier: PasswordVerifier
     private let host: String
     private let listed: PlainUsers?
+    private let hasLeft: () -> Bool
 
     /// With `listed`, only those users log in, as in Kafka.
-    package init(verifier: PasswordVerifier, host: String, listed: PlainUsers? = nil) {
+    package init(
+        verifier: PasswordVerifier,
+        host: String,
+        listed: PlainUsers? = nil,
+        hasLeft: @escaping () -> Bool = { false }
+    ) {
+        self.hasLeft = hasLeft
         self.listed = listed
         self.verifier = verifier
         self.host = host
@@ -57,7 +64,12 @@ package struct PlainServer: SaslExchange {
             if let listed {
                 listed.verify(user: login.user, password: login.password)
             } else {
-                await verifier.verify(user: login.user, password: login.password, from: host)
+                await verifier.verify(
+                    user: login.user,
+                    password: login.password,
+                    from: host,
+                    hasLeft: hasLeft
+                )
             }
         switch verdict {
         case .accepted: return .authenticated(user: login.user, message: [], expiresAt: nil)
@@ -65,7 +77,7 @@ package struct PlainServer: SaslExchange {
             // Kafka's text, which applications match.
             let message = "Authentication failed: Invalid username or password"
             return .failed(SaslFailure(user: login.user, reason: reason, message: message))
-        case .busy: return .unavailable(reason: "too many passwords are waiting to be checked")
+        case .abandoned: return .unavailable(reason: "the client left while its password waited")
         }
     }
 }

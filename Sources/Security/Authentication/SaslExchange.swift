@@ -7,14 +7,15 @@ package protocol SaslExchange {
 package enum SaslStep: Equatable, Sendable {
     case challenge([UInt8])
     /// Success, with the server's last message and the credential's expiry in wall milliseconds.
-    case authenticated(user: String, message: [UInt8], expiresAt: Int64?)
+    /// `token` is the id of the delegation token that the client has used.
+    case authenticated(user: String, message: [UInt8], expiresAt: Int64?, token: String? = nil)
     case failed(SaslFailure)
     /// The credentials cannot be checked now. Clients take an authentication error as final, so the
     /// connection is closed without one, and they retry.
     case unavailable(reason: String)
 }
 
-package struct SaslFailure: Equatable, Sendable {
+package struct SaslFailure: Error, Equatable, Sendable {
     /// The name that the client claimed, if it got that far.
     package var user: String?
     /// For the audit log; it may say whether the user exists, and never holds a secret.

@@ -14,7 +14,6 @@ actor KeyCache: LoopActor {
     /// The minimum interval between fetches for unknown keys, which any client can trigger.
     static let demandInterval = Int64.seconds(10)
     static let retryIntervals = Int64.seconds(1)...Int64.seconds(60)
-    static let maxWaiters = 256
     private static let log = Logger("oidc")
 
     nonisolated let loop: EventLoop
@@ -42,12 +41,8 @@ actor KeyCache: LoopActor {
             nextDemand = now + Self.demandInterval
             startFetch()
         }
-        var isRefused = false
-        await suspend(unless: waiters == nil) {
-            isRefused = waiters?.count == Self.maxWaiters
-            if isRefused { $0.resume() } else { waiters?.append($0) }
-        }
-        return isRefused ? State(keys: state.keys, hasFailed: true) : state
+        await suspend(unless: waiters == nil) { waiters?.append($0) }
+        return state
     }
 
     func startFetch() {

@@ -1,19 +1,15 @@
 import Authentication
 import Platform
-import Synchronization
 
 /// Validates the access tokens of one OpenID Connect provider by its published keys.
 ///
-/// Parsing and signatures run on a worker, never on a loop.
+/// Parsing and signatures run on a worker, never on a loop. Each waiting token has a connection, so the
+/// limits on connections bound the queue.
 package final class OIDCValidator: TokenValidator {
-    /// The maximum number of tokens that wait for the worker.
-    static let maxQueued = 1_024
-
     private let rules: ClaimRules
     private let cache: KeyCache
     private let worker: Worker
     private let clock: any Clock
-    private let queued = Atomic(0)
 
     /// Starts the first fetch, and does not wait for it.
     package init(
@@ -48,11 +44,7 @@ package final class OIDCValidator: TokenValidator {
 
     /// `nil` if newer keys could make the token valid.
     private func check(_ bytes: [UInt8], with keys: KeySet?) async -> TokenVerdict? {
-        defer { queued.subtract(1, ordering: .relaxed) }
-        guard queued.add(1, ordering: .relaxed).newValue <= Self.maxQueued else {
-            return .unavailable(reason: "more than \(Self.maxQueued) tokens wait to be checked")
-        }
-        return await worker.run { [rules, clock] in
+        await worker.run { [rules, clock] in
             do throws(TokenError) {
                 let token = try SignedToken(bytes)
                 guard let claims = try keys?.claims(of: token) else { return nil }

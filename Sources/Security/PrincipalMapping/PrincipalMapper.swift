@@ -10,12 +10,14 @@ import Patterns
 /// | `RULE:pattern/replacement/` | if the pattern matches the whole subject | the replacement |
 /// | the same with `L` or `U` after it | | that in lower or upper case |
 package struct PrincipalMapper: Sendable {
+    private static let syntax = InvalidMappingRule(
+        "expected DEFAULT, or RULE:pattern/replacement/ with an optional L or U after it"
+    )
+
     private enum Rule {
         case unchanged
         case replace(Pattern, Replacement, LetterCase)
     }
-
-    private enum LetterCase { case unchanged, lower, upper }
 
     private var rules: [Rule] = []
 
@@ -39,12 +41,7 @@ package struct PrincipalMapper: Sendable {
                 return subject
             }
             guard pattern.matchesWhole(subject) else { continue }
-            let name = replacement.replacingAll(pattern, in: subject)
-            return switch letters {
-            case .unchanged: name
-            case .lower: name.lowercased()
-            case .upper: name.uppercased()
-            }
+            return letters.applied(to: replacement.replacing(pattern, in: subject))
         }
         return nil
     }
@@ -55,29 +52,17 @@ package struct PrincipalMapper: Sendable {
         from rest: inout ArraySlice<UInt8>
     ) throws(InvalidMappingRule) -> Rule {
         let rule: Rule
-        if take("DEFAULT", from: &rest) {
+        if rest.take("DEFAULT") {
             rule = .unchanged
         } else {
-            guard take("RULE:", from: &rest) else { throw .syntax }
-            let pattern = try compile(try takePart(from: &rest))
+            guard rest.take("RULE:") else { throw syntax }
+            let pattern = try Pattern(ofRule: try takePart(from: &rest))
             let replacement = try Replacement(try takePart(from: &rest), groups: pattern.groupCount)
-            let letters: LetterCase =
-                take("L", from: &rest) ? .lower : take("U", from: &rest) ? .upper : .unchanged
-            rule = .replace(pattern, replacement, letters)
+            rule = .replace(pattern, replacement, LetterCase(takingFrom: &rest))
         }
         rest = rest.drop(while: isSpace)
-        guard rest.isEmpty || take(",", from: &rest) else { throw .syntax }
+        guard rest.isEmpty || rest.take(",") else { throw syntax }
         return rule
-    }
-
-    private static func compile(_ text: ArraySlice<UInt8>) throws(InvalidMappingRule) -> Pattern {
-        do {
-            return try Pattern(String(decoding: text, as: UTF8.self), capturing: true)
-        } catch .syntax(let message) {
-            throw InvalidMappingRule("the pattern is not in RE2's syntax: \(message)")
-        } catch {
-            throw InvalidMappingRule("the pattern is too large; split it into several rules")
-        }
     }
 
     /// Consumes the text up to and including the next unescaped slash.
@@ -88,27 +73,10 @@ package struct PrincipalMapper: Sendable {
         while end < rest.endIndex, rest[end] != UInt8(ascii: "/") {
             end += rest[end] == UInt8(ascii: "\\") ? 2 : 1
         }
-        guard end < rest.endIndex else { throw .syntax }
+        guard end < rest.endIndex else { throw syntax }
         defer { rest = rest[(end + 1)...] }
         return rest[..<end]
     }
 
-    private static func take(_ word: String, from rest: inout ArraySlice<UInt8>) -> Bool {
-        guard rest.starts(with: word.utf8) else { return false }
-        rest = rest.dropFirst(word.utf8.count)
-        return true
-    }
-
     private static func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || (9...13).contains(byte) }
-}
-
-/// The reason why a text is not a valid list of mapping rules.
-package struct InvalidMappingRule: Error, Equatable, CustomStringConvertible {
-    static let syntax = Self(
-        "expected DEFAULT, or RULE:pattern/replacement/ with an optional L or U after it"
-    )
-
-    package let description: String
-
-    init(_ description: String) { self.description = description }
 }

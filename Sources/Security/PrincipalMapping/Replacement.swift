@@ -10,30 +10,34 @@ struct Replacement: Sendable {
     private var parts: [Part] = []
 
     /// `$n` is a group, and a backslash makes the next character literal.
-    init(_ text: ArraySlice<UInt8>, groups: Int) throws(InvalidMappingRule) {
+    ///
+    /// A number beyond the groups is an error if `isStrict`, and otherwise literal text.
+    init(_ text: ArraySlice<UInt8>, groups: Int, isStrict: Bool = false) throws(InvalidMappingRule)
+    {
         var rest = text
         while let byte = rest.popFirst() {
             switch byte {
             case UInt8(ascii: "\\"): parts.append(.byte(rest.popFirst() ?? byte))
-            case UInt8(ascii: "$"): parts.append(try Self.takeReference(from: &rest, groups))
+            case UInt8(ascii: "$"):
+                parts.append(try Self.takeReference(from: &rest, groups, isStrict))
             default: parts.append(.byte(byte))
             }
         }
     }
 
     /// Takes as many digits as still name a group.
-    ///
-    /// A number beyond the groups stays literal text.
     private static func takeReference(
         from rest: inout ArraySlice<UInt8>,
-        _ groups: Int
+        _ groups: Int,
+        _ isStrict: Bool
     ) throws(InvalidMappingRule) -> Part {
         guard var number = digit(rest.first) else {
             throw InvalidMappingRule("expected a group's number after $; write \\$ for the sign")
         }
         guard number <= groups else {
-            if groups > 0 { return .byte(UInt8(ascii: "$")) }
-            throw InvalidMappingRule("the replacement names a group, and the pattern has none")
+            if groups > 0, !isStrict { return .byte(UInt8(ascii: "$")) }
+            let count = groups == 0 ? "none" : "fewer"
+            throw InvalidMappingRule("the replacement names a group, and the pattern has \(count)")
         }
         rest.removeFirst()
         while let next = digit(rest.first), number * 10 + next <= groups {
@@ -47,13 +51,15 @@ struct Replacement: Sendable {
         byte.flatMap { (0x30...0x39).contains($0) ? Int($0 - 0x30) : nil }
     }
 
-    /// Replaces every match, the empty one after a match included: `.*` matches a subject twice.
-    func replacingAll(_ pattern: Pattern, in subject: String) -> String {
+    /// Replaces up to `limit` matches, of which an empty one after a match counts: `.*` matches twice.
+    func replacing(_ pattern: Pattern, in subject: String, limit: Int = .max) -> String {
         let bytes = Array(subject.utf8)
         var result: [UInt8] = []
-        var (copied, position) = (0, 0)
-        while position <= bytes.count, let ranges = pattern.firstMatch(in: subject, from: position)
+        var (copied, position, count) = (0, 0, 0)
+        while count < limit, position <= bytes.count,
+            let ranges = pattern.firstMatch(in: subject, from: position)
         {
+            count += 1
             result += bytes[copied..<ranges[0].lowerBound]
             for part in parts {
                 switch part {

@@ -43,6 +43,10 @@ package struct ListenerSettings: Sendable {
         securityProtocol.usesSASL && sasl.mechanisms.contains(.oauthBearer)
     }
 
+    package var takesTickets: Bool {
+        securityProtocol.usesSASL && sasl.mechanisms.contains(.gssapi)
+    }
+
     /// The address that is advertised to the clients of this listener.
     package var advertisedAddress: SocketAddress {
         guard let advertised else { return address }

@@ -3,11 +3,11 @@ package struct SaslSettings: Equatable, Sendable {
     package var mechanisms: [SaslMechanism] = [.scramSHA256, .scramSHA512]
     /// The longest a session lasts before its client must authenticate again; 0 for no limit.
     package var maxSessionMilliseconds = 0
-    /// The longest frame before authentication, which only a bearer token may fill.
+    /// The longest frame before authentication, which only a bearer token or a ticket may fill.
     package var maxReceiveBytes = 32 << 10
     /// How long the response to a failed authentication is held back.
     package var failureDelayMilliseconds = 100
-    /// How long a client has to authenticate.
+    /// How long a client has to authenticate, not counting its wait for the node's checks.
     package var timeoutMilliseconds = 10_000
     /// If set, PLAIN accepts only these users, and no stored user.
     package var plainUsers: PlainUsers?

@@ -15,4 +15,5 @@ package enum SaslMechanism: String, CaseIterable, Sendable {
     case scramSHA512 = "SCRAM-SHA-512"
     case plain = "PLAIN"
     case oauthBearer = "OAUTHBEARER"
+    case gssapi = "GSSAPI"
 }

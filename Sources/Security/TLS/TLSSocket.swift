@@ -447,6 +447,8 @@ final class TLSSocket: Socket, @unchecked Sendable {
         wire.pointee.out_count = rest
     }
 
+    override var hasEnded: Bool { plain.hasEnded }
+
     override func limitUnsentBytes(to count: Int) { plain.limitUnsentBytes(to: count) }
 
     // MARK: Closing

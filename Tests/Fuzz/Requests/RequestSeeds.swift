@@ -35,7 +35,7 @@ enum RequestSeeds {
         ]
         return seeds + TransactionCalls.seeds + ConsoleCalls.seeds + StatisticsCalls.seeds
             + MemberCalls.seeds + BackupCalls.seeds + UndoCalls.seeds + ClientMetricsInputs.seeds
-            + UserKeyInputs.seeds
+            + UserKeyInputs.seeds + DelegationTokenInputs.seeds
     }
 
     /// The ways to cut a stream whose first read gets more than `count` bytes.

@@ -19,6 +19,9 @@ FuzzProgram.run(seeds: RequestSeeds.all) { bytes in
     guard kind != SavedStates.kind else { return SavedStates.check(input.rest()) }
     guard kind != ClientMetricsInputs.kind else { return ClientMetricsInputs.check(input.rest()) }
     guard kind != UserKeyInputs.kind else { return UserKeyInputs.check(input.rest()) }
+    guard kind != DelegationTokenInputs.kind else {
+        return DelegationTokenInputs.check(input.rest())
+    }
     switch kind & 1 {
     case 0:
         let pieces = input.byte()

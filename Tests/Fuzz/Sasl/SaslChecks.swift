@@ -5,7 +5,7 @@ import Security
 
 /// What must hold of any bytes that are sent as SASL messages.
 enum SaslChecks {
-    private struct OneUser: CredentialSource {
+    private struct OneUser: CredentialSource, DelegationTokenSource {
         let decoyKey: [UInt8] = [1]
         private let stored = Scram.credential(
             password: Array("pencil".utf8),
@@ -19,13 +19,24 @@ enum SaslChecks {
         }
 
         func sampleCredential(_: ScramMechanism) -> ScramCredential? { stored }
+
+        func login(withToken id: String, _: ScramMechanism) -> Result<DelegatedLogin, SaslFailure> {
+            id == "token"
+                ? .success(DelegatedLogin(owner: "user", credential: stored, expiresAt: 0))
+                : .failure(SaslFailure(reason: "no such token"))
+        }
     }
 
     private static let users = OneUser()
 
     /// The fuzzer cannot compute a proof, so only the seed's own exchange may authenticate.
     static func scramExchange(_ input: [UInt8]) {
-        var server = ScramServer(.sha256, users: users, nonce: Array(SaslSeeds.serverNonce.utf8))
+        var server = ScramServer(
+            .sha256,
+            users: users,
+            tokens: users,
+            nonce: Array(SaslSeeds.serverNonce.utf8)
+        )
         let messages = input.split(separator: 0x0a, maxSplits: 1, omittingEmptySubsequences: false)
         var isAuthenticated = false
         for message in messages {

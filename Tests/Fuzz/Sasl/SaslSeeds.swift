@@ -14,6 +14,12 @@ enum SaslSeeds {
         [
             ("scram-exchange", "0" + exchange),
             ("scram-names", "0n,a=a=2Cb=3D,n=a=2Cb=3D,r=x,tokenauth=false\nc=biws,r=x,a=b,p=YQ=="),
+            ("scram-token", "0n,,n=token,r=x,tokenauth=true\nc=biws,r=x\(serverNonce),p=YQ=="),
+            (
+                "kerberos-rules",
+                "4RULE:[1:$1]/U,RULE:[2:$1.$2@$0](.*@R)s/(\\w)@.*/$1/g/L,DEFAULT\nA/h@R"
+            ),
+            ("kerberos-layer", "5\u{1}\0\0\0alice"),
             ("plain", "1user\0user\0pencil"),
             ("oauthbearer", "2n,a=user,\u{1}host=example.com\u{1}auth=Bearer a.b-c==\u{1}\u{1}"),
             ("scram-server-first", "3r=\(clientNonce)\(serverNonce),s=\(salt),i=4096"),

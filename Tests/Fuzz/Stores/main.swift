@@ -50,6 +50,7 @@ enum StoreChecks {
             clientID: "id",
             secret: KeyPassword("secret"),
             scope: nil,
+            audience: nil,
             encodesHeader: false,
             extensions: [:]
         )

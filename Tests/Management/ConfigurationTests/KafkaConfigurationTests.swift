@@ -96,13 +96,13 @@ import Testing
 
     @Test func `other security keys have their own warning, without their values`() throws {
         let parsed = try Parsed(
-            properties: "ssl.provider=hunter2\nlistener.name.a.gssapi.sasl.jaas.config=hunter2"
+            properties: "ssl.provider=hunter2\nlistener.name.a.custom.sasl.jaas.config=hunter2"
         )
         expectEqual(
             parsed.warnings,
             [
                 "these security settings of Kafka have no effect, and are ignored: "
-                    + "ssl.provider, listener.name.a.gssapi.sasl.jaas.config"
+                    + "ssl.provider, listener.name.a.custom.sasl.jaas.config"
             ]
         )
     }

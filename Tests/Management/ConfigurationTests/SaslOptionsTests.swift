@@ -35,7 +35,7 @@ import Testing
     }
 
     @Test(arguments: [
-        ("sasl.enabled.mechanisms=GSSAPI,PLAIN", "expected some of SCRAM-SHA-256"),
+        ("sasl.enabled.mechanisms=DIGEST-MD5,PLAIN", "expected some of SCRAM-SHA-256"),
         ("sasl.enabled.mechanisms=OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url"),
         ("sasl.authentication.timeout.ms=100", "less than sasl.authentication"),
         ("listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=hunter2", "login modules"),

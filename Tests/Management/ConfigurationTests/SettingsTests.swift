@@ -61,7 +61,8 @@ import Testing
             "ssl.keystore.password", "ssl.truststore.password", "ssl.keystore.key",
             "ssl.keystore.certificate.chain", "ssl.truststore.certificates",
             "password.encoder.secret", "plain.sasl.jaas.config", "bootstrap.users.jaas.config",
-            "broker.rack",
+            "broker.rack", "gssapi.sasl.jaas.config", "sasl.kerberos.service.name",
+            "sasl.kerberos.principal.to.local.rules", "delegation.token.secret.key",
         ]
         for setting in ServerSettings.all
         where !anyText.contains(setting.key) && setting.form != .path {

@@ -149,6 +149,8 @@ import Testing
         #expect(throws: ConfigurationError.self) { try properties([:], jaas: store).authority() }
         let remedied = try properties(["https.ca.location": "/ca"], jaas: store)
         try expectEqual(remedied.authority().file, "/ca")
+        let kafka = ["sasl.oauthbearer.token.endpoint.url": "https://login.invalid"]
+        try expectEqual(properties(kafka, jaas: store).authority().file, nil)
     }
 
     @Test func `a token's lifetime is the response's, else its own, else a minute`() throws {

@@ -39,8 +39,14 @@ struct FixedUsers: CredentialSource {
     }
 }
 
+struct NoTokens: DelegationTokenSource {
+    func login(withToken _: String, _: ScramMechanism) -> Result<DelegatedLogin, SaslFailure> {
+        .failure(SaslFailure(reason: "no such token"))
+    }
+}
+
 extension SaslStep {
     var challenge: [UInt8]? { if case .challenge(let message) = self { message } else { nil } }
     var failure: SaslFailure? { if case .failed(let failure) = self { failure } else { nil } }
-    var user: String? { if case .authenticated(let user, _, _) = self { user } else { nil } }
+    var user: String? { if case .authenticated(let user, _, _, _) = self { user } else { nil } }
 }

@@ -7,18 +7,9 @@ import Testing
 @testable import Authentication
 
 @Suite struct PlainTests {
-    /// Runs what it is given at once, unless it is held.
-    private final class HeldWorker: Worker, @unchecked Sendable {
-        // Unchecked: the superclass is; the state is behind a lock.
-        private let held = Mutex<[@Sendable () -> Void]?>(nil)
-
-        func hold() { held.withLock { $0 = [] } }
-
-        func release() { for body in held.withLock({ $0.take() }) ?? [] { body() } }
-
-        override func execute(_ body: @escaping @Sendable () -> Void) {
-            if held.withLock({ $0?.append(body) }) == nil { body() }
-        }
+    private final class InlineWorker: Worker, @unchecked Sendable {
+        // Unchecked: the superclass is.
+        override func execute(_ body: @escaping @Sendable () -> Void) { body() }
     }
 
     private final class CountingUsers: CredentialSource {
@@ -45,7 +36,7 @@ import Testing
     ) async
         -> SaslStep
     {
-        let verifier = PasswordVerifier(users: users, worker: HeldWorker())
+        let verifier = PasswordVerifier(users: users, worker: InlineWorker())
         return await PlainServer(verifier: verifier, host: "a").respond(to: bytes(message))
     }
 
@@ -82,34 +73,52 @@ import Testing
     }
 
     @Test func `a password with NUL appended is another password`() async {
-        let verifier = PasswordVerifier(users: FixedUsers.example, worker: HeldWorker())
+        let verifier = PasswordVerifier(users: FixedUsers.example, worker: InlineWorker())
         let verdict = await verifier.verify(user: "user", password: bytes("pencil\0"), from: "a")
         #expect(verdict != .accepted)
     }
 
-    @Test func `the queue is bounded per address and in all, and drains`() async {
-        let worker = HeldWorker()
-        let users = FixedUsers([("user", "pencil", .sha256)], iterations: 1)
-        let verifier = PasswordVerifier(users: users, worker: worker)
-        let verify: @Sendable (Int) async -> PasswordVerifier.Verdict = { host in
-            await verifier.verify(user: "user", password: bytes("pencil"), from: "\(host)")
-        }
+    /// The order in which waiting clients are served; the first letter of a name is its address.
+    private func order(of names: [String]) async -> [String] {
+        let queue = FairQueue(width: 1)
+        let ((gate, opener), (served, recorder)) = (
+            AsyncStream<Void>.makeStream(), AsyncStream<String>.makeStream()
+        )
         // Each of these tasks is in the queue by the time that it is returned.
-        func fill(_ host: Int) -> [Task<PasswordVerifier.Verdict, Never>] {
-            (0..<PasswordVerifier.maxPendingPerHost).map { _ in
-                Task.immediate { await verify(host) }
-            }
+        var tasks = [Task.immediate { await queue.run(for: "a") { for await _ in gate {} } }]
+        for name in names {
+            tasks.append(
+                Task.immediate {
+                    await queue.run(for: String(name.prefix(1))) { _ = recorder.yield(name) }
+                }
+            )
         }
-        worker.hold()
-        var waiting = fill(0)
-        let overHostLimit = Task.immediate { await verify(0) }
-        let hosts = PasswordVerifier.maxPending / PasswordVerifier.maxPendingPerHost
-        waiting += (1..<hosts).flatMap(fill)
-        let overLimit = Task.immediate { await verify(hosts) }
-        worker.release()
-        await expectEqual(overHostLimit.value, .busy)
-        await expectEqual(overLimit.value, .busy)
-        for task in waiting { await expectEqual(task.value, .accepted) }
-        await expectEqual(verify(0), .accepted)
+        opener.finish()
+        for task in tasks { await task.value }
+        recorder.finish()
+        return await served.reduce(into: []) { $0.append($1) }
+    }
+
+    @Test func `the queue refuses nobody, and serves the addresses in turn`() async {
+        let served = await order(of: ["a1", "a2", "a3", "b1", "c1", "b2"])
+        expectEqual(served.map { $0.prefix(1) }.joined(), "abcaba")
+    }
+
+    @Test func `a client need not wait for all earlier guesses from its address`() async {
+        let served = await order(
+            of: Array(repeating: "a guess", count: 900) + Array(repeating: "a client", count: 100)
+        )
+        expectEqual(served.count, 1_000)
+        #expect(served.prefix(100).contains("a client"))
+    }
+
+    @Test func `a client that has left costs no hash`() async {
+        let users = CountingUsers(FixedUsers.example)
+        let verifier = PasswordVerifier(users: users, worker: InlineWorker())
+        let verdict = await verifier.verify(user: "user", password: bytes("pencil"), from: "a") {
+            true
+        }
+        expectEqual(verdict, .abandoned)
+        expectEqual(users.lookups.load(ordering: .relaxed), 0)
     }
 }

@@ -23,7 +23,7 @@ import Testing
         _ mechanism: ScramMechanism = .sha256,
         users: FixedUsers = .example
     ) -> ScramServer {
-        ScramServer(mechanism, users: users, nonce: bytes(Self.serverNonce))
+        ScramServer(mechanism, users: users, tokens: NoTokens(), nonce: bytes(Self.serverNonce))
     }
 
     /// The end of an exchange whose client knows the password and signs whatever it sends.
@@ -134,8 +134,18 @@ import Testing
         )
         let random = SecureRandom(key: [1])
         var (first, second) = (
-            ScramServer(.sha256, users: FixedUsers.example, nonce: Scram.nonce(from: random)),
-            ScramServer(.sha256, users: FixedUsers.example, nonce: Scram.nonce(from: random))
+            ScramServer(
+                .sha256,
+                users: FixedUsers.example,
+                tokens: NoTokens(),
+                nonce: Scram.nonce(from: random)
+            ),
+            ScramServer(
+                .sha256,
+                users: FixedUsers.example,
+                tokens: NoTokens(),
+                nonce: Scram.nonce(from: random)
+            )
         )
         let challenge = first.respond(to: client.firstMessage).challenge
         let final = try client.proof(for: try unwrap(challenge)).message

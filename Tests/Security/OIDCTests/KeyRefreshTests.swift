@@ -113,12 +113,8 @@ private final class Provider: HTTPClient, @unchecked Sendable {
         expectEqual(provider.fetches, fetches)
     }
 
-    @Test func `only so many clients wait for a fetch`() throws {
+    @Test func `a whole fleet waits for the first fetch`() throws {
         let provider = try Provider(publishing: keySet(old))
-        let clients = KeyCache.maxWaiters + 1
-        try expectEqual(
-            provider.verdicts(.p256, id: "old", clients: clients),
-            ["valid", "unavailable"]
-        )
+        try expectEqual(provider.verdicts(.p256, id: "old", clients: 1_100), ["valid"])
     }
 }

@@ -206,7 +206,7 @@ struct Schema {
     /// Parts of the names of the messages that no source uses.
     private static let unusedNames = [
         "ConsumerGroupPartitionMetadata", "ControlRecordTypeSchema", "DefaultPrincipalData",
-        "DelegationToken", "EndTxnMarker", "LegacyOffsetCommit", "RaftVoter",
-        "ShareGroupStatePartitionMetadata", "ShareGroupTargetAssignment",
+        "EndTxnMarker", "LegacyOffsetCommit", "RaftVoter", "ShareGroupStatePartitionMetadata",
+        "ShareGroupTargetAssignment",
     ]
 }

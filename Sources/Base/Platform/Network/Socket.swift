@@ -17,6 +17,9 @@ open class Socket: @unchecked Sendable {
         preconditionFailure("a socket without an implementation")
     }
 
+    /// Whether either side has closed the connection, found without reading; false by default.
+    open var hasEnded: Bool { false }
+
     /// Returns the next byte without consuming it, or `nil` if the peer has closed its side.
     open func peek() async throws(NetworkError) -> UInt8? {
         preconditionFailure("a socket without an implementation")

@@ -298,6 +298,8 @@ final class RealSocket: Socket, @unchecked Sendable {
         close()
     }
 
+    override var hasEnded: Bool { isClosed || clinux_peer_has_closed(descriptor) != 0 }
+
     override func limitUnsentBytes(to count: Int) {
         guard !isClosed else { return }
         var limit = Int32(clamping: count)

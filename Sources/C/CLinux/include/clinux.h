@@ -6,6 +6,8 @@
 #include <sys/uio.h>
 
 int clinux_accept_nonblocking(int listener);
+/* Whether the connection is reset or the peer has closed its side, also behind unread bytes. */
+int clinux_peer_has_closed(int socket);
 int clinux_fallocate_keep_nothing(int fd, off_t offset, off_t length);
 int clinux_sync_file_system(int fd);
 /* Whether syncfs(2) on this descriptor is as durable as fsync(2), and reports the same errors. */

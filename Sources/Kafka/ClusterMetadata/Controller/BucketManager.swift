@@ -42,7 +42,7 @@ package enum BucketManager {
         switch request {
         case .createTopics, .deleteTopics, .createPartitions, .alterTopicConfigs,
             .alterBrokerConfigs, .alterEntityConfigs, .reassign, .reassignByPlan, .pin, .security,
-            .link, .undo:
+            .link, .undo, .delegationToken:
             return .init(.requestTimedOut, "the cluster's topics are being restored; try again")
         case .registerBroker, .stopBroker, .replaceBroker, .unregisterBroker, .allocateProducerIDs,
             .reportLeaderships, .reportMembers, .survivors, .registerListeners, .bucket,

@@ -125,6 +125,18 @@ extension StateKind {
                 failover: Self.sinceContact,
                 copyBack: self == .schemas ? Self.schemasStay : Self.staysHere
             )
+        case .delegationToken:
+            Row(
+                retention: .carried,
+                undo: .carried,
+                // An old point would bring back the tokens that were revoked since.
+                restore: Self.tokensEnd,
+                recovery: Self.sinceSurvivors,
+                mirroring: Self.tokensEnd,
+                cutOver: Self.tokensEnd,
+                failover: Self.tokensEnd,
+                copyBack: Self.tokensEnd
+            )
         case .link:
             Row(
                 retention: .carried,
@@ -141,6 +153,9 @@ extension StateKind {
 
     private static let producersBeginAnew = StateOutcome.named(
         "transactional ids and sequences begin anew"
+    )
+    private static let tokensEnd = StateOutcome.named(
+        "delegation tokens work only in the cluster that made them, so jobs need new ones"
     )
     private static let schemasStay = StateOutcome.named(
         "new schemas go back to Kafka's `_schemas`, but not to a Chronik registry"

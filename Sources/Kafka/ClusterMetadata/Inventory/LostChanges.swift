@@ -36,6 +36,11 @@ extension StateKind {
                     .opens, "users and passwords are as they were, whatever changed \(time)",
                     "check the users"
                 )
+            case .delegationToken:
+                (
+                    .opens, "delegation tokens are as they were, whatever was expired \(time)",
+                    "check `chronik token list`, or change delegation.token.secret.key"
+                )
             case .clientMetrics:
                 (.differs, "changes of client-metrics subscriptions \(time) are lost", "")
             case .link: (.differs, "changes of links \(time) are lost, promotions too", "")

@@ -16,6 +16,7 @@ package enum StateKind: String, CaseIterable, Sendable, BinaryCodable {
     case acl
     case quota
     case user
+    case delegationToken = "delegation-token"
     /// Subscriptions to the metrics of clients.
     case clientMetrics = "client-metrics"
     case link

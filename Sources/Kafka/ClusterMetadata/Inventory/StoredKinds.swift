@@ -16,6 +16,7 @@ extension MetadataRecord {
         case .security(.credential), .security(.removeCredential), .security(.bootstrapMark): .user
         case .security(.acl), .security(.removeAcl), .policy(.cluster): .acl
         case .security(.quota): .quota
+        case .delegationToken: .delegationToken
         case .link: .link
         case .undo: .records
         case .broker, .brokerRegistration, .brokerState, .brokerReplacement, .removeBroker,
@@ -32,7 +33,10 @@ extension InternalTopic {
     package var kinds: [StateKind] {
         switch self {
         case .clusterMetadata:
-            [.topic, .groupConfiguration, .producers, .acl, .quota, .user, .clientMetrics, .link]
+            [
+                .topic, .groupConfiguration, .producers, .acl, .quota, .user, .delegationToken,
+                .clientMetrics, .link,
+            ]
         case .consumerOffsets: [.positions, .deliveryState]
         case .transactionState: [.producers]
         }

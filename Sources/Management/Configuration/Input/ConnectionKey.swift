@@ -25,6 +25,10 @@ package enum ConnectionKey: String, CaseIterable, Sendable {
     case saslPasswordFile = "sasl-password-file"
     case saslToken = "sasl-token"
     case saslTokenFile = "sasl-token-file"
+    case saslDelegationToken = "sasl-delegation-token"
+    case saslKeytab = "sasl-keytab"
+    case saslTicketCache = "sasl-ticket-cache"
+    case saslService = "sasl-service"
     case retryTimeout = "retry-timeout"
 
     package static let profileVariable = "CHRONIK_PROFILE"

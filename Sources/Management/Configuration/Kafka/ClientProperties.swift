@@ -13,6 +13,13 @@ package struct ClientProperties {
     /// `nil` unless the mechanism takes tokens.
     package private(set) var tokens: TokenProperties?
 
+    /// An error for a file that has a password, and Kafka's default mechanism.
+    package var mechanismError: String? {
+        values[.saslMechanism] == SaslMechanism.gssapi.rawValue && values[.saslService] == nil
+            ? "GSSAPI needs \(LoginModule.Kind.kerberos.rawValue); for a password, set sasl.mechanism"
+            : nil
+    }
+
     package init(path: String, environment: [String: String]) throws(ConfigurationError) {
         let entries = try PropertiesFile.entries(of: TextFile.read(path), path: path)
         let all = Dictionary(entries.map { ($0.key, $0.value.trimmed) }) { $1 }
@@ -62,8 +69,8 @@ package struct ClientProperties {
         }
         if security.usesTLS { values[.tls] = "true" }
         guard security.usesSASL else { return }
-        // Kafka's default, which the command then refuses by its name.
-        values[.saslMechanism] = given["sasl.mechanism"] ?? given["sasl.mechanisms"] ?? "GSSAPI"
+        let kerberos = SaslMechanism.gssapi.rawValue
+        values[.saslMechanism] = given["sasl.mechanism"] ?? given["sasl.mechanisms"] ?? kerberos
         var module: LoginModule?
         do throws(ConfigurationError) {
             if let text = given["sasl.jaas.config"] {
@@ -77,7 +84,14 @@ package struct ClientProperties {
         } catch {
             throw ConfigurationError("the JAAS configuration, \(error.message)")
         }
-        values[.saslUser] = module?["username"] ?? given["sasl.username"]
+        // The mechanism of a file with a password may come from an option.
+        let isForKerberos = module.map { $0.kind == .kerberos } ?? (given["sasl.username"] == nil)
+        if values[.saslMechanism] == kerberos, isForKerberos {
+            return try readKerberos(given, module)
+        }
+        let isToken = module?["tokenauth"]?.lowercased() == "true"
+        values[isToken ? .saslDelegationToken : .saslUser] =
+            module?["username"] ?? given["sasl.username"]
         values[.saslPassword] = module?["password"] ?? given["sasl.password"]
         guard let mechanism = values[.saslMechanism],
             [SaslMechanism.oauthBearer.rawValue, TokenProperties.mskMechanism].contains(mechanism)
@@ -85,5 +99,16 @@ package struct ClientProperties {
         // MSK's IAM port takes the same signature under both mechanisms.
         values[.saslMechanism] = SaslMechanism.oauthBearer.rawValue
         tokens = TokenProperties(given, module, mechanism: mechanism, usesTLS: security.usesTLS)
+    }
+
+    private mutating func readKerberos(
+        _ given: [String: String],
+        _ module: LoginModule?
+    ) throws(ConfigurationError) {
+        let identity = try KerberosIdentity(module, service: given["sasl.kerberos.service.name"])
+        values[.saslService] = identity.service
+        values[.saslKeytab] = identity.keytab ?? given["sasl.kerberos.keytab"]
+        values[.saslTicketCache] = identity.ticketCache
+        values[.saslUser] = identity.principal ?? given["sasl.kerberos.principal"]
     }
 }

@@ -51,7 +51,7 @@ struct KafkaSecurityKeys {
         }
         if key.hasSuffix("ssl.protocol") { return ["TLS", "TLSv1.2", "TLSv1.3"].contains(value) }
         if key.hasSuffix("manager.algorithm") { return ["PKIX", "SunX509"].contains(value) }
-        // Delegation tokens do not exist here.
+        // A token is refused from its expiry on, so no periodic check is needed.
         if key.hasPrefix("delegation.token.") { return true }
         if key.contains("ssl.allow.") { return value.lowercased() == "true" }
         return isBuiltIn(value) || outboundParts.contains { key.contains($0) } || isInert(key)

@@ -109,6 +109,9 @@ struct ListenerChecks {
         }
         let base = override.base
         if base.key == "plain.sasl.jaas.config" { return !isOffered(.plain) }
+        if base.key.contains("gssapi") || base.key.contains("kerberos") {
+            return !isOffered(.gssapi)
+        }
         if base.key.contains("oauthbearer") { return !isOffered(.oauthBearer) }
         return (base.isSecret || base.key == "ssl.cipher.suites")
             && names.allSatisfy { options.securityProtocol(of: $0) ?? .plaintext == .plaintext }

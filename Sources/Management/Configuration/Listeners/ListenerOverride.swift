@@ -53,8 +53,8 @@ struct ListenerOverride: Sendable {
         .filter(\.isPerListener)
         .flatMap { base -> [(name: String, base: Setting)] in
             // Kafka also accepts a mechanism's keys with the mechanism's name as a prefix.
-            let prefixed =
-                base.key.hasPrefix("sasl.oauthbearer.") ? ["oauthbearer." + base.key] : []
+            let prefixed = [("sasl.oauthbearer.", "oauthbearer."), ("sasl.kerberos.", "gssapi.")]
+                .filter { base.key.hasPrefix($0.0) }.map { $0.1 + base.key }
             return ([base.key] + base.aliases + prefixed).map { (name: $0, base: base) }
         }
         .sorted { $0.name.count > $1.name.count }

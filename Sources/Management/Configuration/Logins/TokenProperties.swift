@@ -89,7 +89,12 @@ package struct TokenProperties: Sendable, Equatable {
 
     private func property(_ key: String) -> String? { properties[key]?.text }
 
-    private func option(_ name: String) -> String? { options[name]?.text }
+    /// Beside Kafka's endpoint, Strimzi's options are leftovers.
+    private func option(_ name: String) -> String? {
+        name.hasPrefix("oauth.") && !isForStrimzi ? nil : options[name]?.text
+    }
+
+    private var isForStrimzi: Bool { property(Self.endpointKey) == nil }
 
     // MARK: OAuth
 
@@ -99,7 +104,6 @@ package struct TokenProperties: Sendable, Equatable {
         guard let text = property(Self.endpointKey) ?? option(Self.strimziEndpointKey) else {
             return nil
         }
-        let isForStrimzi = property(Self.endpointKey) == nil
         let key = isForStrimzi ? Self.strimziEndpointKey : Self.endpointKey
         guard let url = HTTPURL(text, allowsQuery: true) else {
             throw ConfigurationError("\(key) must be an http or https URL")
@@ -156,8 +160,8 @@ package struct TokenProperties: Sendable, Equatable {
             all[String(key)] = String(pair.dropFirst(key.count + 1))
         }
         for prefix in ["oauth.sasl.extension.", "extension_"] {
-            for (name, value) in options where name.hasPrefix(prefix) {
-                all[String(name.dropFirst(prefix.count))] = value.text
+            for name in options.keys where name.hasPrefix(prefix) {
+                if let value = option(name) { all[String(name.dropFirst(prefix.count))] = value }
             }
         }
         for (key, value) in all {

@@ -10,6 +10,7 @@ extension RecoveryPlan {
             by: \.id.topic
         )
         var kinds = Set(InternalTopic.clusterMetadata.kinds)
+        if image.featureLevel < .level5 { kinds.remove(.delegationToken) }
         var found: [Difference] = []
         for (name, partitions) in short.sorted(by: { $0.key < $1.key }) {
             if let topic = InternalTopic(rawValue: name) {

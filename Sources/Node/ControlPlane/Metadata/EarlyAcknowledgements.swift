@@ -81,7 +81,7 @@ extension MetadataCommand {
         case .deleteTopics, .registerBroker, .stopBroker, .replaceBroker, .unregisterBroker,
             .allocateProducerIDs, .reportLeaderships, .reportMembers, .survivors, .reassign,
             .reassignByPlan, .pin, .bucket, .security, .link, .undo,
-            .registerListeners, .setBrokerStatus:
+            .registerListeners, .setBrokerStatus, .delegationToken:
             false
         }
     }

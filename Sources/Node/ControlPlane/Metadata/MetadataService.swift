@@ -204,7 +204,9 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         logFeatureLevel(since: level)
         reportLost(early.committed(batch))
         let image = pipeline.committed
-        let stateRecords = image.partitionCount + image.brokers.count + image.securityRecordCount
+        let stateRecords =
+            image.partitionCount + image.brokers.count + image.securityRecordCount
+            + image.delegationTokens.count
         replicatedLog.snapshotIfDue(stateRecords: stateRecords) {
             await MetadataSnapshots.write(in: self)
         }
@@ -252,7 +254,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     }
 
     private func notifyObservers(changesSince before: MetadataImage, isSnapshot: Bool = false) {
-        if !pipeline.committed.users.isEmpty { protection?.protect() }
+        if pipeline.committed.hasCredentials { protection?.protect() }
         published.publish(pipeline.committed)
         // A node on an old copy takes this group above the terms of all partitions.
         let epoch = max(

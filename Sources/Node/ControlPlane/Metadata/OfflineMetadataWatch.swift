@@ -51,7 +51,7 @@ package final class OfflineMetadataWatch: PartitionObserver, @unchecked Sendable
     package func stop() { state = .stopped }
 
     private var checksClients: Bool {
-        authorizer.enforcesAcls || authorizer.published.read { !$0.users.isEmpty }
+        authorizer.enforcesAcls || authorizer.published.read { $0.hasCredentials }
     }
 }
 

@@ -47,6 +47,10 @@ extension MetadataCommand {
         case .alterEntityConfigs(.group(let id), _, _): (.alterConfigs, [.group(id)])
         case .alterBrokerConfigs, .alterEntityConfigs: (.alterConfigs, [.cluster])
         case .security(.alter(let changes, _)): Self.needs(of: Array(changes.joined()))
+        case .delegationToken(.create(let token, _)) where token.owner != token.requester:
+            (.createTokens, [.tokens(of: token.owner)])
+        // No ACL decides who may change a token.
+        case .delegationToken: (.createTokens, [])
         default: (.alter, [.cluster])
         }
     }

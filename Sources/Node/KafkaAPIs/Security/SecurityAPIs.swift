@@ -17,7 +17,19 @@ extension SupportedAPIs {
             )
         },
         API { AlterUserScramCredentialsHandler(store: $0.securityStore) },
+        API { CreateDelegationTokenHandler(service: $0.tokenService) },
+        API { RenewDelegationTokenHandler(service: $0.tokenService) },
+        API { ExpireDelegationTokenHandler(service: $0.tokenService) },
+        API { DescribeDelegationTokenHandler(service: $0.tokenService) },
     ]
+
+    private var tokenService: DelegationTokenService {
+        DelegationTokenService(
+            store: securityStore,
+            tokens: delegationTokens,
+            hashing: tokenHashing
+        )
+    }
 
     private var securityStore: SecurityStore {
         SecurityStore(cache: cache, metadata: metadata, worker: worker, clock: clock)

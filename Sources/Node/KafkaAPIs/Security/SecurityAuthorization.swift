@@ -152,6 +152,22 @@ extension AlterUserScramCredentialsRequest: AdministrativeRequest {
     }
 }
 
+// MARK: Delegation tokens
+
+/// ``DelegationTokenService`` checks and audits these, as they depend on the client and the token.
+package protocol DelegationTokenRequest: AuthorizedRequest {}
+
+extension DelegationTokenRequest {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+        .checkedByHandler
+    }
+}
+
+extension CreateDelegationTokenRequest: DelegationTokenRequest {}
+extension RenewDelegationTokenRequest: DelegationTokenRequest {}
+extension ExpireDelegationTokenRequest: DelegationTokenRequest {}
+extension DescribeDelegationTokenRequest: DelegationTokenRequest {}
+
 // MARK: Quotas
 
 /// DescribeConfigs on the cluster.

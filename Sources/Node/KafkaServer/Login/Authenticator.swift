@@ -10,16 +10,21 @@ package final class Authenticator: Sendable {
     let metrics: LoginMetrics
     let memory = LoginMemory()
     let users: StoredUsers
+    let delegationTokens: StoredTokens
     private let random: SecureRandom
     private let passwords: PasswordVerifier
     private let tokens: (any TokenValidator)?
+    /// By listener.
+    private let tickets: [String: any TicketAcceptor]
 
     /// Returns `nil` for a node without a SASL listener, which thus starts no thread and draws no
     /// random number.
     package init?(
         listeners: [ListenerSettings],
         tokens: (any TokenValidator)?,
+        tickets: [String: any TicketAcceptor],
         users: StoredUsers,
+        delegationTokens: StoredTokens,
         audit: AuditLog,
         metrics registry: MetricsRegistry,
         on platform: any HostPlatform
@@ -31,19 +36,37 @@ package final class Authenticator: Sendable {
         random = SecureRandom(platform)
         passwords = PasswordVerifier(users: users, worker: platform.makeWorker(name: "passwords"))
         self.tokens = tokens
+        self.tickets = tickets
+        self.delegationTokens = delegationTokens
     }
 
-    /// `nil` for OAUTHBEARER on a node that cannot validate tokens.
+    /// `nil` on a node that cannot check the mechanism's tokens or tickets.
     func exchange(
         for mechanism: SaslMechanism,
-        host: String,
-        _ settings: SaslSettings
+        with client: ClientConnection,
+        on socket: Socket
     ) -> (any SaslExchange)? {
         switch mechanism {
-        case .scramSHA256: ScramServer(.sha256, users: users, nonce: Scram.nonce(from: random))
-        case .scramSHA512: ScramServer(.sha512, users: users, nonce: Scram.nonce(from: random))
-        case .plain: PlainServer(verifier: passwords, host: host, listed: settings.plainUsers)
+        case .scramSHA256: scram(.sha256)
+        case .scramSHA512: scram(.sha512)
+        case .plain:
+            PlainServer(
+                verifier: passwords,
+                host: client.identity.host,
+                listed: client.listener.sasl.plainUsers,
+                hasLeft: { socket.hasEnded }
+            )
         case .oauthBearer: tokens.map { OAuthBearerServer(validator: $0) }
+        case .gssapi: tickets[client.listener.name]?.makeExchange()
         }
+    }
+
+    private func scram(_ mechanism: ScramMechanism) -> ScramServer {
+        ScramServer(
+            mechanism,
+            users: users,
+            tokens: delegationTokens,
+            nonce: Scram.nonce(from: random)
+        )
     }
 }

@@ -47,7 +47,7 @@ final class LoginChannel {
     private static let maxElements = 16
     private static let closeDelay = Int64.seconds(2)
 
-    private let socket: Socket
+    let socket: Socket
     private let frames: FrameReader
     private let traffic: TrafficMetrics
     private let memory: LoginMemory

@@ -22,9 +22,11 @@ struct SaslLogin {
         let principal: Principal
         /// When the session ends, on the monotonic clock.
         let expiresAt: Int64?
+        /// The id of the delegation token, if the client has used one.
+        let token: String?
     }
 
-    /// The longest frame of a login, unless it carries a bearer token.
+    /// The longest frame of a login, unless it carries a bearer token or a ticket.
     static let maxSmallFrameBytes = 8 << 10
     /// A client repeats ApiVersions once, in a version that the broker knows (KIP-511).
     private static let maxApiVersionsRequests = 4
@@ -33,6 +35,7 @@ struct SaslLogin {
     private static let maxSessionMilliseconds: Int64 = 10 * 365 * 86_400_000
 
     let channel: LoginChannel
+    let deadline: LoginDeadline
     let client: ClientConnection
     let router: RequestRouter
     let authenticator: Authenticator
@@ -45,6 +48,16 @@ struct SaslLogin {
     /// `first` is the frame with which the login begins, if that is read already.
     func run(from first: ByteSlice?) async throws(LoginError) -> Success {
         let frame = if let first { first } else { try await readUpToHandshake() }
+        if isTicket(frame),
+            let exchange = authenticator.exchange(for: .gssapi, with: client, on: channel.socket)
+        {
+            let tokens = TokenFraming(
+                channel: channel,
+                isBare: true,
+                limit: settings.maxReceiveBytes
+            )
+            return try await authenticate(with: exchange, .gssapi, over: tokens, first: frame.array)
+        }
         guard frame.count <= smallFrameLimit else {
             throw LoginChannel.tooLong(frame.count, limit: smallFrameLimit)
         }
@@ -56,11 +69,7 @@ struct SaslLogin {
         response.mechanisms = settings.mechanisms.map(\.rawValue)
         guard
             let mechanism = settings.mechanisms.first(where: { $0.rawValue == request.mechanism }),
-            let exchange = authenticator.exchange(
-                for: mechanism,
-                host: client.identity.host,
-                settings
-            )
+            let exchange = authenticator.exchange(for: mechanism, with: client, on: channel.socket)
         else {
             let enabled = response.mechanisms.joined(separator: ", ")
             let failure = SaslFailure(reason: "the listener's mechanisms are \(enabled)")
@@ -70,19 +79,27 @@ struct SaslLogin {
             throw .failed
         }
         try await channel.write(response, to: header)
+        let hasLargeFrames = mechanism == .oauthBearer || mechanism == .gssapi
         let tokens = TokenFraming(
             channel: channel,
             isBare: header.requestApiVersion == 0,
-            limit: mechanism == .oauthBearer ? settings.maxReceiveBytes : smallFrameLimit
+            limit: hasLargeFrames ? settings.maxReceiveBytes : smallFrameLimit
         )
         return try await authenticate(with: exchange, mechanism, over: tokens)
     }
 
     // MARK: Before the handshake
 
+    /// Some Go clients begin with their ticket and no handshake, which Kafka took until 4.0.
+    private func isTicket(_ frame: ByteSlice) -> Bool {
+        client.listener.takesTickets && frame.loadBigEndian(at: 0) == UInt8(0x60)
+    }
+
     private func readUpToHandshake() async throws(LoginError) -> ByteSlice {
         for responseCount in 0...Self.maxApiVersionsRequests {
-            let frame = try await channel.readRequest(limit: smallFrameLimit)
+            let limit = client.listener.takesTickets ? settings.maxReceiveBytes : smallFrameLimit
+            let frame = try await channel.readRequest(limit: limit)
+            if isTicket(frame) { return frame }
             switch APIKey(rawValue: frame.loadBigEndian(at: 0)) {
             case .saslHandshake: return frame
             case .apiVersions:
@@ -131,23 +148,30 @@ struct SaslLogin {
     private func authenticate(
         with exchange: any SaslExchange,
         _ mechanism: SaslMechanism,
-        over tokens: TokenFraming
+        over tokens: TokenFraming,
+        first: [UInt8]? = nil
     ) async throws(LoginError) -> Success {
-        var exchange = exchange
+        var (exchange, first) = (exchange, first)
         while true {
-            let (token, request) = try await tokens.read()
-            switch checkRenewal(await exchange.respond(to: token), mechanism) {
+            let (token, request): ([UInt8], RequestHeader?) =
+                if let token = first.take() { (token, nil) } else { try await tokens.read() }
+            let step = await deadline.paused { await exchange.respond(to: token) }
+            switch checkRenewal(step, mechanism) {
             case .challenge(let message): try await tokens.write(message, to: request)
-            case .authenticated(let user, let message, let expiresAt):
+            case .authenticated(let user, let message, let expiresAt, let delegationToken):
                 let lifetime = sessionMilliseconds(credentialExpiresAt: expiresAt)
                 let end = lifetime.map {
                     client.loop.clock.monotonicNanoseconds + .milliseconds($0)
                 }
-                try await tokens.write(message, sessionMilliseconds: lifetime ?? 0, to: request)
+                // A client of GSSAPI would take a last bare frame for its first response.
+                if !tokens.isBare || mechanism != .gssapi {
+                    try await tokens.write(message, sessionMilliseconds: lifetime ?? 0, to: request)
+                }
                 return Success(
                     mechanism: mechanism,
                     principal: Principal(user: user),
-                    expiresAt: end
+                    expiresAt: end,
+                    token: delegationToken
                 )
             case .failed(let failure):
                 await report(failure, mechanism, named: mechanism.rawValue)
@@ -175,7 +199,9 @@ struct SaslLogin {
             )
         }
         guard mechanism == previous.mechanism else { return failure(changing: "mechanism") }
-        if case .authenticated(let user, _, _) = step, Principal(user: user) != previous.principal {
+        if case .authenticated(let user, _, _, _) = step,
+            Principal(user: user) != previous.principal
+        {
             return failure(changing: "principal", user: user)
         }
         return step

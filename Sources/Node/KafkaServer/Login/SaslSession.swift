@@ -18,6 +18,34 @@ final class SaslSession {
         case close
     }
 
+    /// What the metadata can take away from a session.
+    private enum Credential {
+        case storedUser(SessionUser)
+        case delegationToken(SessionToken)
+        case other
+
+        var kind: CredentialKind {
+            switch self {
+            case .storedUser: .storedUser
+            case .delegationToken: .delegationToken
+            case .other: .other
+            }
+        }
+
+        /// Why the session is over, if it is.
+        mutating func revocation() -> String? {
+            switch self {
+            case .storedUser(var user):
+                defer { self = .storedUser(user) }
+                return user.exists() ? nil : "the session's user was deleted"
+            case .delegationToken(var token):
+                defer { self = .delegationToken(token) }
+                return token.isValid() ? nil : "the session's delegation token has ended"
+            case .other: return nil
+            }
+        }
+    }
+
     /// As in Kafka; a handshake that comes sooner gets ILLEGAL_SASL_STATE.
     private static let minRenewalInterval = Int64.seconds(1)
 
@@ -27,8 +55,7 @@ final class SaslSession {
     private let router: RequestRouter
     private let authenticator: Authenticator
     private var login: SaslLogin.Success?
-    /// `nil` after a login with a token, or as a user of the JAAS configuration.
-    private var user: SessionUser?
+    private var credential = Credential.other
     private var nextRenewal = Int64.min
 
     /// `nil` on a listener without SASL.
@@ -50,9 +77,9 @@ final class SaslSession {
     func authenticate(from handshake: ByteSlice? = nil) async -> Bool {
         let metrics = authenticator.metrics
         metrics.inProgress.add(1)
-        let deadline = scheduleTimeout()
+        let deadline = startDeadline()
         defer {
-            deadline.cancel()
+            deadline.stop()
             metrics.inProgress.add(-1)
         }
         let channel = LoginChannel(
@@ -63,23 +90,20 @@ final class SaslSession {
         )
         let attempt = SaslLogin(
             channel: channel,
+            deadline: deadline,
             client: client,
             router: router,
             authenticator: authenticator,
             previous: login
         )
         do {
-            let published = authenticator.users.published
-            let users = published.read { $0.users }
+            let users = authenticator.users.published.read { $0.users }
             let success = try await attempt.run(from: handshake)
-            let isListed = success.mechanism == .plain && client.listener.sasl.plainUsers != nil
-            if success.mechanism != .oauthBearer, !isListed {
-                user = SessionUser(success.principal.name, beforeLogin: users, in: published)
-            }
+            credential = credential(of: success, beforeLogin: users)
             begin(success)
             return true
         } catch {
-            deadline.cancel()
+            deadline.stop()
             switch error {
             case .refused(let reason, let origin): client.reportBadInput(reason, in: origin)
             case .failed: await channel.waitForClient(on: client.loop)
@@ -92,8 +116,10 @@ final class SaslSession {
     /// Decides on a request as it arrives; an expired session can only be renewed.
     func admit(_ api: Int16) -> Admission {
         guard let login else { return .close }
-        if user?.exists() == false {
-            client.reportBadInput("the session's user was deleted")
+        // A client may bring a new token in place of one that has ended.
+        let isRenewal = api == APIKey.saslHandshake.rawValue && credential.kind == .delegationToken
+        if !isRenewal, let reason = credential.revocation() {
+            client.reportBadInput(reason)
             return .close
         }
         guard let expiresAt = login.expiresAt else { return .serve }
@@ -114,15 +140,33 @@ final class SaslSession {
     private func begin(_ new: SaslLogin.Success) {
         authenticator.metrics.count(login == nil ? .authenticated : .reauthenticated, new.mechanism)
         login = new
-        client.authenticate(as: new.principal, mechanism: new.mechanism.rawValue)
+        let mechanism = new.mechanism.rawValue
+        client.authenticate(as: new.principal, mechanism: mechanism, credential: credential.kind)
         client.touch(at: client.loop.clock.monotonicNanoseconds)
-        authenticator.audit.login(client.identity, mechanism: new.mechanism.rawValue)
+        let method = new.token.map { "\(mechanism) with token \($0)" } ?? mechanism
+        authenticator.audit.login(client.identity, mechanism: method)
     }
 
-    private func scheduleTimeout() -> LoopTimer {
+    private func credential(of login: SaslLogin.Success, beforeLogin: UserTable) -> Credential {
+        if let id = login.token {
+            return .delegationToken(SessionToken(id, in: authenticator.delegationTokens))
+        }
+        switch login.mechanism {
+        case .oauthBearer, .gssapi: return .other
+        case .plain where client.listener.sasl.plainUsers != nil: return .other
+        case .plain, .scramSHA256, .scramSHA512:
+            let published = authenticator.users.published
+            return .storedUser(
+                SessionUser(login.principal.name, beforeLogin: beforeLogin, in: published)
+            )
+        }
+    }
+
+    private func startDeadline() -> LoginDeadline {
         let milliseconds = Int64(client.listener.sasl.timeoutMilliseconds)
         let timeouts = authenticator.metrics.timeouts
-        return client.loop.schedule(after: .milliseconds(milliseconds)) { [client, socket] in
+        return LoginDeadline(after: .milliseconds(milliseconds), on: client.loop) {
+            [client, socket] in
             timeouts.increment()
             client.reportBadInput("the client did not authenticate within \(milliseconds) ms")
             socket.close()

@@ -8,6 +8,11 @@ package protocol ConnectionState: AnyObject, Sendable {
     init()
 }
 
+/// What a client has logged in with, as far as the metadata can take it away.
+package enum CredentialKind: Sendable {
+    case storedUser, delegationToken, other
+}
+
 /// The view that handlers have of the connection on which a request arrived.
 package final class ClientConnection: RequestOrigin {
     package let peer: String
@@ -18,7 +23,7 @@ package final class ClientConnection: RequestOrigin {
     private let limiter: LogLimiter
     private let lastActive: Atomic<Int64>
     private let currentIdentity: Mutex<ClientIdentity>
-    private let loginMechanism = Mutex<String?>(nil)
+    private let login = Mutex<(mechanism: String?, credential: CredentialKind)>((nil, .other))
     private let waits = Mutex(Waits())
     private let states = Mutex<[any ConnectionState]>([])
 
@@ -58,13 +63,19 @@ package final class ClientConnection: RequestOrigin {
     /// Attributes all later requests to `principal`.
     ///
     /// Call it on the connection's loop.
-    package func authenticate(as principal: Principal, mechanism: String? = nil) {
+    package func authenticate(
+        as principal: Principal,
+        mechanism: String? = nil,
+        credential: CredentialKind = .other
+    ) {
         currentIdentity.withLock { $0.principal = principal }
-        loginMechanism.withLock { $0 = mechanism }
+        login.withLock { $0 = (mechanism, credential) }
     }
 
     /// How the client has logged in, as the audit log names it.
-    var mechanism: String? { loginMechanism.withLock { $0 } }
+    var mechanism: String? { login.withLock { $0.mechanism } }
+
+    package var credential: CredentialKind { login.withLock { $0.credential } }
 
     /// The peer's address without its port, as group descriptions show it.
     package var host: String {

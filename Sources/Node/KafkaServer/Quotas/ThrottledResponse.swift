@@ -19,6 +19,7 @@ extension ApiVersionsResponse: ThrottledResponse {}
 extension ConsumerGroupDescribeResponse: ThrottledResponse {}
 extension ConsumerGroupHeartbeatResponse: ThrottledResponse {}
 extension CreateAclsResponse: ThrottledResponse {}
+extension CreateDelegationTokenResponse: ThrottledResponse {}
 extension CreatePartitionsResponse: ThrottledResponse {}
 extension CreateTopicsResponse: ThrottledResponse {}
 extension DeleteAclsResponse: ThrottledResponse {}
@@ -30,6 +31,7 @@ extension DescribeAclsResponse: ThrottledResponse {}
 extension DescribeClientQuotasResponse: ThrottledResponse {}
 extension DescribeClusterResponse: ThrottledResponse {}
 extension DescribeConfigsResponse: ThrottledResponse {}
+extension DescribeDelegationTokenResponse: ThrottledResponse {}
 extension DescribeGroupsResponse: ThrottledResponse {}
 extension DescribeLogDirsResponse: ThrottledResponse {}
 extension DescribeProducersResponse: ThrottledResponse {}
@@ -39,6 +41,7 @@ extension DescribeTransactionsResponse: ThrottledResponse {}
 extension DescribeUserScramCredentialsResponse: ThrottledResponse {}
 extension ElectLeadersResponse: ThrottledResponse {}
 extension EndTxnResponse: ThrottledResponse {}
+extension ExpireDelegationTokenResponse: ThrottledResponse {}
 extension FetchResponse: ThrottledResponse {}
 extension FindCoordinatorResponse: ThrottledResponse {}
 extension GetTelemetrySubscriptionsResponse: ThrottledResponse {}
@@ -59,6 +62,7 @@ extension OffsetFetchResponse: ThrottledResponse {}
 extension OffsetForLeaderEpochResponse: ThrottledResponse {}
 extension ProduceResponse: ThrottledResponse {}
 extension PushTelemetryResponse: ThrottledResponse {}
+extension RenewDelegationTokenResponse: ThrottledResponse {}
 extension ShareAcknowledgeResponse: ThrottledResponse {}
 extension ShareFetchResponse: ThrottledResponse {}
 extension ShareGroupDescribeResponse: ThrottledResponse {}

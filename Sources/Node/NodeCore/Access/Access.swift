@@ -42,6 +42,12 @@ package struct AclResource: Sendable {
     package static func transactionalID(_ id: String) -> Self {
         Self(type: .transactionalID, name: id)
     }
+    package static func delegationToken(_ id: String) -> Self {
+        Self(type: .delegationToken, name: id)
+    }
+    package static func tokens(of owner: Principal) -> Self {
+        Self(type: .user, name: owner.description)
+    }
 }
 
 /// The error for an operation that is not allowed; it does not reveal whether the resource exists.
@@ -59,8 +65,8 @@ package struct Denial: Sendable {
         case .topic: .topicAuthorizationFailed
         case .group: .groupAuthorizationFailed
         case .transactionalID: .transactionalIdAuthorizationFailed
-        case .delegationToken: .delegationTokenAuthorizationFailed
-        case .cluster, .user: .clusterAuthorizationFailed
+        case .delegationToken, .user: .delegationTokenAuthorizationFailed
+        case .cluster: .clusterAuthorizationFailed
         }
     }
 

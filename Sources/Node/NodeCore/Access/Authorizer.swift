@@ -86,7 +86,9 @@ package enum Permissions: Sendable {
         case .everything: .every
         case .nothing: AclOperations()
         case .byAcls(let acls, let client, let withoutAcls):
-            acls.grants(to: client, on: type, name)?.effective ?? withoutAcls
+            // If they were open without an ACL, everyone could get the token of a super user.
+            acls.grants(to: client, on: type, name)?.effective
+                ?? (type == .user || type == .delegationToken ? AclOperations() : withoutAcls)
         }
     }
 

@@ -8,6 +8,9 @@ package protocol CredentialProtection: Sendable {
 
 extension MetadataRecord {
     package var holdsCredential: Bool {
-        if case .security(.credential) = self { true } else { false }
+        switch self {
+        case .security(.credential), .delegationToken(.token): true
+        default: false
+        }
     }
 }

@@ -15,6 +15,9 @@ package enum DirectoryLayout {
     /// The node's ``TrustedTime``.
     package static let clockName = "clock"
 
+    /// The recent Kerberos logins, in the format of MIT's library.
+    package static let replayCacheName = "kerberos-replay-cache"
+
     /// Exists from `chronik-server restore` until the restore is done.
     package static let restoreName = "restore"
 

@@ -55,6 +55,7 @@ package struct BrokerSettings: Sendable {
     package var shareWaitingRecords = 20_000
     package var connection = ConnectionLimits()
     package var authorization = AuthorizationOptions()
+    package var delegationTokens = DelegationTokenOptions()
     package var protection = ProtectionOptions()
     /// See ``NodePolicy/waived``.
     package var waivedProtections: Set<Protection> = []

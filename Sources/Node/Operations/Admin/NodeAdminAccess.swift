@@ -41,16 +41,13 @@ package final class NodeAdminAccess: AdminAccess {
     ) async -> AdminLogin {
         let user = String(wireBytes: bytes)
         let verdict = await passwords?.verify(user: user, password: password, from: client.host)
-        // Listed users are checked only after the hashing queue has accepted the attempt.
-        // Otherwise, while the queue is full, a wrong guess would be neither delayed nor audited.
-        if verdict != .busy,
-            listed.contains(where: { $0.verify(user: user, password: password) == .accepted })
-        {
+        // Listed users are checked after the queue, so that their passwords are as slow to guess.
+        if listed.contains(where: { $0.verify(user: user, password: password) == .accepted }) {
             return .accepted(Principal(user: user))
         }
         switch verdict ?? .rejected(reason: "the admin port takes no passwords") {
         case .accepted: return .accepted(Principal(user: user))
-        case .busy: return .busy
+        case .abandoned: return .busy
         case .rejected(let reason):
             audit.loginFailed(client, user: user, mechanism: "Basic", reason: reason)
             await delayRejection()

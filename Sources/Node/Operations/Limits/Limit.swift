@@ -20,6 +20,7 @@ enum Limit: String, CaseIterable {
     case securityRecords = "security_records"
     case securityBytes = "security_bytes"
     case quotaEntities = "quota_entities"
+    case delegationTokens = "delegation_tokens"
     case links
     case metricsSubscriptions = "metrics_subscriptions"
     case purges
@@ -91,6 +92,8 @@ enum Limit: String, CaseIterable {
         case .securityBytes:
             ("bytes for credentials, ACLs and quotas", "remove some, or use prefixed ACLs")
         case .quotaEntities: ("entities with a quota", "remove some, or use a default quota")
+        case .delegationTokens:
+            ("delegation tokens", "expire some, or lower delegation.token.expiry.time.ms")
         case .links: ("links", "delete unused links")
         case .metricsSubscriptions: ("subscriptions to client metrics", "delete or merge some")
         case .purges: ("concurrent purges", "see what they wait for with `chronik undo list`")

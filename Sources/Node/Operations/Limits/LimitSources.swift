@@ -72,6 +72,13 @@ package struct LimitSources: Sendable {
         case .securityRecords: image.map { ($0.securityRecordCount, SecurityLimits.maxRecords) }
         case .securityBytes: image.map { ($0.securityByteCount, SecurityLimits.maxBytes) }
         case .quotaEntities: image.map { ($0.quotas.count, QuotaTable.maxEntities) }
+        case .delegationTokens:
+            image.map { [now = environment.clusterClock.present] in
+                (
+                    $0.delegationTokens.count { !$0.hasExpired(at: now) },
+                    DelegationTokenTable.maxCount
+                )
+            }
         case .links: image.map { ($0.links.all.count, ClusterLink.maxCount) }
         case .metricsSubscriptions:
             image.map { ($0.clientMetricsConfigs.count, ClientMetricsSubscription.maxCount) }

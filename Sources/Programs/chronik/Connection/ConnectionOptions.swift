@@ -5,6 +5,7 @@ import Cryptography
 import HTTP
 import KafkaClient
 import KafkaTLS
+import Kerberos
 import Platform
 import Security
 import TLS
@@ -217,21 +218,58 @@ struct ConnectionOptions {
 
     func login() throws(CommandError) -> SaslLogin? {
         let mechanism = try value(.saslMechanism, ConnectionKey.mechanisms)
-        if mechanism == .oauthBearer || (mechanism == nil && self[.saslUser] == nil) {
+        // The first layer that names an identity decides its kind.
+        let identities: [ConnectionKey] = [
+            .saslKeytab, .saslTicketCache, .saslDelegationToken, .saslUser,
+        ]
+        let named = layers.lazy.compactMap { layer in identities.first { layer.values[$0] != nil } }
+            .first
+        if mechanism == .gssapi
+            || (mechanism == nil && identities.prefix(2).contains { $0 == named })
+        {
+            return .gssapi(try ticketSource())
+        }
+        let tokenID = named == .saslDelegationToken ? self[.saslDelegationToken] : nil
+        if mechanism == .oauthBearer || (mechanism == nil && named == nil) {
             if let token = try secret(.saslToken) { return .oauthBearer(BearerToken(token)) }
             guard mechanism == nil else { return .oauthBearer(try tokenSource()) }
             guard try secret(.saslPassword) != nil else { return nil }
         }
-        guard let user = self[.saslUser] else {
+        guard let user = tokenID ?? self[.saslUser] else {
             throw .usage("SASL needs a user", remedy: "add --sasl-user")
         }
         guard let text = try secret(.saslPassword) else {
             throw Self.missing("the password of \(user)", .saslPassword)
         }
         let password = Array(text.utf8)
-        if mechanism == .plain { return .plain(user: user, password: password) }
+        if mechanism == .plain {
+            guard tokenID == nil else {
+                throw .usage("a delegation token needs SCRAM", remedy: "change --sasl-mechanism")
+            }
+            return .plain(user: user, password: password)
+        }
         let hash: ScramMechanism = mechanism == .scramSHA512 ? .sha512 : .sha256
-        return .scram(hash, user: user, password: password, nonces: SecureRandom(platform))
+        return .scram(
+            hash,
+            user: user,
+            password: password,
+            isToken: tokenID != nil,
+            nonces: SecureRandom(platform)
+        )
+    }
+
+    private func ticketSource() throws(CommandError) -> any TicketSource {
+        if let error = layers.first(where: { $0.values[.saslMechanism] != nil })?.properties?
+            .mechanismError
+        {
+            throw .usage(error)
+        }
+        do {
+            let worker = platform.makeWorker(name: "kerberos")
+            return try KerberosInitiator(KerberosIdentity { self[$0] }, worker: worker)
+        } catch {
+            throw CommandError(error.description)
+        }
     }
 
     private func tokenSource() throws(CommandError) -> any TokenSource {

@@ -67,12 +67,21 @@ extension ConnectionKey {
         case .tlsKey:
             Option(option, .path(), "Its key; CHRONIK_TLS_KEY_PASSWORD decrypts it [--tls-cert].")
         case .saslMechanism:
-            Option(option, Self.mechanisms, "[SCRAM-SHA-256, or OAUTHBEARER with a token].")
-        case .saslUser: Option(option, .name(), "Log in as this user.")
+            Option(
+                option,
+                Self.mechanisms,
+                "[SCRAM-SHA-256; OAUTHBEARER with a token, GSSAPI with a keytab]."
+            )
+        case .saslUser: Option(option, .name(), "Log in as this user, or Kerberos principal.")
         case .saslPasswordFile:
             Option(option, .path(), "Holds the password; or set CHRONIK_SASL_PASSWORD.")
         case .saslTokenFile:
             Option(option, .path(), "Holds an OAuth bearer token; or set CHRONIK_SASL_TOKEN.")
+        case .saslDelegationToken:
+            Option(option, .name("ID"), "Log in with this token; its secret is the password.")
+        case .saslKeytab: Option(option, .path(), "Log in with Kerberos, by this keytab.")
+        case .saslTicketCache: Option(option, .path(), "Else by these tickets [those of kinit].")
+        case .saslService: Option(option, .name(), "The brokers' Kerberos service [kafka].")
         case .retryTimeout:
             Option(option, Self.retryTimes, "How long to wait for a leader or a broker [15s].")
         }

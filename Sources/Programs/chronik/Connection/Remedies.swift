@@ -1,6 +1,7 @@
 import KafkaClient
 import KafkaMessages
 import KafkaProtocol
+import Security
 
 extension ClientError: CommandErrorConvertible {
     /// The error for a cluster that has already responded, so its addresses are the advertised
@@ -24,6 +25,8 @@ extension ClientError: CommandErrorConvertible {
             failure("if the listener uses SASL, add --sasl-user and set CHRONIK_SASL_PASSWORD")
         case .timedOut, .malformedResponse:
             failure("check that --brokers names the Kafka port, and that the node is ready")
+        case .authentication where settings.sasl?.mechanism == .gssapi:
+            failure("if the broker has refused the ticket, its audit log has the cause")
         default: commandError
         }
     }
@@ -62,7 +65,8 @@ extension ErrorCode {
     var isDenial: Bool {
         switch self {
         case .topicAuthorizationFailed, .groupAuthorizationFailed, .clusterAuthorizationFailed,
-            .transactionalIdAuthorizationFailed, .saslAuthenticationFailed:
+            .transactionalIdAuthorizationFailed, .delegationTokenAuthorizationFailed,
+            .saslAuthenticationFailed:
             true
         default: false
         }
@@ -93,6 +97,9 @@ extension ErrorCode {
         case .groupSubscribedToTopic:
             "stop the consumers that subscribe to the topic; `chronik group describe` lists the members"
         case .transactionalIdNotFound: "see `chronik txn list`"
+        case .delegationTokenAuthDisabled: "give all nodes the same delegation.token.secret.key"
+        case .delegationTokenRequestNotAllowed: "log in, and not with a delegation token"
+        case .delegationTokenOwnerMismatch: "log in as the token's owner or one of its renewers"
         case .securityDisabled:
             "start every node with authorization.enable=true, or Kafka with authorizer.class.name"
         default: nil

@@ -123,10 +123,7 @@ struct AclSelection {
 enum AclOptions {
     private static let principal = Option(
         "--principal",
-        ValueKind<Principal>("NAME", expected: "a user's name, or Type:name") { text in
-            let name = String(wireBytes: text.utf8)
-            return name.isEmpty ? nil : Principal(name) ?? Principal(user: name)
-        },
+        .user,
         "A user, as in alice or User:alice, or * for all; repeatable."
     )
     private static let named: [(option: Option<String>, type: ResourceType)] = [
@@ -136,7 +133,16 @@ enum AclOptions {
             Option("--transactional-id", .wireName("ID"), "A transactional id, or *; repeatable."),
             .transactionalID
         ),
+        (
+            Option("--delegation-token", .wireName("ID"), "A delegation token, or *; repeatable."),
+            .delegationToken
+        ),
+        (Option("--tokens-of", owner, "The tokens of a user, or of *; repeatable."), .user),
     ]
+    /// Kafka names the resource like the principal.
+    private static let owner = ValueKind<String>("USER", expected: "a user's name") {
+        $0 == AclBinding.wildcard ? $0 : ValueKind.user.parse($0)?.description
+    }
     private static let cluster = Flag("--cluster", "The cluster.")
     private static let operation = Option(
         "--operation",
@@ -190,6 +196,13 @@ enum AclOptions {
     }
 }
 
+extension ValueKind<Principal> {
+    static let user = Self("NAME", expected: "a user's name, or Type:name") { text in
+        let name = String(wireBytes: text.utf8)
+        return name.isEmpty ? nil : Principal(name) ?? Principal(user: name)
+    }
+}
+
 extension AclOperation {
     /// As in `describe-configs`.
     var word: String { "\(self)".map { $0.isUppercase ? "-" + $0.lowercased() : "\($0)" }.joined() }
@@ -219,7 +232,8 @@ extension ResourceType {
                 .alterConfigs, .idempotentWrite,
             ]
         case .transactionalID: [.all, .write, .describe]
-        case .delegationToken, .user: []
+        case .delegationToken: [.all, .describe]
+        case .user: [.all, .createTokens, .describeTokens]
         }
     }
 }

@@ -63,7 +63,7 @@ enum UserDelete: Command {
     static let names = Positional(.wireName("USER"), count: .oneOrMore, "The users.")
     static let spec = CommandSpec(
         "delete",
-        "Deletes users' credentials and ends their sessions; their ACLs and quotas stay.",
+        "Deletes users' credentials and delegation tokens, and ends their sessions; their ACLs and quotas stay.",
         parameters: [names] + Plan.parameters
     )
 

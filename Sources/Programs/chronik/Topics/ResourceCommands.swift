@@ -1,6 +1,6 @@
 import Arguments
 
-/// The commands for topics, groups, configurations, users, ACLs, quotas and transactions.
+/// The commands for topics, groups, configurations, users, tokens, ACLs, quotas and transactions.
 enum ResourceCommands {
     static let all: [CommandNode] = [
         group(
@@ -28,6 +28,11 @@ enum ResourceCommands {
             "user",
             "Manages users and their passwords.",
             [UserList.self, UserCreate.self, UserSetPassword.self, UserDelete.self]
+        ),
+        group(
+            "token",
+            "Manages delegation tokens.",
+            [TokenCreate.self, TokenList.self, TokenRenew.self, TokenExpire.self]
         ),
         group("acl", "Manages access rules.", [AclList.self, AclGrant.self, AclRevoke.self]),
         group(

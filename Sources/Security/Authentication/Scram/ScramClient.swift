@@ -22,11 +22,19 @@ package struct ScramClient: Sendable {
     private let header = GS2Header(authorizationID: nil).bytes
     private let bare: [UInt8]
 
-    package init(_ mechanism: ScramMechanism, user: String, password: [UInt8], nonce: [UInt8]) {
+    /// With `isToken`, the user is the id of a delegation token, and the password its secret.
+    package init(
+        _ mechanism: ScramMechanism,
+        user: String,
+        password: [UInt8],
+        isToken: Bool = false,
+        nonce: [UInt8]
+    ) {
         self.mechanism = mechanism
         self.password = password
         self.nonce = nonce
-        bare = Array("n=".utf8) + SaslName.encode(user) + Array(",r=".utf8) + nonce
+        let attributes = Array("n=".utf8) + SaslName.encode(user) + Array(",r=".utf8) + nonce
+        bare = isToken ? attributes + ",tokenauth=true".utf8 : attributes
     }
 
     package var firstMessage: [UInt8] { header + bare }

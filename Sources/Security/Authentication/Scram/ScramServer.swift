@@ -6,6 +6,7 @@ package struct ScramServer: SaslExchange {
         let clientFirst: ScramClientFirst
         let serverFirst: ScramServerFirst
         let lookup: CredentialLookup
+        let token: DelegatedLogin?
     }
 
     private enum State {
@@ -16,11 +17,18 @@ package struct ScramServer: SaslExchange {
 
     private let mechanism: ScramMechanism
     private let users: any CredentialSource
+    private let tokens: any DelegationTokenSource
     private let nonce: [UInt8]
     private var state = State.awaitingFirst
 
     /// `nonce` must be fresh: see ``Scram/nonce(from:)``.
-    package init(_ mechanism: ScramMechanism, users: any CredentialSource, nonce: [UInt8]) {
+    package init(
+        _ mechanism: ScramMechanism,
+        users: any CredentialSource,
+        tokens: any DelegationTokenSource,
+        nonce: [UInt8]
+    ) {
+        self.tokens = tokens
         self.mechanism = mechanism
         self.users = users
         self.nonce = nonce
@@ -50,18 +58,24 @@ package struct ScramServer: SaslExchange {
         guard first.authorizationID ?? first.user == first.user else {
             return .failed(.otherAuthorizationID(user: first.user))
         }
-        guard !first.usesDelegationToken else {
-            let reason = "delegation tokens are not supported"
-            return .failed(SaslFailure(reason: reason, message: "Authentication failed: \(reason)"))
+        var token: DelegatedLogin?
+        if first.usesDelegationToken {
+            // Nobody can guess an id, so an unknown token needs no decoy.
+            switch tokens.login(withToken: first.user, mechanism) {
+            case .success(let found): token = found
+            case .failure(let failure): return .failed(failure)
+            }
         }
-        let lookup = CredentialLookup(user: first.user, mechanism, in: users)
+        let lookup =
+            token.map(CredentialLookup.init)
+            ?? CredentialLookup(user: first.user, mechanism, in: users)
         let serverFirst = ScramServerFirst(
             nonce: first.nonce + nonce,
             salt: lookup.credential.salt,
             iterations: lookup.credential.iterations
         )
         state = .awaitingFinal(
-            Challenge(clientFirst: first, serverFirst: serverFirst, lookup: lookup)
+            Challenge(clientFirst: first, serverFirst: serverFirst, lookup: lookup, token: token)
         )
         return .challenge(serverFirst.bytes)
     }
@@ -92,6 +106,11 @@ package struct ScramServer: SaslExchange {
             )
         }
         let last = ScramServerFinal(signature: mechanism.hmac(signed, key: credential.serverKey))
-        return .authenticated(user: first.user, message: last.bytes, expiresAt: nil)
+        return .authenticated(
+            user: challenge.token?.owner ?? first.user,
+            message: last.bytes,
+            expiresAt: challenge.token?.expiresAt,
+            token: challenge.token == nil ? nil : first.user
+        )
     }
 }

@@ -34,6 +34,7 @@ extension TestClient {
         _ mechanism: SaslMechanism = .scramSHA256,
         _ user: String,
         _ secret: String,
+        isToken: Bool = false,
         version: Int16? = 2
     ) async throws -> SaslAuthenticateResponse {
         let accepted = try await handshake(mechanism.rawValue, version: version == nil ? 0 : 1)
@@ -46,9 +47,16 @@ extension TestClient {
             let response = try await exchange(OAuthBearerMessage(token: secret).bytes, version)
             // A challenge holds an error, which the client acknowledges.
             return response.authBytes.isEmpty ? response : try await exchange([1], version)
+        case .gssapi: preconditionFailure("only the tests with a KDC have tickets")
         case .scramSHA256, .scramSHA512:
             let hash: ScramMechanism = mechanism == .scramSHA256 ? .sha256 : .sha512
-            let scram = ScramClient(hash, user: user, password: secret, nonce: Array("test".utf8))
+            let scram = ScramClient(
+                hash,
+                user: user,
+                password: secret,
+                isToken: isToken,
+                nonce: Array("test".utf8)
+            )
             let first = try await exchange(scram.firstMessage, version)
             guard first.errorCode == 0 else { return first }
             let proof = try scram.proof(for: first.authBytes.array)

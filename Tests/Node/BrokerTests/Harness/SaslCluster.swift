@@ -8,12 +8,15 @@ import Testing
 @testable import Broker
 @testable import NodeCore
 
-/// Simulated nodes with one SASL listener each that offers every mechanism, and the user `alice`.
+/// Simulated nodes with one SASL listener each that offers the ``mechanisms``, and the user `alice`.
 final class SaslCluster: Sendable {
     /// Takes `subject.expiry` as valid, with the expiry in wall milliseconds; the rest is padding.
     private struct Tokens: TokenValidator {
+        let slowCheck: Signal
+
         func validate(_ token: [UInt8]) async -> TokenVerdict {
             let parts = String(decoding: token, as: UTF8.self).split(separator: ".")
+            if parts.first == "slow" { await slowCheck.wait() }
             guard parts != ["early"] else { return .unavailable(reason: "no keys yet") }
             guard parts.count >= 2, let expiresAt = Int64(parts[1]) else {
                 return .invalid(reason: "wrong signature")
@@ -22,18 +25,22 @@ final class SaslCluster: Sendable {
         }
     }
 
+    /// GSSAPI needs a KDC.
+    static let mechanisms = SaslMechanism.allCases.filter { $0 != .gssapi }
     static let password = "alice's secret"
 
     let nodes: NodeCluster
     let audit = RecordedAudit()
+    /// Ends the check of a token whose subject is `slow`.
+    let slowCheck = Signal()
 
     init(_ count: Int = 1, change: (inout SaslSettings) -> Void = { _ in }) throws {
-        nodes = try NodeCluster(count, seed: 55) { [audit] settings in
+        nodes = try NodeCluster(count, seed: 55) { [audit, slowCheck] settings in
             var listener = ListenerSettings(.saslPlaintext, address: settings.broker.listen)
-            listener.sasl.mechanisms = SaslMechanism.allCases
+            listener.sasl.mechanisms = Self.mechanisms
             change(&listener.sasl)
             settings.broker.listeners = [listener]
-            settings.tokenValidator = Tokens()
+            settings.tokenValidator = Tokens(slowCheck: slowCheck)
             settings.auditSink = audit
         }
         try nodes.setUser("alice", password: Self.password)

@@ -4,6 +4,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import Security
+import ServerDefaults
 import TestSupport
 import Testing
 
@@ -31,6 +32,7 @@ import Testing
     // CVE-2023-50976, CVE-2018-17196, CVE-2018-1288; scenario 49: KAFKA-19234.
     @Test func `every API needs exactly its ACLs, and a refused request has no effect`() throws {
         let secured = try AuthorizedCluster(seed: 57) {
+            $0.broker.delegationTokens.secretKey = KeyPassword("key")
             // A member that expired during a later row would look like an effect of its request.
             $0.groups.consumer.sessionTimeout = 3_600_000
             $0.broker.brokerConfigs["group.share.session.timeout.ms"] = "3600000"

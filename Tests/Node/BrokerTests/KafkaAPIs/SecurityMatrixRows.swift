@@ -9,6 +9,23 @@ extension MatrixRow {
     static let security: [MatrixRow] = [
         MatrixRow(0...1, needs: [], responses: [.illegalSaslState], SaslHandshakeRequest()),
         MatrixRow(0...2, needs: [], responses: [.illegalSaslState], SaslAuthenticateRequest()),
+        // One's own tokens need no ACL; ``DelegationTokenTests`` has those of others.
+        MatrixRow(1...3, needs: [], effect: .change, CreateDelegationTokenRequest()),
+        MatrixRow(
+            1...2,
+            needs: [],
+            responses: [.delegationTokenNotFound],
+            RenewDelegationTokenRequest()
+        ),
+        MatrixRow(
+            1...2,
+            needs: [],
+            responses: [.delegationTokenNotFound],
+            ExpireDelegationTokenRequest()
+        ),
+        MatrixRow(1...3, needs: [], DescribeDelegationTokenRequest()) { request, _, _ in
+            request.owners = nil
+        },
         MatrixRow(1...3, needs: [.cluster(.describe)], DescribeAclsRequest()) { request, _, _ in
             (request.resourceTypeFilter, request.operation, request.permissionType) = (1, 1, 1)
         },

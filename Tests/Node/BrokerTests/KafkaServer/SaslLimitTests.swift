@@ -1,6 +1,7 @@
 import Authentication
 import Bytes
 import KafkaMessages
+import NodeCore
 import Platform
 import Security
 import Simulator
@@ -103,6 +104,14 @@ import Testing
             expectEqual(cluster.metric("logins_in_progress"), 0)
             for one in slow { #expect(await one.isClosed()) }
             #expect(await client.isServed(), "the deadline ends with the login")
+        }
+    }
+
+    @Test func `the wait for the node's own check does not count towards the deadline`() throws {
+        let cluster = try SaslCluster { $0.timeoutMilliseconds = 5_000 }
+        try cluster.connect { client, loop in
+            _ = loop.schedule(after: .seconds(60)) { cluster.slowCheck.fire() }
+            try await expectEqual(client.logIn(.oauthBearer, "", "slow.\(Int64.max)").errorCode, 0)
         }
     }
 

@@ -17,7 +17,7 @@ import Testing
 
     @Test func `every mechanism logs in with every framing, as its user`() throws {
         let cluster = try SaslCluster()
-        for mechanism in SaslMechanism.allCases {
+        for mechanism in SaslCluster.mechanisms {
             for version in [nil, 0, 1, 2] as [Int16?] {
                 try cluster.connect { client, _ in
                     let offered = try await client.call(ApiVersionsRequest(), version: 2).apiKeys

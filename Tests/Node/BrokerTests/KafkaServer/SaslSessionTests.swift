@@ -50,7 +50,7 @@ import Testing
 
     @Test func `a renewed session goes on, even one that had expired`() throws {
         let cluster = try SaslCluster { $0.maxSessionMilliseconds = 5_000 }
-        for (mechanism, version) in zip(SaslMechanism.allCases, [2, nil, 1, 2] as [Int16?]) {
+        for (mechanism, version) in zip(SaslCluster.mechanisms, [2, nil, 1, 2] as [Int16?]) {
             try cluster.connect { client, loop in
                 let secret = cluster.secret(for: mechanism)
                 for seconds: Int64 in [0, 4, 4, 9] {

@@ -111,6 +111,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case snapshotOmitsDenies = "snapshot-omits-denies"
     case refusedRecordsAppended = "refused-records-appended"
     case expiredSessionServed = "expired-session-served"
+    case removedTokenServed = "removed-token-served"
     case aclsNotRestored = "acls-not-restored"
     case removedWithReplicas = "removed-with-replicas"
     case acknowledgementNotAwaited = "acknowledgement-not-awaited"
@@ -287,6 +288,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .snapshotOmitsDenies: .snapshotOmitsDenies
         case .refusedRecordsAppended: .refusedRecordsAppended
         case .expiredSessionServed: .expiredSessionServed
+        case .removedTokenServed: .removedTokenServed
         case .aclsNotRestored: .aclsNotRestored
         case .removedWithReplicas: .removedWithReplicas
         case .acknowledgementNotAwaited: .acknowledgementNotAwaited

@@ -26,16 +26,24 @@ final class SaslClient {
     let base: SimulatedClient
     let user: String
     private let mechanism: ScramMechanism
+    /// Whether `user` is the id of a delegation token.
+    private let isToken: Bool
     private let sessionMilliseconds: Int64
     private var sessions: [Int32: Session] = [:]
 
     private var world: ClusterWorld { base.world }
     private var now: Int64 { base.loop.clock.monotonicNanoseconds }
 
-    init(_ user: String, _ mechanism: ScramMechanism, _ plan: SecurityPlan, in world: ClusterWorld)
-    {
+    init(
+        _ user: String,
+        _ mechanism: ScramMechanism,
+        isToken: Bool = false,
+        _ plan: SecurityPlan,
+        in world: ClusterWorld
+    ) {
         self.user = user
         self.mechanism = mechanism
+        self.isToken = isToken
         sessionMilliseconds = Int64(plan.sessionMilliseconds)
         base = SimulatedClient(world.producerName(user), in: world)
     }
@@ -104,9 +112,18 @@ final class SaslClient {
             return .noResponse
         }
         let nonce = Array("\(base.generator.next())".utf8)
-        let scram = ScramClient(mechanism, user: user, password: password, nonce: nonce)
+        let scram = ScramClient(
+            mechanism,
+            user: user,
+            password: password,
+            isToken: isToken,
+            nonce: nonce
+        )
         let first = SaslAuthenticateRequest(scram.firstMessage)
         guard let challenge = await call(first) else { return .noResponse }
+        if isToken, challenge.errorCode == ErrorCode.saslAuthenticationFailed.rawValue {
+            return .refused
+        }
         guard let proof = try? scram.proof(for: challenge.authBytes.array) else {
             world.report(.wrongResponse, "node \(node.id) sends \(user) no SCRAM challenge")
             return .noResponse
@@ -116,7 +133,7 @@ final class SaslClient {
         }
         if last.errorCode == ErrorCode.saslAuthenticationFailed.rawValue { return .refused }
         guard last.errorCode == 0, proof.accepts(serverFinal: last.authBytes.array),
-            last.sessionLifetimeMs == sessionMilliseconds
+            last.sessionLifetimeMs == sessionMilliseconds || isToken
         else {
             world.report(.wrongResponse, "node \(node.id) ends the login of \(user) with \(last)")
             return .noResponse

@@ -54,6 +54,7 @@ struct SecurityPlan {
         settings.broker.authorization.isEnabled = true
         settings.broker.authorization.superUsers = [.anonymous]
         settings.broker.metadataSnapshotRecords = metadataSnapshotRecords
+        settings.broker.delegationTokens.secretKey = KeyPassword("token-key")
         settings.bootstrapUser = bootstrapUser
         settings.objectStorage?.encryptionKey = Self.encryptionKey
     }

@@ -16,7 +16,8 @@ final class SecurityWorkload: @unchecked Sendable {
     private let topicPartition: TopicPartition
     private let administrator: SecurityAdministrator
     private var users: [SecuredUser] = []
-    private var isAdministering = true
+    /// The administrator and the holder of tokens.
+    private var runningTasks = 2
 
     /// `nil` in a run without security.
     init?(in world: ClusterWorld) {
@@ -28,7 +29,7 @@ final class SecurityWorkload: @unchecked Sendable {
         administrator = SecurityAdministrator(of: topicPartition.topic, plan, monitor, in: world)
     }
 
-    var hasEnded: Bool { !isAdministering && users.allSatisfy(\.hasEnded) }
+    var hasEnded: Bool { runningTasks == 0 && users.allSatisfy(\.hasEnded) }
 
     func begin() {
         let loop = world.clients.loops[0]
@@ -38,7 +39,11 @@ final class SecurityWorkload: @unchecked Sendable {
         for user in users { Task(executorPreference: loop) { await user.run() } }
         Task(executorPreference: loop) { [self] in
             await administrator.run()
-            isAdministering = false
+            runningTasks -= 1
+        }
+        Task(executorPreference: loop) { [self] in
+            await TokenHolder(plan, in: world).run()
+            runningTasks -= 1
         }
         let client = SimulatedClient("security-monitor", in: world)
         Task(executorPreference: loop) { [self] in

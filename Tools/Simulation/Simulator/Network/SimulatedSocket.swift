@@ -24,7 +24,7 @@ final class ConnectionEnd {
     private var firstUnread = 0
     /// The bytes that are unread or in flight to this end.
     private var pending = 0
-    private var hasEnded = false
+    private(set) var hasEnded = false
     private(set) var hasFailed = false
     private(set) var isClosed = false
     private var reader: UnsafeContinuation<Void, Never>?
@@ -177,6 +177,7 @@ final class SimulatedSocket: Socket, @unchecked Sendable {
     deinit { if !isDetached { end.close() } }
 
     override var peer: String { "\(end.peer)" }
+    override var hasEnded: Bool { end.isOver || end.hasEnded }
 
     override func read(
         into buffer: UnsafeMutableRawBufferPointer

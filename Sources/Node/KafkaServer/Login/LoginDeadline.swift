@@ -1,0 +1,32 @@
+import Platform
+
+/// Ends a login whose client takes too long; the time of the node's own checks does not count.
+final class LoginDeadline {
+    private let loop: EventLoop
+    private let expire: @Sendable () -> Void
+    private var remaining: Int64
+    private var running: (timer: LoopTimer, since: Int64)?
+
+    init(after nanoseconds: Int64, on loop: EventLoop, _ expire: @escaping @Sendable () -> Void) {
+        self.loop = loop
+        self.expire = expire
+        remaining = nanoseconds
+        start()
+    }
+
+    func paused<Value>(during body: () async -> Value) async -> Value {
+        stop()
+        defer { start() }
+        return await body()
+    }
+
+    func stop() {
+        guard let (timer, since) = running.take() else { return }
+        timer.cancel()
+        remaining -= loop.clock.monotonicNanoseconds - since
+    }
+
+    private func start() {
+        running = (loop.schedule(after: max(1, remaining), expire), loop.clock.monotonicNanoseconds)
+    }
+}

@@ -1,0 +1,19 @@
+import Security
+
+/// Checks the Kerberos tickets of a listener's clients; the program supplies MIT's library.
+package protocol TicketAcceptor: Sendable {
+    func makeExchange() -> any SaslExchange
+}
+
+/// Logs a client in with Kerberos tickets; it is called on any event loop.
+package protocol TicketSource: Sendable {
+    /// Runs the exchange with the broker at `host`; `send` returns the response to each message.
+    func logIn<Failure>(
+        at host: String,
+        failure: (KerberosError) -> Failure,
+        send: ([UInt8]) async throws(Failure) -> [UInt8]
+    ) async throws(Failure)
+
+    /// A login has failed, perhaps because the broker's key is newer than the ticket.
+    func discardTickets()
+}

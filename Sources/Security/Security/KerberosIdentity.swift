@@ -1,0 +1,32 @@
+/// Who a node or a client is to Kerberos; the library has a default for each part that is `nil`.
+package struct KerberosIdentity: Equatable, Sendable {
+    package static let defaultService = "kafka"
+
+    /// The first part of the brokers' principals, as in `kafka/host@REALM`.
+    package var service: String
+    /// For a node, `*` stands for every principal of the keytab.
+    package var principal: String?
+    package var keytab: String?
+    /// Where a client without a keytab has its tickets.
+    package var ticketCache: String?
+
+    package init(service: String?, principal: String?, keytab: String?, ticketCache: String? = nil)
+    {
+        self.service = service ?? Self.defaultService
+        self.principal = principal
+        self.keytab = keytab
+        self.ticketCache = ticketCache
+    }
+}
+
+/// Why a Kerberos login fails; it never contains a key.
+package struct KerberosError: Error, Equatable, CustomStringConvertible {
+    package let description: String
+    /// Whether this machine's files have failed, so that nothing is known about the peer.
+    package let isLocal: Bool
+
+    package init(_ description: String, isLocal: Bool = false) {
+        self.description = description
+        self.isLocal = isLocal
+    }
+}

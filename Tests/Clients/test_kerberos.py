@@ -1,0 +1,213 @@
+"""Kerberos against real brokers, with MIT's KDC on loopback."""
+
+import contextlib
+import pathlib
+import random
+import subprocess
+import time
+
+import pytest
+
+from broker import ENVIRONMENT, Broker
+from certificates import Authority
+from command import Chronik
+from kerberos import Initiator, Realm, jaas
+from raw_requests import RawClient, blob, frame, pack, string
+from waiting import eventually
+
+SERVICE = "kafka/127.0.0.1"
+# Kafka's text, whatever the cause.
+REFUSAL = (
+    "Authentication failed during authentication due to invalid credentials with SASL mechanism"
+    " GSSAPI"
+)
+NO_LAYER = b"\1\0\0\0"
+
+
+@pytest.fixture
+def realm(tmp_path):
+    with contextlib.closing(Realm(tmp_path / "realm")) as realm:
+        realm.keytab, realm.alice = realm.add(SERVICE), realm.add("alice")
+        yield realm
+
+
+@pytest.fixture
+def start(tmp_path, realm):
+    brokers = []
+
+    def start(*lines, protocol="SASL_PLAINTEXT", variables=realm.variables):
+        properties = tmp_path / f"{len(brokers)}.properties"
+        settings = [
+            f"listeners={protocol}://127.0.0.1:0",
+            "sasl.enabled.mechanisms=GSSAPI",
+            "sasl.kerberos.service.name=kafka",
+            f"listener.name.{protocol.lower()}.gssapi.sasl.jaas.config="
+            + jaas(realm.keytab, f"{SERVICE}@{realm.name}"),
+            "connection.failed.authentication.delay.ms=0",
+            *lines,
+        ]
+        properties.write_text("\n".join(settings))
+        brokers.append(Broker(tmp_path / f"data-{len(brokers)}", "--config", properties))
+        brokers[-1].variables = variables
+        return brokers[-1].start()
+
+    yield start
+    for broker in brokers:
+        broker.kill()
+
+
+def log_in(broker, *messages):
+    """The error's text, or `None` if the broker has accepted each message."""
+    with RawClient(broker) as client:
+        assert client.ask(frame(17, 1, string("GSSAPI"))).take("h") == 0
+        for message in messages:
+            response = client.ask(frame(36, 1, blob(message)))
+            if response.take("h") != 0:
+                return response.text()
+
+
+def assert_refused(broker, cause, *messages):
+    seen = len(broker.read_log())
+    assert log_in(broker, *messages) == REFUSAL
+    line = eventually(
+        lambda: next((one for one in broker.read_log()[seen:].splitlines() if "failed" in one), ""),
+        "the refusal is audited",
+    )
+    assert "audit" in line and cause in line, line
+
+
+@pytest.mark.parametrize("protocol", ["SASL_PLAINTEXT", "SASL_SSL"])
+def test_kcat_logs_in_and_acls_see_the_mapped_name(start, realm, tmp_path, protocol):
+    lines = [
+        r"sasl.kerberos.principal.to.local.rules=RULE:[2:$1-$2](Orders-.*)s/-.*//L,DEFAULT",
+        "authorization.enable=true",
+        "super.users=User:alice",
+    ]
+    admin = realm.variables | {"CHRONIK_SASL_KEYTAB": realm.alice}
+    settings = [f"security.protocol={protocol}", "sasl.kerberos.min.time.before.relogin=0"]
+    if protocol == "SASL_SSL":
+        authority = Authority(tmp_path)
+        server = authority.server()
+        lines += [f"ssl.cert.file={server.certificate}", f"ssl.key.file={server.key}"]
+        admin["CHRONIK_TLS_CA"] = authority.certificate
+        settings.append(f"ssl.ca.location={authority.certificate}")
+    broker = start(*lines, protocol=protocol)
+    chronik = Chronik(CHRONIK_BROKERS=broker.address, **admin)
+    chronik.run("topic", "create", "orders", "wages")
+    chronik.run("acl", "grant", "--principal", "orders", "--topic", "orders", "--producer")
+    tickets = realm.kinit("Orders/app1", realm.add("Orders/app1"))
+
+    def produce(topic):
+        command = ["kcat", "-b", broker.address, "-Pt", topic, *(f"-X{one}" for one in settings)]
+        return subprocess.run(
+            command, input=b"one\n", env=ENVIRONMENT | tickets, capture_output=True, timeout=60
+        )
+
+    assert produce("orders").returncode == 0
+    assert b"Topic authorization failed" in produce("wages").stderr
+    assert chronik.run("consume", "orders").stdout == "one\n"
+
+
+def test_a_replayed_foreign_or_damaged_ticket_is_refused_and_audited(start, realm, tmp_path):
+    broker, tickets = start(), realm.kinit("alice", realm.alice)
+    client = Initiator(tickets)
+    login = (client.ticket, client.wrap(NO_LAYER + b"root"))
+    assert log_in(broker, *login) is None
+    eventually(lambda: "User:alice" in broker.read_log(), "the authorization id is ignored")
+    assert_refused(broker, "replay", *login)
+    assert_refused(broker.restart(), "replay", *login)
+
+    # The second KDC only claims to be the realm.
+    for number, (name, cause) in enumerate([("OTHER.EXAMPLE", "OTHER"), (realm.name, "decrypt")]):
+        with contextlib.closing(Realm(tmp_path / f"foreign-{number}", name)) as foreign:
+            foreign.add(SERVICE)
+            ticket = Initiator(foreign.kinit("alice", foreign.add("alice"))).ticket
+        assert_refused(broker, cause, ticket)
+
+    realm.add("hdfs/127.0.0.1")
+    assert_refused(broker, "sasl.kerberos.service.name", Initiator(tickets, "hdfs").ticket)
+    unmapped = realm.kinit("a/b/c", realm.add("a/b/c"))
+    assert_refused(broker, "a/b/c@", Initiator(unmapped).ticket)
+    client = Initiator(tickets)
+    assert_refused(broker, "security layer", client.ticket, client.wrap(b"\4\0\0\0"))
+    assert log_in(broker, Initiator(tickets).ticket, login[1]) == REFUSAL
+    draw = random.Random(77)
+    for length in [0, *draw.sample(range(len(client.ticket)), 10)]:
+        assert log_in(broker, client.ticket[:length]) == REFUSAL
+        assert log_in(broker, client.ticket[:length] + draw.randbytes(64)) == REFUSAL
+
+
+def test_a_client_with_bare_frames_needs_no_handshake_and_gets_no_last_frame(start, realm):
+    broker, tickets = start(), realm.kinit("alice", realm.alice)
+    for handshakes in ([frame(17, 0, string("GSSAPI"))], []):
+        client = Initiator(tickets)
+        with RawClient(broker) as raw:
+            assert all(raw.ask(one) for one in [*handshakes, blob(client.ticket)])
+            last = blob(client.wrap(NO_LAYER))
+            assert raw.ask(last + frame(3, 1, pack("i", 0))).take("i") == 1
+
+
+def test_a_replay_cache_that_fails_admits_nobody_and_blames_no_client(start, realm):
+    broker, client = start(), Initiator(realm.kinit("alice", realm.alice))
+    (broker.data_dir / "kerberos-replay-cache").mkdir()
+    with RawClient(broker) as raw:
+        raw.ask(frame(17, 1, string("GSSAPI")))
+        assert raw.ask(frame(36, 1, blob(client.ticket))) is None
+    eventually(lambda: "cannot check a login with GSSAPI" in broker.read_log(), "it is logged")
+
+
+def test_an_expired_ticket_and_a_skewed_clock_are_named(start, realm):
+    strict = realm.configure("strict.conf", "clockskew = 1")
+    broker = start(variables={"KAFKA_OPTS": f"-Djava.security.krb5.conf={strict}"})
+    skewed = Initiator(realm.kinit("alice", realm.alice)).ticket
+    realm.run("kadmin.local", "modprinc", "-maxlife", "2 seconds", SERVICE)
+    expired = Initiator(realm.kinit("alice", realm.alice)).ticket
+    time.sleep(4.1)
+    assert_refused(broker, "Ticket expired", expired)
+    assert_refused(broker, "synchronize the clocks", skewed)
+
+
+def test_a_new_keytab_needs_no_restart(start, realm):
+    broker = start()
+    old = Initiator(realm.kinit("alice", realm.alice)).ticket
+    renewed = realm.keytab.with_name("renewed.keytab")
+    realm.run("kadmin.local", "ktadd", "-k", renewed, SERVICE)
+    tickets = realm.kinit("alice", realm.alice)
+    assert_refused(broker, "kvno 2", Initiator(tickets).ticket)
+    renewed.replace(realm.keytab)
+    Chronik(**tickets).run("-b", broker.address, "--sasl-mechanism", "GSSAPI", "topic", "list")
+    cache = ("--sasl-ticket-cache", tickets["KRB5CCNAME"])
+    Chronik(**realm.variables).run("-b", broker.address, *cache, "topic", "list")
+    assert_refused(broker, "key versions", old)
+    realm.keytab.unlink()
+    with pytest.raises(RuntimeError, match="check keyTab and principal"):
+        broker.restart()
+
+
+def test_a_link_copies_across_the_expiry_of_its_ticket(start, own_broker, realm, tmp_path):
+    source = start("connections.max.reauth.ms=500")
+    (tmp_path / "logins").mkdir()
+    (tmp_path / "logins/source").write_text(
+        f"bootstrap.servers={source.address}\nsecurity.protocol=SASL_PLAINTEXT\n"
+        f"sasl.jaas.config={jaas(realm.add('link', '-maxlife', '4 seconds'), 'link')}\n"
+    )
+    own_broker.options = ("--set", f"link.credentials.dir={tmp_path / 'logins'}")
+    own_broker.variables = realm.variables
+    here = Chronik(CHRONIK_BROKERS=own_broker.restart().address)
+    there = Chronik(
+        CHRONIK_BROKERS=source.address, CHRONIK_SASL_KEYTAB=realm.alice, **realm.variables
+    )
+    there.run("topic", "create", "orders")
+    here.run("link", "create", "main", "--from", source.address, "--credentials", "source")
+    time.sleep(5)
+    there.run("produce", "orders", input="late\n")
+    eventually(lambda: here.run("consume", "orders", code=None).stdout == "late\n", "it is copied")
+    issued = [line for line in (realm.folder / "kdc.log").open() if "AS_REQ" in line]
+    assert sum("ISSUE" in line and " link@" in line for line in issued) > 1
+
+
+def test_a_node_without_kerberos_does_not_load_the_library(own_broker, start):
+    def has_library(broker):
+        return "libgssapi" in pathlib.Path(f"/proc/{broker.process.pid}/maps").read_text()
+
+    assert has_library(start()) and not has_library(own_broker)
