@@ -147,8 +147,8 @@ CLIENT_PROPERTIES |= {"metadata.recovery.strategy", "metadata.cluster.check.enab
 CLIENT_PROPERTIES |= {"enable.metrics.push", "interval.ms"}
 # The reference names these to say that they are no settings here.
 KAFKA_ONLY = {"authorizer.class.name", "controller.quorum.voters", "security.inter.broker.protocol"}
-    "delegation.token.expiry.check.interval.ms",
 KAFKA_ONLY |= {
+    "delegation.token.expiry.check.interval.ms",
     "client.quota.callback.class", "control.plane.listener.name", "inter.broker.listener.name",
     "log.cleaner.enable", "log.message.timestamp.difference.max.ms", "max.connection.creation.rate",
     "quota.consumer.default", "quota.producer.default", "remote.log.storage.system.enable",

@@ -89,6 +89,8 @@ import Testing
             ListConfigResourcesRequest(),
             SaslHandshakeRequest(),
             SaslAuthenticateRequest(),
+            CreateDelegationTokenRequest(), RenewDelegationTokenRequest(),
+            ExpireDelegationTokenRequest(), DescribeDelegationTokenRequest(),
         ]
     }
 
