@@ -137,6 +137,17 @@ def test_a_replayed_foreign_or_damaged_ticket_is_refused_and_audited(start, real
         assert log_in(broker, client.ticket[:length] + draw.randbytes(64)) == REFUSAL
 
 
+@pytest.mark.parametrize(("option", "admits_others"), [("", False), ('principal="*"', True)])
+def test_a_shared_keytab_admits_other_services_only_on_request(start, realm, option, admits_others):
+    realm.add("hdfs/127.0.0.1")
+    realm.run("kadmin.local", "ktadd", "-k", realm.keytab, "-norandkey", "hdfs/127.0.0.1")
+    module = f'com.sun.security.auth.module.Krb5LoginModule required keyTab="{realm.keytab}"'
+    broker = start(f"listener.name.sasl_plaintext.gssapi.sasl.jaas.config={module} {option};")
+    tickets = realm.kinit("alice", realm.alice)
+    assert log_in(broker, Initiator(tickets).ticket) is None
+    assert (log_in(broker, Initiator(tickets, "hdfs").ticket) is None) == admits_others
+
+
 def test_a_client_with_bare_frames_needs_no_handshake_and_gets_no_last_frame(start, realm):
     broker, tickets = start(), realm.kinit("alice", realm.alice)
     for handshakes in ([frame(17, 0, string("GSSAPI"))], []):
