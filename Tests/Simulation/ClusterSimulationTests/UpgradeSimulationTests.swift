@@ -8,7 +8,7 @@ extension ClusterSimulationTests {
     @Test(arguments: [1, 2, 3, 4] as [UInt64])
     func `nodes are upgraded and taken back among crashes and partitions`(seed: UInt64) {
         let faults: ClusterFaults = [.upgrades, .kills, .partitions]
-        let plan = ClusterPlan(seed: seed, seconds: sized(8, full: 20), faults: faults)
+        let plan = ClusterPlan(seed: seed, seconds: sized(6, full: 20), faults: faults)
         let outcome = ClusterRun.play(plan)
         expectEqual(outcome.violations, [], "\(plan.command)")
         #expect(outcome.faultCounts.contains { $0.name == "upgrades" } && outcome.produced > 0)

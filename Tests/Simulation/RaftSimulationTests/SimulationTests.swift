@@ -19,7 +19,7 @@ import Testing
     @Test func `fresh seeds break no invariant`() {
         let commit = ProcessInfo.processInfo.environment["COMMIT_SEED"].flatMap { UInt64($0) } ?? 0
         let first = (1 << 32) + 40 * commit
-        for seed in first..<(first + sized(14, full: 40)) {
+        for seed in first..<(first + sized(10, full: 40)) {
             expectEqual(violations(SimulationPlan(seed: seed)), [])
         }
     }

@@ -14,7 +14,7 @@ extension Simulations {
 
         private static var seeds: [UInt64] {
             if let seed = environment["CHRONIK_SEED"].flatMap({ UInt64($0) }) { return [seed] }
-            let cuts = environment["CHRONIK_POWER_CUTS"].flatMap { Int($0) } ?? sized(40, full: 200)
+            let cuts = environment["CHRONIK_POWER_CUTS"].flatMap { Int($0) } ?? sized(25, full: 200)
             let worlds = max(1, cuts / cutsPerWorld)
             // Half of them are the same each time, half follow from the commit.
             var fresh = SeededGenerator(

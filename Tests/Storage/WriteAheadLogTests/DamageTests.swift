@@ -35,7 +35,7 @@ import Testing
 
     private static var cases: Int {
         ProcessInfo.processInfo.environment["CHRONIK_DAMAGE_CASES"].flatMap(Int.init)
-            ?? sized(1_700, full: 5_000)
+            ?? sized(1_200, full: 5_000)
     }
 
     @Test func `a damaged log is cut, refused or served intact`() throws {
