@@ -145,6 +145,7 @@ CLIENT_PROPERTIES |= {"session.timeout.ms"}
 CLIENT_PROPERTIES |= {"metadata.recovery.strategy", "metadata.cluster.check.enable"}
 # Of client metrics: a setting of clients, and a key of subscriptions.
 CLIENT_PROPERTIES |= {"enable.metrics.push", "interval.ms"}
+CLIENT_PROPERTIES |= {"sasl.kerberos.keytab", "sasl.kerberos.principal"}
 # The reference names these to say that they are no settings here.
 KAFKA_ONLY = {"authorizer.class.name", "controller.quorum.voters", "security.inter.broker.protocol"}
 KAFKA_ONLY |= {
