@@ -47,6 +47,20 @@ package enum SaslLogin: Sendable {
     case oauthBearer(any TokenSource)
     case gssapi(any TicketSource)
 
+    /// A login with PLAIN or SCRAM; SCRAM-SHA-256 unless `mechanism` names one of the others.
+    package static func password(
+        _ text: String,
+        of user: String,
+        isToken: Bool,
+        mechanism: SaslMechanism?,
+        nonces: SecureRandom
+    ) -> Self {
+        let password = Array(text.utf8)
+        if mechanism == .plain { return .plain(user: user, password: password) }
+        let hash: ScramMechanism = mechanism == .scramSHA512 ? .sha512 : .sha256
+        return .scram(hash, user: user, password: password, isToken: isToken, nonces: nonces)
+    }
+
     /// `nil` for a token or a ticket, whose user the broker decides.
     package var user: String? {
         switch self {

@@ -22,31 +22,17 @@ struct KerberosOptions: Sendable {
             Setting(
                 "sasl.kerberos.service.name",
                 optional: \.kerberos.service,
-                text("NAME", "a name such as kafka"),
+                .nonEmpty("NAME", "a name such as kafka"),
                 "The service whose keys are used if the JAAS configuration has no principal; else kafka."
             ),
             Setting(
                 "sasl.kerberos.principal.to.local.rules",
                 optional: \.kerberos.rules,
-                text("RULE,…", "DEFAULT or RULE:[…] with commas between", form: .list),
+                .nonEmpty("RULE,…", "DEFAULT or RULE:[…] with commas between", form: .list),
                 "How a Kerberos principal becomes a user name; else DEFAULT."
             ),
         ].map { $0.perListener() }
     )
-
-    private static func text(
-        _ placeholder: String,
-        _ allowed: String,
-        form: ValueForm = .single
-    ) -> ValueType<String> {
-        ValueType(
-            placeholder: placeholder,
-            allowed: allowed,
-            parse: { $0.isEmpty ? nil : $0 },
-            text: { $0 },
-            form: form
-        )
-    }
 }
 
 /// What a listener that offers GSSAPI checks tickets with.

@@ -132,11 +132,9 @@ package struct TLSOptions: Sendable {
 
     private static let password = ValueType<KeyPassword>.secret("a password")
 
-    private static let rules = ValueType<String>(
-        placeholder: "RULES",
-        allowed: "DEFAULT or RULE:pattern/replacement/, with commas between",
-        parse: { $0.isEmpty ? nil : $0 },
-        text: { $0 }
+    private static let rules = ValueType<String>.nonEmpty(
+        "RULES",
+        "DEFAULT or RULE:pattern/replacement/, with commas between"
     )
 
     private static func names(_ placeholder: String, _ allowed: String) -> ValueType<[String]> {

@@ -130,14 +130,22 @@ extension ValueType<Bool> {
 }
 
 extension ValueType<String> {
-    package static func path(_ placeholder: String, _ allowed: String) -> Self {
+    static func nonEmpty(
+        _ placeholder: String,
+        _ allowed: String,
+        form: ValueForm = .single
+    ) -> Self {
         Self(
             placeholder: placeholder,
             allowed: allowed,
             parse: { $0.isEmpty ? nil : $0 },
             text: { $0 },
-            form: .path
+            form: form
         )
+    }
+
+    package static func path(_ placeholder: String, _ allowed: String) -> Self {
+        nonEmpty(placeholder, allowed, form: .path)
     }
 
     package static func choice(_ names: [String]) -> Self {

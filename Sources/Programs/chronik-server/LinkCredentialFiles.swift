@@ -99,9 +99,12 @@ final class LinkCredentialFiles: LinkCredentials {
         else {
             throw LinkError("it needs a username and a password in sasl.jaas.config")
         }
-        let password = Array(text.utf8)
-        if mechanism == .plain { return .plain(user: user, password: password) }
-        let hash: ScramMechanism = mechanism == .scramSHA512 ? .sha512 : .sha256
-        return .scram(hash, user: user, password: password, isToken: token != nil, nonces: nonces)
+        return .password(
+            text,
+            of: user,
+            isToken: token != nil,
+            mechanism: mechanism,
+            nonces: nonces
+        )
     }
 }

@@ -4,7 +4,7 @@ import Security
 
 /// The keys of a service, or the tickets of a client.
 final class GSSCredential {
-    let library: GSSLibrary
+    private let library: GSSLibrary
     private(set) var handle: gss_cred_id_t?
 
     /// `store` names the library's files and caches; it has a default for each that is `nil`.

@@ -33,14 +33,13 @@ final class GSSLibrary: @unchecked Sendable {
     /// Runs a call, which gets the minor status to fill in and returns the major one.
     ///
     /// The library keeps the details of an error per thread, so they are read at once.
-    @discardableResult
     func check(
         allowing other: OM_uint32 = 0,
         _ call: (inout OM_uint32) -> OM_uint32
-    ) throws(KerberosError) -> OM_uint32 {
+    ) throws(KerberosError) {
         var minor: OM_uint32 = 0
         let major = call(&minor)
-        if major == 0 || major == other { return major }
+        if major == 0 || major == other { return }
         let cause = minor == 0 ? text(of: major, GSS_C_GSS_CODE) : text(of: minor, GSS_C_MECH_CODE)
         let code = Int32(bitPattern: minor)
         throw KerberosError(

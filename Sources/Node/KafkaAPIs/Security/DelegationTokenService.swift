@@ -43,14 +43,8 @@ struct DelegationTokenService {
             throw .init(.invalidPrincipalType, "owners and renewers must be of the type User")
         }
         guard let key = tokens.key, let hashing else { throw Self.disabled }
-        // A leader of an earlier release could not read the command. The others need a token.
-        if store.cache.image.featureLevel < .level5,
-            let refusal = DelegationTokenCommand.refusal(
-                at: try await store.currentImage().featureLevel
-            )
-        {
-            throw refusal
-        }
+        // The other commands need a token, which proves the level.
+        try await store.checkFeatureLevel(with: DelegationTokenCommand.refusal)
         let renewers = renewers.compactMap(\.self)
         let nameBytes = ([owner, requester] + renewers).reduce(0) { $0 + $1.description.utf8.count }
         guard nameBytes <= DelegationTokenTable.maxNameBytes else {

@@ -64,18 +64,23 @@ struct SecurityStore {
         }
     }
 
+    /// Keeps a command from a leader of an earlier release, which could not read it.
+    ///
+    /// The level never falls, so only a refusal needs the current image.
+    func checkFeatureLevel(
+        with refusal: (FeatureLevel) -> MetadataError?
+    ) async throws(MetadataError) {
+        guard refusal(cache.image.featureLevel) != nil else { return }
+        if let error = refusal(try await currentImage().featureLevel) { throw error }
+    }
+
     private func write(
         _ changes: [[SecurityRecord]],
         validateOnly: Bool,
         for client: ClientIdentity
     ) async throws(MetadataError) -> [MetadataResult.Outcome] {
         guard !changes.isEmpty else { return [] }
-        // A leader of release 0.1.0 could not read the command.
-        if cache.image.featureLevel < .level2,
-            let refusal = SecurityCommand.refusal(at: try await currentImage().featureLevel)
-        {
-            throw refusal
-        }
+        try await checkFeatureLevel(with: SecurityCommand.refusal)
         let command = MetadataCommand(
             .security(.alter(changes: changes, validateOnly: validateOnly))
         )

@@ -34,7 +34,7 @@ package struct DelegationTokenKey: Sendable {
     ) -> DelegationToken? {
         guard given.count == 64 else { return nil }
         let bytes = given.array
-        let unmasked = Self.masked(bytes.prefix(Self.idBytes), with: bytes.dropFirst(Self.idBytes))
+        let unmasked = Scram.xor(bytes.prefix(Self.idBytes), bytes.dropFirst(Self.idBytes))
         guard let token = tokens[Self.id(in: ByteSlice(unmasked))] else { return nil }
         return ConstantTime.equal(secret(of: token), bytes) ? token : nil
     }
@@ -64,11 +64,6 @@ package struct DelegationTokenKey: Sendable {
     private func secret(of tokenID: KafkaUUID, seed: [UInt8]) -> [UInt8] {
         let id = tokenID.encoded().array
         let hmac = HashFunction.sha512.hmac(id + seed, key: key).dropFirst(Self.idBytes)
-        return Self.masked(id[...], with: hmac) + hmac
-    }
-
-    /// Applying the mask again removes it.
-    private static func masked(_ id: ArraySlice<UInt8>, with hmac: ArraySlice<UInt8>) -> [UInt8] {
-        zip(id, hmac).map { $0 ^ $1 }
+        return Scram.xor(id, hmac) + hmac
     }
 }

@@ -224,9 +224,8 @@ struct ConnectionOptions {
         ]
         let named = layers.lazy.compactMap { layer in identities.first { layer.values[$0] != nil } }
             .first
-        if mechanism == .gssapi
-            || (mechanism == nil && identities.prefix(2).contains { $0 == named })
-        {
+        let namesKerberos = named == .saslKeytab || named == .saslTicketCache
+        if mechanism == .gssapi || (mechanism == nil && namesKerberos) {
             return .gssapi(try ticketSource())
         }
         let tokenID = named == .saslDelegationToken ? self[.saslDelegationToken] : nil
@@ -241,19 +240,14 @@ struct ConnectionOptions {
         guard let text = try secret(.saslPassword) else {
             throw Self.missing("the password of \(user)", .saslPassword)
         }
-        let password = Array(text.utf8)
-        if mechanism == .plain {
-            guard tokenID == nil else {
-                throw .usage("a delegation token needs SCRAM", remedy: "change --sasl-mechanism")
-            }
-            return .plain(user: user, password: password)
+        guard mechanism != .plain || tokenID == nil else {
+            throw .usage("a delegation token needs SCRAM", remedy: "change --sasl-mechanism")
         }
-        let hash: ScramMechanism = mechanism == .scramSHA512 ? .sha512 : .sha256
-        return .scram(
-            hash,
-            user: user,
-            password: password,
+        return .password(
+            text,
+            of: user,
             isToken: tokenID != nil,
+            mechanism: mechanism,
             nonces: SecureRandom(platform)
         )
     }

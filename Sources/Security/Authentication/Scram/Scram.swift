@@ -59,5 +59,8 @@ package enum Scram {
         Array([clientFirstBare, serverFirst, clientFinalWithoutProof].joined(separator: ",".utf8))
     }
 
-    static func xor(_ a: [UInt8], _ b: [UInt8]) -> [UInt8] { zip(a, b).map { $0 ^ $1 } }
+    /// As long as the shorter operand.
+    package static func xor(_ a: some Sequence<UInt8>, _ b: some Sequence<UInt8>) -> [UInt8] {
+        zip(a, b).map { $0 ^ $1 }
+    }
 }
