@@ -82,6 +82,12 @@ struct ClientLayer: Sendable {
             ),
             accessControl: accessControl,
             published: boot.published,
+            racks: RackTraffic(
+                rack: boot.settings.rack.map { String(wireBytes: $0.utf8) },
+                peers: boot.network?.sentBytes,
+                published: boot.published,
+                in: metrics
+            ),
             metrics: metrics
         )
         server = SocketServer(

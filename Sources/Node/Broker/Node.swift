@@ -180,7 +180,8 @@ package final class Node: Sendable {
                 server: clients.server,
                 statistics: operations.statistics,
                 history: history,
-                cluster: control.cluster
+                cluster: control.cluster,
+                metrics: metrics
             ),
             admin: admin,
             links: links,

@@ -121,6 +121,8 @@ package enum NodeOperation: UInt8, Sendable {
     case rewindPositions = 177
     /// The errors that the node's clients got in the last minutes.
     case recentErrors = 249
+    /// The node's recent traffic between racks, and its requests to the object store.
+    case trafficRates = 239
     /// Whether the node has the disk space or memory to keep a planned act.
     case capacityForActs = 240
     /// Whether the node could start again with its files as they are now.

@@ -29,6 +29,8 @@ package final class GRPCTransport: RaftTransport {
         /// Called on the completion thread for each heartbeat: with the error if the peer is
         /// unreachable, and without one once it is sent on a call that was open before.
         package var onHeartbeat: @Sendable (ReplicaID, RaftCallError?) -> Void = { _, _ in }
+        /// Counts the messages that gRPC has accepted, without its own framing or that of HTTP/2.
+        package var sentBytes = PeerByteCounters()
 
         package init() {}
     }

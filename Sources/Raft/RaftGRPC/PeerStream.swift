@@ -38,6 +38,7 @@ final class PeerStream: Sendable {
     private let makeChannel: @Sendable () -> GRPCChannel
     private let configuration: GRPCTransport.Configuration
     private let events: PeerEvents
+    private let sentToPeer: Counter
     private let state: Mutex<State>
 
     init(
@@ -53,6 +54,7 @@ final class PeerStream: Sendable {
         state = Mutex(State(channel: makeChannel()))
         self.configuration = configuration
         self.events = events
+        sentToPeer = configuration.sentBytes.counter(for: ReplicaID(header.to))
     }
 
     private var peer: ReplicaID { ReplicaID(header.to) }
@@ -154,8 +156,10 @@ final class PeerStream: Sendable {
     }
 
     private func send(_ batch: [ByteRope], on call: ClientCall, isFirst: Bool) {
+        let bytes = batch.reduce(0) { $0 + $1.count }
         call.send(batch) { [self] succeeded in
             if succeeded {
+                sentToPeer.increment(by: bytes)
                 let isOpen = state.withLock { state in
                     state.isFailing = false
                     return state.call === call

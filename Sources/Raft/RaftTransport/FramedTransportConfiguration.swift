@@ -33,6 +33,8 @@ package struct FramedTransportConfiguration: Sendable {
     package var members: (any MemberService)?
     /// Checks each peer's data directory; without it any is admitted.
     package var verifier: (any PeerVerifier)?
+    /// Counts the frames that a socket has accepted, with their headers.
+    package var sentBytes = PeerByteCounters()
 
     package init(identity: NodeIdentity, listenAddress: SocketAddress) {
         self.identity = identity

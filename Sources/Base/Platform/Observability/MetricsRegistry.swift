@@ -125,6 +125,16 @@ public final class MetricsRegistry: Sendable {
         _ = member(name, help, kind, [:]) { .collected(labels: labels, read) }
     }
 
+    /// The value of a counter or a sampled metric; `nil` if none is registered.
+    package func value(of name: String, labels: KeyValuePairs<String, String>) -> Double? {
+        let text = Self.text(of: labels)
+        switch families.withLock({ $0[name]?.members[text] }) {
+        case .counter(let counter): return Double(counter.current)
+        case .sampled(let read): return read()
+        default: return nil
+        }
+    }
+
     /// Removes a member, such as the metric of a deleted resource.
     public func remove(_ name: String, labels: KeyValuePairs<String, String>) {
         let text = Self.text(of: labels)

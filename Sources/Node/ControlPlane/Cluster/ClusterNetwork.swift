@@ -79,6 +79,8 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
     /// The transport of this node's replicas.
     package var transport: any RaftTransport { wire.transport }
 
+    package var sentBytes: PeerByteCounters { identity.sentBytes }
+
     package var advertised: SocketAddress { settings.raftAdvertised }
 
     /// The cluster's nodes, this one among them.

@@ -41,6 +41,8 @@ package struct WireSettings: Sendable {
     package var verifier: (any PeerVerifier)?
     package let platform: any HostPlatform
     package let metrics: MetricsRegistry
+    /// The transport counts here what it sends to each node.
+    package let sentBytes = PeerByteCounters()
 }
 
 /// Sends a member request to whichever node listens at an address; on the first loop.
@@ -86,6 +88,7 @@ extension FramedTransportConfiguration {
         stage = settings.stage
         members = settings.members
         verifier = settings.verifier
+        sentBytes = settings.sentBytes
         self.secret = secret
     }
 }

@@ -181,6 +181,7 @@ actor Connection: LoopActor, ResponseOwner {
         router.budget.add(frame.count)
         router.traffic.received.increment(by: frame.count + 4)
         traffic.countRequest(bytes: frame.count + 4, at: now)
+        if api == APIKey.produce.rawValue { router.racks?.countProduce(bytes: frame.count + 4) }
         do {
             if let usage {
                 try usage.timing { try router.begin(frame, from: client, response) }
@@ -285,6 +286,10 @@ actor Connection: LoopActor, ResponseOwner {
             )
         }
         output.reserve(rope)
+        let api = response.origin?.apiKey
+        if api == APIKey.fetch.rawValue || api == APIKey.shareFetch.rawValue {
+            router.racks?.countFetch(bytes: rope.count, clientRack: response.clientRack)
+        }
     }
 
     // MARK: Back-pressure

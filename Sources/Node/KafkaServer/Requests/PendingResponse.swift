@@ -27,6 +27,8 @@ package final class PendingResponse: @unchecked Sendable {
     /// The connection's cache; `nil` during a login.
     package var cache: ConnectionCache?
     package var turn = Turn.first
+    /// The rack that a fetch names; empty if the request names none.
+    package var clientRack = ""
     /// Known once the header is read.
     var origin: RequestSummary?
     /// The bytes of fetched records in the response, which are already charged to the budget.
@@ -57,6 +59,7 @@ package final class PendingResponse: @unchecked Sendable {
         self.owner = owner
         (elements, recordBytes, copiedBytes, isAdmitted, turn) = (0, 0, 0, true, .first)
         (usage, cache, origin, latency, outcome) = (nil, nil, nil, nil, nil)
+        clientRack = ""
     }
 
     /// Counts one partition's records in the response.

@@ -9,6 +9,7 @@ package final class RequestRouter: Sendable {
     private let handlers: [AnyRequestHandler?]
     let budget: MemoryBudget
     package let traffic: TrafficMetrics
+    let racks: RackTraffic?
     let stalledReaders: Counter
     private let refusals: ProduceRefusals?
     let quotas: ClientQuotas?
@@ -26,6 +27,7 @@ package final class RequestRouter: Sendable {
         authenticator: Authenticator? = nil,
         accessControl: AccessControl? = nil,
         published: PublishedImage? = nil,
+        racks: RackTraffic? = nil,
         metrics: MetricsRegistry
     ) {
         let highest = registered.map { Int($0.api.rawValue) }.max() ?? 0
@@ -47,6 +49,7 @@ package final class RequestRouter: Sendable {
         self.latencies = latencies
         self.budget = budget
         traffic = TrafficMetrics(in: metrics)
+        self.racks = racks
         refusals = published.map { ProduceRefusals(in: metrics, published: $0) }
         stalledReaders = metrics.counter(
             "chronik_stalled_readers_closed_total",

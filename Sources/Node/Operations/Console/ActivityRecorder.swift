@@ -24,16 +24,19 @@ package final class ActivityRecorder: Sendable {
     private let loop: EventLoop
     private let statistics: ClusterStatistics
     private let history: ClusterHistory
+    private let metrics: MetricsRegistry
     private let began: Int64
     private let activity = Mutex(NodeActivity())
     private let errors = Mutex<[ErrorSample]>([])
+    private let traffic = Mutex<[TrafficRates.Reading]>([])
 
     init(
         router: RequestRouter,
         server: SocketServer,
         statistics: ClusterStatistics,
         history: ClusterHistory,
-        cluster: ClusterState
+        cluster: ClusterState,
+        metrics: MetricsRegistry
     ) {
         self.router = router
         self.server = server
@@ -41,6 +44,7 @@ package final class ActivityRecorder: Sendable {
         loop = cluster.loop
         self.statistics = statistics
         self.history = history
+        self.metrics = metrics
         began = loop.clock.monotonicNanoseconds
     }
 
@@ -50,6 +54,7 @@ package final class ActivityRecorder: Sendable {
         Task(executorPreference: loop) { [weak self, loop] in
             let interval = NodeActivity.intervalMilliseconds
             var earlier = self?.totals
+            self?.readTraffic()
             await self?.history.begin()
             while let before = earlier {
                 let now = loop.clock.wallMilliseconds
@@ -71,6 +76,14 @@ package final class ActivityRecorder: Sendable {
     }
 
     var recentErrors: [ErrorSample] { errors.withLock { $0 } }
+
+    var trafficRates: TrafficRates { TrafficRates(over: traffic.withLock { $0 }) }
+
+    private func readTraffic() {
+        let reading = TrafficRates.Reading(of: metrics, at: loop.clock.monotonicNanoseconds)
+        let intervals = Int(TrafficRates.windowMilliseconds / NodeActivity.intervalMilliseconds)
+        traffic.withLock { $0 = Array($0.suffix(intervals)) + [reading] }
+    }
 
     private var totals: Totals {
         Totals(
@@ -113,6 +126,7 @@ package final class ActivityRecorder: Sendable {
             $0.samples = $0.samples.filter { $0.time < time }.suffix(NodeActivity.maxSamples - 1)
             $0.samples.append(sample)
         }
+        readTraffic()
         await history.record(at: time)
         return now
     }

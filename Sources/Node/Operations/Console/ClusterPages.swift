@@ -51,11 +51,13 @@ struct ClusterPages {
         }
     }
 
-    /// Below feature level 5, only this node's errors are known.
+    /// Below feature level 5, only this node's errors and traffic rates are known.
+    private func othersAtLevel5(among nodes: [Int32]) -> [Int32] {
+        client.image.featureLevel >= .level5 ? nodes.filter { $0 != client.cluster.nodeID } : []
+    }
+
     private func recentErrors(on nodes: [Int32]) async -> [[ErrorSample]] {
-        let others =
-            client.image.featureLevel >= .level5 ? nodes.filter { $0 != client.cluster.nodeID } : []
-        let results = await client.concurrently(others) { [client] in
+        let results = await client.concurrently(othersAtLevel5(among: nodes)) { [client] in
             try await client.send(ConsoleService.errorsCall, (), to: $0)
         }
         return [client.sources.service.activity.recentErrors]
@@ -104,6 +106,7 @@ struct ClusterPages {
     func nodes() async throws(ConsoleError) -> JSONValue {
         try requireDescribe()
         let activities = await client.activities()
+        let traffic = await trafficRates(on: activities.keys.sorted())
         let (cluster, partitions) = (await admin.members(), await admin.partitions())
         return await client.worker.run {
             var (replicas, leaders) = ([Int32: Int](), [Int32: Int]())
@@ -118,10 +121,20 @@ struct ClusterPages {
                     "replicas": .integer(replicas[member.id] ?? 0),
                     "leaders": .integer(leaders[member.id] ?? 0),
                     "status": activities[member.id].map(Self.status) ?? .null,
+                    "traffic": (traffic[member.id] ?? TrafficRates()).json,
                 ])
             }
-            return .object(["nodes": .array(nodes)])
+            let sum = TrafficRates(sumOf: cluster.members.map { traffic[$0.id] ?? TrafficRates() })
+            return .object(["nodes": .array(nodes), "traffic": sum.json])
         }
+    }
+
+    private func trafficRates(on nodes: [Int32]) async -> [Int32: TrafficRates] {
+        let results = await client.concurrently(othersAtLevel5(among: nodes)) { [client] in
+            try await client.send(ConsoleService.trafficCall, (), to: $0)
+        }
+        let own = [client.cluster.nodeID: client.sources.service.activity.trafficRates]
+        return results.reduce(into: own) { $0[$1.item] = try? $1.result.get() }
     }
 
     private static func status(_ node: NodeActivity) -> JSONValue {

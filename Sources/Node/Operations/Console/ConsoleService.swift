@@ -30,6 +30,11 @@ package final class ConsoleService: NodeCallHandler {
         response: NodeActivity.layout
     )
     static let errorsCall = NodeCall(.recentErrors, request: .nothing, response: ErrorSample.list)
+    static let trafficCall = NodeCall(
+        .trafficRates,
+        request: .nothing,
+        response: TrafficRates.layout
+    )
 
     package let activity: ActivityRecorder
     let history: ClusterHistory
@@ -46,7 +51,8 @@ package final class ConsoleService: NodeCallHandler {
         server: SocketServer,
         statistics: ClusterStatistics,
         history: ClusterHistory,
-        cluster: ClusterState
+        cluster: ClusterState,
+        metrics: MetricsRegistry
     ) {
         self.listeners = listeners
         reader = cluster.environment.coldReader
@@ -59,7 +65,8 @@ package final class ConsoleService: NodeCallHandler {
             server: server,
             statistics: statistics,
             history: history,
-            cluster: cluster
+            cluster: cluster,
+            metrics: metrics
         )
     }
 
@@ -68,6 +75,7 @@ package final class ConsoleService: NodeCallHandler {
             Self.requestCall.route { request, _ in await self.respondToPeer(request) },
             Self.activityCall.route { _, _ in await self.activity.current() },
             Self.errorsCall.route { _, _ in self.activity.recentErrors },
+            Self.trafficCall.route { _, _ in self.activity.trafficRates },
         ]
     }
 

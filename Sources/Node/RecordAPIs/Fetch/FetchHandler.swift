@@ -37,6 +37,7 @@ package struct FetchHandler: CallbackHandler {
         _ response: HandlerResponse<FetchRequest>
     ) {
         var request = request
+        response.pending.clientRack = request.rackId
         // Respond as Kafka does to a throttled fetch: with no partitions and no session.
         if let usage = response.pending.usage,
             !usage.limit(maxBytes: &request.maxBytes, isIncremental: request.isIncremental)

@@ -40,6 +40,7 @@ final class GRPCWire: ClusterWire {
         configuration.credentials = security?.files
         configuration.token = security?.token
         configuration.verifier = settings.verifier
+        configuration.sentBytes = settings.sentBytes
         streams = GRPCTransport(
             identity: ServiceIdentity(settings),
             loop: loop,

@@ -22,6 +22,7 @@ actor OutgoingStream: LoopActor {
     nonisolated let stream: PeerFrame.Stream
     nonisolated private let queue: SendQueue
     nonisolated private let context: TransportContext
+    private let sentToPeer: Counter
     private var address: SocketAddress
     private var generator: SeededGenerator
     private var backoff: Backoff
@@ -53,6 +54,7 @@ actor OutgoingStream: LoopActor {
         self.generator = generator
         self.context = context
         let configuration = context.configuration
+        sentToPeer = configuration.sentBytes.counter(for: peer)
         queue = SendQueue(
             maxBytes: configuration.maxQueuedBytes,
             maxFrames: configuration.maxQueuedFrames
@@ -322,6 +324,7 @@ actor OutgoingStream: LoopActor {
         if isSent {
             traffic.framesSent.increment(by: batch.frames)
             traffic.bytesSent.increment(by: batch.rope.count)
+            sentToPeer.increment(by: batch.rope.count)
         } else {
             traffic.framesDropped.increment(by: batch.frames)
         }
