@@ -178,6 +178,7 @@ let package = Package(
         module("Mirroring", in: .node, ["Partitions", "KafkaClient"]),
         module("WriteCaching", in: .node, ["Partitions"]),
         module("ControlPlane", in: .node, ["Partitions", "RaftTransport"]),
+        module("BucketReplication", in: .node, ["ControlPlane"]),
         module("Balancing", in: .node, ["ControlPlane"]),
         module("ShareDelivery", in: .node, ["ControlPlane"]),
         module("PartitionStates", in: .node, ["ShareDelivery", "Mirroring", "WriteCaching"]),
@@ -200,7 +201,11 @@ let package = Package(
                 "Balancing",
             ]
         ),
-        module("Broker", in: .node, ["KafkaAPIs", "Operations", "Links", "PartitionStates"]),
+        module(
+            "Broker",
+            in: .node,
+            ["KafkaAPIs", "Operations", "Links", "PartitionStates", "BucketReplication"]
+        ),
 
         module("Inspection", in: .management, ["PartitionStates"]),
         module("Admin", in: .management, ["Authentication", "JSONParsing"]),
@@ -374,7 +379,7 @@ for target in package.targets {
 let dataPath: Set = [
     "Bytes", "Platform", "KafkaWire", "RecordMessages", "Compression", "KafkaProtocol", "Raft",
     "WriteAheadLog", "RaftRuntime", "RaftTransport", "TLS", "LogStorage", "NodeCore", "Partitions",
-    "KafkaServer", "RecordAPIs", "WriteCaching",
+    "KafkaServer", "RecordAPIs", "WriteCaching", "BucketReplication",
 ]
 
 /// Leaves out the targets that these do not need: one invocation builds one product, or all targets.

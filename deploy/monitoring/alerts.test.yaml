@@ -234,6 +234,23 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: 'chronik_bucket_replication_bytes_total{job="chronik", instance="a", path="bucket"}'
+        values: 0+1000x60
+      - series: 'chronik_bucket_replication_bytes_total{job="chronik", instance="a", path="fallback"}'
+        values: 0+50x29 1500+1000x30
+    alert_rule_test:
+      - {alertname: ChronikBucketReplicationFallback, eval_time: 30m}
+      - alertname: ChronikBucketReplicationFallback
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik}
+            exp_annotations:
+              summary: "Over a tenth of the bytes that should go through the bucket cross racks."
+              remedy: "No record is at risk, but the traffic costs money. Run chronik cluster health for the cause."
+              runbook: "chronik runbook ChronikBucketReplicationFallback"
+
+  - interval: 1m
+    input_series:
       - series: 'chronik_undo_yielded_total{job="chronik", instance="a"}'
         values: 0x10 1x80
     alert_rule_test:

@@ -1,5 +1,6 @@
 import Authentication
 import Balancing
+import BucketReplication
 import ControlPlane
 import Coordinators
 import KafkaServer
@@ -30,6 +31,7 @@ package final class Node: Sendable {
         package var links = LinkSettings()
         package var rack: String?
         package var objectStorage: ObjectStorageSettings?
+        package var bucketReplication = BucketReplicationSettings()
         /// The program's release.
         package var version = "unreleased"
         package var firstUsers: FirstUsers?
@@ -217,6 +219,7 @@ package final class Node: Sendable {
         boot.calls.register(console.service)
         boot.calls.register(console.connections)
         boot.calls.register(console.usage)
+        partitions.replication?.startSweeping(control.metadata)
         await control.duties?.startBalancing()
         await control.balancer.start(calls: boot.calls)
         // Listening comes last: a refused client tries another node, but a connected one waits.

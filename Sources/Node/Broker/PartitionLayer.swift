@@ -1,4 +1,5 @@
 import Backup
+import BucketReplication
 import ControlPlane
 import Coordination
 import KafkaMessages
@@ -26,6 +27,8 @@ struct PartitionLayer: Sendable {
     let verifier: TransactionVerifier
     let restorer: PartitionRestorer
     let schemas = SchemaTable()
+    /// `nil` on a standalone node.
+    let replication: BucketReplication?
     private let elections: ElectionLog?
     private(set) var maintenance: [ShardMaintenance] = []
     private var shardMirrors: [ShardMirrors] = []
@@ -57,6 +60,17 @@ struct PartitionLayer: Sendable {
             loop: boot.loop
         )
         restorer = PartitionRestorer(bucket: storage?.bucket, in: environment, on: boot.loop)
+        replication = boot.network.map { [environment] network in
+            BucketReplication(
+                boot.settings.bucketReplication,
+                storage: storage.map { ($0.settings.store, $0.bucket) },
+                network: network,
+                environment: environment,
+                calls: boot.calls,
+                on: platform,
+                metrics: boot.metrics
+            )
+        }
         elections = boot.network.map { _ in ElectionLog(loop: boot.loop) }
         boot.settings.startup.watch(boot.network, environment.leaders)
 
@@ -70,6 +84,8 @@ struct PartitionLayer: Sendable {
         for loop in platform.loops {
             var own = environment
             own.codecWorker = codecWorkers[loop.index % count]
+            let transport = replication?.makeTransport()
+            own.transport = transport
             if loop.index > 0 {
                 own.segmentWriter = SegmentWorker(
                     on: platform,
@@ -84,7 +100,7 @@ struct PartitionLayer: Sendable {
                     )
                 }
             }
-            maintenance.append(await addFeatures(to: shard, on: platform))
+            maintenance.append(await addFeatures(to: shard, transport, on: platform))
             shardMirrors.append(await ShardMirrors(of: shard))
         }
         ShardMaintenance.registerCalls(
@@ -98,6 +114,7 @@ struct PartitionLayer: Sendable {
     /// Must be called before any partition starts.
     private func addFeatures(
         to shard: isolated PartitionShard,
+        _ transport: ShardTransport?,
         on platform: any HostPlatform
     ) -> ShardMaintenance {
         shard.features.states = RegisteredStates.all
@@ -105,6 +122,7 @@ struct PartitionLayer: Sendable {
         shard.features.schemaValidator = schemas
         shard.features.leadershipGates.append(restorer)
         ShardCaching.register(with: shard, on: platform)
+        if let transport { shard.features.add(transport) }
         if let elections { shard.features.add(elections) }
         let maintenance = ShardMaintenance(of: shard, in: features)
         shard.startSweeping()

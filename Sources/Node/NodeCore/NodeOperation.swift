@@ -135,4 +135,6 @@ package enum NodeOperation: UInt8, Sendable {
     case balancerTraffic = 243
     /// What fills the node's disks.
     case diskUsage = 251
+    /// Where a follower's appends are in the bucket, and their key.
+    case replicationObject = 245
 }

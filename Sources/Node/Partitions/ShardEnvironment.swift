@@ -28,7 +28,7 @@ package struct ShardEnvironment: Sendable {
     package let replicaID: ReplicaID
     package let raft: RaftConfig
     /// The transport to the other nodes; `nil` on a standalone node.
-    package let transport: (any RaftTransport)?
+    package var transport: (any RaftTransport)?
     package let budget: MemoryBudget
     let cacheBytesPerLoop: Int
     package let leaders: LeaderTable

@@ -1,4 +1,5 @@
 import Broker
+import BucketReplication
 import ClusterMetadata
 import Configuration
 import ControlPlane
@@ -40,6 +41,9 @@ enum NodeSettings {
                 + " `chronik-server start`"
         }
         settings.rack = configuration.rack
+        let store = configuration.objectStore
+        settings.bucketReplication.minObjectBytes = store.replicationMinBytes
+        settings.bucketReplication.sweepMilliseconds = Int64(store.replicationSweepMilliseconds)
         settings.transactions.options = configuration.transactions
         settings.transactions.options.expirationCheckInterval = max(
             minCheckMilliseconds,

@@ -131,7 +131,7 @@ struct ObjectDirectory: Sendable {
         do {
             try files.createDirectory(FileSystem.parent(of: path))
             switch condition {
-            case .always: try files.rename(staged, to: path)
+            case .always, .unverified: try files.rename(staged, to: path)
             case .ifAbsent: try files.link(staged, to: path)
             }
             return true

@@ -90,7 +90,8 @@ package final class S3ObjectStore: ObjectStore {
         request.headers["x-amz-server-side-encryption"] = settings.encryption
         request.headers["x-amz-server-side-encryption-aws-kms-key-id"] = settings.kmsKeyID
         request.headers["x-amz-content-sha256"] =
-            settings.sendsChecksum && confirmsChecksums.load(ordering: .relaxed)
+            condition == .unverified
+                || settings.sendsChecksum && confirmsChecksums.load(ordering: .relaxed)
             ? RequestSigner.unsignedPayload
             : await nextHasher().run { HashFunction.sha256.hash(body).hexadecimal }
         request.headers["if-none-match"] = condition == .ifAbsent ? "*" : nil
@@ -98,6 +99,7 @@ package final class S3ObjectStore: ObjectStore {
         // Local segments are deleted on this response, so a 200 from just any web server is not
         // enough.
         guard headers["etag"] != nil else { throw notS3(key, "PutObject") }
+        if condition == .unverified { return }
         let failure: ObjectStoreError
         if settings.encryption != nil && headers["x-amz-server-side-encryption"] == nil {
             failure = error(

@@ -59,7 +59,7 @@ package final class SimulatedObjectStore: ObjectStore, @unchecked Sendable {
             guard body.withUnsafeBytes({ CRC32C.checksum($0) }) == checksum else {
                 throw error(.unavailable, key, "the body does not match its checksum")
             }
-            guard precondition == .always || objects[key] == nil else {
+            guard precondition != .ifAbsent || objects[key] == nil else {
                 throw error(.alreadyExists, key, "the object exists already")
             }
             let old = objects.updateValue(body.copied(), forKey: key)

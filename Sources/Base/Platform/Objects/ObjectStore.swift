@@ -33,6 +33,8 @@ package protocol ObjectStore: ObjectSource {
 package enum PutCondition: Sendable {
     case always
     case ifAbsent
+    /// Like ``always``, for a body that its reader authenticates: nothing checks the store's copy.
+    case unverified
 }
 
 package enum ObjectPart: Sendable, Equatable {

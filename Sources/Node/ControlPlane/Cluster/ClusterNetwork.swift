@@ -116,6 +116,11 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
         }
     }
 
+    /// Passes a peer's messages that came by another way than the transport to their replicas.
+    package func deliver(_ messages: [GroupMessage], from peer: ReplicaID) {
+        dispatcher.withLock { $0 }?.received(.messages(messages), from: peer)
+    }
+
     /// Connects to these nodes, and exchanges heartbeats with them.
     func setPeers(_ addresses: [ReplicaID: SocketAddress]) {
         wire.setPeers(addresses)

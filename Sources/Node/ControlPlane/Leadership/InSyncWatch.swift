@@ -7,12 +7,15 @@ import RaftRuntime
 /// A replica has caught up when it responds and has everything that the leader had at the previous
 /// check. It stays in sync for a grace period without catching up, so that load does not make it
 /// flap. A replica gets no grace period if its node has been away since, or if it needs a snapshot:
-/// it lags until it is seen to have caught up.
+/// it lags until it is seen to have caught up. If the transport holds appends back, the check that
+/// counts is as much older as they may be delayed.
 struct InSyncWatch {
     private static let timeout = Int64.seconds(2)
 
-    /// The end of the leader's log at the last check.
+    /// The end of the leader's log at the last check that counts.
     private var mark: LogIndex
+    /// The same for the checks since, oldest first.
+    private var laterMarks: [(index: LogIndex, at: Int64)] = []
     /// The in-sync replicas, and when each last caught up.
     private var caughtUp: [(id: ReplicaID, at: Int64)] = []
     /// Whether every voter on a linked node had the whole log at the last check.
@@ -33,6 +36,7 @@ struct InSyncWatch {
         _ status: RaftStatus,
         linked peers: PeerView,
         cameBack: (ReplicaID) -> Int64?,
+        transportDelay: Int64 = 0,
         at now: Int64
     ) -> [ReplicaID] {
         var current: [(id: ReplicaID, at: Int64)] = []
@@ -55,7 +59,10 @@ struct InSyncWatch {
         }
         caughtUp = current
         self.isComplete = isComplete
-        mark = status.lastIndex
+        laterMarks.append((status.lastIndex, now))
+        while let oldest = laterMarks.first, now - oldest.at >= transportDelay {
+            mark = laterMarks.removeFirst().index
+        }
         return current.map(\.id).sorted()
     }
 

@@ -236,7 +236,8 @@ final class PartitionReader {
         guard partition.leaderEpoch != nil, !partition.replica.isAlone else { return }
         let status = partition.replica.status
         let near = status.followersThatKeepUp.filter { peer in
-            peer.match >= status.commit && partition.replica.manager.peers.isLinked(peer.id)
+            partition.isCaughtUp(peer, in: status)
+                && partition.replica.manager.peers.isLinked(peer.id)
                 && nodes.contains(peer.id.node)
         }
         outcome.preferredReplica = near.map(\.id.node).min()

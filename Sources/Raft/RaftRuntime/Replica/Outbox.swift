@@ -1,7 +1,7 @@
-import Raft
+package import Raft
 
 /// Collects a turn's messages from all groups of the loop into one frame per peer.
-struct Outbox {
+package struct Outbox: Sendable {
     private struct PendingFrame {
         let peer: ReplicaID
         var messages: [GroupMessage] = []
@@ -16,12 +16,12 @@ struct Outbox {
     private var frames: [PendingFrame] = []
     private var hasPending = false
 
-    init(_ transport: (any RaftTransport)?, maxFrameBytes: Int) {
+    package init(_ transport: (any RaftTransport)?, maxFrameBytes: Int) {
         self.transport = transport
         self.maxFrameBytes = maxFrameBytes
     }
 
-    mutating func post(_ message: Message, of group: UInt64) {
+    package mutating func post(_ message: Message, of group: UInt64) {
         guard transport != nil else { return }
         let peer = message.to
         let position = frames.indices.first { frames[$0].peer == peer } ?? frames.count
@@ -36,7 +36,7 @@ struct Outbox {
         hasPending = true
     }
 
-    mutating func flush() {
+    package mutating func flush() {
         guard hasPending else { return }
         hasPending = false
         for position in frames.indices { send(position) }

@@ -204,6 +204,18 @@ groups:
           remedy: "Run chronik cluster health; it says why the object store cannot be used."
           runbook: "chronik runbook ChronikRecoveryPointOld"
 
+      - alert: ChronikBucketReplicationFallback
+        expr: >-
+          sum by (job) (rate(chronik_bucket_replication_bytes_total{path="fallback"}[5m]))
+          > 0.1 * sum by (job) (rate(chronik_bucket_replication_bytes_total[5m]))
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Over a tenth of the bytes that should go through the bucket cross racks."
+          remedy: "No record is at risk, but the traffic costs money. Run chronik cluster health for the cause."
+          runbook: "chronik runbook ChronikBucketReplicationFallback"
+
       # Every error of the health that has no alert of its own.
       - alert: ChronikUnhealthy
         expr: >-

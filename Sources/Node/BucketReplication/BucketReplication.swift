@@ -1,0 +1,115 @@
+import ControlPlane
+import NodeCore
+import ObjectStorage
+import Partitions
+import Platform
+import Raft
+import RaftRuntime
+
+/// A node's replication through the bucket: the object store as the transport of Raft's appends.
+///
+/// Logs and the Raft core know nothing of it. To them it is a slow link, which loses nothing while
+/// the direct link works. See docs/internals/replication.md.
+package struct BucketReplication: Sendable {
+    static let noStore = "the node has no object.store.url; set it"
+
+    private let settings: BucketReplicationSettings
+    private let wire: any RaftTransport
+    private let store: ReplicationStore?
+    private let sender: WindowSender
+    private let published: PublishedImage
+    private let conditions: NodeConditions
+    private let nodeID: Int32
+
+    /// Without `storage`, it sends all appends directly and reports that in the health.
+    package init(
+        _ settings: BucketReplicationSettings,
+        storage: (store: any ObjectStore, bucket: Bucket)?,
+        network: ClusterNetwork,
+        environment: ShardEnvironment,
+        calls: NodeCallRouter,
+        on platform: any HostPlatform,
+        metrics: MetricsRegistry
+    ) {
+        self.settings = settings
+        wire = network.transport
+        (published, conditions) = (environment.published, environment.conditions)
+        nodeID = environment.leaders.nodeID
+        let (budget, loop) = (environment.budget, platform.loops[0])
+        store = storage.map {
+            ReplicationStore(
+                $0.store,
+                of: $0.bucket,
+                settings: settings,
+                budget: budget,
+                on: platform,
+                metrics: metrics
+            )
+        }
+        sender = WindowSender(
+            settings,
+            store: store,
+            wire: wire,
+            calls: environment.calls,
+            // Two followers usually share an entry's memory, so this is an eighth too.
+            maxHeldBytes: budget.limit / 4,
+            loop: loop
+        )
+        let replicaID = ReplicaID(node: nodeID)
+        calls.register(
+            WindowReceiver(store: store, network: network, replicaID: replicaID, loop: loop)
+        )
+        report(in: metrics, clock: platform.clock)
+    }
+
+    /// The transport for one shard, which must also become an observer of its partitions.
+    package func makeTransport() -> ShardTransport {
+        ShardTransport(
+            sender,
+            wire: wire,
+            published: published,
+            nodeID: nodeID,
+            hasStore: store != nil,
+            settings: settings
+        )
+    }
+
+    package func startSweeping(_ metadata: MetadataService) {
+        guard let bucket = store?.bucket else { return }
+        let sweeper = ObjectSweeper(
+            nodeID: nodeID,
+            bucket: bucket,
+            metadata: metadata,
+            conditions: conditions,
+            interval: .milliseconds(settings.sweepMilliseconds)
+        )
+        Task.immediate(executorPreference: metadata.loop) { await sweeper.run() }
+    }
+
+    static func condition(_ message: String) -> NodeCondition {
+        NodeCondition(severity: .warning, kind: "bucket_replication", message: message)
+    }
+
+    private func report(in metrics: MetricsRegistry, clock: any Clock) {
+        let totals: [(String, any KeyPath<HeldAppends.Totals, Int> & Sendable)] = [
+            ("bucket", \.bucket), ("direct", \.direct), ("fallback", \.fallback),
+        ]
+        for (path, bytes) in totals {
+            metrics.sampled(
+                "chronik_bucket_replication_bytes_total",
+                "Bytes of topics with replication.path=bucket for followers in other racks, by their path.",
+                kind: .counter,
+                labels: ["path": path]
+            ) { [sender] in Double(sender.totals[keyPath: bytes]) }
+        }
+        conditions.sample { [sender, settings] in
+            guard let last = sender.totals.lastFallback,
+                clock.monotonicNanoseconds - last.time < 2 * settings.firstPause
+            else { return nil }
+            return Self.condition(
+                "records for node \(last.follower.node) cross racks instead of going through the"
+                    + " bucket: \(last.reason)"
+            )
+        }
+    }
+}

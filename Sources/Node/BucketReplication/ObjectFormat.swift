@@ -1,0 +1,174 @@
+import Bytes
+import Cryptography
+import Platform
+import Raft
+import RaftRuntime
+
+/// The layout of one window's object, in which entries that several followers get stand once.
+///
+/// An object is a sequence of pieces, and has no header: only the notices describe it. A piece is the
+/// entries of one append, each as a u32 length and the payload, encrypted with AES-256-GCM and
+/// followed by the tag. Its nonce is its offset, which is unique because each object has its own key.
+struct ObjectLayout: Sendable {
+    /// Identifies entries, by Raft's log matching property.
+    private struct EntryRange: Hashable {
+        let group: UInt64
+        let term: Term
+        let previous: LogIndex
+        let count: Int
+
+        init(_ held: GroupAppend) {
+            (group, term) = (held.group, held.term)
+            (previous, count) = (held.append.previousIndex, held.append.entries.count)
+        }
+    }
+
+    private var contents: [(entries: [RaftEntry], range: Range<Int>)] = []
+    private var ranges: [EntryRange: Range<Int>] = [:]
+
+    var size: Int { contents.last?.range.upperBound ?? 0 }
+
+    /// `appends` has a list per follower.
+    init(_ appends: [[GroupAppend]]) {
+        var readers: [EntryRange: [Int]] = [:]
+        for (follower, list) in appends.enumerated() {
+            for held in list { readers[EntryRange(held), default: []].append(follower) }
+        }
+        // Pieces with the same readers are adjacent, so that a follower reads few ranges.
+        let all = appends.joined().map { (held: $0, readers: readers[EntryRange($0)] ?? []) }
+        for (held, _) in all.sorted(by: { $0.readers.lexicographicallyPrecedes($1.readers) })
+        where ranges[EntryRange(held)] == nil {
+            let length = held.append.entries.reduce(GCMCipher.tagBytes) {
+                $0 + 4 + $1.payload.count
+            }
+            let range = size..<size + length
+            ranges[EntryRange(held)] = range
+            contents.append((held.append.entries, range))
+        }
+    }
+
+    /// The piece of an append that the layout was made with.
+    func piece(of held: GroupAppend) -> ObjectNotice.Piece {
+        guard let range = ranges[EntryRange(held)] else {
+            preconditionFailure("an append of group \(held.group) is not in its object")
+        }
+        return ObjectNotice.Piece(
+            group: held.group,
+            term: held.term.rawValue,
+            previousIndex: held.append.previousIndex.rawValue,
+            previousTerm: held.append.previousTerm.rawValue,
+            commit: held.append.commit.rawValue,
+            offset: UInt32(range.lowerBound),
+            length: UInt32(range.count)
+        )
+    }
+
+    /// Builds the object; the cipher makes the only copy of each payload.
+    func encrypt(with key: [UInt8]) -> ByteSlice {
+        let (object, cipher) = (ByteStorage(capacity: size), GCMCipher(key: key))
+        for (entries, range) in contents {
+            var output = object.start + range.lowerBound
+            func write(_ bytes: UnsafeRawBufferPointer) {
+                transform(bytes, into: output, with: cipher)
+                output += bytes.count
+            }
+            cipher.begin(.encrypt, nonce: nonce(at: range.lowerBound))
+            for entry in entries {
+                withUnsafeBytes(of: UInt32(entry.payload.count).bigEndian, write)
+                entry.payload.withUnsafeBytes(write)
+            }
+            cipher.finish(writingTagTo: output)
+        }
+        return object.slice(0..<size)
+    }
+}
+
+extension ObjectNotice {
+    /// Reading this many bytes too much is quicker than another request.
+    private static let maxGapBytes = 1 << 20
+
+    /// The ranges of the object that cover the pieces.
+    var ranges: [Range<Int>] {
+        var ranges: [Range<Int>] = []
+        for range in pieces.map(\.range).sorted(by: { $0.lowerBound < $1.lowerBound })
+        where !range.isEmpty {
+            if let last = ranges.last, range.lowerBound <= last.upperBound + Self.maxGapBytes {
+                ranges[ranges.count - 1] = last.lowerBound..<max(last.upperBound, range.upperBound)
+            } else {
+                ranges.append(range)
+            }
+        }
+        return ranges
+    }
+
+    /// Restores the appends from the bytes of ``ranges``; `nil` if any byte of a piece is wrong.
+    func decrypt(
+        _ parts: [(offset: Int, bytes: ByteSlice)],
+        from leader: ReplicaID,
+        to follower: ReplicaID
+    ) -> [GroupMessage]? {
+        let cipher = GCMCipher(key: cipherKey)
+        var messages: [GroupMessage] = []
+        for piece in pieces {
+            guard let part = parts.last(where: { $0.offset <= piece.range.lowerBound }),
+                case let bytes = part.bytes.dropFirst(piece.range.lowerBound - part.offset),
+                let plaintext = piece.decrypt(bytes, with: cipher),
+                let append = try? piece.append(from: plaintext)
+            else { return nil }
+            let term = Term(piece.term)
+            let message = Message(from: leader, to: follower, term: term, body: .append(append))
+            messages.append(GroupMessage(group: piece.group, message: message))
+        }
+        return messages
+    }
+}
+
+extension ObjectNotice.Piece {
+    /// Each piece gets its own memory, so that an entry in a cache does not retain a whole object.
+    fileprivate func decrypt(_ bytes: ByteSlice, with cipher: GCMCipher) -> ByteSlice? {
+        let count = range.count - GCMCipher.tagBytes
+        guard count >= 0, bytes.count >= range.count else { return nil }
+        let plaintext = ByteStorage(capacity: count)
+        cipher.begin(.decrypt, nonce: nonce(at: range.lowerBound))
+        bytes.prefix(count).withUnsafeBytes { transform($0, into: plaintext.start, with: cipher) }
+        let isAuthentic = cipher.finish(expecting: bytes[count..<range.count].array)
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .objectNotAuthenticated { return plaintext.slice(0..<count) }
+        #endif
+        return isAuthentic ? plaintext.slice(0..<count) : nil
+    }
+
+    fileprivate func append(from plaintext: ByteSlice) throws(MalformedBytes) -> Message.Append {
+        var reader = ByteReader(plaintext)
+        var entries: [RaftEntry] = []
+        while reader.remaining > 0 {
+            let payload = try reader.readSlice(Int(try reader.readUInt32()))
+            let index = LogIndex(previousIndex &+ UInt64(entries.count + 1))
+            entries.append(RaftEntry(index: index, term: Term(term), payload: RaftPayload(payload)))
+        }
+        return Message.Append(
+            previousIndex: LogIndex(previousIndex),
+            previousTerm: Term(previousTerm),
+            entries: entries,
+            commit: LogIndex(commit)
+        )
+    }
+}
+
+private func nonce(at offset: Int) -> [UInt8] {
+    (0..<GCMCipher.nonceBytes).map { UInt8(truncatingIfNeeded: offset >> (8 * $0)) }
+}
+
+private func transform(
+    _ input: UnsafeRawBufferPointer,
+    into output: UnsafeMutableRawPointer,
+    with cipher: GCMCipher
+) {
+    #if CHRONIK_PLANT
+    if PlantedMistake.inForce == .objectInClear {
+        return UnsafeMutableRawBufferPointer(start: output, count: input.count)
+            .copyMemory(from: input)
+    }
+    #endif
+    cipher.update(input, into: output)
+}

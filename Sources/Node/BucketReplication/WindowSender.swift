@@ -1,0 +1,124 @@
+import NodeCore
+import Platform
+import Raft
+import RaftRuntime
+import Synchronization
+
+/// The leaders' side: closes windows, has their objects written, and announces them to the followers.
+///
+/// Every loop passes its appends in. All other steps run on the first loop.
+final class WindowSender: Sendable {
+    private struct State {
+        var held: HeldAppends
+        /// Flushed under the lock, so that no loop sends a group's next append before these.
+        var outbox: Outbox
+    }
+
+    private let settings: BucketReplicationSettings
+    private let store: ReplicationStore?
+    private let calls: @Sendable () -> (any NodeCalls)?
+    private let loop: EventLoop
+    private let state: Mutex<State>
+
+    init(
+        _ settings: BucketReplicationSettings,
+        store: ReplicationStore?,
+        wire: any RaftTransport,
+        calls: @escaping @Sendable () -> (any NodeCalls)?,
+        maxHeldBytes: Int,
+        loop: EventLoop
+    ) {
+        self.settings = settings
+        self.store = store
+        self.calls = calls
+        self.loop = loop
+        let held = HeldAppends(settings, maxBytes: maxHeldBytes)
+        state = Mutex(State(held: held, outbox: Outbox(wire, maxFrameBytes: Self.maxFrameBytes)))
+    }
+
+    static let maxFrameBytes = 1 << 20
+
+    private var now: Int64 { loop.clock.monotonicNanoseconds }
+
+    var totals: HeldAppends.Totals { state.withLock { $0.held.totals } }
+
+    #if CHRONIK_PLANT
+    func holds(_ group: UInt64, for follower: ReplicaID) -> Bool {
+        state.withLock { $0.held.holds(group, for: follower) }
+    }
+    #endif
+
+    /// Holds an append, or posts it to the caller's outbox; called on the loop of its group.
+    func send(_ append: GroupAppend, by wanted: Route, through outbox: inout Outbox) {
+        let deadline = state.withLock {
+            $0.held.send(append, by: wanted, at: now, through: &outbox)
+        }
+        guard let deadline else { return }
+        loop.execute { [self] in
+            _ = loop.schedule(after: deadline.delay) { [weak self] in self?.close(deadline.window) }
+        }
+    }
+
+    /// Posts a group's held appends to the caller's outbox; called on the group's loop.
+    func release(_ group: UInt64, through outbox: inout Outbox) {
+        state.withLock { $0.held.release(group, at: now, through: &outbox) }
+    }
+
+    private func close(_ window: UInt64) {
+        guard let parts = state.withLock({ $0.held.close(window) }), let store else { return }
+        Task.immediate(executorPreference: loop) { [self] in
+            var events = [WindowEvent](repeating: .notNeeded, count: parts.count)
+            do throws(TransferFailure) {
+                let notices = try await store.write(parts.map(\.appends), window: window)
+                if let notices {
+                    events = notices.map { $0.pieces.isEmpty ? .notNeeded : .uploaded($0) }
+                }
+            } catch {
+                events = parts.map { _ in .failed(reason: error.reason) }
+            }
+            for (part, event) in zip(parts, events) { note(event, of: window, for: part.follower) }
+        }
+    }
+
+    private func note(_ event: WindowEvent, of window: UInt64, for follower: ReplicaID) {
+        let notices = state.withLock { state in
+            defer { state.outbox.flush() }
+            return state.held.note(
+                event,
+                of: window,
+                for: follower,
+                at: now,
+                through: &state.outbox
+            )
+        }
+        for notice in notices {
+            Task.immediate(executorPreference: loop) { [self] in
+                note(await announce(notice, to: follower), of: notice.window, for: follower)
+            }
+        }
+    }
+
+    private func announce(_ notice: ObjectNotice, to follower: ReplicaID) async -> WindowEvent {
+        guard let calls = calls() else { return .notNeeded }
+        do {
+            // Longer than the follower's timeout, so that the follower's reason arrives.
+            let timeout = settings.timeout * 3 / 2
+            switch try await calls.send(
+                ObjectNotice.call,
+                notice,
+                to: follower.node,
+                within: timeout
+            ) {
+            case .delivered: return .delivered
+            case .skipped: return .skipped
+            case .failed(let reason): return .failed(reason: "that node reports: \(reason)")
+            }
+        } catch .failed(.unreachable) {
+            return .notNeeded
+        } catch .failed(.timedOut) {
+            return .failed(reason: "that node did not respond in time")
+        } catch {
+            return .failed(reason: "that node did not accept the object (\(error))")
+        }
+    }
+}
