@@ -28,7 +28,7 @@ package final class ActivityRecorder: Sendable {
     private let began: Int64
     private let activity = Mutex(NodeActivity())
     private let errors = Mutex<[ErrorSample]>([])
-    private let traffic = Mutex<[TrafficRates.Reading]>([])
+    private let traffic = Mutex<[BilledTraffic.Reading]>([])
 
     init(
         router: RequestRouter,
@@ -77,11 +77,11 @@ package final class ActivityRecorder: Sendable {
 
     var recentErrors: [ErrorSample] { errors.withLock { $0 } }
 
-    var trafficRates: TrafficRates { TrafficRates(over: traffic.withLock { $0 }) }
+    var trafficRates: BilledTraffic { BilledTraffic(over: traffic.withLock { $0 }) }
 
     private func readTraffic() {
-        let reading = TrafficRates.Reading(of: metrics, at: loop.clock.monotonicNanoseconds)
-        let intervals = Int(TrafficRates.windowMilliseconds / NodeActivity.intervalMilliseconds)
+        let reading = BilledTraffic.Reading(of: metrics, at: loop.clock.monotonicNanoseconds)
+        let intervals = Int(BilledTraffic.windowMilliseconds / NodeActivity.intervalMilliseconds)
         traffic.withLock { $0 = Array($0.suffix(intervals)) + [reading] }
     }
 

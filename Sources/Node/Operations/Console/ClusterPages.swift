@@ -121,15 +121,17 @@ struct ClusterPages {
                     "replicas": .integer(replicas[member.id] ?? 0),
                     "leaders": .integer(leaders[member.id] ?? 0),
                     "status": activities[member.id].map(Self.status) ?? .null,
-                    "traffic": (traffic[member.id] ?? TrafficRates()).json,
+                    "traffic": (traffic[member.id] ?? BilledTraffic()).json,
                 ])
             }
-            let sum = TrafficRates(sumOf: cluster.members.map { traffic[$0.id] ?? TrafficRates() })
+            let sum = BilledTraffic(
+                sumOf: cluster.members.map { traffic[$0.id] ?? BilledTraffic() }
+            )
             return .object(["nodes": .array(nodes), "traffic": sum.json])
         }
     }
 
-    private func trafficRates(on nodes: [Int32]) async -> [Int32: TrafficRates] {
+    private func trafficRates(on nodes: [Int32]) async -> [Int32: BilledTraffic] {
         let results = await client.concurrently(othersAtLevel5(among: nodes)) { [client] in
             try await client.send(ConsoleService.trafficCall, (), to: $0)
         }

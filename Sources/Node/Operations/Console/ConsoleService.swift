@@ -33,7 +33,7 @@ package final class ConsoleService: NodeCallHandler {
     static let trafficCall = NodeCall(
         .trafficRates,
         request: .nothing,
-        response: TrafficRates.layout
+        response: BilledTraffic.layout
     )
 
     package let activity: ActivityRecorder

@@ -2,7 +2,7 @@ import Bytes
 import Platform
 
 /// The rates of what a cloud bills: bytes between racks, and requests to the object store.
-struct TrafficRates: Sendable {
+struct BilledTraffic: Sendable {
     /// A counter with one label, and its member in the console's JSON.
     private struct Family {
         let member: String
@@ -20,7 +20,7 @@ struct TrafficRates: Sendable {
 
         init(of registry: MetricsRegistry, at nanoseconds: Int64) {
             self.nanoseconds = nanoseconds
-            for family in TrafficRates.families {
+            for family in BilledTraffic.families {
                 for value in family.values {
                     totals[family.series(value)] = registry.value(
                         of: family.metric,
@@ -48,7 +48,7 @@ struct TrafficRates: Sendable {
             member: "bucket_replication_bytes_per_second",
             metric: "chronik_bucket_replication_bytes_total",
             label: "path",
-            values: ["bucket", "small", "fallback"]
+            values: ["bucket", "direct", "fallback"]
         ),
         Family(
             member: "object_store_requests_per_second",
@@ -61,7 +61,7 @@ struct TrafficRates: Sendable {
     /// Listings and deletions come once a minute, so a shorter window would mostly miss them.
     static let windowMilliseconds: Int64 = 60_000
 
-    static let layout: Layout<TrafficRates> = Layout.constant(Self()).then(\.perSecond)
+    static let layout: Layout<BilledTraffic> = Layout.constant(Self()).then(\.perSecond)
 
     /// By series; one that is absent is unknown.
     private var perSecond: [String: Double] = [:]
@@ -81,7 +81,7 @@ struct TrafficRates: Sendable {
     }
 
     /// A sum is unknown if any node's part is.
-    init(sumOf nodes: [TrafficRates]) {
+    init(sumOf nodes: [BilledTraffic]) {
         for series in (nodes.first?.perSecond ?? [:]).keys {
             let parts = nodes.compactMap { $0.perSecond[series] }
             if parts.count == nodes.count { perSecond[series] = parts.reduce(0, +) }
