@@ -8,12 +8,14 @@ extension MetadataImage {
         on node: Int32,
         staticBroker: [String: String]
     ) -> EffectiveTopicConfiguration {
-        var configuration = ConfigurationLookup(
+        let lookup = ConfigurationLookup(
             topic: topic.configs,
             on: node,
             in: self,
             staticBroker: staticBroker
-        ).effective
+        )
+        var configuration = lookup.effective
+        configuration.replicationPath = ReplicationPath(of: topic.name, lookup, at: featureLevel)
         configuration.restrict(to: clusterConfiguration(of: topic, staticBroker: staticBroker))
         configuration.mirror = links.configuration(of: topic.id)
         configuration.undo = undoConfiguration(of: topic)

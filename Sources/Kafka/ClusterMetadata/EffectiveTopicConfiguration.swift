@@ -49,6 +49,8 @@ package struct EffectiveTopicConfiguration: Sendable, Equatable {
     package var tiering: TopicTiering
     package var acceptsDeadLetters: Bool
     package var writeCaching: TopicWriteCaching
+    /// Set only by ``MetadataImage/configuration(of:on:staticBroker:)``, which knows the topic.
+    package var replicationPath = ReplicationPath.direct
     package var schemaValidation: SchemaValidation?
     /// Only the schema registry appends.
     package var holdsSchemas = false

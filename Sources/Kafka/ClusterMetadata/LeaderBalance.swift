@@ -3,8 +3,9 @@ import KafkaProtocol
 /// Chooses leadership transfers so that every broker leads its share of the partitions.
 ///
 /// A partition goes to its preferred leader; placement spreads those evenly. If the preferred
-/// leader cannot lead, the other replicas balance their leader counts. Balancing by count never
-/// reverses a move to a preferred leader, so the rounds terminate.
+/// leader cannot lead, the other replicas balance their leader counts; only those in the topic's
+/// preferred rack, if one of them can lead. Balancing by count never reverses a move to a preferred
+/// leader or rack, so the rounds terminate.
 package struct LeaderBalance {
     package struct Transfer: Sendable, Equatable {
         package let partition: TopicPartition
@@ -39,13 +40,14 @@ package struct LeaderBalance {
         for topic in image.storedTopics {
             for partition in topic.partitions {
                 let leader = partition.leadership.leader
-                if leader >= 0 && !Self.isSettled(partition, leader) { isSettled = false }
+                if !Self.isSettled(partition, in: image) { isSettled = false }
                 if image.broker(leader)?.isDraining == true { isSettled = false }
                 counts[leader, default: 0] += 1
-                let eligible = partition.replicas.filter {
+                let able = partition.replicas.filter {
                     usable.contains($0) && Self.canLead($0, partition)
                 }
-                guard leader >= 0, let preferred = partition.replicas.first,
+                let eligible = image.preferredLeaders(among: able, ofGroup: partition.groupID)
+                guard leader >= 0, let preferred = image.preferredLeader(of: partition),
                     eligible.contains(where: { $0 != leader })
                 else { continue }
                 partitions.append(
@@ -63,13 +65,13 @@ package struct LeaderBalance {
     }
 
     /// Whether a partition may stay with its leader, as long as that one's broker is usable.
-    package static func isSettled(_ partition: MetadataImage.Partition) -> Bool {
+    package static func isSettled(
+        _ partition: MetadataImage.Partition,
+        in image: MetadataImage
+    ) -> Bool {
         let leader = partition.leadership.leader
-        return leader < 0 || isSettled(partition, leader)
-    }
-
-    private static func isSettled(_ partition: MetadataImage.Partition, _ leader: Int32) -> Bool {
-        partition.replicas.first == leader && canLead(leader, partition)
+        return leader < 0
+            || image.preferredLeader(of: partition) == leader && canLead(leader, partition)
     }
 
     /// Whether a replica is in sync, and neither joins nor leaves.
@@ -83,7 +85,7 @@ package struct LeaderBalance {
     /// The transfers of this round, at most `limit`; none if leadership is balanced.
     package consuming func transfers(limit: Int) -> [Transfer] {
         var transfers: [Transfer] = []
-        // Transfers from stopping or full brokers come first.
+        // Transfers from stopping or full brokers, and into a preferred rack, come first.
         for urgent in [true, false] {
             for partition in partitions where transfers.count < limit {
                 let mustLeave = !partition.eligible.contains(partition.leader)

@@ -71,7 +71,7 @@ extension MetadataImage {
     /// The numbers of partitions that are assigned to a broker.
     package struct BrokerLoad: Sendable, Equatable {
         package internal(set) var replicas = 0
-        /// The number of partitions whose preferred leader is this broker.
+        /// The number of partitions whose first replica is on this broker.
         package internal(set) var preferred = 0
     }
 }

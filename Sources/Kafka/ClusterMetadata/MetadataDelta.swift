@@ -79,6 +79,8 @@ package struct MetadataDelta: Sendable {
             || old.entityConfigs.brokers != new.entityConfigs.brokers
             || old.retentionDefaults != new.retentionDefaults
             || old.clusterValues != new.clusterValues
+            // A node's own default.replication.path takes effect at this level.
+            || (old.featureLevel < .level5) != (new.featureLevel < .level5)
         balancerMovesChanged = old.balancer.moves != new.balancer.moves
         compareLinks(old, new)
         compareActs(old, new)

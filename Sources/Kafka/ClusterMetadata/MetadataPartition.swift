@@ -7,7 +7,7 @@ import KafkaWire
 package struct ReplicaAssignment: Sendable, Equatable {
     /// All replicas: the target in its order, then those being removed.
     ///
-    /// The first is the preferred leader.
+    /// The first is the preferred leader, unless the topic has a ``PreferredRack``.
     package var replicas: [Int32]
     /// The replicas of the target that are not voters yet.
     package var adding: [Int32] = []

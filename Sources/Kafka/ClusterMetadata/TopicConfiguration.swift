@@ -63,12 +63,17 @@ package struct ConfigurationKey: Sendable {
 
     /// The keys described for a topic with these overrides.
     ///
-    /// A key that Kafka 4.3 does not describe is listed only where it is set.
-    package static func listed(for overrides: [String: String]) -> [TopicConfigurationKey] {
+    /// A key that Kafka 4.3 does not describe is listed only where it is set, or inherited as `path`.
+    package static func listed(
+        for overrides: [String: String],
+        path: ReplicationPath = .direct
+    ) -> [TopicConfigurationKey] {
         all.filter {
             !($0.name.hasPrefix("internal.") || $0.name.hasPrefix("confluent.")
                 || $0.name == acceptsDeadLetters || $0.name == SchemasTopic.key
-                || $0.name == TopicWriteCaching.key || $0.name == UndoState.enableKey)
+                || $0.name == TopicWriteCaching.key || $0.name == UndoState.enableKey
+                || $0.name == PreferredRack.key
+                || $0.name == ReplicationPath.key && path == .direct)
                 || overrides[$0.name] != nil
         }
     }
@@ -302,6 +307,13 @@ extension ConfigurationKey {
             "Whether segment files are allocated in advance."
         ),
         .init(
+            PreferredRack.key,
+            .text,
+            "",
+            support: .since(.level5),
+            "The rack whose replicas lead the partitions whenever they can; empty: none."
+        ),
+        .init(
             "remote.copy.lag.bytes",
             .long(-1...Int64.max),
             "-1",
@@ -338,6 +350,15 @@ extension ConfigurationKey {
             broker: "log.remote.storage.enable",
             support: .since(.level2),
             "Whether records are uploaded to object storage; needs object.store.url."
+        ),
+        .init(
+            ReplicationPath.key,
+            .choice(ReplicationPath.allCases.map(\.rawValue)),
+            ReplicationPath.direct.rawValue,
+            broker: ReplicationPath.defaultKey,
+            support: .since(.level5),
+            "How records reach the replicas in other racks: 'bucket' sends them through the object"
+                + " store, which takes about 400 ms; needs broker.rack and object.store.url."
         ),
         .init(
             "retention.bytes",

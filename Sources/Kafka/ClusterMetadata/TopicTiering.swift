@@ -94,7 +94,9 @@ package struct TopicTiering: Sendable, Equatable {
                         + " recovery points save the committed offsets"
                 )
             }
-            if isSwitchedOn { try settings.requireObjectStore(for: enable, or: .invalidConfig) }
+            if isSwitchedOn {
+                try settings.requireObjectStore(for: "\(enable)=true", or: .invalidConfig)
+            }
             if value(Keys.enable, new) == "true" {
                 try checkLimit(Keys.localBytes, within: Keys.bytes)
                 try checkLimit(Keys.localMilliseconds, within: Keys.milliseconds)
@@ -162,11 +164,11 @@ package struct TopicTiering: Sendable, Equatable {
 }
 
 extension MetadataController.Settings {
-    func requireObjectStore(for key: String, or code: ErrorCode) throws(MetadataError) {
+    func requireObjectStore(for setting: String, or code: ErrorCode) throws(MetadataError) {
         guard !hasObjectStore else { return }
         throw .init(
             code,
-            "\(key)=true needs an object store; set object.store.url on every node"
+            "\(setting) needs an object store; set object.store.url on every node"
                 + " (node \(nodeID) has none)"
         )
     }

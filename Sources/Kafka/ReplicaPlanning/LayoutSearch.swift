@@ -95,7 +95,9 @@ struct LayoutSearch {
         in layout: inout PlannedLayout
     ) -> Double? {
         if layout.replicas[partition].contains(new) {
-            guard layout.replicas[partition][0] == old else { return nil }
+            guard layout.replicas[partition][0] == old, layout.mayLead(partition, on: new) else {
+                return nil
+            }
             layout.prefer(new, in: partition)
             return 0
         }

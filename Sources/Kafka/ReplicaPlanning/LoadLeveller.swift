@@ -184,7 +184,7 @@ struct LoadLeveller {
                     among: replicas,
                     in: this.bands.traffic,
                     rule
-                ) { this.layout.isUp($0) }
+                ) { this.layout.isUp($0) && this.layout.mayLead(partition, on: $0) }
                 if let new { this.layout.prefer(new, in: partition) }
             }
         }
@@ -243,7 +243,8 @@ struct LoadLeveller {
                 in: band,
                 rule
             ) {
-                replicas.contains($0) || replaced(by: $0) != nil
+                this.layout.mayLead(partition, on: $0)
+                    && (replicas.contains($0) || replaced(by: $0) != nil)
             }
             guard let new else { return }
             if let old = replaced(by: new) { this.layout.replace(old, with: new, in: partition) }

@@ -46,7 +46,9 @@ package struct MovePlanner: Sendable {
 
     /// The nodes' loads after the moves.
     package var loads: [Int32: ReplicaPlacement.Load] {
-        Dictionary(zip(layout.placement.nodes.map(\.id), layout.placement.loads)) { $1 }
+        var loads = layout.placement.loads
+        for (node, offset) in layout.trafficOffsets { loads[node].traffic -= offset }
+        return Dictionary(zip(layout.placement.nodes.map(\.id), loads)) { $1 }
     }
 
     /// The nodes that have over 1.2 times the mean of bytes or of traffic after the moves.
@@ -152,7 +154,7 @@ package struct MovePlanner: Sendable {
             : .noSpace(partition.id, bytes: partition.bytes, nodes: ids)
     }
 
-    /// Moves replicas to racks that have fewer of their partition.
+    /// Moves replicas to racks that have fewer of their partition, and one to its preferred rack.
     package mutating func spreadOverRacks(upTo percent: Int64 = DiskCapacity.highPercent) {
         layout.fillPercent = percent
         for index in layout.partitions.indices where layout.partitions[index].mobility == .free {
@@ -164,6 +166,16 @@ package struct MovePlanner: Sendable {
                 if !isMoved { break }
             }
         }
+        // Only up to the level at which the relief of a disk ends, or the two would undo each other.
+        layout.fillPercent = DiskCapacity.lowPercent
+        for (index, partition) in layout.partitions.enumerated()
+        where partition.mobility == .free && partition.preferredRack != nil {
+            guard !layout.hasPreferredRack(index),
+                let old = layout.replicas[index].last(where: layout.isUp)
+            else { continue }
+            _ = move(index, from: old) { $0.isInPreferredRack($1, of: index) }
+        }
+        layout.offsetRackTraffic()
     }
 
     private func mostSharingRack(in partition: Int) -> Int? {
@@ -208,6 +220,8 @@ package struct MovePlanner: Sendable {
     }
 
     /// Moves a replica to the best of the allowed nodes on which it fits; false if there is none.
+    ///
+    /// A node in the preferred rack is best, unless another replica is there.
     private mutating func move(
         _ partition: Int,
         from old: Int,
@@ -219,12 +233,21 @@ package struct MovePlanner: Sendable {
             ?? layout.placement.shares(of: partitionsByTopic[topic].map { layout.replicas[$0] })
         // Counting a small topic again is cheaper than keeping a count for each node.
         defer { if partitionsByTopic[topic].count > 8 { shares[topic] = share } }
-        let new = layout.placement.best(
-            beside: layout.replicas[partition].filter { $0 != old },
-            bytes: layout.partitions[partition].bytes,
-            share
-        ) { $0 != old && isAllowed(layout, $0) && layout.fits(partition, on: $0) }
-        guard let new else { return false }
+        func best(inPreferredRack: Bool) -> Int? {
+            layout.placement.best(
+                beside: layout.replicas[partition].filter { $0 != old },
+                bytes: layout.partitions[partition].bytes,
+                share
+            ) {
+                $0 != old && (!inPreferredRack || layout.isInPreferredRack($0, of: partition))
+                    && isAllowed(layout, $0) && layout.fits(partition, on: $0)
+            }
+        }
+        let needsRack =
+            layout.partitions[partition].preferredRack != nil
+            && !layout.hasPreferredRack(partition, without: old)
+        let near = needsRack ? best(inPreferredRack: true) : nil
+        guard let new = near ?? best(inPreferredRack: false) else { return false }
         layout.replace(old, with: new, in: partition)
         share[old].replicas -= 1
         share[new].replicas += 1
@@ -283,6 +306,7 @@ package struct MovePlanner: Sendable {
             canMove: { partition, old, new in
                 let replicas = layout.replicas[partition]
                 return replicas.first == old && replicas.contains(new) && isMovable(partition)
+                    && layout.mayLead(partition, on: new)
                     && spares(band, partition, from: old, to: new)
             }
         ) {

@@ -1,6 +1,6 @@
 /// A layout with the moves that are planned so far, and the loads that result.
 ///
-/// Partitions and nodes are indexes.
+/// Partitions and nodes are indexes. A partition's preferred leader is always its first replica here.
 struct PlannedLayout: Sendable {
     let partitions: [ReplicaLayout.Partition]
     let original: [[Int]]
@@ -10,24 +10,60 @@ struct PlannedLayout: Sendable {
     let targets: [Int]
     /// No copy may fill a disk beyond this percentage.
     var fillPercent = DiskCapacity.highPercent
+    /// What ``offsetRackTraffic()`` has added to the nodes' traffic.
+    private(set) var trafficOffsets: [Int: Int64] = [:]
 
     init(_ layout: ReplicaLayout) {
         var nodes = layout.nodes.sorted { $0.id < $1.id }
         var indexes = Dictionary(zip(nodes.map(\.id), nodes.indices)) { first, _ in first }
         partitions = layout.partitions
         original = partitions.map { partition in
-            partition.replicas.map { id in
+            let replicas: [Int] = partition.replicas.map { id in
                 if let index = indexes[id] { return index }
                 indexes[id] = nodes.count
                 nodes.append(.init(id: id, state: .down))
                 return nodes.count - 1
             }
+            return Self.leaderFirst(replicas, of: partition, on: nodes)
         }
         replicas = original
         targets = nodes.indices.filter { nodes[$0].state == .up }
         placement = ReplicaPlacement(nodes.map { ($0, .init()) })
         for partition in partitions.indices { count(partition, by: 1) }
         placement = ReplicaPlacement(zip(nodes, placement.loads).map { ($0, $1) })
+        offsetRackTraffic()
+    }
+
+    private static func leaderFirst(
+        _ replicas: [Int],
+        of partition: ReplicaLayout.Partition,
+        on nodes: [ReplicaLayout.Node]
+    ) -> [Int] {
+        guard let rack = partition.preferredRack,
+            let leader = replicas.first(where: { nodes[$0].rack == rack })
+        else { return replicas }
+        return [leader] + replicas.filter { $0 != leader }
+    }
+
+    /// Makes the traffic that must stay in a preferred rack count only among that rack's nodes.
+    ///
+    /// Each node's traffic is raised until all racks have as much of it per node as the busiest one.
+    mutating func offsetRackTraffic() {
+        let nodes = placement.nodes
+        var perNode: [String?: Int64] = [:]
+        for (partition, holders) in zip(partitions, replicas) {
+            guard let leader = holders.first, placement.isIn(partition.preferredRack, leader),
+                isUp(leader)
+            else { continue }
+            let count = targets.count { nodes[$0].rack == partition.preferredRack }
+            perNode[partition.preferredRack, default: 0] += partition.traffic / Int64(count)
+        }
+        guard let most = perNode.values.max() else { return }
+        for node in targets {
+            let offset = most - (perNode[nodes[node].rack] ?? 0)
+            placement.loads[node].traffic += offset - (trafficOffsets[node] ?? 0)
+            trafficOffsets[node] = offset
+        }
     }
 
     var moves: [PartitionMove] {
@@ -45,7 +81,7 @@ struct PlannedLayout: Sendable {
 
     mutating func set(_ partition: Int, to new: [Int]) {
         count(partition, by: -1)
-        replicas[partition] = new
+        replicas[partition] = Self.leaderFirst(new, of: partitions[partition], on: placement.nodes)
         count(partition, by: 1)
     }
 
@@ -80,16 +116,33 @@ struct PlannedLayout: Sendable {
             <= rackMates(of: old, in: partition, without: old)
     }
 
+    func isInPreferredRack(_ node: Int, of partition: Int) -> Bool {
+        placement.isIn(partitions[partition].preferredRack, node)
+    }
+
+    /// Whether the leadership may pass to the node, which it may not do out of the preferred rack.
+    func mayLead(_ partition: Int, on node: Int) -> Bool {
+        isInPreferredRack(node, of: partition) || !hasPreferredRack(partition)
+    }
+
+    func hasPreferredRack(_ partition: Int, without replaced: Int = -1) -> Bool {
+        partitions[partition].preferredRack != nil
+            && replicas[partition].contains {
+                $0 != replaced && isInPreferredRack($0, of: partition)
+            }
+    }
+
     func fits(_ partition: Int, on node: Int) -> Bool {
         let bytes = original[partition].contains(node) ? 0 : partitions[partition].bytes
         return placement.takes(bytes, on: node, upTo: fillPercent)
     }
 
-    /// The rules of every move that is not needed: both nodes are up, the replica fits, and the
-    /// partition's spread over racks gets no worse.
+    /// The rules of every move that is not needed: both nodes are up, the replica fits, the
+    /// partition's spread over racks gets no worse, and its leader stays in the preferred rack.
     func mayMove(_ partition: Int, from old: Int, to new: Int) -> Bool {
         isUp(old) && !replicas[partition].contains(new) && fits(partition, on: new)
             && keepsRacks(partition, from: old, to: new)
+            && (replicas[partition].first != old || mayLead(partition, on: new))
     }
 
     /// The free partitions, heaviest first, without those that weigh under a hundredth of the average.

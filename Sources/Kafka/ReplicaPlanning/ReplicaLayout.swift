@@ -35,8 +35,9 @@ package struct ReplicaLayout: Equatable, Sendable {
         package static let maxAmount: Int64 = 1 << 44
 
         package let id: TopicPartition
-        /// The preferred leader first.
+        /// The preferred leader is the first in ``preferredRack``, or else the first.
         package var replicas: [Int32]
+        package var preferredRack: String?
         /// The size of its largest replica.
         package var bytes: Int64 = 0
         /// The bytes per second that its leader receives from producers and sends to consumers.

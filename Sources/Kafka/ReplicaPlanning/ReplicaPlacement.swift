@@ -49,20 +49,30 @@ package struct ReplicaPlacement: Sendable {
     /// The replicas of `count` more partitions of a topic, the preferred leader first.
     ///
     /// The seed breaks ties differently for every partition, so that many nodes share a failed node's
-    /// leaderships.
+    /// leaderships. The leader is in `rack`, if a node there is up and has the space.
     package consuming func newPartitions(
         _ count: Int,
         replicas factor: Int,
         beside existing: [[Int32]],
+        ledIn rack: String? = nil,
         seed: UInt64
     ) -> [[Int32]] {
         var shares = shares(of: existing.map(indexes))
         var partitions: [[Int32]] = []
+        let leaders = nodes.indices.filter {
+            isIn(rack, $0) && takes(0, on: $0, upTo: DiskCapacity.highPercent)
+        }
         for index in existing.count..<existing.count + count {
             let lots = seed &+ UInt64(index) &* 0x9e37_79b9_7f4a_7c15
             var chosen: [Int] = []
             while chosen.count < factor,
-                let node = best(beside: chosen, bytes: 0, shares, seed: lots, where: { _ in true })
+                let node = best(
+                    beside: chosen,
+                    bytes: 0,
+                    shares,
+                    seed: lots,
+                    where: { !chosen.isEmpty || leaders.isEmpty || leaders.contains($0) }
+                )
             {
                 shares[node].replicas += 1
                 loads[node].replicas += 1
@@ -125,6 +135,8 @@ package struct ReplicaPlacement: Sendable {
         }
         return shares
     }
+
+    func isIn(_ rack: String?, _ node: Int) -> Bool { rack != nil && nodes[node].rack == rack }
 
     /// The number of replicas in the rack of `node`.
     func rackMates(of node: Int, among replicas: [Int], except replaced: Int = -1) -> Int {

@@ -44,6 +44,7 @@ package struct ServerConfiguration: Sendable {
     package var zstdLevel = Defaults.zstdLevel
     package var cleanupPolicy = "delete"
     package var timestampType = "CreateTime"
+    package var replicationPath = "direct"
     package var timestampBeforeMaxMilliseconds: Int?
     package var timestampAfterMaxMilliseconds: Int?
 

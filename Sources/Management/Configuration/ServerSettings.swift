@@ -249,6 +249,12 @@ package enum ServerSettings {
                 "What happens to old data: retention deletes it, compaction keeps each key's last record."
             ),
             Setting(
+                "default.replication.path",
+                \.replicationPath,
+                .choice(["direct", "bucket"]),
+                "How records reach the replicas in other racks, for topics that do not set replication.path."
+            ),
+            Setting(
                 "log.message.timestamp.type",
                 \.timestampType,
                 .choice(["CreateTime", "LogAppendTime"]),

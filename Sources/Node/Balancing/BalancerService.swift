@@ -101,13 +101,19 @@ package final class BalancerService: NodeCallHandler, BalancerBackend {
                     try await askLeader(Self.trafficCall, here: ownTraffic), cluster.image
                 )
                 return await collector.worker.run {
-                    let topics = image.sortedTopics.filter { isVisible($0.name) }.map { topic in
+                    let visible = image.sortedTopics.filter { isVisible($0.name) }
+                    let racks = visible.compactMap { topic in
+                        topic.preferredRack.map { (topic.name, JSONValue.string($0)) }
+                    }
+                    let topics = visible.map { topic in
                         (
                             topic.name,
                             JSONValue.array(topic.partitions.map { .optional(rates[$0.groupID]) })
                         )
                     }
-                    return .object(["bytes_per_second": .object(topics)])
+                    return .object([
+                        "bytes_per_second": .object(topics), "preferred_racks": .object(racks),
+                    ])
                 }
             case .pin(let topic, let isPinned):
                 // A leader of an earlier release could not read the command.
@@ -160,9 +166,12 @@ package final class BalancerService: NodeCallHandler, BalancerBackend {
             var placement = usage.placement(in: survey.image)
             return survey.layout.partitions.filter {
                 $0.id.topic == name && partitions.contains($0.id.partition)
-            }.map {
-                let kept = placement.reduce($0.replicas, to: count, bytes: $0.bytes)
-                return ($0.id, placement.extend(kept, to: count, bytes: $0.bytes))
+            }.map { planned in
+                // The first replica is the last to be dropped.
+                let leader = survey.partition(planned.id).flatMap(survey.image.preferredLeader)
+                let replicas = planned.replicas.sorted { $0 == leader && $1 != leader }
+                let kept = placement.reduce(replicas, to: count, bytes: planned.bytes)
+                return (planned.id, placement.extend(kept, to: count, bytes: planned.bytes))
             }
         }
         guard count > 0, targets.allSatisfy({ $0.1.count == count }) else {

@@ -53,6 +53,7 @@ struct ClusterSurvey: Sendable {
         let (assignment, group) = (partition.assignment, partition.groupID)
         let id = TopicPartition(topic: topic.name, partition: partition.index)
         var planned = ReplicaLayout.Partition(id: id, replicas: assignment.target)
+        planned.preferredRack = topic.preferredRack
         planned.bytes = usage.sizes[group] ?? 0
         planned.traffic = topic.isKept ? 0 : traffic[group].total
         planned.mobility = topic.isKept ? .kept : isFree(partition, of: topic) ? .free : .pinned

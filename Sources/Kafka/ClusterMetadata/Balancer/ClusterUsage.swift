@@ -47,6 +47,7 @@ extension MetadataDraft {
         _ count: Int,
         replicationFactor: Int,
         beside topic: PartitionList,
+        ledIn rack: String?,
         seed: UInt64
     ) throws(MetadataError) -> [[Int32]] {
         // Until a broker has registered, this node is the only one.
@@ -73,6 +74,7 @@ extension MetadataDraft {
             count,
             replicas: replicationFactor,
             beside: topic.map(\.replicas),
+            ledIn: rack,
             seed: seed
         )
     }

@@ -4,11 +4,13 @@ import KafkaProtocol
 struct ConfigurationValidator {
     private let level: FeatureLevel
     private let defaults: [String: String]
+    private let brokers: [MetadataImage.Broker]
     private let settings: MetadataController.Settings
 
     init(_ draft: MetadataDraft) {
         level = draft.image.featureLevel
         defaults = draft.image.brokerConfigs
+        brokers = draft.image.brokers
         settings = draft.settings
     }
 
@@ -28,7 +30,10 @@ struct ConfigurationValidator {
             let value = try value(of: try definition(key), after: change, old: old, badValue: code)
             guard value != old else { continue }
             if key == "log.remote.storage.enable", value == "true" {
-                try settings.requireObjectStore(for: key, or: code)
+                try settings.requireObjectStore(for: "\(key)=true", or: code)
+            }
+            if key == ReplicationPath.defaultKey, value == ReplicationPath.bucket.rawValue {
+                try ReplicationPath.checkBucket(for: nil, among: brokers, settings, or: code)
             }
             configs[key] = value
             keys.append(key)
@@ -111,6 +116,19 @@ struct ConfigurationValidator {
         )
         .check()
         try TopicWriteCaching.check(new, of: topic)
+        // Only new values: a restore or the removal of nodes may have left a topic without its racks.
+        let changed = new.filter { old?[$0.key] != $0.value }
+        if changed[ReplicationPath.key] == ReplicationPath.bucket.rawValue {
+            try ReplicationPath.checkBucket(
+                for: topic,
+                among: brokers,
+                settings,
+                or: .invalidConfig
+            )
+        }
+        if let rack = PreferredRack.named(in: changed) {
+            try PreferredRack.check(rack, among: brokers)
+        }
     }
 
     /// Kafka's only rule that spans two keys of a topic without tiered storage.

@@ -84,7 +84,8 @@ package enum TopicManager {
             of: topic.name,
             from: topic.configs
         )
-        let placement = try placement(of: topic, seed: id.low, in: draft)
+        let rack = PreferredRack.named(in: configs)
+        let placement = try placement(of: topic, ledIn: rack, seed: id.low, in: draft)
         var fork = draft.fork()
         try ActManager.freePartitions(placement.count, in: &fork)
         fork.add(
@@ -104,6 +105,7 @@ package enum TopicManager {
 
     private static func placement(
         of topic: NewTopic,
+        ledIn rack: String?,
         seed: UInt64,
         in draft: MetadataDraft
     ) throws(MetadataError) -> [[Int32]] {
@@ -144,6 +146,7 @@ package enum TopicManager {
             Int(count),
             replicationFactor: Int(replicationFactor),
             beside: PartitionList(),
+            ledIn: rack,
             seed: seed
         )
     }
@@ -270,6 +273,7 @@ package enum TopicManager {
                 Int(count - old),
                 replicationFactor: replicationFactor,
                 beside: topic.partitions,
+                ledIn: topic.preferredRack,
                 seed: topic.id.low
             )
         }

@@ -193,6 +193,7 @@ actor LeaderDuties: LoopActor {
             status,
             linked: manager.peers,
             cameBack: manager.cameBack,
+            transportDelay: manager.replica(groupID)?.messenger.transportDelay ?? 0,
             at: loop.clock.monotonicNanoseconds
         )
         let reported = known.isReported ? inSync.voters(of: groupID, in: status.term) : nil
@@ -243,7 +244,8 @@ actor LeaderDuties: LoopActor {
                 ConfigurationChange(addLearners: learners, addVoters: voters, remove: leaving)
             )
         case .transferLeadership(let candidates):
-            if let first = candidates.first, status.transferee == nil {
+            let preferred = published.current.preferredLeaders(among: candidates, ofGroup: groupID)
+            if let first = preferred.first, status.transferee == nil {
                 try? replica.transferLeadership(to: ReplicaID(node: first))
             }
         case .report:
@@ -326,8 +328,9 @@ actor LeaderDuties: LoopActor {
             if status.transferee != nil { inFlight += 1 }
             guard status.transferee == nil, inFlight < Self.concurrentHandovers else { continue }
             let best = candidates.map(\.match).max() ?? .zero
-            let target = candidates.filter { $0.match == best }
+            let ready = candidates.filter { $0.match == best }
                 .map { Int32(truncatingIfNeeded: $0.id.rawValue) }
+            let target = published.current.preferredLeaders(among: ready, ofGroup: replica.group)
                 .min { (counts[$0] ?? 0, $0) < (counts[$1] ?? 0, $1) }
             guard let target else { continue }
             inFlight += 1

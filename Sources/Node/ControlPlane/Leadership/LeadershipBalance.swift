@@ -69,14 +69,22 @@ actor LeadershipBalance: LoopActor {
 
     /// Notes a change that may have unbalanced leadership or made a replica able to lead.
     func changed(_ delta: MetadataDelta) {
+        let image = moves.cluster.image
         if !delta.brokers.isEmpty || !delta.removedBrokers.isEmpty {
             settlesAt = loop.clock.monotonicNanoseconds + Self.settleDelay
             needsCheck = true
             backoffs = [:]
         }
         if !needsCheck {
-            needsCheck = delta.partitions.contains {
-                !isSettled || !($0.new.map(LeaderBalance.isSettled) ?? true)
+            needsCheck = delta.partitions.contains { change in
+                !isSettled || !(change.new.map { LeaderBalance.isSettled($0, in: image) } ?? true)
+            }
+        }
+        // A topic's preferred rack may have changed.
+        for topic in delta.reconfiguredTopics {
+            for partition in topic.partitions where !LeaderBalance.isSettled(partition, in: image) {
+                needsCheck = true
+                backoffs[partition.groupID] = nil
             }
         }
         begin()

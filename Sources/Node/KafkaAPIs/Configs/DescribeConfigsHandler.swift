@@ -196,7 +196,8 @@ struct DescribeConfigsHandler: RequestHandler {
         // A mirror applies these values on all its replicas, so one node's mistake must not reach it.
         let agreed =
             forLink ? image.clusterLookup(topic.configs, staticBroker: settings.brokerConfigs) : nil
-        return TopicConfigurationKey.listed(for: topic.configs).map { key in
+        let path = ReplicationPath(of: name, lookup, at: image.featureLevel)
+        return TopicConfigurationKey.listed(for: topic.configs, path: path).map { key in
             let own = lookup.layers(of: key)
             guard let layers = agreed?.layers(of: key), layers.first?.value != own.first?.value
             else { return DescribedKey(key, own) }

@@ -115,7 +115,8 @@ struct CreateTopicsHandler: RequestHandler {
             in: cache.image,
             staticBroker: settings.brokerConfigs
         )
-        return TopicConfigurationKey.listed(for: overrides).map { key in
+        let path = ReplicationPath(of: topic.name, lookup, at: cache.image.featureLevel)
+        return TopicConfigurationKey.listed(for: overrides, path: path).map { key in
             let layer = lookup.layers(of: key)[0]
             var entry = CreateTopicsResponse.CreatableTopicConfigs()
             entry.name = key.name

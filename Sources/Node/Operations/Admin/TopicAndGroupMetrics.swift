@@ -78,7 +78,9 @@ final class TopicAndGroupMetrics: Sendable {
         for group in groups where group.use == .committedRecently { set.add(sumsOf: group) }
         for (_, replicas) in topics { set.add(offsetsOf: replicas) }
         for group in groups where group.use != .abandoned { set.add(partitionsOf: group) }
-        for (_, partitions) in statuses { set.add(replicationOf: partitions) }
+        for (_, partitions) in statuses {
+            set.add(replicationOf: partitions, in: sources.view.image)
+        }
         for group in groups where group.use == .abandoned { set.add(sumsOf: group) }
         for group in groups where group.use == .abandoned { set.add(partitionsOf: group) }
         series.withLock { [set] in $0 = set }
@@ -215,7 +217,10 @@ struct SeriesSet: Sendable {
         add(series)
     }
 
-    fileprivate mutating func add(replicationOf partitions: ArraySlice<PartitionStatus>) {
+    fileprivate mutating func add(
+        replicationOf partitions: ArraySlice<PartitionStatus>,
+        in image: MetadataImage
+    ) {
         var series: [Series] = []
         for status in partitions {
             let labels = [status.topic, String(status.partition)]
@@ -223,7 +228,9 @@ struct SeriesSet: Sendable {
             if let leader = status.leader {
                 series.append((.partitionLeader, .init(labels, Double(leader))))
             }
-            let isPreferred = status.leader == status.replicas.first
+            let partition = image.topic(status.topic)?.partitions[checked: status.partition]
+            let preferred = partition.flatMap(image.preferredLeader) ?? status.replicas.first
+            let isPreferred = status.leader == preferred
             series.append((.partitionLeaderIsPreferred, .init(labels, isPreferred ? 1 : 0)))
             series.append((.partitionReplicas, .init(labels, Double(replicas))))
             series.append((.partitionInSync, .init(labels, Double(inSync))))

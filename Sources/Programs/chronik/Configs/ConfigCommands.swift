@@ -1,4 +1,5 @@
 import Arguments
+import ClusterMetadata
 import KafkaClient
 import KafkaMessages
 import KafkaProtocol
@@ -110,7 +111,7 @@ enum ConfigUpdate {
     }
 
     static let details =
-        "Keys of retention, cleanup, tiering and write caching can lose records, so they ask first."
+        "Keys of retention, cleanup, tiering, write caching and the replication path can lose records, so they ask first."
 
     static func canDeleteRecords(_ key: String) -> Bool {
         key.split(separator: ".").contains { ["retention", "cleanup", "remote"].contains($0) }
@@ -148,14 +149,27 @@ enum ConfigUpdate {
         var undo: UndoHint?
         let client = BatchClient(context, cluster)
         let caching = await CachingRisk(after: changes, to: resource, entries, client)
-        if isRisky || caching?.isInEffect == true || context.arguments[Plan.dryRun] {
+        let path = changes.last {
+            [ReplicationPath.key, ReplicationPath.defaultKey].contains($0.key)
+        }
+        let pathWarning = path.flatMap {
+            ReplicationPath.warning(
+                from: old[$0.key] ?? nil,
+                to: resource.value(after: $0, in: entries)
+            )
+        }
+        if isRisky || caching?.isInEffect == true || pathWarning != nil
+            || context.arguments[Plan.dryRun]
+        {
             try await resource.alter(changes, validateOnly: true, in: cluster)
             let effect = await ConfigEffect(of: changes, to: resource, entries, client)
             undo = effect.undo
+            let warnings: [String] = [caching?.text, pathWarning].compactMap(\.self).map {
+                " " + $0
+            }
             let plan = Plan(
                 "Change \(resource)" + (canDelete ? "; this can delete records." : ".")
-                    + effect.text
-                    + (caching.map { " " + $0.text } ?? ""),
+                    + effect.text + warnings.joined(),
                 steps: table {
                     guard let value = $0.value else { return Cell(text: "(default)", json: .null) }
                     return .text(

@@ -1,4 +1,5 @@
 import Arguments
+import ClusterMetadata
 import KafkaClient
 import KafkaMessages
 import KafkaProtocol
@@ -64,7 +65,7 @@ enum TopicCreate: Command {
             }
             var table = Table(["topic", "partitions", "replicas", "status"])
             var (singles, pairs): ([String], [String]) = ([], [])
-            var risk: CachingRisk?
+            var warnings: [String] = []
             let mayExist = arguments[ifNotExists]
             for name in names {
                 if mayExist, results[name]?.error?.code == .topicAlreadyExists {
@@ -76,10 +77,15 @@ enum TopicCreate: Command {
                     ])
                     if topic.replicationFactor == 1 { singles.append(name) }
                     if topic.replicationFactor == 2 { pairs.append(name) }
-                    risk = CachingRisk(replicas: Int(topic.replicationFactor), context) { key in
+                    func value(_ key: String) -> String? {
                         topic.configs?.first { $0.name == key }?.value
                             ?? configs.last { $0.key == key }?.value
                     }
+                    warnings = [
+                        CachingRisk(replicas: Int(topic.replicationFactor), context, value: value)?
+                            .text,
+                        ReplicationPath.warning(from: nil, to: value(ReplicationPath.key)),
+                    ].compactMap(\.self)
                 }
             }
             ReplicaRisk.warn(ofSingleReplicas: singles, client)
@@ -89,10 +95,10 @@ enum TopicCreate: Command {
                 )
             }
             guard !isDryRun else {
-                let summary = "Create the new topics." + (risk.map { " " + $0.text } ?? "")
+                let summary = (["Create the new topics."] + warnings).joined(separator: " ")
                 return context.output.print(Plan(summary, steps: table))
             }
-            if let risk { context.output.warn(risk.text) }
+            for warning in warnings { context.output.warn(warning) }
             context.output.print(changes: table)
         }
     }

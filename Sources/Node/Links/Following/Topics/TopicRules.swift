@@ -26,7 +26,8 @@ struct TopicRules {
         "follower.replication.throttled.replicas", "local.retention.ms", "local.retention.bytes",
         "remote.storage.enable", "remote.log.copy.disable", "remote.log.delete.on.disable",
         "file.delete.delay.ms", "preallocate", "segment.jitter.ms", "remote.copy.lag.bytes",
-        "remote.copy.lag.ms", TopicWriteCaching.key, UndoState.enableKey,
+        "remote.copy.lag.ms", TopicWriteCaching.key, UndoState.enableKey, ReplicationPath.key,
+        PreferredRack.key,
     ]
 
     /// Redpanda gives -1 for these where there is no limit.

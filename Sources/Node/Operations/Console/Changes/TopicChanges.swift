@@ -48,10 +48,13 @@ struct TopicCreation: ConsoleChange {
             result.numPartitions > 0
             ? " with \(counted(result.numPartitions, "partition")) of "
                 + counted(result.replicationFactor, "replica") : ""
-        let risk = TopicWriteCaching.risk(replicas: Int(result.replicationFactor)) { key in
+        func value(_ key: String) -> String? {
             edits.last { $0.name == key }?.value ?? result.configs?.first { $0.name == key }?.value
         }
-        var warnings = risk.map { [$0] } ?? []
+        var warnings = [
+            TopicWriteCaching.risk(replicas: Int(result.replicationFactor), value),
+            ReplicationPath.warning(from: nil, to: value(ReplicationPath.key)),
+        ].compactMap(\.self)
         if result.replicationFactor == 1, client.image.brokers.count > 1 {
             warnings.append(
                 "With one replica, one node's failure stops or loses a partition. Three replicas"
@@ -132,6 +135,10 @@ struct TopicReconfiguration: ConsoleChange {
             risk != TopicWriteCaching.risk(replicas: replicas, { old[$0] })
         {
             plan.warnings.append(risk)
+        }
+        let path = ReplicationPath.key
+        if let warning = ReplicationPath.warning(from: old[path], to: new[path]) {
+            plan.warnings.append(warning)
         }
         if try parameters.flag("dry_run"), let change = RetentionChange(from: old, applying: new) {
             let loss = await Self.loss(of: topic, under: change, client)

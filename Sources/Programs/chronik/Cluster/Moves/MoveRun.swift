@@ -85,10 +85,14 @@ struct MoveRun {
     ) async throws -> ReplicaLayout {
         var layout = cluster.layout(of: partitions)
         var rates: [String: [JSONValue]] = [:]
+        var racks: [String: String] = [:]
         if cluster.featureLevel >= 5 {
             let traffic = try await admin.get("admin/cluster/balancer/traffic")
             for (topic, values) in traffic.json["bytes_per_second"]?.members ?? [] {
                 rates[topic] = values.arrayValue
+            }
+            for (topic, rack) in traffic.json["preferred_racks"]?.members ?? [] {
+                racks[topic] = rack.stringValue
             }
         }
         for (index, node) in layout.nodes.enumerated() { layout.nodes[index].disk = disks[node.id] }
@@ -98,6 +102,7 @@ struct MoveRun {
             if rate == nil { unratedCount += 1 }
             let traffic = min(max(0, rate ?? 0), ReplicaLayout.Partition.maxAmount)
             layout.partitions[index].traffic = traffic
+            layout.partitions[index].preferredRack = racks[id.topic]
             layout.partitions[index].bytes = sizes[id] ?? 0
         }
         return layout
