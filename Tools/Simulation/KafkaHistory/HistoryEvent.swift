@@ -166,6 +166,9 @@ package struct HistoryViolation: Sendable, Hashable, CustomStringConvertible {
         case guaranteeBroken = "guarantee broken"
         case unsafeMove = "unsafe move"
         case unboundedGrowth = "unbounded growth"
+        case recordInClear = "record in the clear"
+        case storeDisturbed = "disturbed by the store"
+        case needlessTraffic = "needless traffic"
     }
 
     package let rule: Rule

@@ -13,6 +13,8 @@ package final class SimulatedObjectStore: ObjectStore, @unchecked Sendable {
         case slow(Int64)
         /// This percentage of requests fails, before, after or long before they take effect.
         case flaky(percent: Int)
+        /// Each request fails after this many nanoseconds, and has no effect.
+        case hanging(Int64)
         case down
         case full
         case refusingCredentials
@@ -130,6 +132,11 @@ package final class SimulatedObjectStore: ObjectStore, @unchecked Sendable {
     ) async throws(ObjectStoreError) -> T {
         let result: Result<T, ObjectStoreError> = await withUnsafeContinuation { continuation in
             simulation.after(drawDelay()) { [self] in
+                if case .hanging(let time) = condition {
+                    let timeout = error(.unavailable, key, "the request timed out")
+                    simulation.after(time) { continuation.resume(returning: .failure(timeout)) }
+                    return
+                }
                 let outcome = outcome(key, effect)
                 simulation.after(drawDelay()) { continuation.resume(returning: outcome) }
             }

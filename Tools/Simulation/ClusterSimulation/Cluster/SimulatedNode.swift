@@ -96,7 +96,7 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
         if let store = shape.backupStore {
             settings.objectStorage =
                 shape.backupPlan?.settings(store) ?? ObjectStorageSettings(store: store)
-            settings.broker.brokerConfigs["log.remote.storage.enable"] = "true"
+            settings.broker.brokerConfigs["log.remote.storage.enable"] = "\(shape.isTiered)"
         }
         shape.security?.secure(&settings)
         self.settings = settings
@@ -302,6 +302,7 @@ struct ClusterShape {
     var objectStorage: ObjectStoragePlan?
     var security: SecurityPlan?
     var balancer: BalancerPlan?
+    var bucketReplication: BucketReplicationPlan?
     var hasRegistry = false
     /// How many waiting jobs of a share group stay in memory; `nil` for the default.
     var shareWaitingRecords: Int?
@@ -317,6 +318,8 @@ struct ClusterShape {
     var backupStore: (any ObjectStore)?
     /// The sizes and intervals for the ``backupStore``; `nil` for the defaults.
     var backupPlan: ObjectStoragePlan?
+    /// Whether all topics are tiered to the ``backupStore``.
+    var isTiered = true
     /// Whether a cluster of a run with a link has ACLs; its clients are super users.
     var enforcesAcls = false
 
@@ -447,7 +450,8 @@ struct ClusterShape {
         var settings = Node.Settings(broker: broker, wal: wal, groups: groups, cluster: cluster)
         settings.transactions.snapshotRecords = groupSnapshotRecords
         settings.transactions.keptRecords = 0
-        settings.rack = balancer?.racks[Int(id) - 1]
+        settings.rack = bucketReplication?.rack(of: id) ?? balancer?.racks[Int(id) - 1]
+        if let bucketReplication { settings.bucketReplication = bucketReplication.settings }
         settings.broker.brokerConfigs.merge(balancer?.brokerConfigs ?? [:]) { $1 }
         if let interval = linkSyncMilliseconds {
             settings.links.options.syncIntervalMilliseconds = interval

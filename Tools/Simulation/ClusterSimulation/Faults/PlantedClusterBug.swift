@@ -3,6 +3,7 @@ import NodeCore
 #if CHRONIK_PLANT
 import Balancing
 import Broker
+import BucketReplication
 import ClusterMetadata
 import Coordinators
 import Links
@@ -175,6 +176,12 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case movesIgnoreRacks = "moves-ignore-racks"
     case healingDropsReplica = "healing-drops-replica"
     case healsAtOnce = "heals-at-once"
+    case objectNotAuthenticated = "object-not-authenticated"
+    case objectInClear = "object-in-clear"
+    case heartbeatsHeld = "heartbeats-held"
+    case storeAwaited = "store-awaited"
+    case appendsOvertake = "appends-overtake"
+    case objectsNotSwept = "objects-not-swept"
 
     /// Whether this build can plant the bug.
     package var isAvailable: Bool {
@@ -352,6 +359,12 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .cachedLossStopsMirror: .cachedLossStopsMirror
         case .cachedOnlyInMemory: .cachedOnlyInMemory
         case .lastBatchRemoved: .lastBatchRemoved
+        case .objectNotAuthenticated: .objectNotAuthenticated
+        case .objectInClear: .objectInClear
+        case .heartbeatsHeld: .heartbeatsHeld
+        case .storeAwaited: .storeAwaited
+        case .appendsOvertake: .appendsOvertake
+        case .objectsNotSwept: .objectsNotSwept
         default: nil
         }
     }

@@ -1,3 +1,4 @@
+import BucketReplication
 import ClusterMetadata
 import Coordinators
 import LogStorage
@@ -17,7 +18,7 @@ extension CoverageMark {
         let modules = [
             writeAheadLogMarks, raftRuntimeMarks, logStorageMarks, clusterMetadataMarks,
             coordinatorsMarks, objectStorageMarks, nodeMarks, shareDeliveryMarks, registryMarks,
-            simulatorMarks, undoWorkloadMarks, writeCachingMarks,
+            simulatorMarks, undoWorkloadMarks, writeCachingMarks, bucketReplicationMarks,
         ]
         return modules.joined().map { ($0, $0.count) }
     }

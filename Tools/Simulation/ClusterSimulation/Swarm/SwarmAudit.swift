@@ -1,7 +1,11 @@
+import Broker
 import Bytes
+import ClusterMetadata
 import KafkaHistory
 import KafkaProtocol
+import LogStorage
 import NodeCore
+import Operations
 import Platform
 import Simulator
 
@@ -39,6 +43,49 @@ struct SwarmAudit {
         if isCompacted { SwarmFeature.compaction.mark.hit() }
         if CoverageMark.uploadCommitted.count > 0 { SwarmFeature.tiering.mark.hit() }
         try await SwarmSchemas(site: site).check()
+    }
+
+    /// Every replica must have the acknowledged records from its start on, in intact batches.
+    func checkReplicas() async throws(Abandoned) {
+        let client = SwarmClient("auditor", of: site)
+        defer { client.close() }
+        for partition in site.plan.topics.flatMap(site.plan.partitions(of:)) {
+            try await site.eventually(.replicasDiffer) {
+                guard let topic = await site.topic(partition.topic) else { return "no topic" }
+                for node in topic.replicas[Int(partition.partition)] {
+                    guard let flaw = await flaw(of: partition, on: node, client) else { continue }
+                    return "\(partition) on node \(node) \(flaw)"
+                }
+                return nil
+            }
+        }
+    }
+
+    private func flaw(
+        of partition: TopicPartition,
+        on node: Int32,
+        _ client: SwarmClient
+    ) async -> String? {
+        // A replica that its node has trimmed responds only from its own start on.
+        let admin = site.world.nodes[Int(node) - 1].node?.admin
+        let start = await admin?.storageOfReplicas()[partition]?.start.rawValue ?? 0
+        guard
+            let held = await ReplicaView.batches(
+                client.requests.client,
+                node,
+                partition,
+                from: start
+            )
+        else { return "cannot be read" }
+        var ids: [Int64: Int] = [:]
+        for record in held.batches.flatMap(client.decode).flatMap(\.records) {
+            ids[record.offset.rawValue] = SwarmClient.id(of: record)
+        }
+        let missing = swarm.ledger.entries.values.filter {
+            $0.partition == partition && $0.state == .acknowledged && $0.offset >= held.low
+                && ids[$0.offset] != $0.id && !SwarmLedger.mayHaveExpired($0, at: site.now)
+        }
+        return missing.min { $0.id < $1.id }.map { "lacks \($0)" }
     }
 
     private func readDeadLetters() async throws(Abandoned) {

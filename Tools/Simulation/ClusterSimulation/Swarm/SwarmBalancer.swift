@@ -12,8 +12,8 @@ struct BalancerPlan {
     /// Some of the faults last longer, so their nodes return while they are being replaced.
     let healAfterMilliseconds: Int64
 
-    init(_ generator: inout ClusterGenerator) {
-        let layouts = ["----", "----", "abca", "aabb", "-----", "abcab"]
+    init(needsRacks: Bool, _ generator: inout ClusterGenerator) {
+        let layouts = ["abca", "aabb", "abcab"] + (needsRacks ? [] : ["----", "----", "-----"])
         racks = layouts[generator.below(layouts.count)].map { $0 == "-" ? nil : "\($0)" }
         healAfterMilliseconds = generator.chance(2, in: 3) ? 1_000 : 2_000
     }

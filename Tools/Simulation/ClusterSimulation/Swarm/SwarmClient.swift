@@ -134,10 +134,14 @@ final class SwarmClient: @unchecked Sendable {
         }
     }
 
+    static func id(of record: Record) -> Int? {
+        let header = record.headers.first { $0.key == idHeader }?.value
+        return header.flatMap { Int(String(decoding: $0.array, as: UTF8.self)) }
+    }
+
     /// The id of a record that was delivered as committed.
     func id(of record: Record) -> Int? {
-        let header = record.headers.first { $0.key == Self.idHeader }?.value
-        let id = header.flatMap { Int(String(decoding: $0.array, as: UTF8.self)) }
+        let id = Self.id(of: record)
         if let id, let entry = site.swarm.ledger.entries[id], entry.state == .aborted {
             site.world.report(.abortedRead, "\(requests.client.name) got \(entry)")
         }

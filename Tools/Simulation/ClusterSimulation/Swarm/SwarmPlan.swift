@@ -8,6 +8,7 @@ import Simulator
 package enum SwarmFeature: String, Sendable, CaseIterable {
     case transactions, compaction, tiering, restore, queue, link, schemas, caching, moves, purge
     case balancer
+    case bucketReplication = "bucket-replication"
     case smallDisks = "small-disks"
     case optOut = "opt-out"
     case quietDays = "quiet-days"
@@ -31,7 +32,7 @@ package enum SwarmFeature: String, Sendable, CaseIterable {
     fileprivate var rarity: Int {
         switch self {
         case .deleteTopic, .deleteRecords, .shortenRetention, .tiering: 3
-        case .link, .restore, .balancer: 4
+        case .link, .restore, .balancer, .bucketReplication: 4
         case .enableCompaction, .resetOffsets, .deleteOffsets, .deleteGroup, .moves, .optOut: 6
         default: 2
         }
@@ -68,12 +69,12 @@ extension ClusterFaults {
     /// The kinds that a swarm run can have.
     package static let ofSwarm: ClusterFaults = [
         .ofLink, .wrongNode, .syncErrors, .interruptedWrites, .slowStore, .flakyStore,
-        .storeOutages,
+        .storeOutages, .objectDamage, .lostObjects,
     ]
     /// The kinds that end no process.
     static let sparingProcesses: ClusterFaults = [
         .clogs, .slowLinks, .losses, .resets, .partitions, .oneWay, .pauses, .drift, .slowStore,
-        .flakyStore, .storeOutages,
+        .flakyStore, .storeOutages, .objectDamage, .lostObjects,
     ]
 }
 
@@ -160,19 +161,29 @@ struct SwarmPlan {
     /// `number` is 1 for the primary, and 2 for its standby.
     func drawCluster(_ number: UInt32, clients: SimulatedPlatform) -> ClusterWorld {
         var (run, generator) = (run, simulation.makeGenerator())
-        let isSingle = generator.chance(Int(number) + 1, in: 4) && (days == nil || number == 2)
+        let usesBucket = has(.bucketReplication)
+        let maybeSingle = (days == nil && !usesBucket) || number == 2
+        let isSingle = generator.chance(Int(number) + 1, in: 4) && maybeSingle
         run.nodes = has(.moves) && number == 1 ? 4 : isSingle ? 1 : 3
-        let balancer = has(.balancer) && number == 1 ? BalancerPlan(&generator) : nil
+        let hasBalancer = has(.balancer) && number == 1
+        let balancer = hasBalancer ? BalancerPlan(needsRacks: usesBucket, &generator) : nil
         run.nodes = balancer?.racks.count ?? run.nodes
         var shape = ClusterShape.draw(&generator, for: run)
         shape.balancer = balancer
+        if usesBucket, run.nodes > 1 {
+            let racks =
+                balancer?.racks.compactMap(\.self)
+                ?? BucketReplicationPlan.drawRacks(of: run.nodes, &generator)
+            shape.bucketReplication = BucketReplicationPlan(racks: racks, &generator)
+        }
         (shape.site, shape.incarnation) = (number == 1 ? "east" : "west", number)
         (shape.keepsLittle, shape.undoRetention, shape.codec) = ([false], nil, nil)
         (shape.hasRegistry, shape.groupSessionMilliseconds) = (has(.schemas), 3_000)
         shape.offsetsPartitions = min(2, shape.offsetsPartitions)
         shape.scrubIntervalMilliseconds = BrokerOptions().scrubIntervalMilliseconds
         shape.linkSyncMilliseconds = 500
-        if has(.tiering) { shape.backupStore = SimulatedObjectStore(simulation) }
+        shape.isTiered = has(.tiering)
+        if shape.isTiered || usesBucket { shape.backupStore = SimulatedObjectStore(simulation) }
         if days == nil {
             // Frequent checks let an act take effect while the clients run.
             (shape.retentionCheckMilliseconds, shape.cleaner.backoffMilliseconds) = (500, 400)

@@ -50,6 +50,8 @@ final class SwarmScript: @unchecked Sendable {
     private func setUp() async throws(Abandoned) {
         for site in sites { site.startNodes() }
         try await awaitRecovery()
+        for site in sites { try await site.bucketReplication?.setUp() }
+        try await site.bucketReplication?.probe()
         try await site.balancer?.setUp()
         for topic in plan.topics { try await site.create(topic) }
         try await SwarmSchemas(site: site).evolve()
@@ -79,6 +81,7 @@ final class SwarmScript: @unchecked Sendable {
         try await applications.producer.stall()
         try await SwarmAudit(of: site).checkStored()
         try await SwarmAudit(of: site).checkDelivered()
+        try await site.bucketReplication?.checkAtRest()
     }
 
     // MARK: Rounds
@@ -99,6 +102,7 @@ final class SwarmScript: @unchecked Sendable {
         }
         beginFaults(faults)
         await work(upTo: 2_000)
+        await site.bucketReplication?.switchBriefly()
         if plan.has(.moves) { await site.moveReplica() }
         if site.chance(oneIn: 3), site.swarm.schemas.count < 4 {
             try await SwarmSchemas(site: site).evolve()
@@ -126,6 +130,7 @@ final class SwarmScript: @unchecked Sendable {
         }
         try await awaitRecovery()
         site.restoreDisks()
+        try await site.bucketReplication?.switchBack()
         try await standby?.link()
         try await standby?.deleteOrphans()
     }
@@ -142,6 +147,7 @@ final class SwarmScript: @unchecked Sendable {
         guard let standby else { return }
         try await applications.stop()
         try await SwarmAudit(of: site).checkStored()
+        try await site.bucketReplication?.checkAtRest()
         try await standby.promote()
         for node in site.world.nodes { node.kill() }
         (site, self.standby) = (standby.site, nil)

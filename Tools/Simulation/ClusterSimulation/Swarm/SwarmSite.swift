@@ -33,6 +33,8 @@ final class SwarmSite: @unchecked Sendable {
     let requests: UndoRequests
     /// `nil` if the balancer has its default timers, which outlast most of a run.
     private(set) lazy var balancer = SwarmBalancer(at: self)
+    /// `nil` if the nodes send each other all records directly.
+    private(set) lazy var bucketReplication = SwarmBucketReplication(at: self)
     /// Scheduled faults refer to their injector until the simulation ends.
     private(set) var injectors: [FaultInjector]
     /// Whether every replica has been in sync since the last faults.
@@ -97,7 +99,8 @@ final class SwarmSite: @unchecked Sendable {
     func create(_ name: String) async throws(Abandoned) -> UndoRequests.Topic {
         try await obtain("creating \(name)") {
             let count = plan.partitions(of: name).count
-            await requests.create(name, partitions: count, configs: plan.configs(of: name))
+            let configs = plan.configs(of: name) + (bucketReplication?.configs ?? [])
+            await requests.create(name, partitions: count, configs: configs)
             return await topic(name)
         }
     }
@@ -180,17 +183,10 @@ final class SwarmSite: @unchecked Sendable {
         (world.isHealed, hasRecovered) = (false, false)
         world.beginCourse()
         injector.begin()
-        let conditions: [(ClusterFaults, SimulatedObjectStore.Condition)] = [
-            (.slowStore, .slow(.milliseconds(300))), (.flakyStore, .flaky(percent: 20)),
-            (.storeOutages, .down),
-        ]
-        let (kind, condition) = choose(conditions)
-        if let store, world.faults.intersection(kinds).contains(kind) {
-            store.condition = condition
-            injector.count(kind)
-        }
+        if let kind = strikeStore(world.faults.intersection(kinds)) { injector.count(kind) }
         world.simulation.after(.seconds(world.faultSeconds)) { [self] in
             store?.condition = .healthy
+            bucketReplication?.objects.heal()
             injector.heal()
             for node in world.nodes {
                 node.correctClock()
@@ -198,6 +194,22 @@ final class SwarmSite: @unchecked Sendable {
             }
             startNodes()
         }
+    }
+
+    /// Returns the fault that has begun, if any.
+    private func strikeStore(_ kinds: ClusterFaults) -> ClusterFaults? {
+        // A healthy store lets the other faults meet objects that are under way.
+        if let objects = bucketReplication?.objects {
+            return chance(oneIn: 2) ? objects.strike(kinds) : nil
+        }
+        let conditions: [(ClusterFaults, SimulatedObjectStore.Condition)] = [
+            (.slowStore, .slow(.milliseconds(300))), (.flakyStore, .flaky(percent: 20)),
+            (.storeOutages, .down),
+        ]
+        let (kind, condition) = choose(conditions)
+        guard let store, kinds.contains(kind) else { return nil }
+        store.condition = condition
+        return kind
     }
 
     /// Starts the nodes that are down, until all are up.
@@ -268,6 +280,6 @@ extension CoverageMark {
         SwarmFeature.allCases.map(\.mark) + balancerMarks + [
             lossNamed, actUndone, topicReplaced, consumerReset, missingAccepted, lossAccepted,
             guaranteeChecked, mirrorUndoFollowed, mirrorPassedLoss, mirrorCopiedAnew,
-            mirrorSourceReturned,
+            mirrorSourceReturned, ledInRack, fallbackNamed,
         ]
 }

@@ -89,7 +89,12 @@ final class UndoRequests: @unchecked Sendable {
     // MARK: Records
 
     /// The offset of the first record, if the batch is acknowledged.
-    func produce(_ names: [String], to partition: Int, of topic: Topic) async -> Int64? {
+    func produce(
+        _ names: [String],
+        to partition: Int,
+        of topic: Topic,
+        within milliseconds: Int32 = timeout
+    ) async -> Int64? {
         var builder = RecordBatchBuilder(baseTimestamp: client.loop.clock.wallMilliseconds)
         for name in names {
             let key = ByteSlice(Array("k\(client.generator.below(Self.keys))".utf8))
@@ -100,8 +105,9 @@ final class UndoRequests: @unchecked Sendable {
         var data = ProduceRequest.TopicProduceData()
         (data.name, data.partitionData) = (topic.name, [part])
         var request = ProduceRequest()
-        (request.acks, request.timeoutMs, request.topicData) = (-1, Self.timeout, [data])
-        let response = await ask(topic.leaders[partition], request, 9)
+        (request.acks, request.timeoutMs, request.topicData) = (-1, milliseconds, [data])
+        let (leader, limit) = (topic.leaders[partition], Int64(milliseconds) + 1_000)
+        let response = await client.ask(leader, request, version: 9, within: .milliseconds(limit))
         let result = response?.responses.first?.partitionResponses.first
         return result?.errorCode == 0 ? result?.baseOffset : nil
     }

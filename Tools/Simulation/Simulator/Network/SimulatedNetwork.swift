@@ -74,6 +74,13 @@ package final class SimulatedNetwork {
         return waited
     }
 
+    /// The bytes that one host has sent to the other, over the connections that are still open.
+    package func sentBytes(from source: String, to target: String) -> Int {
+        connections.flatMap { [($0.client, $0.server), ($0.server, $0.client)] }
+            .filter { $0.0.incarnation.host == source && $0.1.incarnation.host == target }
+            .reduce(0) { $0 + $1.1.totalBytes }
+    }
+
     // MARK: Faults
 
     /// Nothing passes between the two hosts until ``heal(_:_:)``; what is sent is delivered then.

@@ -24,6 +24,8 @@ final class ConnectionEnd {
     private var firstUnread = 0
     /// The bytes that are unread or in flight to this end.
     private var pending = 0
+    /// All bytes that were sent to this end.
+    private(set) var totalBytes = 0
     private(set) var hasEnded = false
     private(set) var hasFailed = false
     private(set) var isClosed = false
@@ -45,6 +47,7 @@ final class ConnectionEnd {
     /// Sends bytes here, in pieces that arrive one after the other.
     func send(_ bytes: UnsafeRawBufferPointer) {
         pending += bytes.count
+        totalBytes += bytes.count
         var start = 0
         while start < bytes.count {
             var generator = network.simulation.generator
