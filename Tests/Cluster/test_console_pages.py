@@ -24,7 +24,7 @@ SCRIPT = "<img src=x onerror=document.title=1><script>document.title=1</script>"
 # Each page, and what it must show of the shop.
 PAGES = {
     "overview": ["Healthy", "page-views", "warehouse", "Throughput", "Produce latency"],
-    "nodes": ["Node 1", "Node 2", "Node 3", "Metadata leader", "SASL_SSL", "free of"],
+    "nodes": ["Node 1", "Node 2", "Node 3", "Metadata leader", "SASL_SSL", "free of", "Fell back"],
     "nodes/2": ["Write-ahead log", "Kept for undo", "Measured at"],
     "topics": ["page-views", "Tiered", "Compacted", "billing", "warehouse"],
     "topics/orders?tab=partitions": ["Partition 2", "3 replicas each"],

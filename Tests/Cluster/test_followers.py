@@ -1,12 +1,13 @@
 """What a node does for clients of partitions that it does not lead."""
 
 import pytest
-from confluent_kafka import Consumer, TopicPartition
-from confluent_kafka.admin import AdminClient
+from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic
 
 import group_offsets
 import record_batches
 from cluster import FEW_COORDINATORS, METADATA, eventually
+from console_api import Caller
 from load import ProducerLoad, create_topic
 
 NOT_LEADER_OR_FOLLOWER = 6
@@ -26,6 +27,14 @@ def racks(cluster_factory, transport):
 
 def rack(node):
     return "abc"[node.number - 1]
+
+
+def cross_rack(node, traffic):
+    return node.metric("chronik_cross_rack_bytes_total", traffic=traffic)
+
+
+def unknown_rack(node, traffic):
+    return node.metric("chronik_unknown_rack_bytes_total", traffic=traffic)
 
 
 def test_a_consumer_reads_from_the_replica_in_its_rack(racks, history, topic):
@@ -67,6 +76,52 @@ def test_a_consumer_reads_from_the_replica_in_its_rack(racks, history, topic):
     assert grown(far) < total * 5_000 / 10
     racks_known = {node: rack for node, (_, rack) in near.metadata().brokers.items()}
     assert racks_known == {1: "a", 2: "b", 3: "c"}
+
+
+def test_only_bytes_between_racks_are_counted_as_such(cluster_factory, transport):
+    cluster = cluster_factory(count=4, transport=transport, options=FEW_COORDINATORS)
+    leader, _, _, rackless = cluster.nodes
+    for node, name in zip(cluster.nodes, "aab"):
+        node.start("--set", f"broker.rack={name}")
+    rackless.start()
+    cluster.wait_ready()
+    admin = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 0})
+    admin.create_topics([NewTopic("t", 1, replica_assignment=[[1, 2, 3, 4]])])["t"].result()
+    eventually(lambda: cluster.wait_leader("t", 0) is leader, "the preferred replica leads")
+    size = 900_000
+
+    def copies(count):
+        return round(count / size)
+
+    # The first record ends the leader's probes of its followers, which could repeat the second.
+    for value in [b"small", bytes(size)]:
+        with Producer({"bootstrap.servers": leader.address}) as producer:
+            producer.produce("t", value)
+        cluster.wait_equal("t", 1)
+    read_before = {node: unknown_rack(node, "fetch") for node in (leader, rackless)}
+    with leader.reader() as reader:
+        for name in ["a", "elsewhere", "elsewhere", ""]:
+            reader.fetch("t", 0, 0, rack=name)
+    with rackless.reader() as reader:
+        reader.fetch("t", 0, 0, rack="elsewhere")
+    assert [copies(cross_rack(leader, kind)) for kind in ["replication", "fetch"]] == [1, 2]
+    assert [copies(unknown_rack(leader, kind)) for kind in ["replication", "produce"]] == [1, 1]
+    for node, before in read_before.items():
+        assert copies(unknown_rack(node, "fetch") - before) == 1
+    assert rackless.metrics("chronik_cross_rack") == {}
+
+    caller = Caller(rackless.admin_address)
+
+    def rates_are_measured():
+        page = caller.get("nodes")
+        nodes = [node["traffic"] for node in page["nodes"]]
+        fetched = [node["cross_rack_bytes_per_second"]["fetch"] for node in nodes]
+        produced = page["traffic"]["unknown_rack_bytes_per_second"]["produce"]
+        assert page["traffic"]["cross_rack_bytes_per_second"]["fetch"] is None
+        return fetched[1:] == [0, 0, None] and fetched[0] and fetched[0] == pytest.approx(
+            2 * (produced or 0), rel=0.01)
+
+    eventually(rates_are_measured, "the console has the leader's rates, and their sum")
 
 
 def test_a_follower_sends_a_consumer_to_the_leader_for_what_it_lacks(racks, history, topic):

@@ -20,13 +20,15 @@ from console_api import Caller
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 MONITORING = ROOT / "deploy/monitoring"
 METRIC = re.compile(r"\b(?:chronik|kafka|raft|process)_[a-z_]+")
-# A node has these only with TLS or an object store, so they are looked up in the sources.
+# A node has these only with TLS, a rack or an object store, so they are looked up in the sources.
 OPTIONAL = {
     "chronik_tls_certificate_expiry_timestamp_seconds",
     "chronik_admin_tls_certificate_expiry_timestamp_seconds",
     "chronik_link_tls_certificate_expiry_timestamp_seconds",
     "raft_tls_certificate_expiry_timestamp_seconds",
     "chronik_recovery_point_age_seconds",
+    "chronik_cross_rack_bytes_total",
+    "chronik_object_store_requests_total",
 }
 ODD_GROUP = 'a "b",topic="c"\\\nd é'
 # The age in seconds of each record of `orders`, per partition.

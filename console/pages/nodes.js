@@ -6,6 +6,7 @@ import * as format from "../format.js";
 import { badge, bar, fullness, heading, lines, muted, name, show, tabs } from "../parts.js";
 import { Listing } from "../table.js";
 import { address } from "../visit.js";
+import { trafficCards } from "./traffic.js";
 import { MAX_TOPICS, usageView } from "./usage.js";
 
 const TABS = ["disk", "configuration"];
@@ -18,9 +19,11 @@ export function nodesPage(visit) {
         ? usage.state.data.nodes.find((one) => one.id === member.id)?.usage?.disks : undefined);
     return () => [
         heading("Nodes", "The members of the cluster, and what each one carries."),
-        show(list, ({ nodes }) => h("div.nodes", {},
-            nodes.map((node) =>
-                nodeCard(node, disksOf(node), visit.may("describe_configuration"))))),
+        show(list, (data) => [
+            h("div.nodes", {}, data.nodes.map((node) =>
+                nodeCard(node, disksOf(node), visit.may("describe_configuration")))),
+            trafficCards(data),
+        ]),
     ];
 }
 

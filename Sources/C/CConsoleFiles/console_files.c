@@ -116,6 +116,9 @@ static const console_file files[] = {
     {"pages/topics.js", (const unsigned char[]){
 #embed "../../../console/pages/topics.js" suffix(, 0)
     }},
+    {"pages/traffic.js", (const unsigned char[]){
+#embed "../../../console/pages/traffic.js" suffix(, 0)
+    }},
     {"pages/transactions.js", (const unsigned char[]){
 #embed "../../../console/pages/transactions.js" suffix(, 0)
     }},
