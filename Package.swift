@@ -319,6 +319,7 @@ let package = Package(
         tests("ShareDeliveryTests", in: .node, ["ShareDelivery"]),
         tests("MirroringTests", in: .node, ["Mirroring", "LogMaintenance", "Simulator"]),
         tests("LinksTests", in: .node, ["Links"]),
+        tests("BucketReplicationTests", in: .node, ["BucketReplication"]),
         tests("BalancingTests", in: .node, ["Balancing"]),
         tests("BrokerTests", in: .node, ["Broker", "Simulator", "Inspection"]),
         tests("SimulatorTests", in: .simulation, ["Broker", "Simulator", "ClusterSimulation"]),

@@ -38,6 +38,10 @@ enum ConsoleCalls {
             let kinds = ErrorHistory(of: [samples], among: 1).mostFrequent
             require(kinds.count <= ErrorSample.maxKinds, "\(samples)")
         }
+        if let traffic = try? BilledTraffic.layout.decode(payload) {
+            let text = BilledTraffic(sumOf: [traffic, traffic]).json.text
+            require((try? JSONReader.parse(text[...])) != nil, "\(text) is not JSON")
+        }
         if let call = try? MirrorCall(decoding: payload) {
             require((try? MirrorCall(decoding: call.encoded())) == call, "\(call)")
         }

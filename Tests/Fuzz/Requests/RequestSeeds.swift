@@ -34,7 +34,8 @@ enum RequestSeeds {
             ("alone-assignments", alone(sync, 5)), ("alone-subscription", alone(subscription, 3)),
         ]
         return seeds + TransactionCalls.seeds + ConsoleCalls.seeds + StatisticsCalls.seeds
-            + MemberCalls.seeds + BackupCalls.seeds + UndoCalls.seeds + ClientMetricsInputs.seeds
+            + MemberCalls.seeds + BackupCalls.seeds + ReplicationCalls.seeds + UndoCalls.seeds
+            + ClientMetricsInputs.seeds
             + UserKeyInputs.seeds + DelegationTokenInputs.seeds
     }
 

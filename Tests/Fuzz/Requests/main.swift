@@ -13,6 +13,7 @@ FuzzProgram.run(seeds: RequestSeeds.all) { bytes in
     guard kind != TransactionCalls.kind else { return TransactionCalls.check(input.rest()) }
     guard kind != ConsoleCalls.kind else { return ConsoleCalls.check(input.rest()) }
     guard kind != BackupCalls.kind else { return BackupCalls.check(input.rest()) }
+    guard kind != ReplicationCalls.kind else { return ReplicationCalls.check(input.rest()) }
     guard kind != StatisticsCalls.kind else { return StatisticsCalls.check(input.rest()) }
     guard kind != MemberCalls.kind else { return MemberCalls.check(input.rest()) }
     guard kind != UndoCalls.kind else { return UndoCalls.check(input.rest()) }

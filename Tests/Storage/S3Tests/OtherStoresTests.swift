@@ -42,6 +42,13 @@ import Testing
         }
     }
 
+    @Test func `an unverified upload is neither hashed nor read back`() throws {
+        world.respond = { _ in .reply(200, "", ["etag": "1"]) }
+        let store = try world.store()
+        try world.run { try await store.put("a", ByteSlice("b"), checksum: 0, .unverified) }
+        expectEqual(world.requests.map { $0.headers["x-amz-content-sha256"] }, ["UNSIGNED-PAYLOAD"])
+    }
+
     @Test(arguments: ["a", "b"])
     func `a large upload is read back to its last byte`(last: String) throws {
         let head = String(repeating: "a", count: 4 << 20)

@@ -81,6 +81,26 @@ import Testing
         expectEqual(late, [Self.ids[0], Self.ids[1]])
     }
 
+    @Test(arguments: [(behind: 4, inSync: 3), (behind: 7, inSync: 2)] as [(UInt64, Int)])
+    func `one is in sync as long as it lacks only what the transport may hold`(
+        behind: UInt64,
+        inSync: Int
+    ) throws {
+        var watch = Self.watch()
+        var voters: [ReplicaID] = []
+        // The log grows by an entry per check, twice a second.
+        for check: UInt64 in 1...20 {
+            voters = watch.update(
+                try Self.status(last: 100 + check, match: 100 + check - behind),
+                linked: Self.peers,
+                cameBack: { _ in nil },
+                transportDelay: .seconds(2),
+                at: .milliseconds(500 * Int64(check))
+            )
+        }
+        expectEqual(voters.count, inSync)
+    }
+
     @Test func `one that needs a snapshot is not in sync`() throws {
         var watch = Self.watch()
         let status = try Self.status(last: 200, match: 90, .snapshot(LogIndex(150)))
