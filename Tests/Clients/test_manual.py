@@ -105,6 +105,8 @@ def test_the_page_of_topic_keys_has_every_key_and_says_which_have_no_effect():
     constants = {
         "acceptsDeadLetters": "errors.deadletterqueue.group.enable",
         "minInSyncReplicas": "min.insync.replicas",
+        "PreferredRack.key": "preferred.leader.rack",
+        "ReplicationPath.key": "replication.path",
         "SchemasTopic.key": "schema.registry.enable",
         "TopicWriteCaching.key": "write.caching",
         "UndoState.enableKey": "undo.enable",

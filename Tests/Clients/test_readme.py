@@ -184,6 +184,8 @@ UNLISTED |= {
     "confluent.value.subject.name.strategy",
     "schema.registry.enable",
 }
+# Likewise the topic keys for racks.
+UNLISTED |= {"preferred.leader.rack", "replication.path"}
 # The keys and features of share groups and streams groups.
 UNLISTED |= {
     "errors.deadletterqueue.auto.create.topics.enable",
