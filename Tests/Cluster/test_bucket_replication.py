@@ -1,0 +1,256 @@
+"""Replication through the bucket spares the links between racks, and never depends on the store."""
+
+import concurrent.futures
+import contextlib
+import pathlib
+import re
+import threading
+import time
+
+import pytest
+from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
+
+import record_batches
+import s3_proxy as faults
+from cluster import eventually, say
+from sizes import sized
+from tiering import KIB, MIB, SECONDS
+from zones import BYTES, OBJECTS, SteadyRecords, running
+
+pytestmark = [pytest.mark.object_storage, pytest.mark.xdist_group("bucket-replication")]
+
+PARTITIONS = sized(6, full=100)
+# Bytes a second, for all three nodes. The second is enough to outweigh their heartbeats.
+RATE, MEASURED_RATE = sized((384 * KIB, 3 * MIB), full=(24 * MIB, 24 * MIB))
+MEMORY = sized(128 * MIB, full=256 * MIB)
+SMALL_SETTINGS = {
+    "replication.bucket.min.bytes": "8KiB",
+    "replication.bucket.sweep.ms": "2s",
+    "wal.total.bytes": "32MiB",
+    "wal.file.bytes": "4MiB",
+}
+SETTINGS = {"memory.bytes": MEMORY} | sized(SMALL_SETTINGS, full={})
+# How long the load continues in each state of a test.
+STATE_SECONDS = sized(0.5, full=10)
+SWEEP_SECONDS = sized(30, full=300)
+
+
+@pytest.fixture(scope="module")
+def shared_zones(tmp_path_factory, s3_endpoint):
+    with running(tmp_path_factory.mktemp("zones"), s3_endpoint, SETTINGS) as zones:
+        yield zones
+
+
+@pytest.fixture
+def zones(shared_zones, topic):
+    """The cluster, with the test's topic."""
+    zones = shared_zones
+    zones.create(topic, PARTITIONS)
+    yield zones
+    zones.launch(*zones.others(*zones.up))
+    zones.delete(topic)
+
+
+@pytest.fixture
+def records(zones, topic):
+    return SteadyRecords(zones, topic, PARTITIONS, RATE)
+
+
+def warns(node):
+    return "bucket_replication" in [warning["kind"] for warning in node.health()["warnings"]]
+
+
+def wait_for_empty_bucket(zones):
+    began = time.monotonic()
+    while left := zones.bucket.sizes(OBJECTS):
+        assert time.monotonic() < began + SWEEP_SECONDS, f"{len(left)} objects are left"
+        time.sleep(SWEEP_SECONDS / 60)
+    say(f"the objects were gone after {time.monotonic() - began:.0f} s")
+
+
+def check_memory(zones):
+    for node in zones.nodes:
+        status = pathlib.Path(f"/proc/{node.process.pid}/status").read_text()
+        peak = int(re.search(r"VmHWM:\s+(\d+)", status)[1]) * 1024
+        say(f"{node} has had {peak >> 20} MiB")
+        assert peak < 2 * MEMORY
+
+
+@contextlib.contextmanager
+def undisturbed(zones):
+    """No election happens, and no replica leaves the in-sync set, as each node sees it."""
+
+    def elections():
+        return [node.metric("raft_leader_elections_total") for node in zones.nodes]
+
+    def view(node):
+        known = node.metadata().partitions
+        return {place: (one.leader, one.epoch, len(one.in_sync)) for place, one in known.items()}
+
+    def watch():
+        while not done.wait(0.2):
+            for node in zones.nodes:
+                assert view(node) == first, f"as {node} sees it"
+
+    done, first, before = threading.Event(), view(zones.node(1)), elections()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        watcher = pool.submit(watch)
+        try:
+            yield
+        finally:
+            done.set()
+        watcher.result()
+    assert elections() == before
+
+
+def test_an_idle_or_trickling_topic_makes_no_object(zones, topic):
+    before, batch = zones.puts(), record_batches.encode(0, [bytes(1000)])
+    for partition in range(3):
+        with zones.wait_leader(topic, partition).reader() as leader:
+            for offset in range(sized(5, full=100)):
+                assert leader.produce(topic, partition, batch) == (0, offset)
+                time.sleep(0.1)
+    zones.wait_equal(topic, PARTITIONS)
+    assert zones.puts() == before
+
+
+@pytest.mark.tour("Replication can avoid the charge for zones")
+def test_the_bytes_go_through_few_encrypted_objects_which_are_then_deleted(zones, topic):
+    # An idempotent producer would wait for each acknowledgement, and so leave windows empty.
+    records = SteadyRecords(zones, topic, PARTITIONS, MEASURED_RATE, is_idempotent=False)
+    in_the_clear = []
+
+    def inspect(request, forward):
+        in_the_clear.append(records.MARK in request.body)
+        return forward(request)
+
+    def counts():
+        return time.monotonic(), zones.puts(), zones.bytes_between_nodes(), sum(records.ends)
+
+    with zones.each_proxy(lambda proxy: proxy.inject(inspect, "put")), undisturbed(zones), records:
+        zones.wait_for_bucket()
+        records.go_on(STATE_SECONDS)
+        began, puts_before, sockets_before, records_before = counts()
+        records.go_on(sized(2, full=60))
+        ended, puts, sockets, acknowledged = counts()
+
+    assert sockets_before and sockets_before.keys() <= sockets.keys(), "a connection has ended"
+    between_nodes = sum(sockets.values()) - sum(sockets_before.values())
+    produced = (acknowledged - records_before) * records.RECORD_BYTES
+    rates = [(now - then) / (ended - began) for now, then in zip(puts, puts_before, strict=True)]
+    say(
+        f"{produced / (ended - began) / MIB:.1f} MiB/s produced, {between_nodes / produced:.4f} of "
+        f"it between nodes, PUTs a second: {', '.join(f'{rate:.2f}' for rate in rates)}"
+    )
+    assert between_nodes <= produced / 20
+    assert all(0 < rate <= 5 for rate in rates)
+    assert in_the_clear and not any(in_the_clear)
+    assert not any(map(warns, zones.nodes))
+    wait_for_empty_bucket(zones)
+    records.verify_replicas(zones)
+    check_memory(zones)
+
+
+def after_each_put(change):
+    """Changes each object in the store itself, before its writer hears that it is there."""
+
+    def begin(zones, proxy):
+        def fault(request, forward):
+            response = forward(request)
+            change(zones.bucket, zones.key(request.path), request.body)
+            return response
+
+        return proxy.inject(fault, "put", key=f"/{OBJECTS}")
+
+    return begin
+
+
+TROUBLES = {
+    "stopped": lambda zones, proxy: proxy.down(),
+    "hanging": lambda zones, proxy: proxy.inject(faults.Stall()),
+    "hanging-gets": lambda zones, proxy: proxy.inject(faults.Stall(), "get"),
+    "deleted": after_each_put(lambda bucket, key, body: bucket.delete(key)),
+    "altered": after_each_put(lambda bucket, key, body: bucket.put(key, faults.flip_a_bit(body))),
+}
+
+
+@pytest.mark.parametrize("trouble", sized(["hanging"], full=list(TROUBLES)))
+def test_a_failing_store_costs_no_record_and_no_election(zones, records, trouble):
+    def is_all_in_the_bucket():
+        before = zones.total(BYTES, path="fallback")
+        records.go_on(STATE_SECONDS)
+        return zones.total(BYTES, path="fallback") == before
+
+    with undisturbed(zones), records:
+        zones.wait_for_bucket()
+        with zones.each_proxy(lambda proxy: TROUBLES[trouble](zones, proxy)):
+            eventually(lambda: warns(zones.node(1)), "the health warns", SECONDS)
+            records.go_on(sized(1, full=30))
+        zones.wait_for_bucket()
+        eventually(is_all_in_the_bucket, "no more bytes fall back", SECONDS)
+    records.verify_replicas(zones)
+    check_memory(zones)
+    eventually(lambda: not warns(zones.node(1)), "the warning ends", SECONDS)
+
+
+def test_the_path_changes_under_load(zones, records, topic):
+    def set_path(path):
+        entry = ConfigEntry("replication.path", path, incremental_operation=AlterConfigOpType.SET)
+        resource, admin = ConfigResource("topic", topic, incremental_configs=[entry]), zones.admin()
+        admin.incremental_alter_configs([resource])[resource].result(SECONDS)
+
+    def makes_no_object():
+        before = zones.puts()
+        records.go_on(STATE_SECONDS)
+        return zones.puts() == before
+
+    with undisturbed(zones), records:
+        zones.wait_for_bucket()
+        set_path("direct")
+        eventually(makes_no_object, "the nodes leave the bucket alone", SECONDS)
+        set_path("bucket")
+        zones.wait_for_bucket()
+    records.verify_replicas(zones)
+
+
+def test_leadership_is_transferred_and_a_node_stops_without_a_failed_record(zones, records, topic):
+    with records:
+        zones.wait_for_bucket()
+        for partition in range(sized(2, full=20)):
+            leader = zones.wait_leader(topic, partition)
+            status, body = leader.transfer(topic, partition, zones.others(leader)[0])
+            assert status == 200, body
+        stopped = zones.wait_leader(topic, PARTITIONS - 1)
+        assert stopped.terminate() == 0
+        zones.wait_for_bucket(zones.up)
+        records.go_on(STATE_SECONDS)
+        zones.launch(stopped)
+        records.go_on(STATE_SECONDS)
+    records.verify_replicas(zones)
+
+
+def test_two_disks_have_every_acknowledged_record_without_the_bucket(zones, records):
+    with records:
+        zones.wait_for_bucket()
+        records.go_on(STATE_SECONDS)
+        zones.kill_all()
+        for key in zones.bucket.sizes(OBJECTS):
+            zones.bucket.delete(key)
+        # The records that node 1 has acknowledged must now come from its followers.
+        zones.launch(zones.node(2), zones.node(3))
+        records.go_on(STATE_SECONDS)
+    records.verify(zones)
+    records.verify_replicas(zones.launch(zones.node(1)))
+
+
+def test_the_objects_of_a_killed_node_are_deleted(zones, records):
+    # It is also the node that deletes objects.
+    killed = zones.wait_leader()
+    with records:
+        zones.wait_for_bucket()
+        killed.kill()
+        log = zones.proxies[killed.number - 1].log
+        written = {zones.key(entry.path) for entry in log if entry.operation == "put"}
+        assert written & zones.bucket.sizes(OBJECTS).keys()
+    wait_for_empty_bucket(zones)
+    records.verify_replicas(zones.launch(killed))
