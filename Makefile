@@ -62,7 +62,7 @@ endef
 	build-tests check test test-all test-long test-core test-first-seeds test-tour test-simulation-long \
 	test-unit test-integration test-seeds test-swift test-simulation test-planted simulate fuzz test-clients \
 	test-compatibility test-cluster test-cluster-long test-timing test-upgrade test-embedding docs \
-	test-object-storage test-packaging test-install package image release install soak console-picture \
+	test-object-storage test-clients-bucket test-packaging test-install package image release install soak console-picture \
 	test-mutations test-races test-release lint lint-planted format clean
 
 help: ## what each target does
@@ -204,6 +204,10 @@ test-tour: setup-tests programs ## real clients and processes show each claim of
 test-clients: setup-all-tests programs ## real client libraries against the server
 	$(PYTEST_REST) -n $(TEST_JOBS) --dist loadfile Tests/Clients
 
+# At the small size, because each produce takes half a second.
+test-clients-bucket: setup-all-tests programs ## the same against three racks that replicate every batch through the bucket
+	TEST_SIZE= $(PYTEST) -p through_bucket -n $(TEST_JOBS) --dist loadfile Tests/Clients
+
 test-compatibility: setup-tests programs ## the stored data and the interfaces of earlier releases
 	$(PYTEST_REST) -n $(TEST_JOBS) --dist loadfile Tests/Compatibility
 
@@ -237,12 +241,13 @@ test-races: setup-tests ## three nodes with four loops under ThreadSanitizer, lo
 	export CHRONIK_SERVER=$(CURDIR)/.build/tsan/debug/chronik-server; \
 		$(PYTEST) -s -m races Tests/Cluster/test_races.py
 
-test-object-storage: setup-all-tests build ## tiering and restores at full size, on moto and on SeaweedFS or MinIO
+test-object-storage: setup-all-tests build ## tiering, restores and replication through the bucket at full size, on moto and on SeaweedFS or MinIO
 	other=$${CHRONIK_S3_SERVER:-$$(.venv/bin/python scripts/s3_servers.py)} && \
 	for server in moto $$other; do \
 		CHRONIK_S3_SERVER=$$server CHRONIK_TIERED_MIB=2048 \
 			$(PYTEST_RELEASE) -m object_storage Tests/Cluster || exit 1; \
 	done
+	$(MAKE) --no-print-directory test-clients-bucket
 
 test-timing: setup-all-tests build ## bounds on wall-clock time, one test at a time; needs an idle machine
 	$(PYTEST_RELEASE) -m timing Tests/Clients

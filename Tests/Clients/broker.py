@@ -33,6 +33,11 @@ class Broker:
     def address(self):
         return f"127.0.0.1:{self.port}"
 
+    @property
+    def addresses(self):
+        """Of all its nodes, of which through_bucket.py has three."""
+        return [self.address]
+
     def launch(self):
         """Starts the server's process, and waits for nothing."""
         self.process = subprocess.Popen(

@@ -23,7 +23,7 @@ def results(futures):
 
 def create(broker, topic, partitions=1, **config):
     client = admin(broker)
-    results(client.create_topics([NewTopic(topic, partitions, 1, config=config)]))
+    results(client.create_topics([NewTopic(topic, partitions, config=config)]))
 
 
 def produce(broker, topic, values, **config):

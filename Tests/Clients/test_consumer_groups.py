@@ -105,7 +105,7 @@ class Group:
 
 @pytest.fixture
 def group(broker, admin, topic):
-    result(admin.create_topics([NewTopic(topic, PARTITIONS, 1)]))
+    result(admin.create_topics([NewTopic(topic, PARTITIONS)]))
     group = Group(broker, topic)
     with contextlib.ExitStack() as stack:
         yield group
@@ -145,7 +145,7 @@ def test_members_share_the_partitions_and_commit(broker, admin, group, topic, as
 def test_a_pattern_finds_new_topics(admin, group, topic):
     group.join([f"^{topic}(-more)?"])
     group.await_shares(6)
-    result(admin.create_topics([NewTopic(f"{topic}-more", 2, 1)]))
+    result(admin.create_topics([NewTopic(f"{topic}-more", 2)]))
     group.await_shares(8)
 
 
@@ -199,7 +199,7 @@ def test_an_idle_group_is_removed_by_the_next_retention_check(tmp_path, topic):
     broker = Broker(tmp_path, *FAST, *options).start()
     try:
         admin = AdminClient({"bootstrap.servers": broker.address})
-        result(admin.create_topics([NewTopic(topic, 1, 1)]))
+        result(admin.create_topics([NewTopic(topic, 1)]))
         group = Group(broker, topic)
         consumer = group.join([topic])
         group.await_shares(1)

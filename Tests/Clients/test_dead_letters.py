@@ -179,7 +179,7 @@ def test_a_group_that_reads_its_own_letters_writes_one(broker, topic):
     queue.send([b"job"])
     with share_consumer(broker.address, letters, letters) as consumer:
         work(consumer, 2, lambda _: REJECT)
-    wait_settled([broker.address], letters, letters, [2])
+    wait_settled(broker.addresses, letters, letters, [2])
     assert end_offset(broker, letters) == 2
 
 

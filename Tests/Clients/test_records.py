@@ -50,7 +50,7 @@ def batch(codec, count, payload, base_time=0):
 
 def create(broker, topic, config=None):
     admin = AdminClient({"bootstrap.servers": broker.address})
-    admin.create_topics([NewTopic(topic, 1, 1, config=config or {})])[topic].result(SECONDS)
+    admin.create_topics([NewTopic(topic, 1, config=config or {})])[topic].result(SECONDS)
     return admin
 
 

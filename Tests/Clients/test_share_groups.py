@@ -74,7 +74,7 @@ class Queue:
         return share_consumer(self.broker.address, self.name, self.name, settings)
 
     def wait_settled(self, end):
-        wait_settled([self.broker.address], self.name, self.name, [end])
+        wait_settled(self.broker.addresses, self.name, self.name, [end])
 
 
 def numbers(count):
@@ -92,7 +92,7 @@ def test_two_consumers_share_a_partition_and_a_slow_record_holds_up_no_other(bro
             found = work(fast, 3000)
         assert [message.value() for message, _ in found] == numbers(3000)
         assert counts(found) == [(offset, 1) for offset in range(1, 3001)]
-        assert start_offsets([broker.address], topic) == {(topic, 0): 0}
+        assert start_offsets(broker.addresses, topic) == {(topic, 0): 0}
         assert acknowledge(slow, held) == []
     queue.wait_settled(3001)
 
@@ -102,7 +102,7 @@ def test_a_group_starts_at_the_end_and_accepts_implicitly(broker, topic):
     queue.send(numbers(5))
     with queue.consumer({"share.acknowledgement.mode": "implicit"}) as consumer:
         eventually(
-            lambda: not consumer.poll(0.05) and start_offsets([broker.address], topic),
+            lambda: not consumer.poll(0.05) and start_offsets(broker.addresses, topic),
             "the group has started",
         )
         queue.wait_settled(5)
