@@ -120,6 +120,9 @@ def test_the_reference_is_the_server_s_own():
 CLIENT_PROPERTIES |= {"group.instance.id", "group.protocol", "group.remote.assignor", "max.poll.interval.ms"}
 # Settings of producers.
 CLIENT_PROPERTIES |= {"connections.max.idle.ms", "linger.ms", "metadata.max.age.ms"}
+CLIENT_PROPERTIES |= {"batch.size", "buffer.memory", "max.request.size"}
+# Of clients in racks.
+CLIENT_PROPERTIES |= {"client.rack", "partitioner.rack.aware"}
 # Of moving applications to another cluster.
 CLIENT_PROPERTIES |= {"application.id", "bootstrap.servers"}
 # Of logins with tokens.
