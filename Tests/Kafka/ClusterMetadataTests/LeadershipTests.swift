@@ -112,7 +112,10 @@ import Testing
         let transfers = balance.transfers(limit: limit)
         // Who finds it settled looks again only for brokers and partitions that are not.
         let partitions = cluster.image.sortedTopics.flatMap(\.partitions)
-        expectEqual(balance.isSettled, partitions.allSatisfy(LeaderBalance.isSettled))
+        expectEqual(
+            balance.isSettled,
+            partitions.allSatisfy { LeaderBalance.isSettled($0, in: cluster.image) }
+        )
         let areUsable = cluster.image.brokers.allSatisfy(\.isUsable)
         #expect(transfers.isEmpty || !balance.isSettled || !areUsable)
         return transfers
@@ -167,6 +170,32 @@ import Testing
         expectEqual(settle(limit: 4), 5)
         #expect(counts.max() ?? 0 <= 11 && counts.min() ?? 0 >= 9)
         #expect(transfers().isEmpty)
+    }
+
+    @Test mutating func `a preferred rack leads as long as one of its replicas can`() {
+        func prefer(_ rack: String?) {
+            _ = cluster.controller.decide {
+                $0.add([.topicConfig(topicID: Cluster.id(1), key: PreferredRack.key, value: rack)])
+            }
+        }
+        func settledCounts() -> [Int] {
+            #expect(settle() <= 2)
+            return counts
+        }
+        cluster = Cluster(racks: ["a", "a", "b"])
+        cluster.create("t", assignments: [[1, 2, 3], [2, 1, 3], [2, 3, 1], [3, 1, 2]])
+        cluster.electPreferred()
+        prefer("a")
+        expectEqual(settledCounts(), [2, 0, 2])
+        cluster.silence(1)
+        expectEqual(settledCounts(), [0, 0, 4])
+        cluster.silence(3)
+        expectEqual(settledCounts(), [0, 4, 0])
+        cluster.unfence(1)
+        cluster.unfence(3)
+        expectEqual(settledCounts(), [2, 0, 2])
+        prefer(nil)
+        expectEqual(settledCounts(), [1, 2, 1])
     }
 
     @Test mutating func `a broker that stops leads nothing, and gets its share back`() {

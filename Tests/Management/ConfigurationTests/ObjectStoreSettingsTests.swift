@@ -89,6 +89,12 @@ import Testing
             Parsed.refusal { try Parsed("standalone --log-remote-storage-enable") }
                 .contains("needs object.store.url")
         )
+        for half in ["broker.rack=a", "object.store.url=file:///bucket"] {
+            let line = "standalone --set default.replication.path=bucket --set \(half)"
+            #expect(
+                Parsed.refusal { try Parsed(line) }.contains("object.store.url and broker.rack")
+            )
+        }
     }
 
     @Test func `a directory needs no credentials, and local retention takes Kafka's -2`() throws {

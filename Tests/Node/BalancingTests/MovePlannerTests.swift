@@ -72,6 +72,48 @@ import Testing
         }
     }
 
+    /// Six nodes in three racks, and the topic `t0`, which prefers the rack of nodes 1 and 2.
+    private func preferringRack(seed: UInt64, replicas: Int) -> ReplicaLayout {
+        let racks: [String?] = ["a", "a", "b", "b", "c", "c"]
+        var layout = layout(seed: seed, racks: racks, used: 6, topics: [(24, replicas), (12, 3)])
+        for index in layout.partitions.indices {
+            layout.partitions[index].bytes = 1 << 30
+            layout.partitions[index].traffic = 1 << 24
+            if index < 24 { layout.partitions[index].preferredRack = "a" }
+        }
+        return layout
+    }
+
+    @Test func `a preferred rack gets a replica of each partition, and shares its traffic`() {
+        for seed in UInt64(0)..<sized(6, full: 60) {
+            let before = preferringRack(seed: seed, replicas: 1 + Int(seed % 3))
+            let moves = MovePlanner.rebalance(before)
+            expectValid(moves, seed: seed)
+            let after = before.applying(moves)
+            let leaders = after.partitions.prefix(24).compactMap { $0.replicas.first { $0 <= 2 } }
+            expectEqual(leaders.count, 24, "seed \(seed)")
+            let planner = MovePlanner(after)
+            let traffic = (1...6).map { planner.loads[$0]?.traffic ?? 0 }
+            expectEqual(traffic.reduce(0, +), 36 << 24, "seed \(seed)")
+            #expect(abs(traffic[0] - traffic[1]) <= 4 << 24, "seed \(seed)")
+            // With fewer replicas than racks, the rack also holds more than its share of the bytes.
+            if seed % 3 == 2 { expectEqual(planner.overloaded, [], "seed \(seed)") }
+            expectEqual(MovePlanner.rebalance(after), [], "seed \(seed)")
+        }
+    }
+
+    @Test func `a lost replica is replaced in the preferred rack, or elsewhere if that is gone`() {
+        let scattered = preferringRack(seed: 1, replicas: 2)
+        let before = scattered.applying(MovePlanner.rebalance(scattered))
+        for (lost, inRack) in [([Int32(1)], 24), ([1, 2], 0)] {
+            var planner = MovePlanner(before)
+            let refusals = planner.evacuate(lost) { $0.preferredRack != nil }
+            expectEqual(refusals, [])
+            let healed = before.applying(planner.moves).partitions.prefix(24)
+            expectEqual(healed.count { $0.replicas.contains(2) }, inRack)
+        }
+    }
+
     @Test func `a rebalance uses every rack it can, and a second one moves nothing`() {
         for seed in UInt64(0)..<sized(50, full: 200) {
             let before = anyLayout(seed: seed, racks: Int(seed % 5), replicas: 1...3)
