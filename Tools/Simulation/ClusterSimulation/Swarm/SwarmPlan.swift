@@ -107,6 +107,11 @@ struct SwarmPlan {
         let drawn = SwarmFeature.allCases.filter { generator.chance(1, in: $0.rarity) }
         var features = Set(run.swarm?.features ?? drawn).union(run.swarm?.forced ?? [])
         if features.contains(.restore) { features.insert(.tiering) }
+        // Otherwise a month's bucket has only recovery points, whose list of deleted topics reaches
+        // its limit much later.
+        if features.contains(.bucketReplication), run.swarm?.days != nil {
+            features.insert(.tiering)
+        }
         self.features = features
         let share = 1 + generator.below(3)
         let some = ClusterFaults.ofSwarm.list.filter { _ in generator.chance(share, in: 5) }
