@@ -2,7 +2,7 @@ import KafkaProtocol
 
 /// `preferred.leader.rack`: the rack whose replicas lead a topic's partitions whenever they can.
 ///
-/// The order of the replicas stays as it is, so the leaders return to it when the key is deleted.
+/// Setting the key does not reorder replicas, but new and moved partitions list that rack's first.
 package enum PreferredRack {
     package static let key = "preferred.leader.rack"
 

@@ -13,6 +13,8 @@ package struct ObjectStoreOptions: Sendable {
     package var recoveryIntervalMilliseconds = 300_000
     package var recoveryPoints = 12
     package var silenceMilliseconds = 86_400_000
+    package var replicationMinBytes = 150 << 10
+    package var replicationSweepMilliseconds = 60_000
     var encryptionKeyFile: String?
 }
 
@@ -162,6 +164,18 @@ extension ServerSettings {
                 "Age at which uploaded data leaves the local disk."
             ),
             Setting(
+                "replication.bucket.min.bytes",
+                \.objectStore.replicationMinBytes,
+                .bytes(0...4 << 20),
+                "Bytes in 250 ms below which a node sends records directly, also with `replication.path=bucket`, because requests to the store would cost more."
+            ),
+            Setting(
+                "replication.bucket.sweep.ms",
+                \.objectStore.replicationSweepMilliseconds,
+                .duration(.milliseconds, 1_000...3_600_000),
+                "Time between two listings of the objects of replication; an object in both is deleted."
+            ),
+            Setting(
                 "object.store.upload.bytes",
                 \.objectStore.uploadBytes,
                 .bytes(64 << 10...256 << 20),
@@ -244,8 +258,17 @@ extension ServerConfiguration {
     }
 
     var objectStoreContradictions: [String] {
-        guard remoteStorageEnabled, objectStore.url == nil else { return [] }
-        return ["log.remote.storage.enable is true, which needs object.store.url"]
+        var found: [String] = []
+        if remoteStorageEnabled, objectStore.url == nil {
+            found.append("log.remote.storage.enable is true, which needs object.store.url")
+        }
+        if replicationPath == "bucket", objectStore.url == nil || rack == nil {
+            found.append(
+                "default.replication.path is bucket, which needs object.store.url and broker.rack"
+                    + " on every node"
+            )
+        }
+        return found
     }
 
     var objectStoreWarnings: [String] {

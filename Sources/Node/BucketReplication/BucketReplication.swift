@@ -51,15 +51,15 @@ package struct BucketReplication: Sendable {
             store: store,
             wire: wire,
             calls: environment.calls,
-            // Two followers usually share an entry's memory, so this is an eighth too.
-            maxHeldBytes: budget.limit / 4,
+            budget: budget,
             loop: loop
         )
         let replicaID = ReplicaID(node: nodeID)
         calls.register(
             WindowReceiver(store: store, network: network, replicaID: replicaID, loop: loop)
         )
-        report(in: metrics, clock: platform.clock)
+        RouteReport(sender: sender, loop: loop, duration: 2 * settings.firstPause)
+            .start(metrics: metrics, conditions: conditions)
     }
 
     /// The transport for one shard, which must also become an observer of its partitions.
@@ -80,6 +80,7 @@ package struct BucketReplication: Sendable {
             nodeID: nodeID,
             bucket: bucket,
             metadata: metadata,
+            published: published,
             conditions: conditions,
             interval: .milliseconds(settings.sweepMilliseconds)
         )
@@ -88,28 +89,5 @@ package struct BucketReplication: Sendable {
 
     static func condition(_ message: String) -> NodeCondition {
         NodeCondition(severity: .warning, kind: "bucket_replication", message: message)
-    }
-
-    private func report(in metrics: MetricsRegistry, clock: any Clock) {
-        let totals: [(String, any KeyPath<HeldAppends.Totals, Int> & Sendable)] = [
-            ("bucket", \.bucket), ("direct", \.direct), ("fallback", \.fallback),
-        ]
-        for (path, bytes) in totals {
-            metrics.sampled(
-                "chronik_bucket_replication_bytes_total",
-                "Bytes of topics with replication.path=bucket for followers in other racks, by their path.",
-                kind: .counter,
-                labels: ["path": path]
-            ) { [sender] in Double(sender.totals[keyPath: bytes]) }
-        }
-        conditions.sample { [sender, settings] in
-            guard let last = sender.totals.lastFallback,
-                clock.monotonicNanoseconds - last.time < 2 * settings.firstPause
-            else { return nil }
-            return Self.condition(
-                "records for node \(last.follower.node) cross racks instead of going through the"
-                    + " bucket: \(last.reason)"
-            )
-        }
     }
 }

@@ -15,8 +15,9 @@ enum WindowEvent: Sendable {
     case uploaded(ObjectNotice)
     /// The follower has passed the appends to its replicas.
     case delivered
-    /// The window is too small for an object, or the follower cannot be reached.
-    case notNeeded
+    case tooSmall
+    /// The follower cannot be reached, which is no failure of the store.
+    case unreachable
     /// The follower did not get the window before this one.
     case skipped
     case failed(reason: String)
@@ -84,7 +85,13 @@ struct FollowerQueue {
     }
 
     /// Ignores an event of a window that is decided already.
-    mutating func note(_ event: WindowEvent, of window: UInt64, at now: Int64, firstPause: Int64) {
+    mutating func note(
+        _ event: WindowEvent,
+        of window: UInt64,
+        smallRoute: Route,
+        at now: Int64,
+        firstPause: Int64
+    ) {
         guard let position = windows.firstIndex(where: { $0.number == window }) else { return }
         if case .decided = windows[position].stage { return }
         switch event {
@@ -92,7 +99,8 @@ struct FollowerQueue {
         case .delivered:
             failures = 0
             windows[position].stage = .decided(.bucket)
-        case .notNeeded: windows[position].stage = .decided(.direct)
+        case .tooSmall: windows[position].stage = .decided(smallRoute)
+        case .unreachable: windows[position].stage = .decided(.direct)
         case .skipped: windows[position].stage = .decided(.fallback(reason: lastFailure))
         case .failed(let reason):
             (failures, lastFailure) = (failures + 1, reason)

@@ -25,10 +25,10 @@ struct GroupAppend: Sendable {
 
     var message: Message { Message(from: from, to: to, term: term, body: .append(append)) }
 
-    /// Whether it has only uncommitted data of the sender's term, and so is not part of an election,
+    /// Whether it has entries, and only uncommitted data of the sender's term, and so is not part of an election,
     /// a change of members or a follower's catching up.
     var hasOnlyNewData: Bool {
-        append.previousIndex >= append.commit
+        !append.entries.isEmpty && append.previousIndex >= append.commit
             && append.entries.allSatisfy { $0.term == term && $0.kind == .normal }
     }
 

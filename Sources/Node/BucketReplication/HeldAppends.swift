@@ -4,9 +4,7 @@ import RaftRuntime
 
 /// Decides which appends wait for an object, and holds them; it has no clock and no I/O.
 ///
-/// One window is open at a time, for all followers. Appends are held only while the node is busy,
-/// which is for a while after any window's time had enough bytes for an object. So a trickle is
-/// never delayed, and a load that comes in bursts stays in the bucket.
+/// One window is open at a time, for all followers.
 struct HeldAppends {
     /// When the open window must be closed.
     struct Deadline: Equatable {
@@ -32,28 +30,28 @@ struct HeldAppends {
         }
     }
 
-    /// A fallback sends all of these bytes at once, and they must fit in the transport's queue.
-    static let maxBytesPerFollower = 32 << 20
-    /// The sizes in the settings are those of objects, whose bytes usually go to two followers.
-    private static let usualFollowers = 2
-    /// For how many windows' time a node stays busy.
-    private static let busyWindows: Int64 = 20
+    /// A fallback sends these bytes at once, ahead of the groups' heartbeats. They must fit in the
+    /// queue of either transport, and cross the link within an election timeout.
+    private static let maxBytesPerFollower = 24 << 20
+    private static let smallBatches =
+        "the producers have too few bytes in flight to fill an object, and are slowed down; raise"
+        + " their batch.size and linger.ms, or set replication.path=direct"
 
     private let settings: BucketReplicationSettings
     /// The limit for all followers together.
     private let maxBytes: Int
     private var queues: [ReplicaID: FollowerQueue] = [:]
     private var openWindow: UInt64 = 1
-    private var openBytes = 0
-    /// The bytes that might have been held since `start`, at most a window's time ago.
-    private var load = (start: Int64.min, bytes: 0)
-    private var busyUntil = Int64.min
+    /// The size of the open window's object so far; `nil` while the window is empty.
+    private var openBytes: Int?
+    private var load: LoadMeter
     private(set) var bytes = 0
     private(set) var totals = Totals()
 
     init(_ settings: BucketReplicationSettings, maxBytes: Int) {
         self.settings = settings
         self.maxBytes = maxBytes
+        load = LoadMeter(settings)
     }
 
     func holds(_ group: UInt64, for follower: ReplicaID) -> Bool {
@@ -74,13 +72,20 @@ struct HeldAppends {
         at now: Int64,
         through outbox: inout Outbox
     ) -> Deadline? {
-        var route = Route.direct
-        if wanted != .direct, append.append.entries.isEmpty {
+        let (message, isHolding) = (append.append, holds(append.group, for: append.to))
+        var (route, newBytes) = (Route.direct, 0)
+        if wanted != .direct, message.entries.isEmpty, isHolding {
             // It only carries the commit index or looks for a loss. Heartbeats do the former, and
             // the held appends the latter.
-            if holds(append.group, for: append.to) { return nil }
-        } else if wanted != .direct, append.hasOnlyNewData, isBusy(with: append.bytes, at: now) {
-            route = obstacle(to: append, at: now).map(Route.fallback) ?? wanted
+            if wanted == .bucket { return nil }
+            route = wanted
+        } else if wanted != .direct, append.hasOnlyNewData {
+            newBytes = load.count(append, at: now)
+            if load.isBusy(at: now) {
+                route = obstacle(to: append, at: now).map(Route.fallback) ?? wanted
+            }
+        } else if wanted != .direct, isHolding, message.previousIndex < message.commit {
+            route = .fallback(reason: "that node has fallen behind, and catches up directly")
         }
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .appendsOvertake, route == .bucket,
@@ -90,35 +95,29 @@ struct HeldAppends {
             return nil
         }
         #endif
-        guard route != .bucket else { return hold(append) }
+        guard route != .bucket else { return hold(append, adding: newBytes) }
         release(append.group, to: append.to, by: route, at: now, through: &outbox)
         post(append, by: route, at: now, through: &outbox)
         return nil
-    }
-
-    private mutating func isBusy(with bytes: Int, at now: Int64) -> Bool {
-        if now >= load.start + settings.window { load = (now, 0) }
-        load.bytes += bytes
-        if load.bytes >= Self.usualFollowers * settings.minObjectBytes {
-            busyUntil = now + Self.busyWindows * settings.window
-        }
-        return now < busyUntil
     }
 
     private func obstacle(to append: GroupAppend, at now: Int64) -> String? {
         if let reason = queues[append.to]?.pauseReason(at: now) { return reason }
         if bytes >= maxBytes { return ObjectMemory.shortage }
         guard queues[append.to]?.bytes ?? 0 >= Self.maxBytesPerFollower else { return nil }
-        return "32 MiB wait for that node, so the store is too slow for this load; add nodes"
+        return
+            "too many bytes wait for that node, so the store is too slow for this load; add nodes"
     }
 
-    private mutating func hold(_ append: GroupAppend) -> Deadline? {
+    private mutating func hold(_ append: GroupAppend, adding newBytes: Int) -> Deadline? {
         queues[append.to, default: FollowerQueue()].hold(append, in: openWindow)
-        let (before, full) = (openBytes, Self.usualFollowers * settings.maxObjectBytes)
-        openBytes += append.bytes
         bytes += append.bytes
-        if before < full, openBytes >= full { return Deadline(window: openWindow, delay: 0) }
-        return before == 0 ? Deadline(window: openWindow, delay: settings.window) : nil
+        let (before, full) = (openBytes ?? 0, settings.maxObjectBytes)
+        let isFirst = exchange(&openBytes, with: before + newBytes) == nil
+        if before < full, before + newBytes >= full {
+            return Deadline(window: openWindow, delay: 0)
+        }
+        return isFirst ? Deadline(window: openWindow, delay: settings.window) : nil
     }
 
     /// Posts all appends that are held for a group.
@@ -158,7 +157,7 @@ struct HeldAppends {
     /// Every follower in the result needs a ``note(_:of:for:at:through:)``.
     mutating func close(_ window: UInt64) -> [(follower: ReplicaID, appends: [GroupAppend])]? {
         guard window == openWindow else { return nil }
-        (openWindow, openBytes) = (window + 1, 0)
+        (openWindow, openBytes) = (window + 1, nil)
         return queues.sorted { $0.key < $1.key }.map { ($0.key, $0.value.appends(in: window)) }
     }
 
@@ -171,7 +170,14 @@ struct HeldAppends {
         at now: Int64,
         through outbox: inout Outbox
     ) -> [ObjectNotice] {
-        queues[follower]?.note(event, of: window, at: now, firstPause: settings.firstPause)
+        if case .uploaded = event { load.objectWasWritten() }
+        queues[follower]?.note(
+            event,
+            of: window,
+            smallRoute: load.throttlesProducers ? .fallback(reason: Self.smallBatches) : .direct,
+            at: now,
+            firstPause: settings.firstPause
+        )
         while let (appends, route) = queues[follower]?.popDecided() {
             if case .fallback = route { CoverageMark.bucketReplicationFellBack.hit() }
             for append in appends {

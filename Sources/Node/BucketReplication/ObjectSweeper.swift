@@ -1,3 +1,4 @@
+import ClusterMetadata
 import ControlPlane
 import NodeCore
 import ObjectStorage
@@ -15,6 +16,7 @@ struct ObjectSweeper {
     let nodeID: Int32
     let bucket: Bucket
     let metadata: MetadataService
+    let published: PublishedImage
     let conditions: NodeConditions
     let interval: Int64
 
@@ -23,7 +25,9 @@ struct ObjectSweeper {
         while true {
             await metadata.loop.sleep(nanoseconds: interval)
             var failure: ObjectStoreError?
-            if await metadata.leader == nodeID, bucket.ownership.isConfirmed {
+            if await metadata.leader == nodeID, published.current.featureLevel >= .level5,
+                bucket.ownership.isConfirmed
+            {
                 failure = await sweep(&listed)
             }
             conditions.set(

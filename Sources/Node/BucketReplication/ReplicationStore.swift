@@ -9,31 +9,6 @@ import Raft
 import RaftRuntime
 import Synchronization
 
-/// The memory of the objects that a node is writing or reading, an eighth of `memory.bytes`.
-final class ObjectMemory: Sendable {
-    static let shortage =
-        "the memory for replication through the bucket is used; raise memory.bytes"
-
-    private let budget: MemoryBudget
-    private let used = Atomic(0)
-
-    init(_ budget: MemoryBudget) { self.budget = budget }
-
-    /// Runs `body` with that many bytes counted in the node's budget; it never waits for memory.
-    func reserving<Value>(
-        _ bytes: Int,
-        _ body: () async throws(TransferFailure) -> Value
-    ) async throws(TransferFailure) -> Value {
-        defer { used.subtract(bytes, ordering: .relaxed) }
-        guard used.add(bytes, ordering: .relaxed).newValue <= budget.limit / 8 else {
-            throw TransferFailure(reason: Self.shortage)
-        }
-        budget.add(bytes)
-        defer { budget.add(-bytes) }
-        return try await body()
-    }
-}
-
 /// Why an object was not written or read; the reason names the remedy if there is one.
 struct TransferFailure: Error {
     let reason: String
@@ -90,39 +65,38 @@ final class ReplicationStore: Sendable {
         _ appends: [[GroupAppend]],
         window: UInt64
     ) async throws(TransferFailure) -> [ObjectNotice]? {
-        try await withTimeout(of: "PUT") {
-            [self] () async throws(TransferFailure) -> [ObjectNotice]? in
-            let layout = await worker.run { ObjectLayout(appends) }
-            guard layout.size >= max(1, settings.minObjectBytes) else { return nil }
-            guard bucket.ownership.isConfirmed else {
-                throw TransferFailure(
-                    reason: bucket.failure.map { "\($0)" }
-                        ?? "the object store's prefix is not yet confirmed as this cluster's"
+        let layout = await worker.run { ObjectLayout(appends) }
+        guard layout.size >= max(1, settings.minObjectBytes) else { return nil }
+        guard bucket.ownership.isConfirmed else {
+            throw TransferFailure(
+                reason: bucket.failure.map { "\($0)" }
+                    ?? "the object store's prefix is not yet confirmed as this cluster's"
+            )
+        }
+        let reservation = try ObjectMemory.Reservation(layout.size, in: memory)
+        let key = random.bytes(GCMCipher.keyBytes)
+        let (body, notices) = await worker.run { [writer] in
+            let notices = appends.map {
+                ObjectNotice(
+                    writer: writer,
+                    window: window,
+                    cipherKey: key,
+                    pieces: $0.map(layout.piece)
                 )
             }
-            let key = random.bytes(GCMCipher.keyBytes)
-            try await memory.reserving(layout.size) { () async throws(TransferFailure) in
-                let body = await worker.run { ObjectBody(layout.encrypt(with: key)) }
-                let name = ObjectNotice.objectKey(writer: writer, window: window)
-                do throws(ObjectStoreError) {
-                    try await store.put(name, body.bytes, checksum: body.checksum, .unverified)
-                } catch {
-                    throw TransferFailure(reason: "\(error)")
-                }
-            }
-            objects.increment()
-            return await worker.run { [writer] in
-                appends.map {
-                    let pieces = $0.map(layout.piece)
-                    return ObjectNotice(
-                        writer: writer,
-                        window: window,
-                        cipherKey: key,
-                        pieces: pieces
-                    )
-                }
+            return (ObjectBody(layout.encrypt(with: key)), notices)
+        }
+        let name = ObjectNotice.objectKey(writer: writer, window: window)
+        try await withTimeout(of: "PUT") { [store] () async throws(TransferFailure) in
+            defer { withExtendedLifetime(reservation) {} }
+            do throws(ObjectStoreError) {
+                try await store.put(name, body.bytes, checksum: body.checksum, .unverified)
+            } catch {
+                throw TransferFailure(reason: "\(error)")
             }
         }
+        objects.increment()
+        return notices
     }
 
     /// Reads and authenticates a follower's appends.
@@ -131,22 +105,21 @@ final class ReplicationStore: Sendable {
         from leader: ReplicaID,
         to follower: ReplicaID
     ) async throws(TransferFailure) -> [GroupMessage] {
-        try await withTimeout(of: "GET") { [self] () async throws(TransferFailure) in
-            let ranges = notice.ranges
-            let bytes = (ranges + notice.pieces.map(\.range)).reduce(0) { $0 + $1.count }
-            return try await memory.reserving(bytes) { () async throws(TransferFailure) in
-                let parts = try await get(ranges, of: notice.objectKey)
-                let messages = await worker.run {
-                    notice.decrypt(parts, from: leader, to: follower)
-                }
-                guard let messages else {
-                    CoverageMark.replicationObjectRefused.hit()
-                    let error = store.error(.damaged, notice.objectKey, "the object was altered")
-                    throw TransferFailure(reason: "\(error)")
-                }
-                return messages
-            }
+        let ranges = notice.ranges
+        let bytes = (ranges + notice.pieces.map(\.range)).reduce(0) { $0 + $1.count }
+        let reservation = try ObjectMemory.Reservation(bytes, in: memory)
+        defer { withExtendedLifetime(reservation) {} }
+        let parts = try await withTimeout(of: "GET") { [self] () async throws(TransferFailure) in
+            defer { withExtendedLifetime(reservation) {} }
+            return try await get(ranges, of: notice.objectKey)
         }
+        let messages = await worker.run { notice.decrypt(parts, from: leader, to: follower) }
+        guard let messages else {
+            CoverageMark.replicationObjectRefused.hit()
+            let error = store.error(.damaged, notice.objectKey, "the object was altered")
+            throw TransferFailure(reason: "\(error)")
+        }
+        return messages
     }
 
     private func get(

@@ -56,13 +56,29 @@ package final class ShardTransport: RaftTransport, PartitionObserver, @unchecked
                 outbox.post(item.message, of: item.group)
                 continue
             }
-            // A new leader, and the target of a transfer, have only an election timeout to catch up.
-            // Both get an append after each heartbeat until they have.
-            let isServing =
-                partition.leaderEpoch != nil && partition.replica.takesProposals(in: append.term)
-            sender.send(append, by: isServing ? route : .direct, through: &outbox)
+            sender.send(
+                append,
+                by: self.route(of: partition, in: append.term) ?? route,
+                through: &outbox
+            )
         }
         outbox.flush()
+    }
+
+    /// The route of a partition whose appends must not wait now; otherwise `nil`.
+    ///
+    /// A follower that lacks entries gets an append after each heartbeat, so this takes effect soon.
+    private func route(of partition: Partition, in term: Term) -> Route? {
+        // A new leader, and the target of a transfer, have only an election timeout to catch up.
+        guard partition.leaderEpoch != nil, partition.replica.takesProposals(in: term) else {
+            return .direct
+        }
+        // Producers with acks=1 do not slow down, so the records at risk would pile up in memory.
+        guard partition.replica.hasBacklog else { return nil }
+        return .fallback(
+            reason:
+                "\(partition.id) gets more bytes than the store's round trip allows; add partitions"
+        )
     }
 
     private func route(to peer: ReplicaID) -> Route? {
@@ -93,13 +109,13 @@ package final class ShardTransport: RaftTransport, PartitionObserver, @unchecked
     package func configurationChanged(of partition: Partition) {
         guard partition.configuration.replicationPath == .bucket else { return removed(partition) }
         partitions[partition.groupID] = partition
-        partition.replica.messenger.transportDelay = longestDelay
+        partition.replica.transportDelay = longestDelay
     }
 
     package func removed(_ partition: Partition) {
         guard partitions[partition.groupID] === partition else { return }
         partitions[partition.groupID] = nil
-        partition.replica.messenger.transportDelay = 0
+        partition.replica.transportDelay = 0
         sender.release(partition.groupID, through: &outbox)
         outbox.flush()
     }

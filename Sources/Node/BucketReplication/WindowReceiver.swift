@@ -53,6 +53,7 @@ final class WindowReceiver: NodeCallHandler {
         after previous: Delivery?
     ) async -> ObjectNotice.Response {
         guard let store else { return .failed(reason: BucketReplication.noStore) }
+        let incarnation = network.livePeers[leader.node]
         let read = Task.immediate(executorPreference: loop) {
             [replicaID] () -> Result<[GroupMessage], TransferFailure> in
             do throws(TransferFailure) {
@@ -69,6 +70,8 @@ final class WindowReceiver: NodeCallHandler {
         }
         switch await read.value {
         case .success(let messages):
+            // The appends of a node that has died meanwhile would delay the election of its successors.
+            guard network.livePeers[leader.node] == incarnation else { return .skipped }
             CoverageMark.replicationObjectDelivered.hit()
             network.deliver(messages, from: leader)
             return .delivered

@@ -17,6 +17,7 @@ final class WindowSender: Sendable {
     private let settings: BucketReplicationSettings
     private let store: ReplicationStore?
     private let calls: @Sendable () -> (any NodeCalls)?
+    private let budget: MemoryBudget
     private let loop: EventLoop
     private let state: Mutex<State>
 
@@ -25,14 +26,15 @@ final class WindowSender: Sendable {
         store: ReplicationStore?,
         wire: any RaftTransport,
         calls: @escaping @Sendable () -> (any NodeCalls)?,
-        maxHeldBytes: Int,
+        budget: MemoryBudget,
         loop: EventLoop
     ) {
         self.settings = settings
         self.store = store
         self.calls = calls
+        self.budget = budget
         self.loop = loop
-        let held = HeldAppends(settings, maxBytes: maxHeldBytes)
+        let held = HeldAppends(settings, maxBytes: budget.limit / 4)
         state = Mutex(State(held: held, outbox: Outbox(wire, maxFrameBytes: Self.maxFrameBytes)))
     }
 
@@ -42,6 +44,16 @@ final class WindowSender: Sendable {
 
     var totals: HeldAppends.Totals { state.withLock { $0.held.totals } }
 
+    /// The held bytes count in the node's budget, since a request with acks=1 no longer does.
+    private func update<Value: Sendable>(_ body: (inout State) -> Value) -> Value {
+        let (value, growth) = state.withLock { state in
+            let before = state.held.bytes
+            return (body(&state), state.held.bytes - before)
+        }
+        if growth != 0 { budget.add(growth) }
+        return value
+    }
+
     #if CHRONIK_PLANT
     func holds(_ group: UInt64, for follower: ReplicaID) -> Bool {
         state.withLock { $0.held.holds(group, for: follower) }
@@ -50,7 +62,7 @@ final class WindowSender: Sendable {
 
     /// Holds an append, or posts it to the caller's outbox; called on the loop of its group.
     func send(_ append: GroupAppend, by wanted: Route, through outbox: inout Outbox) {
-        let deadline = state.withLock {
+        let deadline = update {
             $0.held.send(append, by: wanted, at: now, through: &outbox)
         }
         guard let deadline else { return }
@@ -61,17 +73,17 @@ final class WindowSender: Sendable {
 
     /// Posts a group's held appends to the caller's outbox; called on the group's loop.
     func release(_ group: UInt64, through outbox: inout Outbox) {
-        state.withLock { $0.held.release(group, at: now, through: &outbox) }
+        update { $0.held.release(group, at: now, through: &outbox) }
     }
 
     private func close(_ window: UInt64) {
         guard let parts = state.withLock({ $0.held.close(window) }), let store else { return }
         Task.immediate(executorPreference: loop) { [self] in
-            var events = [WindowEvent](repeating: .notNeeded, count: parts.count)
+            var events = [WindowEvent](repeating: .tooSmall, count: parts.count)
             do throws(TransferFailure) {
                 let notices = try await store.write(parts.map(\.appends), window: window)
                 if let notices {
-                    events = notices.map { $0.pieces.isEmpty ? .notNeeded : .uploaded($0) }
+                    events = notices.map { $0.pieces.isEmpty ? .tooSmall : .uploaded($0) }
                 }
             } catch {
                 events = parts.map { _ in .failed(reason: error.reason) }
@@ -81,7 +93,7 @@ final class WindowSender: Sendable {
     }
 
     private func note(_ event: WindowEvent, of window: UInt64, for follower: ReplicaID) {
-        let notices = state.withLock { state in
+        let notices = update { state in
             defer { state.outbox.flush() }
             return state.held.note(
                 event,
@@ -99,7 +111,7 @@ final class WindowSender: Sendable {
     }
 
     private func announce(_ notice: ObjectNotice, to follower: ReplicaID) async -> WindowEvent {
-        guard let calls = calls() else { return .notNeeded }
+        guard let calls = calls() else { return .unreachable }
         do {
             // Longer than the follower's timeout, so that the follower's reason arrives.
             let timeout = settings.timeout * 3 / 2
@@ -114,7 +126,7 @@ final class WindowSender: Sendable {
             case .failed(let reason): return .failed(reason: "that node reports: \(reason)")
             }
         } catch .failed(.unreachable) {
-            return .notNeeded
+            return .unreachable
         } catch .failed(.timedOut) {
             return .failed(reason: "that node did not respond in time")
         } catch {

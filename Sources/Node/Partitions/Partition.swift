@@ -436,7 +436,7 @@ package final class Partition: @unchecked Sendable {
     /// Whether a follower has all committed entries, except those that the transport may still hold.
     func isCaughtUp(_ follower: PeerStatus, in status: RaftStatus) -> Bool {
         follower.match >= status.commit
-            || replica.messenger.transportDelay > 0
+            || replica.transportDelay > 0
                 && inSync.voters(of: groupID, in: status.term)?.contains(follower.id) == true
     }
 

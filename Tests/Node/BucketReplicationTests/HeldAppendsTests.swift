@@ -26,7 +26,7 @@ private final class Wire: RaftTransport {
 
     private static func make(minObjectBytes: Int, maxBytes: Int = 1 << 20) -> HeldAppends {
         var settings = BucketReplicationSettings()
-        (settings.minObjectBytes, settings.maxObjectBytes) = (minObjectBytes, 10_000)
+        (settings.minObjectBytes, settings.maxObjectBytes) = (minObjectBytes, 20_000)
         return HeldAppends(settings, maxBytes: maxBytes)
     }
 
@@ -68,7 +68,7 @@ private final class Wire: RaftTransport {
     }
 
     @Test func `a trickle is sent at once, and a load is held also between its bursts`() throws {
-        held = Self.make(minObjectBytes: 2_000)
+        held = Self.make(minObjectBytes: 4_000)
         for index: UInt64 in 1...20 {
             expectNil(try send(index..<index + 1))
             now += .milliseconds(100)
@@ -113,7 +113,7 @@ private final class Wire: RaftTransport {
         expectEqual([held.totals.bucket, held.bytes], [3_000, 0])
     }
 
-    @Test(arguments: [WindowEvent.notNeeded, .skipped, .failed(reason: "down")])
+    @Test(arguments: [WindowEvent.tooSmall, .unreachable, .skipped, .failed(reason: "down")])
     func `a window without an object waits for the one before it`(event: WindowEvent) throws {
         try fill(1...3)
         note(of: 1)
@@ -131,7 +131,38 @@ private final class Wire: RaftTransport {
         try fill(3...3)
         try send(4..<5, commit: 4)
         expectEqual(takeSent(), [[3], [4]])
-        expectEqual([held.totals.fallback, held.bytes], [0, 0])
+        expectEqual([held.totals.direct, held.totals.fallback, held.bytes], [2_000, 2_000, 0])
+    }
+
+    @Test func `a backlog ends the wait, although Raft then sends only empty appends`() throws {
+        try fill(1...1)
+        try send(2..<2, by: .fallback(reason: "backlog"))
+        expectEqual(takeSent(), [[1], []])
+        expectEqual(held.totals.lastFallback?.reason, "backlog")
+    }
+
+    @Test func `entries count once, however many followers get them`() throws {
+        held = Self.make(minObjectBytes: 4_000)
+        for peer in [follower, otherFollower] {
+            _ = held.send(try makeAppend(1..<4, to: peer), by: .bucket, at: now, through: &outbox)
+        }
+        expectEqual(takeSent().count, 2)
+        try send(4..<5)
+        expectEqual(takeSent(), [])
+    }
+
+    @Test(arguments: [true, false])
+    func `producers that fill no object while they wait are named`(isAtOnce: Bool) throws {
+        held = Self.make(minObjectBytes: 4_000)
+        for window: UInt64 in 1...3 {
+            expectNil(held.totals.lastFallback?.reason)
+            try send(1..<4)
+            try send(4..<5)
+            _ = held.close(window)
+            note(.tooSmall, of: window)
+            now += .milliseconds(isAtOnce ? 5_250 : 8_000)
+        }
+        expectEqual(held.totals.lastFallback?.reason.contains("batch.size"), isAtOnce ? true : nil)
     }
 
     @Test func `three failures pause the store, for longer each time, until one delivery`() throws {

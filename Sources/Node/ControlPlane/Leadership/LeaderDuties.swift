@@ -193,7 +193,7 @@ actor LeaderDuties: LoopActor {
             status,
             linked: manager.peers,
             cameBack: manager.cameBack,
-            transportDelay: manager.replica(groupID)?.messenger.transportDelay ?? 0,
+            transportDelay: manager.replica(groupID)?.transportDelay ?? 0,
             at: loop.clock.monotonicNanoseconds
         )
         let reported = known.isReported ? inSync.voters(of: groupID, in: status.term) : nil

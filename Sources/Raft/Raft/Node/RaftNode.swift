@@ -63,7 +63,7 @@ public struct RaftNode: ~Copyable {
     /// The target of the leadership transfer in progress, during which proposals are refused.
     var transferee: ReplicaID?
     /// Bytes of payload proposed in this term and not yet committed and handed out.
-    var uncommittedBytes = 0
+    package internal(set) var uncommittedBytes = 0
     var reads = ReadQueue()
 
     /// Whether the next Ready must send entries or a new commit index to followers.
@@ -73,6 +73,10 @@ public struct RaftNode: ~Copyable {
     package var pacesLearners = false
     /// Whether the same applies to replicas that have not yet been sent all committed entries.
     package var pacesCatchUp = false
+    /// Multiplies `maxInflightMessages`, for a transport with a long round trip.
+    package var inflightMessagesFactor = 1 {
+        didSet { for slot in progress.replicas.indices { progress[slot].resize(to: newWindow()) } }
+    }
 
     // MARK: Output
 
@@ -302,7 +306,7 @@ public struct RaftNode: ~Copyable {
 
     func newWindow() -> InflightWindow {
         InflightWindow(
-            maxMessages: configuration.maxInflightMessages,
+            maxMessages: configuration.maxInflightMessages * inflightMessagesFactor,
             maxBytes: configuration.maxInflightBytes
         )
     }

@@ -8,7 +8,7 @@ struct InflightWindow {
         var bytes: Int
     }
 
-    private let maxMessages: Int
+    var maxMessages: Int
     private let maxBytes: Int
     private var ring: [Sent] = []
     private var head = 0

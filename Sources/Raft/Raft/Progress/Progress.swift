@@ -176,6 +176,9 @@ struct Progress {
         return true
     }
 
+    /// Takes over another window's limit on messages; those in flight stay.
+    mutating func resize(to window: InflightWindow) { inflight.maxMessages = window.maxMessages }
+
     mutating func freeInflight(through index: LogIndex) { inflight.free(through: index) }
 
     /// Lowers `next` after the replica rejected the append that followed index `rejected`.

@@ -35,6 +35,10 @@ public final class PartitionReplica: @unchecked Sendable {
     var node: RaftNode
     package var scheduling = ReplicaScheduling()
     package let messenger = ReplicaMessenger()
+    /// The nanoseconds for which the transport may hold back the group's appends.
+    package var transportDelay: Int64 = 0 {
+        didSet { node.inflightMessagesFactor = transportDelay > 0 ? 16 : 1 }
+    }
     package let ticker = ReplicaTicker()
     package let writer: LogWriter
     let installer = SnapshotInstaller()
@@ -100,6 +104,9 @@ public final class PartitionReplica: @unchecked Sendable {
     package func takesProposals(in term: Term) -> Bool {
         isRunning && node.takesProposals(in: term)
     }
+
+    /// Whether more bytes await their commit than may be in flight to a follower.
+    package var hasBacklog: Bool { node.uncommittedBytes > node.configuration.maxInflightBytes }
 
     /// Has the manager process this replica at the end of the turn.
     func markDirty() {

@@ -6,8 +6,6 @@ import WriteAheadLog
 package final class ReplicaMessenger {
     /// Whether followers get each new commit index without ``RaftConfig/commitDelayMilliseconds``.
     package var sendsCommitsAtOnce = false
-    /// The nanoseconds for which the transport may hold back the group's appends.
-    package var transportDelay: Int64 = 0
     /// While set, every message is dropped, as if the replica had not started.
     package var ignoresPeers = false
     /// Messages that the replica refused; see `RaftStepError`.
