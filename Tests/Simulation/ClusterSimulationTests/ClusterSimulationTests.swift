@@ -26,7 +26,10 @@ import Testing
     /// Tests/Cluster/test_simulator.py compares long runs, and runs of different processes.
     @Test func `two runs of one seed are the same to the last event, and another's are not`() {
         let seconds: Int64 = sized(1, full: 2)
-        let runs = [13, 13, 11].map { Self.play(ClusterPlan(seed: $0, seconds: seconds)) }
+        let nodes: Int = sized(1, full: 3)
+        let runs = [13, 13, 11].map {
+            Self.play(ClusterPlan(seed: $0, nodes: nodes, seconds: seconds))
+        }
         expectEqual(runs[0].trace, runs[1].trace)
         expectEqual(runs[0].steps, runs[1].steps)
         expectEqual(runs[0].produced, runs[1].produced)

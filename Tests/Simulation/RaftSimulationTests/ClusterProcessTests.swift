@@ -20,4 +20,24 @@ import Testing
         }
         expectEqual(traces, here.reversed())
     }
+
+    /// The keys of its objects are truly random, and must not decide anything.
+    @Test func `a swarm replicates through a bucket that alters objects, alike in two runs`()
+        async throws
+    {
+        let arguments = [
+            "swarm", "--seed", "1", "--seconds", "1", "--features", "bucket-replication",
+            "--faults", "object-damage",
+        ]
+        let first = try await ChronikSim.said(by: arguments)
+        let reached = try unwrap(first.first { $0.hasPrefix("reached ") }).split(separator: " ")
+        let marks: [Substring] = [
+            "used-bucket-replication", "replication-object-refused", "fallback-named",
+            "replication-objects-swept",
+        ]
+        expectEqual(marks.filter(reached.contains), marks)
+        let second = try await ChronikSim.said(by: arguments)
+        let trace = try unwrap(first.last?.split(separator: " ").last)
+        expectEqual(second.last?.split(separator: " ").last, trace)
+    }
 }
