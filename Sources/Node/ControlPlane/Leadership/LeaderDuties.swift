@@ -51,7 +51,8 @@ actor LeaderDuties: LoopActor {
     private var allDue = Int64.min
     /// When the members of a group were last reported, and of which revision.
     private var reported: [UInt64: (revision: Int32, at: Int64)] = [:]
-    private var peers = PeerView()
+    /// The peers at the last check; `nil` after a change, since a quick restart leaves an equal view.
+    private var peers: PeerView? = PeerView()
     private var timer: LoopTimer?
     private var isLeaving = false
 
@@ -114,8 +115,11 @@ actor LeaderDuties: LoopActor {
             self?.onLoop { if !$0.led.isEmpty { $0.schedule(after: Self.interval) } }
         }
         manager.onPeersChanged = { [weak self] in
-            // One check covers all simultaneous changes.
-            self?.onLoop { if !$0.led.isEmpty { $0.schedule(after: 0) } }
+            self?.onLoop {
+                $0.peers = nil
+                // One check covers all simultaneous changes.
+                if !$0.led.isEmpty { $0.schedule(after: 0) }
+            }
         }
     }
 

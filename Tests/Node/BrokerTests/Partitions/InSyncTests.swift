@@ -213,9 +213,12 @@ import Testing
         expectEqual(found, [Self.ids[0], Self.ids[1]])
     }
 
-    @Test func `a replica that cannot be started is not in sync, though nothing is written`() throws
-    {
-        let cluster = try NodeCluster(seed: 8)
+    /// With some seeds the node is back before its leader has missed it.
+    @Test(arguments: sized(7...8, full: 1...40) as ClosedRange<UInt64>)
+    func `a replica that cannot be started is not in sync, though nothing is written`(
+        seed: UInt64
+    ) throws {
+        let cluster = try NodeCluster(seed: seed)
         try cluster.createTopic("orders", on: [[1, 2, 3]])
         let witness = cluster.machine(1)
         let inSync = { witness.partition("orders")?.leadership.inSync.sorted() }
