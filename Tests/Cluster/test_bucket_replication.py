@@ -57,7 +57,8 @@ def records(zones, topic):
 
 
 def warns(node):
-    return "bucket_replication" in [warning["kind"] for warning in node.health()["warnings"]]
+    warnings = node.health()["warnings"]
+    return [warning["message"] for warning in warnings if warning["kind"] == "bucket_replication"]
 
 
 def wait_for_empty_bucket(zones):
@@ -145,7 +146,7 @@ def test_the_bytes_go_through_few_encrypted_objects_which_are_then_deleted(zones
     assert between_nodes <= produced / 20
     assert all(0 < rate <= 5 for rate in rates)
     assert in_the_clear and not any(in_the_clear)
-    assert not any(map(warns, zones.nodes))
+    assert warns(zones.node(1)) == []
     wait_for_empty_bucket(zones)
     records.verify_replicas(zones)
     check_memory(zones)

@@ -13,7 +13,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 import s3_servers
 from cluster import Cluster, eventually
 from s3_proxy import FaultProxy
-from tiering import SECONDS, NumberedRecords, as_options
+from tiering import SECONDS, NumberedRecords, as_options, take_point
 
 OBJECTS = "replication/"
 BYTES = "chronik_bucket_replication_bytes_total"
@@ -114,7 +114,9 @@ class Zones(Cluster):
 def running(directory, s3_endpoint, settings):
     zones = Zones(directory, s3_endpoint, settings)
     try:
-        yield zones.launch(*zones.nodes)
+        # Nodes send directly until they have confirmed that the prefix is theirs, as a point does.
+        take_point(zones.launch(*zones.nodes))
+        yield zones
     finally:
         is_clean = zones.close()
         zones.close_proxies()
