@@ -517,7 +517,7 @@ LIGHT = [
         requests_in_progress,
         bytes_in_progress,
         producers,
-        groups,
+        *sized([], full=[groups]),
         metadata_of_all_members,
     ],
 )
