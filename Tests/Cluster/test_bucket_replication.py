@@ -22,6 +22,8 @@ pytestmark = [pytest.mark.object_storage, pytest.mark.xdist_group("bucket-replic
 PARTITIONS = sized(6, full=100)
 # Bytes a second, for all three nodes. The second is enough to outweigh their heartbeats.
 RATE, MEASURED_RATE = sized((384 * KIB, 3 * MIB), full=(24 * MIB, 24 * MIB))
+# Beyond what it can have in flight, an idempotent librdkafka producer spins and starves the nodes.
+IDEMPOTENT_RATE = sized(RATE, full=6 * MIB)
 MEMORY = sized(128 * MIB, full=256 * MIB)
 SMALL_SETTINGS = {
     "replication.bucket.min.bytes": "8KiB",
@@ -53,7 +55,7 @@ def zones(shared_zones, topic):
 
 @pytest.fixture
 def records(zones, topic):
-    return SteadyRecords(zones, topic, PARTITIONS, RATE)
+    return SteadyRecords(zones, topic, PARTITIONS, IDEMPOTENT_RATE)
 
 
 def warns(node):
@@ -79,7 +81,7 @@ def check_memory(zones):
 
 @contextlib.contextmanager
 def undisturbed(zones):
-    """No election happens, and no replica leaves the in-sync set, as each node sees it."""
+    """No election happens, no replica leaves the in-sync set, and memory stays in its budget."""
 
     def elections():
         return [node.metric("raft_leader_elections_total") for node in zones.nodes]
@@ -89,11 +91,16 @@ def undisturbed(zones):
         return {place: (one.leader, one.epoch, len(one.in_sync)) for place, one in known.items()}
 
     def watch():
+        sampled = 0
         while not done.wait(0.2):
             for node in zones.nodes:
                 assert view(node) == first, f"as {node} sees it"
+            if time.monotonic() > sampled + 2:
+                sampled = time.monotonic()
+                held.extend(node.metric("chronik_memory_held_bytes") for node in zones.nodes)
 
     done, first, before = threading.Event(), view(zones.node(1)), elections()
+    held = []
     with concurrent.futures.ThreadPoolExecutor() as pool:
         watcher = pool.submit(watch)
         try:
@@ -102,6 +109,8 @@ def undisturbed(zones):
             done.set()
         watcher.result()
     assert elections() == before
+    say(f"a node has held {max(held) / MIB:.0f} MiB")
+    assert max(held) <= MEMORY
 
 
 def test_an_idle_or_trickling_topic_makes_no_object(zones, topic):
@@ -176,7 +185,10 @@ TROUBLES = {
 
 
 @pytest.mark.parametrize("trouble", sized(["hanging"], full=list(TROUBLES)))
-def test_a_failing_store_costs_no_record_and_no_election(zones, records, trouble):
+def test_a_failing_store_costs_no_record_and_no_election(zones, topic, trouble):
+    # Without idempotence, a retry after an error would show as a duplicate.
+    records = SteadyRecords(zones, topic, PARTITIONS, RATE, is_idempotent=False)
+
     def is_all_in_the_bucket():
         before = zones.total(BYTES, path="fallback")
         records.go_on(STATE_SECONDS)

@@ -100,20 +100,43 @@ extension ObjectNotice {
         }
         return ranges
     }
+}
 
-    /// Restores the appends from the bytes of ``ranges``; `nil` if any byte of a piece is wrong.
-    func decrypt(
-        _ parts: [(offset: Int, bytes: ByteSlice)],
-        from leader: ReplicaID,
-        to follower: ReplicaID
-    ) -> [GroupMessage]? {
+/// A follower's pieces of an object, each with the memory for its entries.
+///
+/// Each has its own, so that an entry in a cache does not retain a whole object. The loop allocates
+/// it, like that of a frame: the allocator would not return a worker's while the worker is idle.
+struct ReceivedPieces: Sendable {
+    private let cipherKey: [UInt8]
+    private var pieces: [(piece: ObjectNotice.Piece, bytes: ByteSlice, plaintext: ByteStorage)] = []
+
+    /// `parts` are the bytes of the notice's ranges; `nil` if they lack a piece.
+    init?(_ notice: ObjectNotice, parts: [(offset: Int, bytes: ByteSlice)]) {
+        cipherKey = notice.cipherKey
+        for piece in notice.pieces {
+            let range = piece.range
+            guard let part = parts.last(where: { $0.offset <= range.lowerBound }),
+                case let bytes = part.bytes.dropFirst(range.lowerBound - part.offset).prefix(
+                    range.count
+                ),
+                bytes.count == range.count, range.count >= GCMCipher.tagBytes
+            else { return nil }
+            pieces.append((piece, bytes, ByteStorage(capacity: range.count - GCMCipher.tagBytes)))
+        }
+    }
+
+    /// Restores the appends; `nil` if any byte is wrong.
+    func decrypt(from leader: ReplicaID, to follower: ReplicaID) -> [GroupMessage]? {
         let cipher = GCMCipher(key: cipherKey)
         var messages: [GroupMessage] = []
-        for piece in pieces {
-            guard let part = parts.last(where: { $0.offset <= piece.range.lowerBound }),
-                case let bytes = part.bytes.dropFirst(piece.range.lowerBound - part.offset),
-                let plaintext = piece.decrypt(bytes, with: cipher),
-                let append = try? piece.append(from: plaintext)
+        for (piece, bytes, plaintext) in pieces {
+            let count = plaintext.capacity
+            cipher.begin(.decrypt, nonce: nonce(at: piece.range.lowerBound))
+            bytes.prefix(count).withUnsafeBytes {
+                transform($0, into: plaintext.start, with: cipher)
+            }
+            guard isAuthentic(bytes.dropFirst(count), with: cipher),
+                let append = try? piece.append(from: plaintext.slice(0..<count))
             else { return nil }
             let term = Term(piece.term)
             let message = Message(from: leader, to: follower, term: term, body: .append(append))
@@ -121,23 +144,16 @@ extension ObjectNotice {
         }
         return messages
     }
+
+    private func isAuthentic(_ tag: ByteSlice, with cipher: GCMCipher) -> Bool {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .objectNotAuthenticated { return true }
+        #endif
+        return cipher.finish(expecting: tag.array)
+    }
 }
 
 extension ObjectNotice.Piece {
-    /// Each piece gets its own memory, so that an entry in a cache does not retain a whole object.
-    fileprivate func decrypt(_ bytes: ByteSlice, with cipher: GCMCipher) -> ByteSlice? {
-        let count = range.count - GCMCipher.tagBytes
-        guard count >= 0, bytes.count >= range.count else { return nil }
-        let plaintext = ByteStorage(capacity: count)
-        cipher.begin(.decrypt, nonce: nonce(at: range.lowerBound))
-        bytes.prefix(count).withUnsafeBytes { transform($0, into: plaintext.start, with: cipher) }
-        let isAuthentic = cipher.finish(expecting: bytes[count..<range.count].array)
-        #if CHRONIK_PLANT
-        if PlantedMistake.inForce == .objectNotAuthenticated { return plaintext.slice(0..<count) }
-        #endif
-        return isAuthentic ? plaintext.slice(0..<count) : nil
-    }
-
     fileprivate func append(from plaintext: ByteSlice) throws(MalformedBytes) -> Message.Append {
         var reader = ByteReader(plaintext)
         var entries: [RaftEntry] = []

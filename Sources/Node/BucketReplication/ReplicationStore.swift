@@ -113,7 +113,8 @@ final class ReplicationStore: Sendable {
             defer { withExtendedLifetime(reservation) {} }
             return try await get(ranges, of: notice.objectKey)
         }
-        let messages = await worker.run { notice.decrypt(parts, from: leader, to: follower) }
+        let pieces = ReceivedPieces(notice, parts: parts)
+        let messages = await worker.run { pieces?.decrypt(from: leader, to: follower) }
         guard let messages else {
             CoverageMark.replicationObjectRefused.hit()
             let error = store.error(.damaged, notice.objectKey, "the object was altered")

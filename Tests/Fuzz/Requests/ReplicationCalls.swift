@@ -19,7 +19,8 @@ enum ReplicationCalls {
         guard let notice = try? ObjectNotice(from: &reader) else { return }
         let object = input.dropFirst(reader.position)
         let parts = notice.ranges.map { ($0.lowerBound, object.dropFirst($0.lowerBound)) }
-        for item in notice.decrypt(parts, from: ReplicaID(1), to: ReplicaID(2)) ?? [] {
+        let pieces = ReceivedPieces(notice, parts: parts)
+        for item in pieces?.decrypt(from: ReplicaID(1), to: ReplicaID(2)) ?? [] {
             let payloads = GroupAppend(item)?.append.entries.map(\.payload)
             require(payloads == [payload, payload], "\(item) was never encrypted")
         }

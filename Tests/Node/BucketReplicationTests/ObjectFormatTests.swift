@@ -20,7 +20,7 @@ import Testing
         let parts = notice.ranges.map {
             ($0.lowerBound, object.dropFirst($0.lowerBound).prefix($0.count))
         }
-        return notice.decrypt(parts, from: leader, to: peer)?.map(\.message)
+        return ReceivedPieces(notice, parts: parts)?.decrypt(from: leader, to: peer)?.map(\.message)
     }
 
     @Test func `each follower reads its own appends, and shared entries stand once`() throws {
