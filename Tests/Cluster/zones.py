@@ -155,6 +155,15 @@ class SteadyRecords(NumberedRecords):
     def value(self, number):
         return super().value(number)[: -len(self.MARK)] + self.MARK
 
+    def delivered(self, error, message):
+        if error or message.offset() is not None:
+            return super().delivered(error, message)
+        # librdkafka reports no offset for a retried batch that a later one has confirmed. The
+        # record must then be at its place in the order of sending.
+        number = int(message.key())
+        self.numbers[message.partition()][number // self.partitions] = number
+        return None
+
     def run(self):
         began = time.monotonic()
         while not self.stopping.wait(0.02):
