@@ -30,8 +30,9 @@ struct HeldAppends {
         }
     }
 
-    /// A fallback sends these bytes at once, ahead of the groups' heartbeats. They must fit in the
-    /// queue of either transport, and cross the link within an election timeout.
+    /// A fallback sends these bytes at once, ahead of the groups' heartbeats.
+    ///
+    /// They must fit in the queue of either transport, and cross the link within an election timeout.
     private static let maxBytesPerFollower = 24 << 20
     private static let smallBatches =
         "the producers have too few bytes in flight to fill an object, and are slowed down; raise"

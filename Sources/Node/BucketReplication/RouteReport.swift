@@ -4,7 +4,7 @@ import Raft
 
 /// Shows the routes that appends take in the metrics, and a fallback in the health and the log.
 struct RouteReport: Sendable {
-    private static let log = Logger("replication")
+    private static let log = Logger("raft-transport")
 
     let sender: WindowSender
     let loop: EventLoop

@@ -6,7 +6,9 @@ import Raft
 import RaftRuntime
 
 /// The transport of one loop's replicas, which diverts the appends of topics with
-/// `replication.path=bucket` to followers in other racks. All other messages overtake those.
+/// `replication.path=bucket` to followers in other racks.
+///
+/// All other messages overtake those.
 package final class ShardTransport: RaftTransport, PartitionObserver, @unchecked Sendable {
     // Unchecked: confined to the loop of its shard.
 
