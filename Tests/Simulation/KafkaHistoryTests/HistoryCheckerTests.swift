@@ -321,7 +321,8 @@ import Testing
         let elsewhere: Set<HistoryViolation.Rule> = [
             .notConverged, .wrongResponse, .twoOwners, .objectLost, .objectLeaked, .notOwner,
             .unauthorized, .securityChangeLost, .twoSchemas, .schemaChangeLost, .purgedRecordKept,
-            .guaranteeBroken, .unboundedGrowth, .unsafeMove,
+            .guaranteeBroken, .unboundedGrowth, .unsafeMove, .recordInClear, .storeDisturbed,
+            .needlessTraffic,
         ]
         expectEqual(HistoryViolation.Rule.allCases.count - elsewhere.count, 45)
     }
