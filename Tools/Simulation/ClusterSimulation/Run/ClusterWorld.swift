@@ -518,7 +518,7 @@ final class ClusterWorld: @unchecked Sendable {
     ///
     /// A node may start with metadata that still names a deleted topic.
     func logEndLost(by node: SimulatedNode, of group: UInt64) {
-        if damagedNodes.contains(node.id) || deletedGroups.contains(group) { return }
+        if damagedNodes.contains(node.id) || isDeleted(group: group) { return }
         report(.acknowledgedBeforeDurable, "node \(node.id) lost entries that it had acknowledged")
     }
 
@@ -526,8 +526,15 @@ final class ClusterWorld: @unchecked Sendable {
     ///
     /// A node may start with metadata that still names a topic whose files it has removed.
     func damageFound(by node: SimulatedNode, _ mark: CoverageMark, group: UInt64) {
-        if damagedNodes.contains(node.id) || deletedGroups.contains(group) { return }
+        if damagedNodes.contains(node.id) || isDeleted(group: group) { return }
         report(.wrongResponse, "node \(node.id) reached \(mark.rawValue), and no fault damaged it")
+    }
+
+    /// An undo that replaces a topic deletes it too, which only the metadata shows.
+    private func isDeleted(group: UInt64) -> Bool {
+        guard group != MetadataPartition.groupID else { return false }
+        return deletedGroups.contains(group)
+            || nodes.contains { group < $0.image.nextGroupID && $0.image.groups[group] == nil }
     }
 
     func jobsDropped(by node: SimulatedNode, of group: UInt64) {

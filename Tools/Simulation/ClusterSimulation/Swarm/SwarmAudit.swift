@@ -123,9 +123,21 @@ struct SwarmAudit {
                 fetched.next > next
             else { return "\(partition) cannot be read from \(next) to \(end)" }
             for record in fetched.records { found[record.id] = record.offset }
+            for job in fetched.deletedJobs {
+                noteLetter(ofDeletedJobAt: job.offset, in: job.partition)
+            }
             (next, position) = (fetched.next, fetched.position ?? position)
         }
         return position >= end ? nil : "a reader of \(partition) stays at \(position) of \(end)"
+    }
+
+    /// A job that is rejected while a deletion hides it gets a letter without its content.
+    private func noteLetter(ofDeletedJobAt offset: Int64, in partition: TopicPartition) {
+        guard site.plan.has(.deleteRecords) else { return }
+        let jobs = swarm.ledger.entries.values.filter {
+            $0.partition == partition && $0.offset == offset && SwarmWorker.rejects($0.id)
+        }
+        for job in jobs { swarm.ledger.deliver(job.id, to: SwarmPlan.shareGroup) }
     }
 
     /// No file and no object may hold these records.

@@ -1,9 +1,13 @@
 import Admin
+import Broker
 import BucketReplication
 import ClusterMetadata
 import KafkaClient
 import KafkaHistory
 import KafkaProtocol
+import LogStorage
+import NodeCore
+import Operations
 import Platform
 import Simulator
 
@@ -87,7 +91,10 @@ final class SwarmBucketReplication: @unchecked Sendable {
         }
         try await checkSwept()
         try await SwarmAudit(of: site).checkReplicas()
-        try await site.eventually { misledPartition }
+        let began = site.now
+        try await site.eventually {
+            await misledPartition(excusingTrimmed: site.now - began > .seconds(40))
+        }
         try await site.eventually {
             await healthNamesFallback() == false ? nil : "the health still names a fallback"
         }
@@ -107,12 +114,22 @@ final class SwarmBucketReplication: @unchecked Sendable {
     }
 
     /// Describes a partition that has a replica in its preferred rack, and is led from another.
-    private var misledPartition: String? {
+    ///
+    /// A replica that its node has trimmed by a wrong setting must not lead. That is the last
+    /// excuse, since retention also makes the starts of replicas differ for a while.
+    private func misledPartition(excusingTrimmed: Bool) async -> String? {
         for topic in site.world.nodes[0].image.sortedTopics {
             guard let rack = topic.configs[Self.rackKey] else { continue }
             for partition in topic.partitions {
-                let preferred = partition.replicas.filter { plan.rack(of: $0) == rack }
                 let leader = partition.leadership.leader
+                let id = TopicPartition(topic: topic.name, partition: partition.index)
+                var preferred: [Int32] = []
+                for node in partition.replicas where plan.rack(of: node) == rack {
+                    if excusingTrimmed, await start(of: id, on: node) > start(of: id, on: leader) {
+                        continue
+                    }
+                    preferred.append(node)
+                }
                 guard preferred.isEmpty || preferred.contains(leader) else {
                     return "\(topic.name)-\(partition.index) is led by \(leader), not in \(rack)"
                 }
@@ -120,6 +137,11 @@ final class SwarmBucketReplication: @unchecked Sendable {
             }
         }
         return nil
+    }
+
+    private func start(of partition: TopicPartition, on id: Int32) async -> Int64 {
+        let admin = site.world.nodes.first { $0.id == id }?.node?.admin
+        return await admin?.storageOfReplicas()[partition]?.start.rawValue ?? .max
     }
 }
 

@@ -12,6 +12,8 @@ final class SwarmClient: @unchecked Sendable {
     struct Fetched {
         /// The committed records.
         var records: [(id: Int, offset: Int64)] = []
+        /// The jobs of the dead letters that have only the broker's headers.
+        var deletedJobs: [(partition: TopicPartition, offset: Int64)] = []
         /// Where the next fetch begins.
         var next: Int64
         /// librdkafka's position, which only records and markers advance.
@@ -115,8 +117,12 @@ final class SwarmClient: @unchecked Sendable {
             guard !filter.drops(batch) || batch.isControl else { continue }
             for record in records where record.offset.rawValue >= offset {
                 fetched.position = record.offset.rawValue + 1
-                guard !batch.isControl, let id = id(of: record) else { continue }
-                fetched.records.append((id, record.offset.rawValue))
+                guard !batch.isControl else { continue }
+                if let id = id(of: record) {
+                    fetched.records.append((id, record.offset.rawValue))
+                } else if let job = record.deadLetterSource {
+                    fetched.deletedJobs.append(job)
+                }
             }
         }
         return .fetched(fetched)

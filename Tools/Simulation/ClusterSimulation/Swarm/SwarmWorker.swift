@@ -21,6 +21,8 @@ struct SwarmWorker: SwarmProcess {
 
     init(_ client: SwarmClient) { (self.client, memberID) = (client, "worker-\(client.site.now)") }
 
+    static func rejects(_ id: Int) -> Bool { id % 13 == 0 }
+
     mutating func step(isStalled: Bool) async {
         if let response = await heartbeat(epoch: epoch), response.errorCode == 0 {
             epoch = response.memberEpoch
@@ -81,7 +83,7 @@ struct SwarmWorker: SwarmProcess {
         var types = [Acknowledgement](repeating: .gap, count: offsets.count)
         for record in records where offsets.contains(record.offset.rawValue) {
             guard let id = client.id(of: record) else { continue }
-            let type: Acknowledgement = id % 13 == 0 ? .reject : .accept
+            let type: Acknowledgement = Self.rejects(id) ? .reject : .accept
             types[Int(record.offset.rawValue - offsets.lowerBound)] = type
             if type == .accept { site.swarm.ledger.deliver(id, to: Self.group) }
             site.world.counts.deliveries += 1

@@ -54,3 +54,10 @@ struct DeadLetter {
         record.headers.filter { !$0.key.hasPrefix(prefix) }
     }
 }
+
+extension Record {
+    /// The place of the job whose dead letter this is; `nil` for any other record.
+    package var deadLetterSource: (partition: TopicPartition, offset: Int64)? {
+        DeadLetter(self, partition: 0).map { ($0.source, $0.offset) }
+    }
+}
