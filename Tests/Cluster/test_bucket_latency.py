@@ -2,17 +2,22 @@
 
 import contextlib
 import json
+import os
 import pathlib
+import shutil
 import statistics
 import subprocess
+import tempfile
 import time
 
 import pytest
 from confluent_kafka import Producer
 
+import s3_servers
 from broker import SERVER
 from cluster import say
 from load import setting
+from ports import free_port
 from tiering import KIB, MIB, SECONDS
 from zones import BYTES, SteadyRecords, running
 
@@ -21,9 +26,22 @@ pytestmark = pytest.mark.timing
 BENCH = pathlib.Path(SERVER).with_name("chronik-bench")
 PARTITIONS = 100
 RUN_SECONDS = 8
+WINDOW_MS = 250
 ROUNDS = setting("CHRONIK_CLUSTER_ROUNDS", 3)
 # Records of 1 KiB a second: 8 MiB/s for each node, and for the one producer of a client's run.
 CLUSTER_RATE, CLIENT_RATE = 24 * KIB, 8 * KIB
+
+
+@pytest.fixture(scope="module")
+def s3_endpoint():
+    """In memory: a node's `syncfs` would otherwise write the store's files, and stall the disk."""
+    kind, memory = os.environ.get("CHRONIK_S3_SERVER", "moto"), "/dev/shm"
+    assert shutil.disk_usage(memory).free > 2048 * MIB, f"the store needs 2 GiB in {memory}"
+    with (
+        tempfile.TemporaryDirectory(dir=memory) as directory,
+        s3_servers.running(kind, pathlib.Path(directory), free_port) as endpoint,
+    ):
+        yield endpoint
 
 
 @pytest.fixture(scope="module")
@@ -97,9 +115,16 @@ def test_the_bucket_adds_a_window_a_put_and_a_get_and_little_work(zones):
     )
     show("direct, medians", direct)
     show("bucket, medians", bucket)
-    assert bucket["p50"] < 450 and bucket["p99"] < 700
-    # It never waits for the store. Its p99 is only shown, since the store shares this machine.
-    assert bucket["other topic's p50"] < direct["other topic's p50"] + 20
+    put, get = (
+        1000 * statistics.median(one for proxy in zones.proxies for one in proxy.seconds[operation])
+        for operation in ("put", "get")
+    )
+    show("the store's medians", {"PUT": put, "GET": get})
+    # The store's own time varies with the machine. The median record waits for half a window.
+    assert bucket["p50"] < WINDOW_MS / 2 + put + get + 75
+    assert bucket["p99"] < WINDOW_MS + put + get + 150
+    # It never waits for the store, but shares the processors with it.
+    assert bucket["other topic's p99"] < direct["other topic's p99"] + 30
     assert bucket["processor ms per MiB"] < 1.5 * direct["processor ms per MiB"]
 
 

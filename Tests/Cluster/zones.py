@@ -1,5 +1,6 @@
 """Three nodes in three racks, a store with the delays of a cloud's, and a load at a fixed rate."""
 
+import collections
 import contextlib
 import re
 import subprocess
@@ -23,9 +24,18 @@ HEADER_BYTES = 52
 
 
 class DistantStore(FaultProxy):
+    def __init__(self, upstream):
+        super().__init__(upstream)
+        # By operation, how long each request for an object took, with its delay.
+        self.seconds = collections.defaultdict(list)
+
     def forward(self, request):
+        began = time.monotonic()
         time.sleep(DELAY_SECONDS.get(request.operation, 0))
-        return super().forward(request)
+        response = super().forward(request)
+        if f"/{OBJECTS}" in request.path:
+            self.seconds[request.operation].append(time.monotonic() - began)
+        return response
 
 
 class Zones(Cluster):
