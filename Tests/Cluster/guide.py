@@ -1,6 +1,6 @@
-"""Follows the deployment guide on loopback: its files configure the nodes, and its commands run.
+"""Follows the operator's guides on loopback: their files configure the nodes, their commands run.
 
-The guide's host names, ports and paths become those of the test. `systemctl` is the one command
+A guide's host names, ports and paths become those of the test. `systemctl` is the one command
 that does not run: the nodes are started as the unit starts them.
 """
 
@@ -12,7 +12,10 @@ import manual
 from allowance import resume_loads
 from broker import ENVIRONMENT, ROOT, SERVER
 
-BLOCKS = manual.blocks(ROOT / "docs/operate/operations.md")
+# test_links.py follows the standby's guide.
+PAGES = [page for page in sorted(ROOT.glob("docs/operate/*.md")) if page.name != "standby.md"]
+BLOCKS = [b for page in PAGES for b in manual.blocks(page) if b.section.startswith(manual.GUIDES)]
+COLUMN = re.compile(r"\b[A-Z][A-Z-]+\b")
 START = "sudo systemctl enable --now chronik\n"
 
 
@@ -45,16 +48,20 @@ def configure(node, example):
     ]
 
 
-def follow(heading, on, new=()):
+def follow(section, on, new=()):
     """Carries out a section on the node `on`; its file and its `systemctl` are for those `new`."""
     cluster = on.cluster
-    blocks = [block for block in BLOCKS if block.section == f"operations.md#{heading}"]
-    assert blocks, heading
-    printed = ""
+    blocks = [block for block in BLOCKS if block.section == section]
+    assert blocks, section
+    printed, notes = "", ""
     for block in blocks:
         if block.language == "toml":
             for node in new:
                 configure(node, block.text)
+        elif block.language == "":
+            # A sample of the output: its figures differ from the test's, but its columns do not.
+            missing = set(COLUMN.findall(block.text)) - set(COLUMN.findall(printed + notes))
+            assert not missing, f"{block.place} shows {missing}, unlike:\n{notes}{printed}"
         elif block.text == START:
             for node in new:
                 node.start()
@@ -72,4 +79,5 @@ def follow(heading, on, new=()):
             )
             assert done.returncode == 0, f"{block.place} failed:\n{done.stdout}{done.stderr}"
             printed += done.stdout
+            notes += done.stderr
     return printed

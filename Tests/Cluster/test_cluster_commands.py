@@ -214,7 +214,8 @@ def test_a_drain_is_cancelled(shared):
 def test_upgrade_says_which_restart_would_interrupt_a_partition(shared, admin, topic):
     create(shared, admin, topic, [[1, 2, 3]])
     create(shared, admin, "single", [[2]])
-    assert "done: no node supports a higher level" in guide.follow("Upgrades", on=shared.node(1))
+    printed = guide.follow("restarting.md#Steps", on=shared.node(1))
+    assert "done: no node supports a higher level" in printed
     report = ask(shared, "cluster upgrade --can-restart 2 --wait 1m", code=1)
     assert [(n["can_restart"], n["max_level"]) for n in report["nodes"]] == [
         (True, 5), (False, 5), (True, 5)]
@@ -230,7 +231,7 @@ def test_the_owner_of_a_prefix_can_take_it_over_again(shared):
 
 
 def test_a_backup_is_taken_and_listed(shared):
-    assert "TIERED-TOPICS" in guide.follow("Backup", on=shared.node(1))
+    assert "TIERED-TOPICS" in guide.follow("backup.md#Taking a backup", on=shared.node(1))
     [point] = ask(shared, "backup create")
     assert point in ask(shared, "backup list")
     assert "chronik-server restore --from URL --point " in run(shared, "backup list")
@@ -251,7 +252,8 @@ def test_health_follows_a_lost_disk_until_it_is_replaced(shared, admin, topic):
         eventually(lambda: ask(shared, "cluster members")[2]["state"] == "down", "node 3 is down")
         assert "too few other replicas" in run(shared, "cluster upgrade --can-restart 1", code=1)
         assert "needs every node up" in run(shared, "cluster rebalance --yes", code=1)
-        assert "empty data directory" in guide.follow("A lost disk", on=shared.node(1))
+        printed = guide.follow("replacing-a-disk.md#Steps", on=shared.node(1))
+        assert "empty data directory" in printed
         lost.start().wait_ready()
         run(shared, "cluster health --wait 50s")
         assert shared.wait_equal(topic, 1) == [20]

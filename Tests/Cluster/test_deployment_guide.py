@@ -1,4 +1,4 @@
-"""The deployment guide: its cluster grows and shrinks under load, and its errors exist."""
+"""The operator's guides: their cluster grows and shrinks under load, and their errors exist."""
 
 import collections
 import pathlib
@@ -84,7 +84,7 @@ def test_three_nodes_grow_to_five_and_shrink_to_three_under_load(
         "--set", f"transaction.state.log.num.partitions={PARTITIONS}",
     ])
     nodes, home = list(cluster.nodes), cluster.node(2)
-    guide.follow("Three nodes in production", on=home, new=nodes[:3])
+    guide.follow("operations.md#Three nodes in production", on=home, new=nodes[:3])
 
     create_topic(cluster, history, topic, PARTITIONS)
     producers = [
@@ -112,7 +112,7 @@ def test_three_nodes_grow_to_five_and_shrink_to_three_under_load(
         producer.wait_acknowledged(30)
     processes = [node.process.pid for node in nodes[:3]]
 
-    guide.follow("Growing", on=home, new=nodes[3:])
+    guide.follow("adding-nodes.md#Steps", on=home, new=nodes[3:])
     processes += [node.process.pid for node in nodes[3:]]
     counts = replica_counts(home)
     for name in [topic, *INTERNAL]:
@@ -124,7 +124,7 @@ def test_three_nodes_grow_to_five_and_shrink_to_three_under_load(
         producer.wait_acknowledged(30)
     assert all(node.is_running for node in nodes)
 
-    guide.follow("Shrinking", on=home)
+    guide.follow("removing-nodes.md#Steps", on=home)
     assert [nodes[0].wait_exit(), nodes[4].wait_exit()] == [0, 0]
     assert voters(home) == [member["id"] for member in home.members()["members"]] == [2, 3, 4]
     counts = replica_counts(home)
@@ -156,7 +156,7 @@ def test_three_nodes_grow_to_five_and_shrink_to_three_under_load(
 def test_every_section_with_commands_is_followed_by_a_test():
     tests = "".join(path.read_text() for path in pathlib.Path(__file__).parent.glob("test_*.py"))
     followed = set(re.findall(r'guide\.follow\("(.+?)"', tests))
-    assert {block.section.partition("#")[2] for block in guide.BLOCKS} == followed
+    assert {block.section for block in guide.BLOCKS} == followed
 
 
 def test_each_quoted_error_is_in_the_sources():
@@ -164,7 +164,10 @@ def test_each_quoted_error_is_in_the_sources():
     sources = "".join(path.read_text() for path in paths)
     # Joins the parts of a literal that is continued on the next line.
     sources = re.sub(r'"\s+\+ "|\\\n\s*', "", sources)
-    quoted = [message for row in manual.rows("docs/operate/operations.md", "Errors")
-              for message in re.findall(r"`(.+?)`", row[0])]
+    rows = manual.rows("docs/operate/troubleshooting.md", "Messages")
+    for page in guide.PAGES:
+        if "\n## Troubleshooting\n" in page.read_text():
+            rows += manual.rows(page, "Troubleshooting")
+    quoted = [message for row in rows for message in re.findall(r"`(.+?)`", row[0])]
     assert len(quoted) > 15
     assert [message for message in quoted if message not in sources] == []

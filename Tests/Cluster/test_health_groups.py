@@ -85,7 +85,7 @@ def test_stopped_nodes_are_one_problem(cluster_factory, browser):
                  "chronik cluster replace 3", within=".health")
     inspect(browser, "overview-node-down")
     browser.click("Runbook for node_down")
-    browser.wait("A node is down", "error (node_down)", "(guides/operate/operations.md)")
+    browser.wait("A node is down", "error (node_down)", "(guides/operate/adding-nodes.md)")
     inspect(browser, "runbook")
     browser.go("runbooks")
     browser.wait("disk_full")

@@ -109,6 +109,9 @@ def test_one_survivor_of_three_leads_and_new_nodes_join(cluster_factory):
     plan = plan_of(shown)
     assert re.search(r"orders-0 +may lack records: node 1 has it up to offset 2", shown.stdout)
     assert re.search(r"elsewhere-0 +LOST", shown.stdout)
+    sample = re.search(r"^Plan .*?```", PAGE.read_text(), re.M | re.S)[0]
+    for label in re.findall(r"^[A-Z][a-zA-Z ]+[:.]", sample, re.M):
+        assert label in shown.stdout
     assert documented(survivor, "chronik --apply PLAN", "00000000").returncode == 1
     assert digest(survivor.data_dir) == before
     assert "Applied" in documented(survivor, "chronik --apply PLAN", plan).stdout
