@@ -26,6 +26,7 @@ NOT_RUN = re.compile(r"<!-- not run: .+ -->$")
 NOT_RUN_COMMANDS = [
     "make run",
     "make test",
+    "make programs",
     "make build-sim",
     "chronik dev -n 3",
     "echo hello | chronik produce greetings",
@@ -39,6 +40,9 @@ NOT_RUN_COMMANDS = [
     " --plant fetch-skips",
     "    --samples Tests/Kafka/KafkaMessagesTests/Generated",
     "    unclean.leader.election.enable, min.insync.replicas",
+    # The Java and JavaScript examples need clients that neither Debian nor PyPI has.
+    "}",
+    "await consumer.run({ eachMessage: async ({ message }) => console.log(`${message.value}`) });",
     # These need a container engine or Kubernetes.
     "docker load -i dist/chronik-0.5.0-image-amd64.tar",
     "docker run --rm -p 127.0.0.1:9092:9092 -p 127.0.0.1:9644:9644 -p 127.0.0.1:8081:8081"
@@ -54,10 +58,19 @@ NOT_RUN_COMMANDS = [
     "chronik-server recover --data-dir /var/lib/chronik --with node1.state,node2.state"
     " --apply PLAN",
 ]
-# Tests/Cluster follows these pages, in guide.py and test_links.py.
-GUIDES = ("operations.md#", "moving-from-kafka.md#", "standby.md#")
+# Tests/Cluster follows these pages, in guide.py, test_links.py and test_tutorial.py.
+GUIDES = ("tutorial.md#", "operations.md#", "moving-from-kafka.md#", "standby.md#")
+GUIDES += ("adding-nodes.md#", "removing-nodes.md#", "replacing-a-disk.md#", "restarting.md#")
+GUIDES += ("backup.md#Taking a backup",)
 SHORTER_RUNS = {"--duration 10s": "--duration 1s", "--rate 10000": "--rate 1000"}
 SHORTER_RUNS |= {"--records 1000000": "--records 5000"}
+# Debian's Sarama has the import path of its first owner. Optimizing it would only cost time.
+RUN_GO = f"""printf %s "$0" | sed s,IBM/sarama,Shopify/sarama, >example.go
+GO111MODULE=off GOPATH=/usr/share/gocode GOCACHE='{ROOT}/.build/go-cache' \\
+    /usr/bin/go run -gcflags='github.com/...=-N -l -dwarf=false' -ldflags=-w example.go"""
+BASH = ["bash", "-euo", "pipefail", "-c"]
+# Each takes a block's text as its last argument.
+INTERPRETERS = {"go": [*BASH, RUN_GO], "python": [sys.executable, "-c"], "sh": BASH}
 
 # What the examples of a section need, which decides the test that runs them.
 BROKER, CLUSTER, ROLLING, SIMULATOR = "broker", "cluster", "rolling restarts", "simulator"
@@ -155,8 +168,7 @@ def run_section(section, folder, replacements, before=lambda block: None):
 def run(block, folder, replacements):
     pattern = "|".join(map(re.escape, replacements))
     text = re.sub(pattern, lambda match: replacements[match[0]], block.text)
-    interpreters = {"python": [sys.executable, "-c"], "sh": ["bash", "-euo", "pipefail", "-c"]}
-    assert block.language in interpreters, f"{block.place} cannot be run"
+    assert block.language in INTERPRETERS, f"{block.place} cannot be run"
     environment = ENVIRONMENT
     if re.search(r"(?:^|[|(] ?)chronik [a-z-]", text, re.M):
         # The command's defaults are the addresses that the examples name.
@@ -166,7 +178,7 @@ def run(block, folder, replacements):
             CHRONIK_ADMIN=replacements.get("127.0.0.1:9644", ""),
         ).environment
     done = subprocess.run(
-        [*interpreters[block.language], text],
+        [*INTERPRETERS[block.language], text],
         cwd=folder,
         capture_output=True,
         text=True,
