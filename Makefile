@@ -61,7 +61,7 @@ endef
 .PHONY: help setup setup-tests setup-all-tests run programs build build-shipped build-server build-sim \
 	build-tests check test test-all test-long test-core test-first-seeds test-tour test-simulation-long \
 	test-unit test-integration test-seeds test-swift test-simulation test-planted simulate fuzz test-clients \
-	test-compatibility test-cluster test-cluster-long test-timing test-upgrade test-embedding docs \
+	test-compatibility test-cluster test-cluster-long test-timing test-upgrade test-embedding docs site \
 	test-object-storage test-clients-bucket test-packaging test-install package image release install soak console-picture \
 	test-mutations test-races test-release lint lint-planted format clean
 
@@ -131,7 +131,7 @@ test: ## the core's unit tests, five simulated clusters, and a test with real pr
 	@scripts/stages setup setup-tests test-core programs test-first-seeds test-tour
 
 test-all: ## everything else that has to pass before a merge
-	@scripts/stages setup setup-all-tests 'lint | programs lint-planted' \
+	@scripts/stages setup setup-all-tests 'lint site | programs lint-planted' \
 		'test-mutations test-packaging | test-embedding' test-compatibility test-simulation \
 		build-tests test-unit test-integration test-clients test-cluster
 
@@ -279,6 +279,10 @@ soak: setup-all-tests build ## three nodes under load and faults for HOURS=24, w
 
 docs: ## the documentation of the Raft library, under .build/docs
 	scripts/docs
+
+site: ## the manual as a site with search, under .build/site; fails on a broken link
+	@scripts/setup --site
+	.build/site-tools/bin/python scripts/build-site
 
 console-picture: setup-all-tests build ## retake docs/use/console.png, of three nodes after four minutes of traffic
 	CHRONIK_SERVER=$(CURDIR)/.build/release/chronik-server PYTHONPATH=Tests/Clients:scripts \
