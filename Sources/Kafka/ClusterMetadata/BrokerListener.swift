@@ -68,11 +68,11 @@ extension MetadataImage.Broker {
 
 /// The listeners of one registration of a broker; the next registration drops them.
 package struct BrokerListeners: Sendable, Equatable, BinaryCodable {
-    package var id: Int32
-    package var epoch: Int64
+    package var id: NodeID
+    package var epoch: BrokerEpoch
     package var listeners: [BrokerListener]
 
-    package init(id: Int32, epoch: Int64, _ listeners: [BrokerListener]) {
+    package init(id: NodeID, epoch: BrokerEpoch, _ listeners: [BrokerListener]) {
         self.id = id
         self.epoch = epoch
         self.listeners = listeners

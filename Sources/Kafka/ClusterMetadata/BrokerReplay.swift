@@ -1,4 +1,6 @@
+import KafkaProtocol
 import KafkaWire
+import Platform
 
 /// Replays the records about brokers.
 extension MetadataImage {
@@ -68,8 +70,8 @@ extension MetadataImage {
     }
 
     private mutating func modifyBroker(
-        _ id: Int32,
-        _ epoch: Int64,
+        _ id: NodeID,
+        _ epoch: BrokerEpoch,
         _ change: (inout Broker) -> Void
     ) {
         guard let index = brokers.firstIndex(where: { $0.id == id && $0.epoch == epoch }) else {
@@ -83,7 +85,7 @@ extension MetadataImage {
     ///
     /// The broker must not count as the same voter, so each of its groups removes it and adds it
     /// again.
-    private mutating func renewReplicas(on broker: Int32) {
+    private mutating func renewReplicas(on broker: NodeID) {
         var affected: [(UInt64, ReplicaAssignment)] = []
         topics.forEach { _, topic in
             for partition in topic.partitions where partition.replicas.contains(broker) {
@@ -104,7 +106,7 @@ extension MetadataImage {
 extension ReplicaAssignment {
     /// The broker may still be a member, so it must leave first; it rejoins only if it is in the
     /// target.
-    fileprivate mutating func renew(_ broker: Int32) {
+    fileprivate mutating func renew(_ broker: NodeID) {
         guard !renewing.contains(broker) else { return }
         rejoining.removeAll { $0 == broker }
         renewing.append(broker)
@@ -112,7 +114,7 @@ extension ReplicaAssignment {
     }
 }
 
-extension Int64 {
+extension BrokerEpoch {
     /// Saturates instead of trapping; no valid counter reaches the maximum.
-    fileprivate var addingOne: Int64 { self == .max ? .max : self + 1 }
+    fileprivate var addingOne: Self { self == .max ? .max : Self(rawValue + 1) }
 }

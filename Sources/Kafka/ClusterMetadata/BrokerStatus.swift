@@ -20,10 +20,10 @@ package struct RemovedNode: Sendable, Equatable, BinaryCodable {
     package static let limit = 1_000
 
     /// -1 if the node continues under another directory id, and so keeps its configured address.
-    package let id: Int32
+    package let id: NodeID
     package let directoryID: KafkaUUID
 
-    package init(id: Int32, directoryID: KafkaUUID) {
+    package init(id: NodeID, directoryID: KafkaUUID) {
         self.id = id
         self.directoryID = directoryID
     }

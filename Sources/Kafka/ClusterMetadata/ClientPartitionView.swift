@@ -1,20 +1,23 @@
+import KafkaProtocol
+import Platform
+
 /// A partition as a Metadata response describes it.
 package struct ClientPartitionView: Sendable, Equatable {
     /// -1 if there is no leader, or its broker is fenced.
-    package let leader: Int32
-    package let leaderEpoch: Int32
-    package let replicas: [Int32]
+    package let leader: NodeID
+    package let leaderEpoch: LeaderEpoch
+    package let replicas: [NodeID]
     /// The in-sync replicas that the leader reported last, without the offline ones.
-    package let inSync: [Int32]
+    package let inSync: [NodeID]
     /// Replicas whose brokers are fenced or unregistered.
-    package let offline: [Int32]
+    package let offline: [NodeID]
 }
 
 extension MetadataImage {
     /// The view never sends a client to a fenced broker.
     package func clientView(of partition: Partition) -> ClientPartitionView {
         let leadership = partition.leadership
-        let isOffline = { (id: Int32) in self.broker(id).map(\.isFenced) ?? true }
+        let isOffline = { (id: NodeID) in self.broker(id).map(\.isFenced) ?? true }
         let offline = partition.replicas.filter(isOffline)
         let hasLeader = leadership.leader >= 0 && !isOffline(leadership.leader)
         return ClientPartitionView(

@@ -1,3 +1,5 @@
+import Platform
+
 /// An operator's statement that the nodes' clocks are right, although they have jumped.
 ///
 /// The statement includes the time, so that it does not cover a later jump.
@@ -13,9 +15,9 @@ package enum ClockAcceptance {
 }
 
 extension MetadataImage {
-    /// The time in the last ``ClockAcceptance``, in milliseconds since 1970.
-    package var acceptedClockTime: Int64? {
+    /// The time in the last ``ClockAcceptance``.
+    package var acceptedClockTime: WallTime? {
         brokerConfigs[ClockAcceptance.key.name].flatMap { Int64($0) }
-            .map { min(max(0, $0), 1 << 40) * 1_000 }
+            .map { (seconds: Int64) in WallTime(min(max(0, seconds), 1 << 40) * 1_000) }
     }
 }

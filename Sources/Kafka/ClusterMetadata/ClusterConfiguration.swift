@@ -1,3 +1,5 @@
+import KafkaProtocol
+
 /// A topic's configuration, on one node or by the cluster's settings alone.
 extension MetadataImage {
     /// The configuration of a topic's replicas on one node.
@@ -5,7 +7,7 @@ extension MetadataImage {
     /// The node's own values never cause a deletion for the whole cluster.
     package func configuration(
         of topic: Topic,
-        on node: Int32,
+        on node: NodeID,
         staticBroker: [String: String]
     ) -> EffectiveTopicConfiguration {
         let lookup = ConfigurationLookup(

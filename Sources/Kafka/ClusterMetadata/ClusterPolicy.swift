@@ -1,3 +1,4 @@
+import KafkaProtocol
 import Security
 
 /// A protection that the cluster keeps for all its nodes; the numbers are stored.
@@ -48,10 +49,10 @@ package struct NodePolicy: Equatable, Sendable {
 /// The cluster's policy, and the nodes' policies from which it is derived.
 package struct PolicyState: Equatable, Sendable {
     package private(set) var cluster = ClusterPolicy()
-    private var nodes: [Int32: NodePolicy] = [:]
+    private var nodes: [NodeID: NodePolicy] = [:]
 
     /// A node without any policy setting has the empty policy.
-    package subscript(node id: Int32) -> NodePolicy { nodes[id] ?? NodePolicy() }
+    package subscript(node id: NodeID) -> NodePolicy { nodes[id] ?? NodePolicy() }
 
     /// Whether the cluster or any of its nodes makes this principal a super user.
     package func hasSuperUser(_ principal: Principal) -> Bool {

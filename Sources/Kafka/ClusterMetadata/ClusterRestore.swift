@@ -1,4 +1,6 @@
 import Bytes
+import KafkaProtocol
+import Platform
 
 /// The recovery point that a cluster was restored from, and the progress of the restore.
 package struct ClusterRestore: Sendable, Equatable, BinaryCodable {
@@ -15,14 +17,14 @@ package struct ClusterRestore: Sendable, Equatable, BinaryCodable {
 
     package let point: String
     /// The terms of restored partitions start above this epoch.
-    package let epoch: Int32
+    package let epoch: LeaderEpoch
     /// Lower producer ids are those of earlier clusters.
     package let firstProducerID: Int64
     package internal(set) var stage = Stage.metadata
     /// The Raft groups below this id are restored partitions, except for the metadata group.
     package internal(set) var endGroupID: UInt64 = 1
 
-    package init(point: String, epoch: Int32, firstProducerID: Int64) {
+    package init(point: String, epoch: LeaderEpoch, firstProducerID: Int64) {
         self.point = point
         self.epoch = epoch
         self.firstProducerID = firstProducerID
@@ -32,7 +34,7 @@ package struct ClusterRestore: Sendable, Equatable, BinaryCodable {
 
     package static let layout = Layout(Self.init, \.point, \.epoch, \.firstProducerID)
         .then(\.stage)
-        .require({ $0.epoch >= 0 }, else: { .invalidLength(Int64($0.epoch)) })
+        .require({ $0.epoch >= 0 }, else: { .invalidLength(Int64($0.epoch.rawValue)) })
         .then(\.endGroupID)
 }
 

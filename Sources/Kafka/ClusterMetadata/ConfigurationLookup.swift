@@ -1,3 +1,5 @@
+import KafkaProtocol
+
 /// Where the value of a configuration key comes from, as DescribeConfigs names it.
 package enum ConfigurationSource: Int8, Sendable {
     case topic = 1
@@ -47,7 +49,7 @@ package struct ConfigurationLookup {
 
     package init(
         topic: [String: String],
-        on broker: Int32,
+        on broker: NodeID,
         in image: MetadataImage,
         staticBroker: [String: String]
     ) {
@@ -63,7 +65,7 @@ package struct ConfigurationLookup {
 
     package init(
         group id: String,
-        on broker: Int32,
+        on broker: NodeID,
         in image: MetadataImage,
         staticBroker: [String: String]
     ) {

@@ -2,7 +2,7 @@ import KafkaProtocol
 
 /// A single broker, a group or a client metrics subscription, as the owner of a configuration.
 package enum ConfigEntity: Sendable, Hashable {
-    case broker(Int32)
+    case broker(NodeID)
     case group(String)
     /// Needs ``FeatureLevel/level3``.
     case clientMetrics(String)
@@ -33,7 +33,7 @@ struct EntityConfigs: Sendable {
     /// been given under either name, and can be read and deleted under both.
     private(set) var initialLevelKeys: Set<String> = []
     /// This map and the following ones have no empty entries.
-    private(set) var brokers: [Int32: [String: String]] = [:]
+    private(set) var brokers: [NodeID: [String: String]] = [:]
     private(set) var groups = PersistentMap<String, [String: String]>()
     /// By group; see ``DeadLetterAuthors``.
     private(set) var deadLetterAuthors = PersistentMap<String, [String: String]>()
@@ -63,7 +63,7 @@ struct EntityConfigs: Sendable {
         }
     }
 
-    mutating func removeBroker(_ id: Int32) { brokers[id] = nil }
+    mutating func removeBroker(_ id: NodeID) { brokers[id] = nil }
 
     /// The records of the defaults whose keys pass the filter, sorted.
     func defaultRecords(where isIncluded: (String) -> Bool) -> [MetadataRecord] {

@@ -1,3 +1,6 @@
+import KafkaProtocol
+import Platform
+
 /// The leader epochs that deleted topics may have reached, by name.
 ///
 /// Clients ignore a leader whose epoch is below one they have seen under the topic's name, so the next
@@ -10,20 +13,20 @@ struct EpochFloors: Sendable {
     /// Leaves half of the epoch range for elections.
     private static let limit: Int32 = 1 << 30
 
-    private var named: [String: Int32] = [:]
-    private var ofOthers: Int32 = 0
-    private(set) var highest: Int32 = 0
+    private var named: [String: LeaderEpoch] = [:]
+    private var ofOthers: LeaderEpoch = 0
+    private(set) var highest: LeaderEpoch = 0
 
-    subscript(name: String) -> Int32 { max(named[name] ?? 0, ofOthers) }
+    subscript(name: String) -> LeaderEpoch { max(named[name] ?? 0, ofOthers) }
 
     /// The floor that a topic leaves behind.
-    static func floor(after topic: MetadataImage.Topic) -> Int32 {
+    static func floor(after topic: MetadataImage.Topic) -> LeaderEpoch {
         let reached = topic.partitions.reduce(topic.epochFloor) { max($0, $1.leadership.epoch) }
-        return min(reached, limit - margin) + margin
+        return LeaderEpoch(min(reached.rawValue, limit - margin) + margin)
     }
 
     /// `nil` stands for every name.
-    mutating func raise(_ name: String?, to epoch: Int32) {
+    mutating func raise(_ name: String?, to epoch: LeaderEpoch) {
         defer { highest = max(highest, epoch) }
         guard let name else { return ofOthers = max(ofOthers, epoch) }
         if named.count == Self.capacity, named[name] == nil { (ofOthers, named) = (highest, [:]) }
@@ -39,5 +42,5 @@ struct EpochFloors: Sendable {
 
 extension MetadataImage {
     /// No deleted topic had a higher leader epoch.
-    package var highestEpochFloor: Int32 { epochFloors.highest }
+    package var highestEpochFloor: LeaderEpoch { epochFloors.highest }
 }

@@ -1,3 +1,4 @@
+import KafkaProtocol
 import ServerDefaults
 
 /// The overrides of one consumer group, in milliseconds; `nil` leaves the node's setting in force.
@@ -129,7 +130,7 @@ extension MetadataImage {
 
     package func shareMembershipConfiguration(
         _ group: String,
-        on broker: Int32,
+        on broker: NodeID,
         staticBroker: [String: String]
     ) -> ShareMembershipConfiguration {
         let lookup = ConfigurationLookup(
@@ -147,7 +148,7 @@ extension MetadataImage {
 
     package func streamsGroupConfiguration(
         _ group: String,
-        on broker: Int32,
+        on broker: NodeID,
         staticBroker: [String: String]
     ) -> StreamsGroupConfiguration {
         let lookup = ConfigurationLookup(

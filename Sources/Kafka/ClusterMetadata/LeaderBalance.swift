@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Platform
 
 /// Chooses leadership transfers so that every broker leads its share of the partitions.
 ///
@@ -10,21 +11,21 @@ package struct LeaderBalance {
     package struct Transfer: Sendable, Equatable {
         package let partition: TopicPartition
         package let groupID: UInt64
-        package let from: Int32
-        package let to: Int32
+        package let from: NodeID
+        package let to: NodeID
     }
 
     private struct Led {
         let id: TopicPartition
         let groupID: UInt64
-        let leader: Int32
-        let preferred: Int32
+        let leader: NodeID
+        let preferred: NodeID
         /// Replicas that can lead, in order of preference.
-        let eligible: [Int32]
+        let eligible: [NodeID]
     }
 
     private let partitions: [Led]
-    private var counts: [Int32: Int] = [:]
+    private var counts: [NodeID: Int] = [:]
     /// Whether every partition that has a leader is led by its preferred replica.
     ///
     /// If so, no transfer is needed until a broker joins or leaves, or a partition is not
@@ -33,7 +34,7 @@ package struct LeaderBalance {
 
     /// `full` are the brokers without free disk space; they lead only partitions that no other
     /// broker can.
-    package init(_ image: MetadataImage, full: Set<Int32> = []) {
+    package init(_ image: MetadataImage, full: Set<NodeID> = []) {
         let usable = Set(image.brokers.filter { $0.isUsable && !$0.isDraining }.map(\.id))
             .subtracting(full)
         var partitions: [Led] = []
@@ -75,7 +76,7 @@ package struct LeaderBalance {
     }
 
     /// Whether a replica is in sync, and neither joins nor leaves.
-    package static func canLead(_ replica: Int32, _ partition: MetadataImage.Partition) -> Bool {
+    package static func canLead(_ replica: NodeID, _ partition: MetadataImage.Partition) -> Bool {
         let assignment = partition.assignment
         return partition.leadership.inSync.contains(replica)
             && !assignment.removing.contains(replica) && !assignment.renewing.contains(replica)
@@ -105,11 +106,11 @@ package struct LeaderBalance {
         return transfers
     }
 
-    private func successor(of partition: Led) -> Int32? {
+    private func successor(of partition: Led) -> NodeID? {
         if partition.eligible.contains(partition.preferred) {
             return partition.preferred == partition.leader ? nil : partition.preferred
         }
-        let count = { (id: Int32) in counts[id] ?? 0 }
+        let count = { (id: NodeID) in counts[id] ?? 0 }
         let least = partition.eligible.filter { $0 != partition.leader }
             .min { count($0) < count($1) }
         guard let least else { return nil }

@@ -1,4 +1,6 @@
+import KafkaProtocol
 import KafkaWire
+import Platform
 
 /// Rewrites the metadata so that the survivors of a lost majority can continue.
 extension MetadataImage {
@@ -6,7 +8,7 @@ extension MetadataImage {
     private static let counterMargin: Int64 = 1 << 32
 
     /// The number of recoveries, each of which may have lost committed records.
-    var recoveryCount: Int64 { nextBrokerEpoch / Self.counterMargin }
+    var recoveryCount: Int64 { nextBrokerEpoch.rawValue / Self.counterMargin }
 
     /// Without users, ACLs and quotas, for a file that leaves the data directory.
     package var withoutSecurity: MetadataImage {
@@ -23,16 +25,16 @@ extension MetadataImage {
     ///     other surviving replicas are added anew. A group without one stays offline.
     ///   - epoch: Above every leader epoch of the old cluster.
     package mutating func recover(
-        survivors: [Int32: KafkaUUID],
-        sources: [UInt64: Int32],
-        epoch: Int32
+        survivors: [NodeID: KafkaUUID],
+        sources: [UInt64: NodeID],
+        epoch: LeaderEpoch
     ) {
         replay(.featureLevel(.level2))
         replay(
             .counters(
                 nextGroupID: nextGroupID &+ UInt64(Self.counterMargin),
                 nextProducerID: nextProducerID &+ Self.counterMargin,
-                nextBrokerEpoch: nextBrokerEpoch &+ Self.counterMargin
+                nextBrokerEpoch: BrokerEpoch(nextBrokerEpoch.rawValue &+ Self.counterMargin)
             )
         )
         for broker in brokers {
@@ -72,7 +74,11 @@ extension MetadataImage {
 }
 
 extension MetadataImage.Partition {
-    fileprivate func recovered(from source: Int32?, survivors: Set<Int32>, epoch: Int32) -> Self {
+    fileprivate func recovered(
+        from source: NodeID?,
+        survivors: Set<NodeID>,
+        epoch: LeaderEpoch
+    ) -> Self {
         var new: ReplicaAssignment
         if let source {
             let others = assignment.target.filter { $0 != source && survivors.contains($0) }

@@ -1,3 +1,4 @@
+import KafkaProtocol
 import KafkaWire
 
 /// Where a node listens.
@@ -15,7 +16,7 @@ package struct BrokerEndpoint: Sendable, Equatable, CustomStringConvertible {
 
 /// The description that a node gives of itself when it registers.
 package struct BrokerRegistration: Sendable, Equatable {
-    package var id: Int32
+    package var id: NodeID
     /// The id written into the data directory when it was created, so a wiped disk has a new one.
     package var directoryID: KafkaUUID
     /// Identifies this run of the process.
@@ -26,7 +27,7 @@ package struct BrokerRegistration: Sendable, Equatable {
     package var rack: String?
 
     package init(
-        id: Int32,
+        id: NodeID,
         directoryID: KafkaUUID,
         incarnation: KafkaUUID,
         kafka: BrokerEndpoint,
@@ -46,7 +47,7 @@ extension MetadataImage {
     package struct Broker: Sendable, Equatable {
         package let registration: BrokerRegistration
         /// Increases with every registration in the cluster; 0 for a broker that never registered.
-        package let epoch: Int64
+        package let epoch: BrokerEpoch
         /// Set while the metadata leader receives no heartbeats from the node.
         package internal(set) var isFenced = false
         /// Set from when the broker announces a stop until it registers again.
@@ -58,7 +59,7 @@ extension MetadataImage {
         package internal(set) var status = BrokerStatus.active
         var registeredListeners: [BrokerListener]?
 
-        package var id: Int32 { registration.id }
+        package var id: NodeID { registration.id }
         package var host: String { registration.kafka.host }
         package var port: UInt16 { registration.kafka.port }
         package var rack: String? { registration.rack }

@@ -20,13 +20,13 @@ package struct MetadataCommand: Sendable, Equatable {
         case registerBroker(BrokerRegistration, clusterID: String)
         /// Needs ``FeatureLevel/level2``.
         case registerListeners(BrokerListeners)
-        case stopBroker(id: Int32, epoch: Int64)
-        case replaceBroker(id: Int32, directoryID: KafkaUUID)
-        case unregisterBroker(id: Int32)
+        case stopBroker(id: NodeID, epoch: BrokerEpoch)
+        case replaceBroker(id: NodeID, directoryID: KafkaUUID)
+        case unregisterBroker(id: NodeID)
         /// Needs ``FeatureLevel/level2``.
-        case setBrokerStatus(id: Int32, BrokerStatus)
-        case allocateProducerIDs(broker: Int32, epoch: Int64)
-        case reportLeaderships(broker: Int32, epoch: Int64, [GroupLeadership])
+        case setBrokerStatus(id: NodeID, BrokerStatus)
+        case allocateProducerIDs(broker: NodeID, epoch: BrokerEpoch)
+        case reportLeaderships(broker: NodeID, epoch: BrokerEpoch, [GroupLeadership])
         case reportMembers([GroupMembersReport])
         /// Needs ``FeatureLevel/level3``.
         case survivors([SurvivorCommand])
@@ -66,7 +66,7 @@ package struct MetadataCommand: Sendable, Equatable {
         package var name: String
         package var partitions: Int32
         package var replicationFactor: Int16
-        package var assignments: [[Int32]]
+        package var assignments: [[NodeID]]
         package var configs: [ConfigValue]
 
         package init(
@@ -74,7 +74,7 @@ package struct MetadataCommand: Sendable, Equatable {
             name: String,
             partitions: Int32 = -1,
             replicationFactor: Int16 = -1,
-            assignments: [[Int32]] = [],
+            assignments: [[NodeID]] = [],
             configs: [ConfigValue] = []
         ) {
             self.id = id
@@ -99,9 +99,9 @@ package struct MetadataCommand: Sendable, Equatable {
     package struct PartitionGrowth: Sendable, Equatable {
         package var topic: String
         package var count: Int32
-        package var assignments: [[Int32]]?
+        package var assignments: [[NodeID]]?
 
-        package init(topic: String, count: Int32, assignments: [[Int32]]? = nil) {
+        package init(topic: String, count: Int32, assignments: [[NodeID]]? = nil) {
             self.topic = topic
             self.count = count
             self.assignments = assignments
@@ -122,9 +122,9 @@ package struct MetadataCommand: Sendable, Equatable {
         package var topic: String
         package var partition: Int32
         /// `nil` cancels the reassignment.
-        package var replicas: [Int32]?
+        package var replicas: [NodeID]?
 
-        package init(topic: String, partition: Int32, replicas: [Int32]?) {
+        package init(topic: String, partition: Int32, replicas: [NodeID]?) {
             self.topic = topic
             self.partition = partition
             self.replicas = replicas
@@ -138,7 +138,7 @@ package enum MetadataResult: Sendable, Equatable {
     /// command.
     case outcomes([Outcome])
     case topics([TopicOutcome])
-    case brokerEpoch(Int64)
+    case brokerEpoch(BrokerEpoch)
     /// The id of an ``UndoAct``; 0 for none.
     case act(Int64)
     case producerIDs(first: Int64, count: Int64)

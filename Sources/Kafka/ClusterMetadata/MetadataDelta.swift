@@ -199,7 +199,7 @@ package struct MetadataDelta: Sendable {
     }
 
     /// The partitions for which the broker must start a replica.
-    package func placed(on broker: Int32) -> [Placement] {
+    package func placed(on broker: NodeID) -> [Placement] {
         partitions.compactMap { change in
             guard let new = change.new, new.assignment.isHosted(on: broker),
                 change.old.map({ !$0.assignment.isHosted(on: broker) }) ?? true
@@ -209,7 +209,7 @@ package struct MetadataDelta: Sendable {
     }
 
     /// The partitions that the broker has stopped hosting; it deletes their files.
-    package func removed(from broker: Int32) -> [Placement] {
+    package func removed(from broker: NodeID) -> [Placement] {
         partitions.compactMap { change in
             guard let old = change.old, old.assignment.isHosted(on: broker),
                 change.new.map({ !$0.assignment.isHosted(on: broker) }) ?? true
@@ -219,7 +219,7 @@ package struct MetadataDelta: Sendable {
     }
 
     /// The hosted partitions whose assignment has changed, for their leaders to act on.
-    package func reassigned(on broker: Int32) -> [Placement] {
+    package func reassigned(on broker: NodeID) -> [Placement] {
         partitions.compactMap { change in
             guard let old = change.old, let new = change.new, old.assignment != new.assignment,
                 new.assignment.isHosted(on: broker)

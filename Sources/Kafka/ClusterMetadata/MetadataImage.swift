@@ -1,5 +1,6 @@
 import KafkaProtocol
 import KafkaWire
+import Platform
 
 /// An immutable view of the cluster's metadata as of some committed record.
 ///
@@ -18,7 +19,7 @@ package struct MetadataImage: Sendable {
         /// Producers below this id may have written to an earlier topic of this name.
         package fileprivate(set) var firstNewProducerID: Int64
         /// Earlier topics of this name had no higher leader epoch.
-        package fileprivate(set) var epochFloor: Int32
+        package fileprivate(set) var epochFloor: LeaderEpoch
         /// A mirror of a link that is not promoted yet: clients cannot write to it.
         package fileprivate(set) var isReadOnly = false
 
@@ -30,7 +31,7 @@ package struct MetadataImage: Sendable {
             name: String,
             directoryName: String? = nil,
             firstNewProducerID: Int64 = 0,
-            epochFloor: Int32 = 0
+            epochFloor: LeaderEpoch = 0
         ) {
             self.directoryName = directoryName ?? name
             self.epochFloor = epochFloor
@@ -69,7 +70,7 @@ package struct MetadataImage: Sendable {
     package internal(set) var brokers: [Broker] = []
     /// The oldest first.
     package internal(set) var removedNodes: [RemovedNode] = []
-    package private(set) var loads: [Int32: BrokerLoad] = [:]
+    package private(set) var loads: [NodeID: BrokerLoad] = [:]
     var entityConfigs = EntityConfigs()
     var security = SecurityState()
     package internal(set) var policies = PolicyState()
@@ -79,7 +80,7 @@ package struct MetadataImage: Sendable {
     /// The lowest group id never used; 0 is the metadata group itself.
     package private(set) var nextGroupID: UInt64 = 1
     /// Also rises with each removed node, so it orders the cluster's member lists.
-    package internal(set) var nextBrokerEpoch: Int64 = 1
+    package internal(set) var nextBrokerEpoch: BrokerEpoch = 1
     /// Includes the partitions of kept topics.
     package private(set) var partitionCount = 0
     /// The ids of the most recently removed topics.
@@ -163,7 +164,7 @@ package struct MetadataImage: Sendable {
         groups[groupID].flatMap { partition($0) }
     }
 
-    package func broker(_ id: Int32) -> Broker? { brokers.first { $0.id == id } }
+    package func broker(_ id: NodeID) -> Broker? { brokers.first { $0.id == id } }
 
     /// Another topic whose name Kafka's metrics cannot distinguish from `name`.
     package func topicConfusable(with name: String) -> String? {

@@ -1,4 +1,6 @@
+import KafkaProtocol
 import KafkaWire
+import Platform
 
 /// The brokers that replicate a partition, and those that are being added or removed.
 ///
@@ -8,17 +10,17 @@ package struct ReplicaAssignment: Sendable, Equatable {
     /// All replicas: the target in its order, then those being removed.
     ///
     /// The first is the preferred leader, unless the topic has a ``PreferredRack``.
-    package var replicas: [Int32]
+    package var replicas: [NodeID]
     /// The replicas of the target that are not voters yet.
-    package var adding: [Int32] = []
+    package var adding: [NodeID] = []
     /// The replicas that are being removed.
-    package var removing: [Int32] = []
+    package var removing: [NodeID] = []
     /// Voters whose disk was lost; they must leave the group before they rejoin it.
-    package var renewing: [Int32] = []
+    package var renewing: [NodeID] = []
     /// Renewed replicas that have left the group and must be added again.
-    package var rejoining: [Int32] = []
+    package var rejoining: [NodeID] = []
     /// The replicas before the reassignment under way; empty when there is none.
-    package var original: [Int32] = []
+    package var original: [NodeID] = []
     /// Increases with every change, so that a leader's report on an earlier assignment is
     /// recognized.
     package var revision: Int32 = 0
@@ -29,12 +31,12 @@ package struct ReplicaAssignment: Sendable, Equatable {
     package var election: SurvivorElection?
 
     package init(
-        replicas: [Int32],
-        adding: [Int32] = [],
-        removing: [Int32] = [],
-        renewing: [Int32] = [],
-        rejoining: [Int32] = [],
-        original: [Int32] = [],
+        replicas: [NodeID],
+        adding: [NodeID] = [],
+        removing: [NodeID] = [],
+        renewing: [NodeID] = [],
+        rejoining: [NodeID] = [],
+        original: [NodeID] = [],
         revision: Int32 = 0,
         settledIndex: UInt64 = 0
     ) {
@@ -49,7 +51,7 @@ package struct ReplicaAssignment: Sendable, Equatable {
     }
 
     /// The replicas once every move is done.
-    package var target: [Int32] {
+    package var target: [NodeID] {
         removing.isEmpty ? replicas : replicas.filter { !removing.contains($0) }
     }
 
@@ -62,10 +64,10 @@ package struct ReplicaAssignment: Sendable, Equatable {
     }
 
     /// Whether a broker may still have a copy that a ``SurvivorElection`` left out.
-    package func isStale(on broker: Int32) -> Bool { election?.stale.contains(broker) == true }
+    package func isStale(on broker: NodeID) -> Bool { election?.stale.contains(broker) == true }
 
     /// Whether a broker should have the partition's files.
-    package func isHosted(on broker: Int32) -> Bool {
+    package func isHosted(on broker: NodeID) -> Bool {
         replicas.contains(broker) && !renewing.contains(broker) && !isStale(on: broker)
     }
 }
@@ -74,16 +76,16 @@ package struct ReplicaAssignment: Sendable, Equatable {
 ///
 /// Raft elects the leader; this is a copy for nodes outside the group. Terms only increase.
 package struct PartitionLeadership: Sendable, Equatable {
-    package var leader: Int32
+    package var leader: NodeID
     /// The leader's Raft term.
-    package var epoch: Int32
+    package var epoch: LeaderEpoch
     /// The replicas that were recently caught up with the leader, including the leader.
     ///
     /// The list is only for Kafka's clients. Acknowledgements depend on a majority of the voters,
     /// not on this list.
-    package var inSync: [Int32]
+    package var inSync: [NodeID]
 
-    package init(leader: Int32, epoch: Int32, inSync: [Int32]) {
+    package init(leader: NodeID, epoch: LeaderEpoch, inSync: [NodeID]) {
         self.leader = leader
         self.epoch = epoch
         self.inSync = inSync
@@ -99,10 +101,10 @@ extension MetadataImage {
         /// The Raft group that replicates the partition; an id is never reused.
         package let groupID: UInt64
         /// The members the group began with.
-        package let firstReplicas: [Int32]
+        package let firstReplicas: [NodeID]
         /// The first members that never left; only they may start as voters with an empty log,
         /// since they have not voted before.
-        package private(set) var initialVoters: [Int32]
+        package private(set) var initialVoters: [NodeID]
         package internal(set) var assignment: ReplicaAssignment {
             didSet {
                 let asked = assignment
@@ -114,7 +116,7 @@ extension MetadataImage {
         }
         package internal(set) var leadership = PartitionLeadership.unknown
 
-        package init(index: Int32, groupID: UInt64, replicas: [Int32]) {
+        package init(index: Int32, groupID: UInt64, replicas: [NodeID]) {
             self.index = index
             self.groupID = groupID
             firstReplicas = replicas
@@ -125,8 +127,8 @@ extension MetadataImage {
         init(
             index: Int32,
             groupID: UInt64,
-            firstReplicas: [Int32],
-            initialVoters: [Int32],
+            firstReplicas: [NodeID],
+            initialVoters: [NodeID],
             assignment: ReplicaAssignment,
             leadership: PartitionLeadership
         ) {
@@ -138,23 +140,23 @@ extension MetadataImage {
             self.leadership = leadership
         }
 
-        package var replicas: [Int32] { assignment.replicas }
+        package var replicas: [NodeID] { assignment.replicas }
 
         /// How a broker without files of this partition starts its replica.
         package enum Beginning: Sendable, Equatable {
             /// As one of the group's first voters.
-            case initialVoter(voters: [Int32])
+            case initialVoter(voters: [NodeID])
             /// Without a vote, until the group's leader has added it.
             ///
             /// The broker's earlier votes and acknowledgements, on this disk or another, were for
             /// no later term and no later index: a leader of that term or an earlier one has
             /// reported its removal.
-            case addedReplica(after: Int32, index: UInt64)
+            case addedReplica(after: LeaderEpoch, index: UInt64)
         }
 
         /// `nil` if the broker must not start a replica: it has none, or its lost one still counts
         /// as a voter.
-        package func beginning(on broker: Int32) -> Beginning? {
+        package func beginning(on broker: NodeID) -> Beginning? {
             guard assignment.isHosted(on: broker) else { return nil }
             return initialVoters.contains(broker)
                 ? .initialVoter(voters: firstReplicas)

@@ -1,4 +1,5 @@
 import Bytes
+import KafkaProtocol
 import KafkaWire
 
 /// One change of the cluster's metadata, as stored in the metadata group's log.
@@ -11,7 +12,7 @@ package enum MetadataRecord: Equatable, Sendable {
         topicID: KafkaUUID,
         index: Int32,
         groupID: UInt64,
-        replicas: [Int32]
+        replicas: [NodeID]
     )
     /// A `nil` value removes the override.
     case topicConfig(topicID: KafkaUUID, key: String, value: String?)
@@ -21,21 +22,21 @@ package enum MetadataRecord: Equatable, Sendable {
     case removeTopic(id: KafkaUUID)
     /// The current or else the next topic of this name has leader epochs above this value; `nil`
     /// means the next topic of every name. Needs ``FeatureLevel/level3``.
-    case epochFloor(topic: String?, Int32)
+    case epochFloor(topic: String?, LeaderEpoch)
     /// Producer ids below `next` are allocated.
     case producerIDs(next: Int64)
     /// The only broker of a standalone node.
-    case broker(id: Int32, host: String, port: UInt16, rack: String?)
-    case brokerRegistration(BrokerRegistration, epoch: Int64)
+    case broker(id: NodeID, host: String, port: UInt16, rack: String?)
+    case brokerRegistration(BrokerRegistration, epoch: BrokerEpoch)
     /// Counts only for the registration of that epoch.
-    case brokerState(id: Int32, epoch: Int64, isFenced: Bool, isStopping: Bool)
+    case brokerState(id: NodeID, epoch: BrokerEpoch, isFenced: Bool, isStopping: Bool)
     /// The data directory is declared lost, so another may register under the id.
-    case brokerReplacement(id: Int32, directoryID: KafkaUUID)
-    case removeBroker(id: Int32, epoch: Int64)
+    case brokerReplacement(id: NodeID, directoryID: KafkaUUID)
+    case removeBroker(id: NodeID, epoch: BrokerEpoch)
     /// Needs ``FeatureLevel/level2``.
     case brokerListeners(BrokerListeners)
     /// Needs ``FeatureLevel/level2``.
-    case brokerStatus(id: Int32, BrokerStatus)
+    case brokerStatus(id: NodeID, BrokerStatus)
     /// Needs ``FeatureLevel/level2``.
     case removedNode(RemovedNode)
     /// Needs ``FeatureLevel/level3``.
@@ -66,7 +67,7 @@ package enum MetadataRecord: Equatable, Sendable {
     // These records occur only in snapshots.
     case partitionState(topicID: KafkaUUID, MetadataImage.Partition)
     case brokerSnapshot(MetadataImage.Broker)
-    case counters(nextGroupID: UInt64, nextProducerID: Int64, nextBrokerEpoch: Int64)
+    case counters(nextGroupID: UInt64, nextProducerID: Int64, nextBrokerEpoch: BrokerEpoch)
     case removedTopics([KafkaUUID])
 
     /// From feature level 3 on; only the first counts.

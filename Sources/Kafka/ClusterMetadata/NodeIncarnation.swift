@@ -1,4 +1,5 @@
 import KafkaWire
+import Platform
 
 /// One run of a node's process, as heartbeats carry it and registrations name it.
 ///
@@ -10,8 +11,8 @@ package enum NodeIncarnation {
     private static let marker: UInt64 = 0x6368_726f_6e69_6b00
     private static let perMillisecond: UInt64 = 1_000_000
 
-    package static func number(startedAt milliseconds: Int64, supports: FeatureLevel) -> UInt64 {
-        UInt64(max(1, milliseconds)) * perMillisecond + UInt64(supports.rawValue - 1)
+    package static func number(startedAt time: WallTime, supports: FeatureLevel) -> UInt64 {
+        UInt64(max(1, time.rawValue)) * perMillisecond + UInt64(supports.rawValue - 1)
     }
 
     package static func id(of number: UInt64) -> KafkaUUID { KafkaUUID(high: marker, low: number) }

@@ -1,10 +1,11 @@
 import Bytes
+import KafkaProtocol
 import Security
 
 /// One change of a ``PolicyState``; it needs ``FeatureLevel/level3``.
 package enum PolicyRecord: Equatable, Sendable, BinaryCodable {
     case cluster(ClusterPolicy)
-    case node(Int32, NodePolicy)
+    case node(NodeID, NodePolicy)
 
     package static let layout = Layout<Self>(cases: [
         Case(1, Self.cluster) { if case .cluster(let policy) = $0 { policy } else { nil } },

@@ -27,7 +27,7 @@ extension MetadataImage.Topic {
 
 extension MetadataImage {
     /// Those of the nodes that are in the preferred rack of the group's topic, or else all, in order.
-    package func preferredLeaders(among nodes: [Int32], ofGroup groupID: UInt64) -> [Int32] {
+    package func preferredLeaders(among nodes: [NodeID], ofGroup groupID: UInt64) -> [NodeID] {
         guard let key = groups[groupID], let rack = storedTopic(key.topic)?.preferredRack else {
             return nodes
         }
@@ -36,7 +36,7 @@ extension MetadataImage {
     }
 
     /// The first replica in the topic's preferred rack, or else the first replica.
-    package func preferredLeader(of partition: Partition) -> Int32? {
+    package func preferredLeader(of partition: Partition) -> NodeID? {
         preferredLeaders(among: partition.assignment.target, ofGroup: partition.groupID).first
     }
 }

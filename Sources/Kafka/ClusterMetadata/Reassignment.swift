@@ -1,20 +1,22 @@
+import KafkaProtocol
+
 /// The members of a group as its leader has committed them.
 package struct GroupMembers: Sendable, Equatable {
-    package var voters: [Int32]
+    package var voters: [NodeID]
     /// The outgoing voters during a joint change; otherwise empty.
-    package var outgoing: [Int32]
-    package var learners: [Int32]
+    package var outgoing: [NodeID]
+    package var learners: [NodeID]
 
-    package init(voters: [Int32], outgoing: [Int32] = [], learners: [Int32] = []) {
+    package init(voters: [NodeID], outgoing: [NodeID] = [], learners: [NodeID] = []) {
         self.voters = voters
         self.outgoing = outgoing
         self.learners = learners
     }
 
     /// Whether one of the brokers does not vote.
-    package func lack(_ brokers: [Int32]) -> Bool { !brokers.allSatisfy(voters.contains) }
+    package func lack(_ brokers: [NodeID]) -> Bool { !brokers.allSatisfy(voters.contains) }
 
-    package func contains(_ broker: Int32) -> Bool {
+    package func contains(_ broker: NodeID) -> Bool {
         voters.contains(broker) || outgoing.contains(broker) || learners.contains(broker)
     }
 }
@@ -22,7 +24,7 @@ package struct GroupMembers: Sendable, Equatable {
 package struct GroupMembersReport: Sendable, Equatable {
     package var groupID: UInt64
     /// The leader's term.
-    package var epoch: Int32
+    package var epoch: LeaderEpoch
     /// The revision of the assignment that the leader acted on.
     package var revision: Int32
     package var members: GroupMembers
@@ -31,7 +33,7 @@ package struct GroupMembersReport: Sendable, Equatable {
 
     package init(
         groupID: UInt64,
-        epoch: Int32,
+        epoch: LeaderEpoch,
         revision: Int32,
         members: GroupMembers,
         commit: UInt64
@@ -46,7 +48,7 @@ package struct GroupMembersReport: Sendable, Equatable {
 
 extension ReplicaAssignment {
     /// The assignment that moves to a new target, replacing any reassignment in progress.
-    package func retargeted(_ target: [Int32]) -> ReplicaAssignment {
+    package func retargeted(_ target: [NodeID]) -> ReplicaAssignment {
         let base = isReassigning ? original : replicas
         var next = ReplicaAssignment(
             replicas: target + replicas.filter { !target.contains($0) },
@@ -92,13 +94,13 @@ extension ReplicaAssignment {
 package enum MembershipStep: Sendable, Equatable {
     /// One membership change that adds learners, removes members, or promotes learners while others
     /// leave; it is a joint change if it has several steps.
-    case change(addLearners: [Int32], addVoters: [Int32], remove: [Int32])
+    case change(addLearners: [NodeID], addVoters: [NodeID], remove: [NodeID])
     /// These replicas have not caught up yet: they are learners, or so many that the group would
     /// have no majority without the replicas being removed.
-    case awaitCatchUp([Int32])
+    case awaitCatchUp([NodeID])
     /// The leader is being removed, so it first transfers leadership to the first of these that can
     /// lead.
-    case transferLeadership([Int32])
+    case transferLeadership([NodeID])
     /// The leader reports the members, which the metadata does not have yet.
     case report
 
@@ -109,8 +111,8 @@ package enum MembershipStep: Sendable, Equatable {
     package static func next(
         for assignment: ReplicaAssignment,
         members: GroupMembers,
-        caughtUp: [Int32],
-        leader: Int32
+        caughtUp: [NodeID],
+        leader: NodeID
     ) -> MembershipStep? {
         guard members.outgoing.isEmpty else { return nil }
         if let election = assignment.election, election.isPending {

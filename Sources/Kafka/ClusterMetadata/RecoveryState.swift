@@ -1,4 +1,5 @@
 import Bytes
+import KafkaProtocol
 import KafkaWire
 
 /// A change of the ``RecoveryState``.
@@ -7,7 +8,7 @@ package enum RecoveryRecord: Sendable, Equatable, BinaryCodable {
     case replicationFactor(topicID: KafkaUUID, UInt16)
     case heldPoints([String], awaitsAnother: Bool)
     /// An unclean election in `_schemas`; needs ``FeatureLevel/level4``.
-    case schemasElection(epoch: Int32)
+    case schemasElection(epoch: LeaderEpoch)
 
     package static let layout = Layout<Self>(cases: [
         Case(1, Self.replicationFactor) {
@@ -35,7 +36,7 @@ package struct RecoveryState: Sendable {
     /// Set from a recovery until its point is in ``heldPoints``; no point is written meanwhile.
     package private(set) var awaitsHeldPoint = false
     /// The epoch of the last unclean election in `_schemas`.
-    private(set) var schemasElection: Int32?
+    private(set) var schemasElection: LeaderEpoch?
 
     package var lacksReplicas: Bool { !factors.isEmpty }
 

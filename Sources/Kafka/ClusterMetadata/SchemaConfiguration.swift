@@ -1,3 +1,6 @@
+import KafkaProtocol
+import Platform
+
 /// The topic that holds the schema registry's log.
 ///
 /// It is an ordinary topic, so that it can be adopted, mirrored and restored, until a node with a
@@ -31,14 +34,14 @@ extension MetadataImage {
         // If the topic never was a mirror, the source may have created its own just before it was
         // lost.
         let mirrors = links.mirrors[topic.id] == nil ? Array(links.mirrors.keys) : [topic.id]
-        let failovers = mirrors.compactMap { id -> Int64? in
+        let failovers = mirrors.compactMap { id -> WallTime? in
             guard case .promoted(let result) = links.mirrors[id]?.state else { return nil }
             return result.isForced ? result.time : nil
         }
         let events: [(kind: String, number: Int64?)] = [
             ("recovery", recoveryCount > 0 ? recoveryCount : nil),
-            ("election", recovery.schemasElection.map(Int64.init)),
-            ("failover", failovers.max()),
+            ("election", recovery.schemasElection.map { Int64($0.rawValue) }),
+            ("failover", failovers.max()?.rawValue),
         ]
         return events.compactMap { kind, number in number.map { "\(kind)-\($0)-\(topic.id)" } }
     }

@@ -9,7 +9,7 @@ package enum SecurityCommand: Sendable, Equatable, BinaryCodable {
     /// Creates a super user, unless a bootstrap file has created one of that name before.
     case bootstrap(user: String, [ScramCredential])
     /// Declares a node's policy and the number of members it knows; needs ``FeatureLevel/level3``.
-    case declare(NodePolicy, node: Int32, epoch: Int64, members: Int32)
+    case declare(NodePolicy, node: NodeID, epoch: BrokerEpoch, members: Int32)
 
     /// The error for any security command at this level; `nil` if they are allowed.
     package static func refusal(at level: FeatureLevel) -> MetadataError? {

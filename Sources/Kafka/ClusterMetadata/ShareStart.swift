@@ -1,8 +1,10 @@
+import KafkaProtocol
+
 /// Where a share group starts in a partition.
 package enum ShareStart: Sendable, Hashable {
     case latest
     case earliest
-    case offset(Int64)
+    case offset(Offset)
     /// At the first record that is at most this old.
     case duration(milliseconds: Int64)
 

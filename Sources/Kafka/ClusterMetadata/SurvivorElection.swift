@@ -19,11 +19,11 @@ package struct SurvivorElection: Sendable, Equatable {
         case concluded
     }
 
-    package var survivor: Int32
+    package var survivor: NodeID
     /// The survivor leads in a term above this epoch.
-    package var epoch: Int32
+    package var epoch: LeaderEpoch
     package var stage: Stage
-    package var stale: [Int32]
+    package var stale: [NodeID]
 
     package var isPending: Bool { stage != .concluded }
 }
@@ -31,9 +31,9 @@ package struct SurvivorElection: Sendable, Equatable {
 /// A step of a ``SurvivorElection``.
 package enum SurvivorCommand: Sendable, Equatable {
     /// `revision` is that of the assignment for which the survivor was chosen.
-    case elect(groupID: UInt64, node: Int32, epoch: Int32, revision: Int32, isUnclean: Bool)
+    case elect(groupID: UInt64, node: NodeID, epoch: LeaderEpoch, revision: Int32, isUnclean: Bool)
     /// A stale node has discarded its copy; `epoch` is the election's.
-    case discarded(groupID: UInt64, node: Int32, epoch: Int32)
+    case discarded(groupID: UInt64, node: NodeID, epoch: LeaderEpoch)
 }
 
 extension MetadataImage {
@@ -47,7 +47,7 @@ extension MetadataImage {
     }
 
     /// The replicas whose data directory was declared lost, and that may still be members.
-    package func lostReplicas(of assignment: ReplicaAssignment) -> [Int32] {
+    package func lostReplicas(of assignment: ReplicaAssignment) -> [NodeID] {
         assignment.replicas.filter {
             assignment.renewing.contains($0) || broker($0)?.mayBeReplaced == true
         }
@@ -68,7 +68,7 @@ extension SurvivorCommand: BinaryCodable {
         Field(\.fields.election, as: .optional(.pair(.standard, .standard)))
     )
 
-    private init(groupID: UInt64, node: Int32, epoch: Int32, election: (Int32, Bool)?) {
+    private init(groupID: UInt64, node: NodeID, epoch: LeaderEpoch, election: (Int32, Bool)?) {
         guard let (revision, isUnclean) = election else {
             self = .discarded(groupID: groupID, node: node, epoch: epoch)
             return
@@ -82,7 +82,9 @@ extension SurvivorCommand: BinaryCodable {
         )
     }
 
-    private var fields: (groupID: UInt64, node: Int32, epoch: Int32, election: (Int32, Bool)?) {
+    private var fields:
+        (groupID: UInt64, node: NodeID, epoch: LeaderEpoch, election: (Int32, Bool)?)
+    {
         switch self {
         case .elect(let groupID, let node, let epoch, let revision, let isUnclean):
             (groupID, node, epoch, (revision, isUnclean))

@@ -1,3 +1,5 @@
+import KafkaProtocol
+
 /// Which transfers to new replicas are throttled, and at what rates, as one broker sees them.
 ///
 /// Kafka's followers fetch, and limit their own intake. Here leaders send, so the leaders that send
@@ -9,7 +11,7 @@ package struct ThrottlePlan: Sendable, Equatable {
         /// ``ThrottlePlan/leaderRate``.
         package let isLeaderThrottled: Bool
         /// The new replicas whose intake counts against their ``ThrottlePlan/followerRates``.
-        package let followers: [Int32]
+        package let followers: [NodeID]
     }
 
     /// By Raft group; a partition is listed if any of its replicas is throttled.
@@ -17,7 +19,7 @@ package struct ThrottlePlan: Sendable, Equatable {
     /// Bytes per second.
     package private(set) var leaderRate: Int64?
     /// This broker's share of each follower's rate, in bytes per second.
-    package private(set) var followerRates: [Int32: Int64] = [:]
+    package private(set) var followerRates: [NodeID: Int64] = [:]
 
     package init() {}
 
@@ -27,14 +29,14 @@ package struct ThrottlePlan: Sendable, Equatable {
     ///   - groups: The Raft groups that have ``ReplicaAssignment/incoming`` replicas.
     ///   - broker: The broker that follows the plan.
     ///   - image: The current metadata.
-    package init(moving groups: some Sequence<UInt64>, on broker: Int32, in image: MetadataImage) {
+    package init(moving groups: some Sequence<UInt64>, on broker: NodeID, in image: MetadataImage) {
         let leaderRates = image.rates(BrokerConfigurationKeys.leaderRate)
         let wholeRates = image.rates(BrokerConfigurationKeys.followerRate)
         defer { addBalancerMoves(on: broker, in: image) }
         guard !leaderRates.isEmpty || !wholeRates.isEmpty else { return }
         leaderRate = leaderRates[broker]
         var lists: [String: (leaders: ReplicaList, followers: ReplicaList)] = [:]
-        var senders: [Int32: Set<Int32>] = [:]
+        var senders: [NodeID: Set<NodeID>] = [:]
         for group in groups where image.balancer.moves[group] == nil {
             guard let id = image.groups[group], let topic = image.storedTopic(id.topic),
                 let partition = image.partition(id)
@@ -72,12 +74,12 @@ package struct ThrottlePlan: Sendable, Equatable {
     /// The balancer's moves get its budget, or share an operator's rate while that applies to a move.
     ///
     /// Each also gets its partition's produce rate, or it might never catch up.
-    private mutating func addBalancerMoves(on broker: Int32, in image: MetadataImage) {
+    private mutating func addBalancerMoves(on broker: NodeID, in image: MetadataImage) {
         guard !image.balancer.moves.isEmpty else { return }
         let budget = BalancerSettings(image).bytesPerSecond
         if !partitions.values.contains(where: \.isLeaderThrottled) { leaderRate = budget }
-        var senders: [Int32: Set<Int32>] = [:]
-        var produced: [Int32: Int64] = [:]
+        var senders: [NodeID: Set<NodeID>] = [:]
+        var produced: [NodeID: Int64] = [:]
         for (group, move) in image.balancer.moves {
             guard let partition = image.partition(ofGroup: group) else { continue }
             let (leader, followers) = (partition.leadership.leader, partition.assignment.incoming)
@@ -102,19 +104,20 @@ private enum ReplicaList {
 
     struct Replica: Hashable {
         let partition: Int32
-        let broker: Int32
+        let broker: NodeID
     }
 
     init(_ text: String?) {
         let elements = ConfigurationValueType.elements(of: text ?? "")
         let replicas = elements.compactMap { element -> Replica? in
             let numbers = element.split(separator: ":").compactMap { Int32($0) }
-            return numbers.count == 2 ? Replica(partition: numbers[0], broker: numbers[1]) : nil
+            return numbers.count == 2
+                ? Replica(partition: numbers[0], broker: NodeID(numbers[1])) : nil
         }
         self = elements.contains("*") ? .all : .listed(Set(replicas))
     }
 
-    func contains(_ partition: Int32, on broker: Int32) -> Bool {
+    func contains(_ partition: Int32, on broker: NodeID) -> Bool {
         switch self {
         case .all: true
         case .listed(let replicas): replicas.contains(Replica(partition: partition, broker: broker))
@@ -124,13 +127,13 @@ private enum ReplicaList {
 
 extension ReplicaAssignment {
     /// The replicas that start, or start again, without data.
-    package var incoming: [Int32] { adding + renewing + rejoining }
+    package var incoming: [NodeID] { adding + renewing + rejoining }
 }
 
 extension MetadataImage {
     /// The rates of the brokers that have one.
-    fileprivate func rates(_ key: ConfigurationKey) -> [Int32: Int64] {
-        var rates: [Int32: Int64] = [:]
+    fileprivate func rates(_ key: ConfigurationKey) -> [NodeID: Int64] {
+        var rates: [NodeID: Int64] = [:]
         for broker in brokers {
             let text = entityConfigs.brokers[broker.id]?[key.name] ?? brokerConfigs[key.name]
             if let rate = text.flatMap({ Int64($0) }), rate < .max { rates[broker.id] = rate }

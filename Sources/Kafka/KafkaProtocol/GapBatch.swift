@@ -1,4 +1,5 @@
 import Bytes
+import Platform
 
 /// A batch without records, which covers offsets whose records were compacted away or lost.
 ///
@@ -16,7 +17,7 @@ extension RecordBatch {
     /// A copy without the offsets after `last`, which must have no records.
     package func ending(at last: Offset) -> RecordBatch {
         let copy = RecordBatch(committed: bytes.copied())
-        copy.bytes.patchBigEndian(Int32(last.rawValue - baseOffset.rawValue), at: 23)
+        copy.bytes.patchBigEndian(Int32(last - baseOffset), at: 23)
         copy.updateChecksum()
         return copy
     }
@@ -26,7 +27,7 @@ extension RecordBatch {
 
     /// `leaderEpoch` is that of the last offset.
     package static func gap(_ offsets: Range<Offset>, leaderEpoch: LeaderEpoch) -> RecordBatch {
-        let count = offsets.upperBound.rawValue - offsets.lowerBound.rawValue
+        let count = offsets.upperBound - offsets.lowerBound
         precondition((1...longestGap).contains(count), "a gap of \(count) offsets")
         var writer = ByteWriter(capacity: headerBytes)
         writer.write(offsets.lowerBound.rawValue)

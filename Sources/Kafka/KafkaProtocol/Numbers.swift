@@ -1,27 +1,69 @@
+import Bytes
+import Platform
+
 /// The position of a record in its partition.
-package struct Offset: Hashable, Comparable, Sendable, CustomStringConvertible {
-    package var rawValue: Int64
-    package static let zero = Offset(0)
+@usableFromInline
+package struct Offset: TypedPoint, Strideable, BinaryCodable {
+    @usableFromInline package let rawValue: Int64
 
-    package init(_ rawValue: Int64) { self.rawValue = rawValue }
+    @inlinable package init(_ rawValue: Int64) { self.rawValue = rawValue }
 
-    package static func < (left: Offset, right: Offset) -> Bool { left.rawValue < right.rawValue }
-    package static func + (left: Offset, right: Int64) -> Offset { Offset(left.rawValue + right) }
-    package static func - (left: Offset, right: Int64) -> Offset { Offset(left.rawValue - right) }
-    package var description: String { "\(rawValue)" }
+    @inlinable package static var zero: Offset { Offset(0) }
+
+    // `Strideable` would compare by the distance, which can overflow.
+    @inlinable package static func == (left: Offset, right: Offset) -> Bool {
+        left.rawValue == right.rawValue
+    }
+    @inlinable package static func < (left: Offset, right: Offset) -> Bool {
+        left.rawValue < right.rawValue
+    }
+
+    @inlinable package func advanced(by count: Int64) -> Offset { self + count }
+    @inlinable package func distance(to other: Offset) -> Int64 { other - self }
 }
 
 /// How often a partition's leadership has changed (KIP-101): the Raft term, in 32 bits.
-package struct LeaderEpoch: Hashable, Comparable, Sendable, CustomStringConvertible {
-    package var rawValue: Int32
-    package static let none = LeaderEpoch(-1)
+@usableFromInline
+package struct LeaderEpoch: TypedInteger, BinaryCodable {
+    @usableFromInline package let rawValue: Int32
 
-    package init(_ rawValue: Int32) { self.rawValue = rawValue }
+    @inlinable package init(_ rawValue: Int32) { self.rawValue = rawValue }
 
-    package static func < (left: LeaderEpoch, right: LeaderEpoch) -> Bool {
-        left.rawValue < right.rawValue
-    }
-    package var description: String { "\(rawValue)" }
+    package static var none: LeaderEpoch { -1 }
+}
+
+/// Which registration of a node is meant; each one gets a higher number.
+@usableFromInline
+package struct BrokerEpoch: TypedInteger, BinaryCodable {
+    @usableFromInline package let rawValue: Int64
+
+    @inlinable package init(_ rawValue: Int64) { self.rawValue = rawValue }
+}
+
+/// A version of a group's membership: a generation, or a group, assignment or member epoch.
+@usableFromInline
+package struct GroupEpoch: TypedInteger, BinaryCodable {
+    @usableFromInline package let rawValue: Int32
+
+    @inlinable package init(_ rawValue: Int32) { self.rawValue = rawValue }
+}
+
+/// How often a share group's state in a partition has been started anew, as by a reset.
+@usableFromInline
+package struct ShareStateEpoch: TypedInteger, BinaryCodable {
+    @usableFromInline package let rawValue: Int64
+
+    @inlinable package init(_ rawValue: Int64) { self.rawValue = rawValue }
+}
+
+/// A node's `node.id`, which Kafka's protocol calls a broker id.
+@usableFromInline
+package struct NodeID: TypedInteger, BinaryCodable {
+    @usableFromInline package let rawValue: Int32
+
+    @inlinable package init(_ rawValue: Int32) { self.rawValue = rawValue }
+
+    package static var none: NodeID { -1 }
 }
 
 /// A partition by the name of its topic.

@@ -28,9 +28,9 @@ package struct TransactionMarker: Equatable, Sendable {
     package let producer: ProducerIdentity
     package let outcome: Outcome
     /// The Raft term of the coordinator's partition; a marker of an older one is refused.
-    package let coordinatorEpoch: Int32
+    package let coordinatorEpoch: LeaderEpoch
 
-    package init(producer: ProducerIdentity, outcome: Outcome, coordinatorEpoch: Int32) {
+    package init(producer: ProducerIdentity, outcome: Outcome, coordinatorEpoch: LeaderEpoch) {
         self.producer = producer
         self.outcome = outcome
         self.coordinatorEpoch = coordinatorEpoch
@@ -45,7 +45,7 @@ package struct TransactionMarker: Equatable, Sendable {
         self.init(
             producer: batch.producer,
             outcome: outcome,
-            coordinatorEpoch: value.loadBigEndian(at: 2)
+            coordinatorEpoch: LeaderEpoch(value.loadBigEndian(at: 2))
         )
     }
 
@@ -56,7 +56,7 @@ package struct TransactionMarker: Equatable, Sendable {
         key.write(outcome.rawValue)
         var value = ByteWriter(capacity: 6)
         value.write(Int16(0))
-        value.write(coordinatorEpoch)
+        value.write(coordinatorEpoch.rawValue)
         var builder = RecordBatchBuilder(baseTimestamp: timestamp)
         builder.producerID = producer.id
         builder.producerEpoch = producer.epoch

@@ -1,3 +1,4 @@
+import KafkaProtocol
 import Platform
 
 /// A node's disk, as a plan sees it.
@@ -46,15 +47,15 @@ package struct DiskCapacity: Equatable, Sendable {
 package struct SpaceShortage: Error, Equatable, CustomStringConvertible {
     package static let remedy = "free space there, enlarge the disk, or choose other nodes"
 
-    package let node: Int32
+    package let node: NodeID
     package let needed: Int64
     package let available: Int64
 
     /// The first node that the copies do not fit; `nil` if they fit all known disks.
     ///
     /// The replicas that leave a node do not count, since they may leave last.
-    package init?(copying copies: [(bytes: Int64, to: [Int32])], disks: [Int32: DiskCapacity]) {
-        var incoming: [Int32: Int64] = [:]
+    package init?(copying copies: [(bytes: Int64, to: [NodeID])], disks: [NodeID: DiskCapacity]) {
+        var incoming: [NodeID: Int64] = [:]
         for (bytes, nodes) in copies {
             for node in Set(nodes) { incoming[node, default: 0] += bytes }
         }

@@ -7,10 +7,10 @@ package struct MovePlanner: Sendable {
     /// Why a replica cannot leave its node.
     package enum Refusal: Error, Equatable {
         case tooFewNodes(TopicPartition, replicas: Int, remaining: Int)
-        case noNodeAvailable(TopicPartition, unavailable: [Int32])
+        case noNodeAvailable(TopicPartition, unavailable: [NodeID])
         /// Every node that could take it would put more of its replicas into one rack.
         case noRack(TopicPartition)
-        case noSpace(TopicPartition, bytes: Int64, nodes: [Int32])
+        case noSpace(TopicPartition, bytes: Int64, nodes: [NodeID])
     }
 
     /// A difference from the mean, in bytes or in bytes per minute, that is never worth a move.
@@ -45,14 +45,14 @@ package struct MovePlanner: Sendable {
     package var moves: [PartitionMove] { layout.moves }
 
     /// The nodes' loads after the moves.
-    package var loads: [Int32: ReplicaPlacement.Load] {
+    package var loads: [NodeID: ReplicaPlacement.Load] {
         var loads = layout.placement.loads
         for (node, offset) in layout.trafficOffsets { loads[node].traffic -= offset }
         return Dictionary(zip(layout.placement.nodes.map(\.id), loads)) { $1 }
     }
 
     /// The nodes that have over 1.2 times the mean of bytes or of traffic after the moves.
-    package var overloaded: [Int32] {
+    package var overloaded: [NodeID] {
         let bands = LoadBands(layout, tolerance: tolerance)
         return layout.targets.filter { bands.excess(of: layout.placement.loads[$0]) > 0 }
             .map { layout.placement.nodes[$0].id }
@@ -87,7 +87,7 @@ package struct MovePlanner: Sendable {
 
     /// Moves every replica off the nodes, and no other replica.
     package static func decommission(
-        _ leaving: [Int32],
+        _ leaving: [NodeID],
         in layout: ReplicaLayout
     ) throws(Refusal) -> [PartitionMove] {
         var layout = layout
@@ -108,7 +108,7 @@ package struct MovePlanner: Sendable {
 
     /// Replaces the replicas on these nodes, largest first, and returns why some have to stay.
     package mutating func evacuate(
-        _ ids: [Int32],
+        _ ids: [NodeID],
         keepingRacks: Bool = true,
         where isIncluded: (ReplicaLayout.Partition) -> Bool
     ) -> [Refusal] {
@@ -190,7 +190,7 @@ package struct MovePlanner: Sendable {
     }
 
     /// Moves replicas off the disks that are above the high percentage, until they are at the low one.
-    package mutating func relieveDisks(except skipped: Set<Int32> = []) {
+    package mutating func relieveDisks(except skipped: Set<NodeID> = []) {
         layout.fillPercent = DiskCapacity.lowPercent
         var largest: [Int] = []
         for node in layout.targets where !skipped.contains(layout.placement.nodes[node].id) {

@@ -9,13 +9,13 @@ package struct ReplicaLayout: Equatable, Sendable {
             case down
         }
 
-        package let id: Int32
+        package let id: NodeID
         package var rack: String?
         package var state: State
         /// `nil` if it is unknown.
         package var disk: DiskCapacity?
 
-        package init(id: Int32, rack: String? = nil, state: State = .up, disk: DiskCapacity? = nil)
+        package init(id: NodeID, rack: String? = nil, state: State = .up, disk: DiskCapacity? = nil)
         {
             (self.id, self.rack, self.state, self.disk) = (id, rack, state, disk)
         }
@@ -36,7 +36,7 @@ package struct ReplicaLayout: Equatable, Sendable {
 
         package let id: TopicPartition
         /// The preferred leader is the first in ``preferredRack``, or else the first.
-        package var replicas: [Int32]
+        package var replicas: [NodeID]
         package var preferredRack: String?
         /// The size of its largest replica.
         package var bytes: Int64 = 0
@@ -44,7 +44,7 @@ package struct ReplicaLayout: Equatable, Sendable {
         package var traffic: Int64 = 0
         package var mobility = Mobility.free
 
-        package init(id: TopicPartition, replicas: [Int32]) {
+        package init(id: TopicPartition, replicas: [NodeID]) {
             (self.id, self.replicas) = (id, replicas)
         }
     }
@@ -57,7 +57,7 @@ package struct ReplicaLayout: Equatable, Sendable {
     }
 
     /// The number of racks that the replicas are in; a node without a rack counts as its own.
-    package func rackCount(of replicas: [Int32]) -> Int {
+    package func rackCount(of replicas: [NodeID]) -> Int {
         let racks = replicas.compactMap { id in nodes.first { $0.id == id }?.rack }
         return Set(racks).count + replicas.count - racks.count
     }
@@ -66,12 +66,12 @@ package struct ReplicaLayout: Equatable, Sendable {
 /// One reassignment; if it only changes the order, it copies nothing.
 package struct PartitionMove: Equatable, Sendable {
     package let partition: TopicPartition
-    package let from: [Int32]
-    package let to: [Int32]
+    package let from: [NodeID]
+    package let to: [NodeID]
 
-    package init(partition: TopicPartition, from: [Int32], to: [Int32]) {
+    package init(partition: TopicPartition, from: [NodeID], to: [NodeID]) {
         (self.partition, self.from, self.to) = (partition, from, to)
     }
 
-    package var added: [Int32] { to.filter { !from.contains($0) } }
+    package var added: [NodeID] { to.filter { !from.contains($0) } }
 }

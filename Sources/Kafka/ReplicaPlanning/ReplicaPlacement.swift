@@ -1,3 +1,4 @@
+import KafkaProtocol
 import Platform
 
 /// Chooses the node for one more replica, of a new partition or of one that moves.
@@ -53,12 +54,12 @@ package struct ReplicaPlacement: Sendable {
     package consuming func newPartitions(
         _ count: Int,
         replicas factor: Int,
-        beside existing: [[Int32]],
+        beside existing: [[NodeID]],
         ledIn rack: String? = nil,
         seed: UInt64
-    ) -> [[Int32]] {
+    ) -> [[NodeID]] {
         var shares = shares(of: existing.map(indexes))
-        var partitions: [[Int32]] = []
+        var partitions: [[NodeID]] = []
         let leaders = nodes.indices.filter {
             isIn(rack, $0) && takes(0, on: $0, upTo: DiskCapacity.highPercent)
         }
@@ -86,7 +87,7 @@ package struct ReplicaPlacement: Sendable {
     }
 
     /// Adds replicas of this size until there are `count`, as far as nodes are up and have the space.
-    package mutating func extend(_ replicas: [Int32], to count: Int, bytes: Int64) -> [Int32] {
+    package mutating func extend(_ replicas: [NodeID], to count: Int, bytes: Int64) -> [NodeID] {
         var replicas = replicas
         while replicas.count < count,
             let node = best(
@@ -106,7 +107,7 @@ package struct ReplicaPlacement: Sendable {
 
     /// Drops replicas until there are `count`: those on nodes that are not up, then those that share a
     /// rack, then followers on the fullest nodes.
-    package mutating func reduce(_ replicas: [Int32], to count: Int, bytes: Int64) -> [Int32] {
+    package mutating func reduce(_ replicas: [NodeID], to count: Int, bytes: Int64) -> [NodeID] {
         var kept = indexes(of: replicas)
         func rank(_ node: Int) -> (Int, Int, Int, Int64, Int) {
             (
@@ -122,7 +123,7 @@ package struct ReplicaPlacement: Sendable {
         return kept.map { nodes[$0].id }
     }
 
-    private func indexes(of ids: [Int32]) -> [Int] {
+    private func indexes(of ids: [NodeID]) -> [Int] {
         ids.compactMap { id in nodes.firstIndex { $0.id == id } }
     }
 
@@ -184,8 +185,8 @@ package struct ReplicaPlacement: Sendable {
     }
 
     /// The finalizer of SplitMix64.
-    private static func lot(of node: Int32, seed: UInt64) -> UInt64 {
-        var bits = seed &+ UInt64(node.magnitude) &* 0xd1b5_4a32_d192_ed03
+    private static func lot(of node: NodeID, seed: UInt64) -> UInt64 {
+        var bits = seed &+ UInt64(node.rawValue.magnitude) &* 0xd1b5_4a32_d192_ed03
         bits = (bits ^ bits >> 30) &* 0xbf58_476d_1ce4_e5b9
         bits = (bits ^ bits >> 27) &* 0x94d0_49bb_1331_11eb
         return bits ^ bits >> 31

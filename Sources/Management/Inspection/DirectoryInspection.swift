@@ -15,7 +15,7 @@ import WriteAheadLog
 package final class DirectoryInspection {
     /// Values from the node's configuration, used where the directory has lost them.
     package struct Defaults: Sendable {
-        package var nodeID: Int32 = 1
+        package var nodeID: NodeID = 1
         package var offsetsPartitions: Int32 = 1
         package var transactionPartitions: Int32 = 1
         package var hasPeers = false
@@ -43,7 +43,7 @@ package final class DirectoryInspection {
     /// Whether nothing is damaged or missing.
     package var isSound: Bool { !findings.contains { $0.severity == .damage } }
 
-    var nodeID: Int32 {
+    var nodeID: NodeID {
         let registered = metadata.image.brokers.count == 1 ? metadata.image.brokers[0].id : nil
         return (isClusterMember ? nil : registered) ?? properties?.nodeID ?? defaults.nodeID
     }

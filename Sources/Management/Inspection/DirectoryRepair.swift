@@ -56,9 +56,9 @@ package final class DirectoryRepair {
 
     /// Carries out the proposal, and returns the quarantine entries with the original files.
     ///
-    /// `now` is in milliseconds since 1970. After a crash or an error, make a new repair and apply it.
+    /// After a crash or an error, make a new repair and apply it.
     @discardableResult
-    package func apply(now: Int64) throws -> [String] {
+    package func apply(now: WallTime) throws -> [String] {
         if let journal { try journal.carryOut() }
         guard case .plan(let plan) = proposal, let inspection else { return [] }
         return try RepairJournal.apply(in: path, files) {
@@ -72,7 +72,7 @@ package final class DirectoryRepair {
         _ plan: RepairPlan,
         _ inspection: DirectoryInspection,
         in staging: StagedFiles,
-        now: Int64
+        now: WallTime
     ) throws -> [String] {
         var removed = inspection.wal.dispensable
         if plan.replacesWAL {
@@ -97,7 +97,7 @@ package final class DirectoryRepair {
         _ plan: RepairPlan,
         _ inspection: DirectoryInspection,
         in staging: StagedFiles,
-        now: Int64
+        now: WallTime
     ) throws {
         let (survey, wal) = (partition.survey, inspection.wal)
         let rebuild = try partition.rebuild(from: wal, in: staging, now: now)
@@ -153,13 +153,14 @@ extension PartitionInspection {
     func rebuild(
         from wal: WALContents,
         in staging: StagedFiles,
-        now: Int64
+        now: WallTime
     ) throws -> PartitionRebuild {
         let rebuild = try PartitionRebuild(
             survey,
             staging: staging,
             features: RegisteredStates.all,
-            now: now
+            // A stopped node has only its system clock.
+            now: ClusterTime(now.rawValue)
         )
         for state in survey.segments where !survey.isRepairedFromBucket(state) {
             if needsRewrite(state) {

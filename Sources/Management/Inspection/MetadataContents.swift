@@ -54,7 +54,7 @@ struct MetadataContents {
     mutating func adopt(
         _ directories: [TopicPartition: PartitionDirectory],
         wal: WALContents,
-        nodeID: Int32,
+        nodeID: NodeID,
         coordinatorPartitions: [InternalTopic: Int32],
         generator: inout SeededGenerator
     ) throws {
@@ -63,7 +63,7 @@ struct MetadataContents {
             .counters(
                 nextGroupID: firstAdoptedGroup,
                 nextProducerID: image.nextProducerID &+ Self.counterMargin,
-                nextBrokerEpoch: image.nextBrokerEpoch &+ Self.counterMargin
+                nextBrokerEpoch: BrokerEpoch(image.nextBrokerEpoch.rawValue &+ Self.counterMargin)
             )
         )
         var byTopic: [String: [(index: Int32, topicID: KafkaUUID?)]] = [:]
@@ -140,12 +140,12 @@ struct MetadataContents {
 
 extension MetadataImage {
     /// A snapshot batch that replaces the whole log before it.
-    func snapshotBatch(at offset: Offset, epoch: LeaderEpoch, now: Int64) -> RecordBatch {
+    func snapshotBatch(at offset: Offset, epoch: LeaderEpoch, now: WallTime) -> RecordBatch {
         let position = MetadataSnapshot.Position(
             index: UInt64(offset.rawValue),
             term: UInt64(max(0, epoch.rawValue))
         )
-        var builder = RecordBatchBuilder(baseTimestamp: now)
+        var builder = RecordBatchBuilder(baseTimestamp: now.rawValue)
         for record in MetadataRecord.snapshot(of: self, at: position) {
             builder.append(key: nil, value: record.encoded())
         }

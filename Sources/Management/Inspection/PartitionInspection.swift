@@ -216,7 +216,7 @@ struct PartitionInspection {
     }
 
     private mutating func addLoss(_ range: Range<Offset>) {
-        let range = range.clamped(to: survey.logStartOffset..<Offset(.max))
+        let range = range.clamped(to: survey.logStartOffset..<Offset.max)
         guard !range.isEmpty else { return }
         if let last = lost.last, last.upperBound == range.lowerBound {
             lost[lost.count - 1] = last.lowerBound..<range.upperBound

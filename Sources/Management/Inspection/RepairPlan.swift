@@ -2,6 +2,7 @@ import ClusterMetadata
 import KafkaProtocol
 import LogStorage
 import NodeCore
+import Platform
 
 /// What a repair of a standalone node would change, and what it cannot bring back.
 ///

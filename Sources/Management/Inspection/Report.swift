@@ -55,12 +55,12 @@ package struct Report {
         }
     }
 
-    /// Plans a repair; with a time, in milliseconds since 1970, also applies it.
+    /// Plans a repair; with a time, also applies it.
     package init(
         repairing path: String,
         files: FileSystem,
         defaults: DirectoryInspection.Defaults,
-        applyingAt now: Int64?
+        applyingAt now: WallTime?
     ) {
         self.path = path
         do {
@@ -174,7 +174,7 @@ package struct Report {
         }
         let members: [(name: String, value: JSONValue)] = [
             ("status", .string(status.rawValue)), ("message", .string(conclusion)),
-            ("directory", .string(path)), ("node_id", .optional(inspection?.nodeID)),
+            ("directory", .string(path)), ("node_id", .optional(inspection?.nodeID.rawValue)),
             ("cluster_member", inspection.map { .bool($0.isClusterMember) } ?? .null),
             ("partitions", .optional(checked.partitions)),
             ("segments", .optional(checked.segments)), ("findings", .array(findings)),

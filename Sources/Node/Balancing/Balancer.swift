@@ -13,7 +13,7 @@ struct Balancer: Sendable {
         let reason: BalancerMove.Reason?
         var moves: [PartitionMove]
         /// A restart may have changed a node's rack.
-        let brokerEpoch: Int64
+        let brokerEpoch: BrokerEpoch
 
         /// `nil` without moves.
         init?(_ reason: BalancerMove.Reason?, of planner: MovePlanner, in round: BalancerRound) {
@@ -27,9 +27,9 @@ struct Balancer: Sendable {
     private enum State {
         case idle
         /// The racks or the load have been uneven since this time.
-        case watching(since: Int64)
+        case watching(since: MonotonicTime)
         /// The last search found no plan.
-        case stuck(since: Int64)
+        case stuck(since: MonotonicTime)
         case following(Plan)
     }
 

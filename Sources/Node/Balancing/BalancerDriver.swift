@@ -1,5 +1,6 @@
 import ClusterMetadata
 import ControlPlane
+import KafkaProtocol
 import NodeCore
 import Partitions
 import Platform
@@ -13,7 +14,7 @@ actor BalancerDriver: LoopActor {
         var balancer = Balancer()
         var traffic = TrafficAverages()
         var recent: [BalancerStatus.Entry] = []
-        var forecastDue = Int64.min
+        var forecastDue = MonotonicTime.min
         /// The moves under way after the last round.
         var running = 0
     }
@@ -30,14 +31,14 @@ actor BalancerDriver: LoopActor {
     private var leadership: Leadership?
     private var leaderships = 0
     private var isStopped = false
-    private var timer: (due: Int64, timer: LoopTimer)?
+    private var timer: (due: MonotonicTime, timer: LoopTimer)?
     private var isInRound = false
-    private var lastStatus: (task: Task<BalancerStatus, Never>, validUntil: Int64)?
+    private var lastStatus: (task: Task<BalancerStatus, Never>, validUntil: MonotonicTime)?
     /// Every node keeps these times, so that a new leader does not begin the wait again.
-    private var fenced: [Int32: (epoch: Int64, since: Int64)] = [:]
+    private var fenced: [NodeID: (epoch: BrokerEpoch, since: MonotonicTime)] = [:]
 
     private var cluster: ClusterState { collector.cluster }
-    private var now: Int64 { loop.clock.monotonicNanoseconds }
+    private var now: MonotonicTime { loop.clock.monotonic }
     private var interval: Int64 { .milliseconds(settings.intervalMilliseconds) }
 
     /// `nil` unless this node leads.
@@ -151,7 +152,7 @@ actor BalancerDriver: LoopActor {
             guard var entry = BalancerStatus.Entry(step.move, of: step.group, in: round.survey)
             else { continue }
             reporter.report(step.kind, entry)
-            entry.startedAt = loop.clock.wallMilliseconds
+            entry.startedAt = loop.clock.wall
             if step.kind == .start {
                 after.recent = after.recent.suffix(Self.maxRecent - 1) + [entry]
             }
@@ -201,7 +202,7 @@ actor BalancerDriver: LoopActor {
         if let lastStatus, now < lastStatus.validUntil { return await lastStatus.task.value }
         let (known, began) = (leadership ?? Leadership(number: 0), now)
         let task = Task(executorPreference: loop) { [self] in
-            let (round, time) = (await measure(with: known.traffic), loop.clock.wallMilliseconds)
+            let (round, time) = (await measure(with: known.traffic), loop.clock.wall)
             return await collector.worker.run {
                 var balancer = known.balancer
                 return BalancerStatus(

@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaProtocol
 import Platform
 import ReplicaPlanning
 
@@ -20,27 +21,26 @@ struct BalancerActivity: Sendable, Equatable {
 struct BalancerRound: Sendable {
     let survey: ClusterSurvey
     let settings: BalancerSettings
-    /// In nanoseconds of the monotonic clock.
-    let time: Int64
+    let time: MonotonicTime
     /// It has planned nothing yet.
     let planner: MovePlanner
     /// The nodes that have been down for `auto.heal.after.ms`.
-    let lost: [Int32]
+    let lost: [NodeID]
     /// The racks of several nodes that are all down, with their lost nodes.
     ///
     /// That is more likely an outage than a loss of disks, and its healing would copy a whole rack.
-    let lostRacks: [(rack: String, nodes: [Int32])]
+    let lostRacks: [(rack: String, nodes: [NodeID])]
     /// The lost nodes outside those racks, unless a decommission is moving their replicas.
-    let healed: [Int32]
+    let healed: [NodeID]
     let healing: HealingPlan
     /// When each node that is down was first seen so.
-    private let downSince: [Int32: Int64]
+    private let downSince: [NodeID: MonotonicTime]
 
     init(
         _ survey: ClusterSurvey,
         _ settings: BalancerSettings,
-        downSince: [Int32: Int64],
-        at time: Int64
+        downSince: [NodeID: MonotonicTime],
+        at time: MonotonicTime
     ) {
         (self.survey, self.settings, self.time, self.downSince) = (
             survey, settings, time, downSince
@@ -67,7 +67,7 @@ struct BalancerRound: Sendable {
     }
 
     /// The nodes that are down, but not lost.
-    var absent: [Int32] {
+    var absent: [NodeID] {
         survey.layout.nodes.filter { $0.state == .down && !lost.contains($0.id) }.map(\.id)
     }
 

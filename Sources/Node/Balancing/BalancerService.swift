@@ -133,7 +133,7 @@ package final class BalancerService: NodeCallHandler, BalancerBackend {
     /// Why these reassignments do not fit the disks, beside the moves under way.
     ///
     /// A node that does not respond is not checked here; it refuses a replica that does not fit.
-    package func refusal(of targets: [(TopicPartition, [Int32])]) async -> String? {
+    package func refusal(of targets: [(TopicPartition, [NodeID])]) async -> String? {
         let image = cluster.image
         let addsReplica = targets.contains { id, target in
             let partition = image.topic(id.topic)?.partitions[checked: id.partition]
@@ -141,7 +141,7 @@ package final class BalancerService: NodeCallHandler, BalancerBackend {
         }
         guard cluster.network != nil, addsReplica else { return nil }
         let survey = await survey()
-        let copies = targets.compactMap { id, target -> (bytes: Int64, to: [Int32])? in
+        let copies = targets.compactMap { id, target -> (bytes: Int64, to: [NodeID])? in
             guard let present = survey.partition(id)?.replicas else { return nil }
             return (survey.bytes(of: id) ?? 0, target.filter { !present.contains($0) })
         }
@@ -155,7 +155,7 @@ package final class BalancerService: NodeCallHandler, BalancerBackend {
         of partitions: Set<Int32>,
         inTopic name: String,
         replicas count: Int
-    ) async throws(MetadataError) -> [(TopicPartition, [Int32])] {
+    ) async throws(MetadataError) -> [(TopicPartition, [NodeID])] {
         let survey = await survey()
         guard survey.image.topic(name) != nil else {
             throw .init(.unknownTopicOrPartition, "topic \(name.quotedInput) does not exist")

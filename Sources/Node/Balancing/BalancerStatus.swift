@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import JSONParsing
+import KafkaProtocol
 import NodeCore
 import Platform
 import ReplicaPlanning
@@ -13,7 +14,7 @@ package struct BalancerStatus: Sendable {
         let partition: Int32
         let move: BalancerMove
         let bytes: Int64?
-        var startedAt: Int64?
+        var startedAt: WallTime?
 
         init?(_ move: BalancerMove, of group: UInt64, in survey: ClusterSurvey) {
             guard let key = survey.image.groups[group] else { return nil }
@@ -25,11 +26,13 @@ package struct BalancerStatus: Sendable {
         fileprivate var json: JSONValue {
             let members: [(name: String, value: JSONValue)] = [
                 ("topic", .string(topic)), ("partition", .integer(partition)),
-                ("from", .array(move.from.map { .integer($0) })),
-                ("to", .array(move.to.map { .integer($0) })),
+                ("from", .array(move.from.map { .integer($0.rawValue) })),
+                ("to", .array(move.to.map { .integer($0.rawValue) })),
                 ("reason", .string("\(move.reason)")), ("bytes", .optional(bytes)),
             ]
-            return .object(members + (startedAt.map { [("started_ms", .integer($0))] } ?? []))
+            return .object(
+                members + (startedAt.map { [("started_ms", .integer($0.rawValue))] } ?? [])
+            )
         }
     }
 
@@ -46,14 +49,14 @@ package struct BalancerStatus: Sendable {
 
     private init(document: JSONValue) { self.document = document }
 
-    init(_ round: BalancerRound, _ activity: BalancerActivity, recent: [Entry], at time: Int64) {
+    init(_ round: BalancerRound, _ activity: BalancerActivity, recent: [Entry], at time: WallTime) {
         let (survey, image) = (round.survey, round.survey.image)
         let moves = image.balancer.moves.sorted { $0.key < $1.key }
             .compactMap { Entry($0.value, of: $0.key, in: survey) }
         let pinned = image.sortedTopics.filter { image.balancer.isPinned($0.id) }
         document = .object([
             "state": .string(activity.state.rawValue), "reason": .string(activity.reason),
-            "checked_ms": .integer(time), "moves": .array(moves.map(\.json)),
+            "checked_ms": .integer(time.rawValue), "moves": .array(moves.map(\.json)),
             "recent": .array(recent.reversed().map(\.json)), "nodes": .array(Self.nodes(round)),
             "pinned_topics": .array(pinned.prefix(Self.maxPinnedTopics).map { .string($0.name) }),
         ])
@@ -67,7 +70,7 @@ package struct BalancerStatus: Sendable {
             let traffic: Int64? = led?.reduce(0) { $0 + survey.traffic[$1.group].total }
             let bytes: Int64? = report?.replicas.reduce(0) { $0 + $1.bytes }
             return .object([
-                "id": .integer(broker.id), "rack": .optional(broker.rack),
+                "id": .integer(broker.id.rawValue), "rack": .optional(broker.rack),
                 "state": .string(survey.usage.node(broker).state.rawValue),
                 "replicas": .integer(survey.image.loads[broker.id]?.replicas ?? 0),
                 "bytes": .optional(bytes), "bytes_per_second": .optional(traffic),

@@ -8,7 +8,7 @@ import ReplicaPlanning
 struct ClusterSurvey: Sendable {
     /// It must be older than the reports, or a move that has just ended would count nowhere.
     let image: MetadataImage
-    let reports: [Int32: LoadReport]
+    let reports: [NodeID: LoadReport]
     let traffic: TrafficAverages
     private(set) var usage = ClusterUsage()
     /// A node that has not reported is down here.
@@ -16,16 +16,19 @@ struct ClusterSurvey: Sendable {
     /// The reassignments under way that are not the balancer's.
     private(set) var foreignMoves = 0
     /// The nodes from which those take replicas.
-    private(set) var foreignSources: Set<Int32> = []
+    private(set) var foreignSources: Set<NodeID> = []
 
-    init(_ image: MetadataImage, _ reports: [Int32: LoadReport], traffic: TrafficAverages = .init())
-    {
+    init(
+        _ image: MetadataImage,
+        _ reports: [NodeID: LoadReport],
+        traffic: TrafficAverages = .init()
+    ) {
         (self.image, self.reports, self.traffic) = (image, reports, traffic)
         usage.disks = reports.compactMapValues(\.disk)
         for replica in reports.values.lazy.flatMap(\.replicas) {
             usage.sizes[replica.group] = max(replica.bytes, usage.sizes[replica.group] ?? 0)
         }
-        var incoming: [Int32: Set<UInt64>] = [:]
+        var incoming: [NodeID: Set<UInt64>] = [:]
         for topic in image.storedTopics {
             for partition in topic.partitions {
                 add(partition, of: topic)
@@ -86,7 +89,7 @@ struct ClusterSurvey: Sendable {
     }
 
     /// Whether the partition's group can change its members: it needs a majority of its voters.
-    func hasMajority(_ id: TopicPartition, without absent: [Int32]) -> Bool {
+    func hasMajority(_ id: TopicPartition, without absent: [NodeID]) -> Bool {
         guard let assignment = partition(id)?.assignment, assignment.election?.isPending != true
         else { return false }
         let voters = assignment.isReassigning ? assignment.original : assignment.replicas

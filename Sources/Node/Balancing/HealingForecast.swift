@@ -1,5 +1,7 @@
 import ClusterMetadata
+import KafkaProtocol
 import NodeCore
+import Platform
 import ReplicaPlanning
 
 /// What the loss of each node would mean now, and the health's warnings about healing.
@@ -12,9 +14,9 @@ struct HealingForecast: Sendable {
     }
 
     /// Empty while a node is down and not yet lost, since its return would change the results.
-    private(set) var nodes: [Int32: Node] = [:]
+    private(set) var nodes: [NodeID: Node] = [:]
     /// The nodes about which the health warns.
-    private(set) var unhealable: [Int32] = []
+    private(set) var unhealable: [NodeID] = []
     private(set) var conditions: [NodeCondition] = []
 
     init(_ round: BalancerRound) {
@@ -42,7 +44,7 @@ struct HealingForecast: Sendable {
             )
         }
         guard round.absent.isEmpty else { return }
-        var threatened: [Int32] = []
+        var threatened: [NodeID] = []
         for node in survey.layout.nodes where node.state == .up {
             let plan = HealingPlan(without: lost + [node.id], in: survey, by: round.planner)
             let mates = survey.layout.nodes.filter {
@@ -77,6 +79,6 @@ struct HealingForecast: Sendable {
 }
 
 /// As in `node 3`, or `nodes 3, 5`.
-func named(_ nodes: [Int32]) -> String {
+func named(_ nodes: [NodeID]) -> String {
     (nodes.count == 1 ? "node " : "nodes ") + nodes.map(\.description).joined(separator: ", ")
 }

@@ -30,7 +30,7 @@ struct HealingPlan: Sendable {
     /// The most bytes that one node receives.
     let longestCopy: Int64
 
-    init(without nodes: [Int32], in survey: ClusterSurvey, by planner: MovePlanner) {
+    init(without nodes: [NodeID], in survey: ClusterSurvey, by planner: MovePlanner) {
         var (planner, stuck) = (planner, 0)
         let refusals = planner.evacuate(nodes) { partition in
             let hasMajority = survey.hasMajority(partition.id, without: nodes)
@@ -46,7 +46,7 @@ struct HealingPlan: Sendable {
             case .tooFewNodes, .noNodeAvailable: obstacles[.noNode, default: 0] += 1
             }
         }
-        var received: [Int32: Int64] = [:]
+        var received: [NodeID: Int64] = [:]
         for move in moves {
             for node in move.added {
                 received[node, default: 0] += survey.bytes(of: move.partition) ?? 0

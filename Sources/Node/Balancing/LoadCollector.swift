@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import ControlPlane
+import KafkaProtocol
 import LogStorage
 import NodeCore
 import Partitions
@@ -50,7 +51,7 @@ struct LoadCollector: NodeCallHandler {
     var routes: [any NodeCallRoute] { [Self.call.route { _, _ in await ownReport() }] }
 
     /// Below feature level 5, only this node reports.
-    func collect(in image: MetadataImage) async -> [Int32: LoadReport] {
+    func collect(in image: MetadataImage) async -> [NodeID: LoadReport] {
         let nodes = image.brokers.map(\.id).filter(cluster.isLive)
         let responses = await cluster.loop.mapInTasks(nodes) { node -> ByteSlice? in
             if node == cluster.nodeID { return await ownReport() }

@@ -19,7 +19,7 @@ struct MoveBatch: Sendable {
 
     private let survey: ClusterSurvey
     private(set) var steps: [Step] = []
-    private var incoming: [Int32: Int] = [:]
+    private var incoming: [NodeID: Int] = [:]
     private var starts = 0
 
     init(in survey: ClusterSurvey) {

@@ -1,3 +1,5 @@
+import KafkaProtocol
+import Platform
 import ReplicaPlanning
 
 /// The partitions' rates, averaged over a window so that a burst moves nothing.
@@ -13,9 +15,9 @@ struct TrafficAverages: Sendable {
     }
 
     private struct Entry {
-        let node: Int32
+        let node: NodeID
         let replica: LoadReport.Replica
-        let time: Int64
+        let time: MonotonicTime
         var rates: Rates
     }
 
@@ -31,7 +33,7 @@ struct TrafficAverages: Sendable {
     }
 
     /// A partition keeps its averages across a change of leader, which has counters of its own.
-    mutating func add(_ reports: [Int32: LoadReport], at time: Int64, window: Int64) {
+    mutating func add(_ reports: [NodeID: LoadReport], at time: MonotonicTime, window: Int64) {
         let earlier = entries
         entries = [:]
         for (node, report) in reports.sorted(by: { $0.key < $1.key }) {

@@ -3,6 +3,7 @@ import ClusterMetadata
 import ControlPlane
 import Coordinators
 import KafkaMessages
+import KafkaProtocol
 import NodeCore
 import Platform
 import RaftRuntime
@@ -27,7 +28,7 @@ struct NodeBoot {
     let calls = NodeCallRouter()
     let log = Logger("broker")
 
-    var nodeID: Int32 { settings.broker.nodeID }
+    var nodeID: NodeID { settings.broker.nodeID }
     /// The loop for everything that exists once per node.
     var loop: EventLoop { platform.loops[0] }
     var rollback: Rollback? { network?.admission.current.record.rollback }
@@ -57,7 +58,7 @@ struct NodeBoot {
         let supported = settings.broker.maxFeatureLevel
         try directory.checkFeatureLevel(supported)
         incarnation = NodeIncarnation.number(
-            startedAt: platform.clock.wallMilliseconds,
+            startedAt: platform.clock.wall,
             supports: supported
         )
         let opened = try await RecoveredWAL.open(

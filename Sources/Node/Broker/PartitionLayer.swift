@@ -3,6 +3,7 @@ import BucketReplication
 import ControlPlane
 import Coordination
 import KafkaMessages
+import KafkaProtocol
 import LogMaintenance
 import LogStorage
 import Mirroring
@@ -177,7 +178,7 @@ extension ShardEnvironment {
         conditions = boot.conditions
         incoming.report(to: conditions, boot.metrics)
         snapshotLimits = SnapshotLimits(raft)
-        raftMetrics = RaftRuntimeMetrics(in: boot.metrics, nodeID: broker.nodeID)
+        raftMetrics = RaftRuntimeMetrics(in: boot.metrics, nodeID: broker.nodeID.rawValue)
         openFiles = OpenFileCache(limit: broker.maxOpenSegmentFiles)
         diskBudget = DiskBudget(bytesPerSecond: broker.options.backgroundBytesPerSecond)
         calls = { [weak network = boot.network] in network }

@@ -1,4 +1,5 @@
 import ControlPlane
+import KafkaProtocol
 import NodeCore
 import ObjectStorage
 import Partitions
@@ -19,7 +20,7 @@ package struct BucketReplication: Sendable {
     private let sender: WindowSender
     private let published: PublishedImage
     private let conditions: NodeConditions
-    private let nodeID: Int32
+    private let nodeID: NodeID
 
     /// Without `storage`, it sends all appends directly and reports that in the health.
     package init(

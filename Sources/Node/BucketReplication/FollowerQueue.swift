@@ -53,10 +53,10 @@ struct FollowerQueue {
     /// The failures since the last delivery.
     private var failures = 0
     private var lastFailure = "the follower missed an earlier object"
-    private var pausedUntil = Int64.min
+    private var pausedUntil = MonotonicTime.min
 
     /// Why the store is not used for this follower now; `nil` if it is.
-    func pauseReason(at now: Int64) -> String? { now < pausedUntil ? lastFailure : nil }
+    func pauseReason(at now: MonotonicTime) -> String? { now < pausedUntil ? lastFailure : nil }
 
     func holds(_ group: UInt64) -> Bool { windows.contains { $0.appends[group] != nil } }
 
@@ -89,7 +89,7 @@ struct FollowerQueue {
         _ event: WindowEvent,
         of window: UInt64,
         smallRoute: Route,
-        at now: Int64,
+        at now: MonotonicTime,
         firstPause: Int64
     ) {
         guard let position = windows.firstIndex(where: { $0.number == window }) else { return }
@@ -109,7 +109,7 @@ struct FollowerQueue {
         }
     }
 
-    private mutating func pause(at now: Int64, firstPause: Int64) {
+    private mutating func pause(at now: MonotonicTime, firstPause: Int64) {
         CoverageMark.bucketReplicationPaused.hit()
         let doublings = Int64(min(failures - Self.failuresBeforePause, 8))
         pausedUntil = now + firstPause * min(1 << doublings, Self.longestPauseFactor)

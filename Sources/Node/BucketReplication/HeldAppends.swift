@@ -17,9 +17,10 @@ struct HeldAppends {
         private(set) var bucket = 0
         private(set) var direct = 0
         private(set) var fallback = 0
-        private(set) var lastFallback: (follower: ReplicaID, reason: String, time: Int64)?
+        private(set) var lastFallback: (follower: ReplicaID, reason: String, time: MonotonicTime)?
 
-        fileprivate mutating func add(_ append: GroupAppend, by route: Route, at now: Int64) {
+        fileprivate mutating func add(_ append: GroupAppend, by route: Route, at now: MonotonicTime)
+        {
             switch route {
             case .bucket: bucket += append.bytes
             case .direct: direct += append.bytes
@@ -70,7 +71,7 @@ struct HeldAppends {
     mutating func send(
         _ append: GroupAppend,
         by wanted: Route,
-        at now: Int64,
+        at now: MonotonicTime,
         through outbox: inout Outbox
     ) -> Deadline? {
         let (message, isHolding) = (append.append, holds(append.group, for: append.to))
@@ -102,7 +103,7 @@ struct HeldAppends {
         return nil
     }
 
-    private func obstacle(to append: GroupAppend, at now: Int64) -> String? {
+    private func obstacle(to append: GroupAppend, at now: MonotonicTime) -> String? {
         if let reason = queues[append.to]?.pauseReason(at: now) { return reason }
         if bytes >= maxBytes { return ObjectMemory.shortage }
         guard queues[append.to]?.bytes ?? 0 >= Self.maxBytesPerFollower else { return nil }
@@ -122,7 +123,7 @@ struct HeldAppends {
     }
 
     /// Posts all appends that are held for a group.
-    mutating func release(_ group: UInt64, at now: Int64, through outbox: inout Outbox) {
+    mutating func release(_ group: UInt64, at now: MonotonicTime, through outbox: inout Outbox) {
         for follower in queues.keys.sorted() {
             release(group, to: follower, by: .direct, at: now, through: &outbox)
         }
@@ -132,7 +133,7 @@ struct HeldAppends {
         _ group: UInt64,
         to follower: ReplicaID,
         by route: Route,
-        at now: Int64,
+        at now: MonotonicTime,
         through outbox: inout Outbox
     ) {
         guard holds(group, for: follower) else { return }
@@ -146,7 +147,7 @@ struct HeldAppends {
     private mutating func post(
         _ append: GroupAppend,
         by route: Route,
-        at now: Int64,
+        at now: MonotonicTime,
         through outbox: inout Outbox
     ) {
         totals.add(append, by: route, at: now)
@@ -168,7 +169,7 @@ struct HeldAppends {
         _ event: WindowEvent,
         of window: UInt64,
         for follower: ReplicaID,
-        at now: Int64,
+        at now: MonotonicTime,
         through outbox: inout Outbox
     ) -> [ObjectNotice] {
         if case .uploaded = event { load.objectWasWritten() }

@@ -10,24 +10,24 @@ struct LoadMeter {
 
     private let settings: BucketReplicationSettings
     /// The start of the current period, which lasts a window's time.
-    private var start = Int64.min
+    private var start = MonotonicTime.min
     private var bytes = 0
     /// Per group, the last entry that this period has counted.
     private var counted: [UInt64: LogIndex] = [:]
-    private var busyUntil = Int64.min
+    private var busyUntil = MonotonicTime.min
     /// How often in a row, since the last object, the node became busy as soon as it held nothing.
     private var relapses = 0
 
     init(_ settings: BucketReplicationSettings) { self.settings = settings }
 
-    func isBusy(at now: Int64) -> Bool { now < busyUntil }
+    func isBusy(at now: MonotonicTime) -> Bool { now < busyUntil }
 
     /// Whether the producers have enough bytes for objects, but too few of them in flight to fill one
     /// while they wait for their acknowledgements.
     var throttlesProducers: Bool { relapses >= 2 }
 
     /// Returns the bytes that the append adds to an object: none if another follower got them.
-    mutating func count(_ append: GroupAppend, at now: Int64) -> Int {
+    mutating func count(_ append: GroupAppend, at now: MonotonicTime) -> Int {
         if now >= start + settings.window {
             (start, bytes) = (now, 0)
             counted.removeAll(keepingCapacity: true)

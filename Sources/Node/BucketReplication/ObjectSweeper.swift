@@ -1,5 +1,6 @@
 import ClusterMetadata
 import ControlPlane
+import KafkaProtocol
 import NodeCore
 import ObjectStorage
 import Platform
@@ -13,7 +14,7 @@ struct ObjectSweeper {
     private static let maxKeysPerSweep = 100_000
     private static let conditionKey = "replication-objects"
 
-    let nodeID: Int32
+    let nodeID: NodeID
     let bucket: Bucket
     let metadata: MetadataService
     let published: PublishedImage

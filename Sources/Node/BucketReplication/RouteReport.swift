@@ -14,7 +14,7 @@ struct RouteReport: Sendable {
     /// Why bytes cross racks that should not; `nil` if none have lately.
     private var fallback: String? {
         guard let last = sender.totals.lastFallback,
-            loop.clock.monotonicNanoseconds - last.time < duration
+            loop.clock.monotonic - last.time < duration
         else { return nil }
         return "records for node \(last.follower.node) cross racks instead of going through the"
             + " bucket: \(last.reason)"

@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaProtocol
 import NodeCore
 import Partitions
 import Platform
@@ -15,7 +16,7 @@ package final class ShardTransport: RaftTransport, PartitionObserver, @unchecked
     private let sender: WindowSender
     private let wire: any RaftTransport
     private let published: PublishedImage
-    private let nodeID: Int32
+    private let nodeID: NodeID
     private let hasStore: Bool
     private let longestDelay: Int64
     private var outbox: Outbox
@@ -28,7 +29,7 @@ package final class ShardTransport: RaftTransport, PartitionObserver, @unchecked
         _ sender: WindowSender,
         wire: any RaftTransport,
         published: PublishedImage,
-        nodeID: Int32,
+        nodeID: NodeID,
         hasStore: Bool,
         settings: BucketReplicationSettings
     ) {

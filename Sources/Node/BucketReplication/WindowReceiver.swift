@@ -1,4 +1,5 @@
 import ControlPlane
+import KafkaProtocol
 import NodeCore
 import Platform
 import Raft
@@ -20,7 +21,7 @@ final class WindowReceiver: NodeCallHandler {
     private let replicaID: ReplicaID
     private let loop: EventLoop
     /// Per leader's node, the delivery that began last.
-    private let newest = Mutex<[Int32: Delivery]>([:])
+    private let newest = Mutex<[NodeID: Delivery]>([:])
 
     init(store: ReplicationStore?, network: ClusterNetwork, replicaID: ReplicaID, loop: EventLoop) {
         self.store = store
@@ -35,7 +36,7 @@ final class WindowReceiver: NodeCallHandler {
 
     private func begin(
         _ notice: ObjectNotice,
-        from leader: Int32
+        from leader: NodeID
     ) -> Task<ObjectNotice.Response, Never> {
         let previous = newest.withLock { $0[leader] }
         let task = Task(executorPreference: loop) {

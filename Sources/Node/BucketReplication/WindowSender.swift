@@ -40,7 +40,7 @@ final class WindowSender: Sendable {
 
     static let maxFrameBytes = 1 << 20
 
-    private var now: Int64 { loop.clock.monotonicNanoseconds }
+    private var now: MonotonicTime { loop.clock.monotonic }
 
     var totals: HeldAppends.Totals { state.withLock { $0.held.totals } }
 

@@ -63,7 +63,8 @@ package struct ClientReport: Equatable, Sendable, BinaryCodable {
 }
 
 extension ClientReport {
-    init(_ id: KafkaUUID, _ instance: ClientTable.Instance, at now: Int64, withValues: Bool) {
+    init(_ id: KafkaUUID, _ instance: ClientTable.Instance, at now: MonotonicTime, withValues: Bool)
+    {
         (self.id, origin, error) = (id, instance.origin, instance.error)
         state =
             if instance.phase == .terminated { .closed } else if instance.isOverdue(at: now) {
@@ -110,7 +111,7 @@ package struct ClientMetricsCall: NodeCallHandler {
 extension ClientMetricsReceiver {
     /// All instances, or those with one id and their values; sorted.
     func reports(of id: KafkaUUID?) -> [ClientReport] {
-        let now = clock.monotonicNanoseconds
+        let now = clock.monotonic
         return currentTable(at: now).instances.filter { id == nil || $0.key.id == id }
             .sorted {
                 ($0.key.clientID, $0.key.id.high, $0.key.id.low, $0.key.principal)

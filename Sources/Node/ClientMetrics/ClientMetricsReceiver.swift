@@ -81,7 +81,7 @@ package final class ClientMetricsReceiver: Sendable {
     }
 
     /// A copy to read without the lock.
-    func currentTable(at now: Int64) -> ClientTable {
+    func currentTable(at now: MonotonicTime) -> ClientTable {
         table.withLock { table in
             table.expire(at: now)
             return table
@@ -99,7 +99,7 @@ package final class ClientMetricsReceiver: Sendable {
     private func outcome(of push: ClientPush, from origin: ClientOrigin) -> ErrorCode {
         // Kafka reserves the ids 0 and 1.
         guard push.instance.high != 0 || push.instance.low > 1 else { return .invalidRequest }
-        let (key, now) = (ClientTable.Key(push.instance, origin), clock.monotonicNanoseconds)
+        let (key, now) = (ClientTable.Key(push.instance, origin), clock.monotonic)
         let known = currentTable(at: now).instances[key]
         guard known?.phase != .terminated else { return .invalidRequest }
         let subscription = subscription(of: push.instance, origin)

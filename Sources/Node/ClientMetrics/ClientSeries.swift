@@ -56,7 +56,7 @@ package final class ClientSeries: Sendable {
 
     /// Call it on a worker, before a scrape.
     package func update() {
-        let now = receiver.clock.monotonicNanoseconds
+        let now = receiver.clock.monotonic
         let table = receiver.currentTable(at: now)
         var gauges: [String: [SeriesKey: [Double]]] = [:]
         for (key, instance) in table.instances

@@ -2,7 +2,7 @@ import KafkaProtocol
 import KafkaWire
 import Platform
 
-/// The client instances that push to one node, with their last values; times are monotonic.
+/// The client instances that push to one node, with their last values.
 ///
 /// When it is full, new instances are refused: evicting would let one client displace all others.
 struct ClientTable: Sendable {
@@ -28,7 +28,7 @@ struct ClientTable: Sendable {
 
         let origin: ClientOrigin
         let intervalMilliseconds: Int32
-        let pushedAt: Int64
+        let pushedAt: MonotonicTime
         var phase: Phase
         /// Why its last push was refused, if it was.
         var error = ErrorCode.none
@@ -43,16 +43,16 @@ struct ClientTable: Sendable {
         }
 
         /// A tenth of the interval is left for the client's clock.
-        func isEarly(at now: Int64) -> Bool {
+        func isEarly(at now: MonotonicTime) -> Bool {
             phase == .pushing && now - pushedAt < interval - interval / 10
         }
 
         /// It has missed a push: it is gone, or pushes to another node.
-        func isOverdue(at now: Int64) -> Bool {
+        func isOverdue(at now: MonotonicTime) -> Bool {
             now - pushedAt > interval + interval / 2 + .seconds(10)
         }
 
-        fileprivate func isExpired(at now: Int64) -> Bool {
+        fileprivate func isExpired(at now: MonotonicTime) -> Bool {
             now - pushedAt > max(.seconds(60), phase == .terminated ? 0 : 3 * interval)
         }
     }
@@ -66,7 +66,7 @@ struct ClientTable: Sendable {
     /// They outlast an instance, or a counter would fall when one ends.
     private(set) var counters: [String: [SeriesKey: Double]] = [:]
     private(set) var bytes = 0
-    private var nextExpiry = Int64.min
+    private var nextExpiry = MonotonicTime.min
 
     init(maxBytes: Int) { self.maxBytes = maxBytes }
 
@@ -108,7 +108,7 @@ struct ClientTable: Sendable {
     }
 
     /// Goes through the table at most once a second.
-    mutating func expire(at now: Int64) {
+    mutating func expire(at now: MonotonicTime) {
         guard now >= nextExpiry else { return }
         nextExpiry = now + .seconds(1)
         let expired = instances.filter { $1.isExpired(at: now) }

@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaWire
+import Platform
 import Synchronization
 
 /// The issues that the metadata leader has found per link, for the status and the health.
@@ -9,8 +10,8 @@ final class LinkIssues: Sendable {
         var ofCutOver: [String] = []
         /// The differences in the last round to which the source responded.
         var differences: [Difference]?
-        /// When the source last responded to a whole round, in milliseconds since 1970.
-        var followedAt: Int64?
+        /// When the source last responded to a whole round.
+        var followedAt: WallTime?
 
         var issues: [String] { ofCutOver + ofFollower }
     }

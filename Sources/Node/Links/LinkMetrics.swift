@@ -9,12 +9,12 @@ final class LinkMetrics: Sendable {
         /// `nil` while any partition's lag is unknown.
         let lag: Int64?
         let partitionsWithUnknownLag: Int
-        /// In milliseconds since 1970, of the partition that has waited longest.
-        let lastContact: Int64?
+        /// Of the partition that has waited longest.
+        let lastContact: WallTime?
         var delayedPartitions = 0
         /// The remaining fields are set only on the metadata leader.
         var topics: [(state: String, count: Int)] = []
-        var followedAt: Int64?
+        var followedAt: WallTime?
         var issues: Int?
 
         /// `partitions` are the mirrors that this node leads.
@@ -52,7 +52,7 @@ final class LinkMetrics: Sendable {
         gauge(
             "chronik_link_last_contact_timestamp_seconds",
             "When the source last responded for every partition that this node leads."
-        ) { $0.lastContact.map { Double($0) / 1_000 } }
+        ) { $0.lastContact.map { Double($0.rawValue) / 1_000 } }
         gauge(
             "chronik_link_delayed_partitions",
             "Partitions that this node leads and cannot copy now."
@@ -60,7 +60,7 @@ final class LinkMetrics: Sendable {
         gauge(
             "chronik_link_followed_timestamp_seconds",
             "When topics and positions last followed the source; on the metadata leader."
-        ) { $0.followedAt.map { Double($0) / 1_000 } }
+        ) { $0.followedAt.map { Double($0.rawValue) / 1_000 } }
         gauge(
             "chronik_link_issues",
             "Issues that keep a link from copying; on the metadata leader."
@@ -84,7 +84,7 @@ final class LinkMetrics: Sendable {
     func set(_ new: [Reading]) { readings.withLock { $0 = new } }
 }
 
-extension [Int64?] {
+extension [WallTime?] {
     /// The oldest of the times; `nil` if there is none, or one is unknown.
-    var oldest: Int64? { contains(nil) ? nil : compactMap { $0 }.min() }
+    var oldest: WallTime? { contains(nil) ? nil : compactMap { $0 }.min() }
 }

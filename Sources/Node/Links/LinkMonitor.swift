@@ -26,7 +26,7 @@ final class LinkMonitor: Sendable {
     }
 
     private let context: LinkContext
-    private let lastCheck = Mutex<(changes: Changes, nextDue: Int64)?>(nil)
+    private let lastCheck = Mutex<(changes: Changes, nextDue: MonotonicTime)?>(nil)
     private let metrics: LinkMetrics
     private let conditionKeys = Mutex<Set<String>>([])
 
@@ -41,7 +41,7 @@ final class LinkMonitor: Sendable {
             metadata: context.cluster.environment.published.version,
             isLeader: isLeader
         )
-        let now = context.loop.clock.monotonicNanoseconds
+        let now = context.loop.clock.monotonic
         if let last = lastCheck.withLock({ $0 }), last.changes == changes, now < last.nextDue {
             return
         }
@@ -118,7 +118,7 @@ final class LinkMonitor: Sendable {
 
     /// Reports since when partitions that should be copied have had no response from the source.
     private func silence(of fetched: [MirrorStatus]) -> [String] {
-        let overdue = context.loop.clock.wallMilliseconds - Self.maxSilence
+        let overdue = context.loop.clock.wall - Self.maxSilence
         let unresponsive = fetched.filter {
             $0.lag == nil && ($0.delay != nil || $0.lastContact ?? .max < overdue)
         }
@@ -127,7 +127,7 @@ final class LinkMonitor: Sendable {
         return ["the lag of \(counted(unresponsive.count, "partition")) is unknown; \(contact)"]
     }
 
-    private static func pause(of topics: [MirroredTopic], lastContact time: Int64?) -> [String] {
+    private static func pause(of topics: [MirroredTopic], lastContact time: WallTime?) -> [String] {
         let paused = topics.filter { $0.stateName == "paused" }
         guard let link = paused.first?.link else { return [] }
         // If only some topics are paused, the last contact would be that of the other topics.
@@ -138,9 +138,9 @@ final class LinkMonitor: Sendable {
         return ["\(subject); run `chronik link resume \(link.name)`"]
     }
 
-    private static func lastContact(_ time: Int64?) -> String {
+    private static func lastContact(_ time: WallTime?) -> String {
         "the last contact with the source "
-            + (time.map { "was at \(UTCText.iso8601(milliseconds: $0))" } ?? "is not known")
+            + (time.map { "was at \(UTCText.iso8601(milliseconds: $0.rawValue))" } ?? "is not known")
     }
 
     private static func conditions(

@@ -19,7 +19,7 @@ package actor LinkService: LoopActor, LinkBackend {
         case monitor
         case follow(KafkaUUID)
         case rejoin(KafkaUUID)
-        case promote(KafkaUUID, startedAt: Int64, isCommitting: Bool)
+        case promote(KafkaUUID, startedAt: WallTime, isCommitting: Bool)
     }
 
     private static let monitorInterval = Int64.milliseconds(500)
@@ -32,8 +32,8 @@ package actor LinkService: LoopActor, LinkBackend {
     private let syncInterval: Int64
     private var followers: [KafkaUUID: (link: ClusterLink, follower: LinkFollower)] = [:]
     private var running: Set<Job> = []
-    /// By the monotonic clock; a job without an entry is due.
-    private var due: [Job: Int64] = [:]
+    /// A job without an entry is due.
+    private var due: [Job: MonotonicTime] = [:]
     private var waits: [Job: (reasons: [String], attempts: Int)] = [:]
     private var timer: LoopTimer?
     /// Whether the last check of the monitor saw a link, whose conditions the next may have to end.
@@ -104,7 +104,7 @@ package actor LinkService: LoopActor, LinkBackend {
 
     // MARK: Jobs
 
-    private var now: Int64 { loop.clock.monotonicNanoseconds }
+    private var now: MonotonicTime { loop.clock.monotonic }
 
     /// Without links no timer runs.
     private func schedule() {

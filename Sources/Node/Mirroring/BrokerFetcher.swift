@@ -28,7 +28,7 @@ final class BrokerFetcher: @unchecked Sendable {
         let mirror: PartitionMirror
         let position: SourcePosition
         let records: ByteSlice
-        let highWatermark: Int64
+        let highWatermark: Offset
         let isFirstInResponse: Bool
     }
 
@@ -128,7 +128,7 @@ final class BrokerFetcher: @unchecked Sendable {
             } else if budget.isExhausted {
                 await budget.waitForCapacity()
             } else if let rate = router.environment.sources.bytesPerSecond(of: router.link) {
-                let now = clock.monotonicNanoseconds
+                let now = clock.monotonic
                 let wait = router.environment.spend(0, of: router.link, rate: rate, at: now)
                 if wait == 0 { return max(min(share, rate / 4), limits.lowerBound) }
                 // The rate may be raised meanwhile.
@@ -150,7 +150,7 @@ final class BrokerFetcher: @unchecked Sendable {
             let version = session?.version
         else { return }
         (request.minBytes, request.maxWaitMs) = (1, Self.maxWaitMilliseconds)
-        let (time, isIncremental) = (clock.wallMilliseconds, request.sessionEpoch > 0)
+        let (time, isIncremental) = (clock.wall, request.sessionEpoch > 0)
         let timeout = settings.requestTimeout + throttleTime
         let response = try await connection.call(request, version: version, timeout: timeout)
         throttleTime = .milliseconds(Int64(min(max(0, response.throttleTimeMs), 600_000)))
@@ -166,9 +166,9 @@ final class BrokerFetcher: @unchecked Sendable {
     }
 
     /// Handles the partitions that the response left out.
-    private func finishFetch(sentAt time: Int64, throttle milliseconds: Int32, hadSpace: Bool) {
+    private func finishFetch(sentAt time: WallTime, throttle milliseconds: Int32, hadSpace: Bool) {
         guard let session else { return }
-        let now = clock.monotonicNanoseconds
+        let now = clock.monotonic
         if session.reportsChanges { (mirrors.contact.time, mirrors.contact.arrival) = (time, now) }
         mirrors.contact.throttleMilliseconds = milliseconds
         var settled: [PartitionMirror] = []
@@ -204,7 +204,7 @@ final class BrokerFetcher: @unchecked Sendable {
     /// `hasAdvanced` is true if the response had a new batch, or one to compare.
     private func take(
         _ responses: [SourceSession.FetchResult],
-        fetchedAt time: Int64
+        fetchedAt time: WallTime
     ) async -> (hasAdvanced: Bool, bytes: Int) {
         var (arrivals, overlaps, bytes): ([Arrival], [Arrival], Int) = ([], [], 0)
         for (position, data) in responses {
@@ -219,7 +219,7 @@ final class BrokerFetcher: @unchecked Sendable {
                 mirror: mirror,
                 position: position,
                 records: records,
-                highWatermark: data.highWatermark,
+                highWatermark: Offset(data.highWatermark),
                 isFirstInResponse: bytes == 0
             )
             if !isComparing {
@@ -233,7 +233,7 @@ final class BrokerFetcher: @unchecked Sendable {
         guard let router else { return (false, bytes) }
         let environment = router.environment
         if let rate = environment.sources.bytesPerSecond(of: router.link) {
-            environment.spend(bytes, of: router.link, rate: rate, at: clock.monotonicNanoseconds)
+            environment.spend(bytes, of: router.link, rate: rate, at: clock.monotonic)
         }
         budget.add(bytes)
         defer { budget.add(-bytes) }
@@ -260,7 +260,7 @@ final class BrokerFetcher: @unchecked Sendable {
             isAdmitted = await environment.gate.admit(
                 bytes: bytes,
                 timeoutMs: { 0 },
-                since: clock.monotonicNanoseconds,
+                since: clock.monotonic,
                 from: nil,
                 on: shard.loop
             )
@@ -276,7 +276,7 @@ final class BrokerFetcher: @unchecked Sendable {
 
     /// Returns an element per comparison that advanced: the rest of its records, if those continue
     /// the log.
-    private func compare(_ arrivals: [Arrival], fetchedAt time: Int64) async -> [Arrival?] {
+    private func compare(_ arrivals: [Arrival], fetchedAt time: WallTime) async -> [Arrival?] {
         // The reads of the mirrors' segments overlap.
         let reads = arrivals.map { arrival in
             let own = OwnRecords(partition: arrival.mirror.partition, shard: shard)
@@ -328,7 +328,8 @@ final class BrokerFetcher: @unchecked Sendable {
     ) -> Bool {
         let isDiverging = data.divergingEpoch.endOffset >= 0
         // The offset of a comparison may be in the range of a log that ends before ours.
-        let isShort = mirror.uncompared != nil && (0..<mirror.end).contains(data.highWatermark)
+        let isShort =
+            mirror.uncompared != nil && (0..<mirror.end).contains(Offset(data.highWatermark))
         let code =
             data.errorCode == 0 && isShort && !isDiverging
             ? ErrorCode.offsetOutOfRange.rawValue : data.errorCode
@@ -371,7 +372,7 @@ final class BrokerFetcher: @unchecked Sendable {
     private func append(
         _ intake: MirrorIntake,
         to mirror: PartitionMirror,
-        fetchedAt time: Int64,
+        fetchedAt time: WallTime,
         _ isAdmitted: Bool,
         on shard: isolated PartitionShard
     ) {
@@ -379,7 +380,7 @@ final class BrokerFetcher: @unchecked Sendable {
             router?.suspect(mirror, of: failure)
             return
         }
-        mirror.source.sawEnd(at: time, now: clock.monotonicNanoseconds)
+        mirror.source.sawEnd(at: time, now: clock.monotonic)
         if let reason = mirror.obstacle(to: intake) {
             router?.postpone(mirror, because: reason)
             return

@@ -49,7 +49,7 @@ final class LinkRouter: @unchecked Sendable {
 
     var isEmpty: Bool { members.isEmpty }
 
-    private var now: Int64 { shard.loop.clock.monotonicNanoseconds }
+    private var now: MonotonicTime { shard.loop.clock.monotonic }
 
     // MARK: Members
 
@@ -338,10 +338,11 @@ final class LinkRouter: @unchecked Sendable {
             return nil
         }
         // A deposed leader would report a log that ends before ours.
+        let epoch = LeaderEpoch(found.leaderEpoch)
         let copied = mirror.writer.checkpoint?.sourceEpoch ?? -1
-        guard found.leaderEpoch < 0 || found.leaderEpoch >= copied else {
+        guard epoch < 0 || epoch >= copied else {
             let reason =
-                "the source's leader has epoch \(found.leaderEpoch), but records of epoch \(copied)"
+                "the source's leader has epoch \(epoch), but records of epoch \(copied)"
                 + " were copied: its metadata is outdated, or it has lost data"
             let since = mirror.source.outdatedSince ?? now
             mirror.source.outdatedSince = since
@@ -352,7 +353,7 @@ final class LinkRouter: @unchecked Sendable {
             }
             return nil
         }
-        (mirror.source.leaderEpoch, mirror.source.outdatedSince) = (found.leaderEpoch, nil)
+        (mirror.source.leaderEpoch, mirror.source.outdatedSince) = (epoch, nil)
         return address
     }
 
@@ -383,14 +384,15 @@ final class LinkRouter: @unchecked Sendable {
                     postpone(mirror, because: "the source names no offsets of the partition")
                     continue
                 }
-                place(mirror, start: start, end: end, atTime: try found[id]?.get())
+                let atTime = (try found[id]?.get()).map(Offset.init(_:))
+                place(mirror, start: Offset(start), end: Offset(end), atTime: atTime)
             } catch {
                 postpone(mirror, because: "\(error)")
             }
         }
     }
 
-    private func place(_ mirror: PartitionMirror, start: Int64, end: Int64, atTime: Int64?) {
+    private func place(_ mirror: PartitionMirror, start: Offset, end: Offset, atTime: Offset?) {
         mirror.source.learn(start: start, end: end)
         mirror.source.resumeAt = nil
         guard mirror.hasBegun, let offset = mirror.nextOffset else {

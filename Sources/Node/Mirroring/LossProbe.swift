@@ -2,6 +2,7 @@ import Bytes
 import KafkaClient
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// Distinguishes a source that has lost cached records from one whose log has diverged.
 ///
@@ -19,20 +20,21 @@ struct LossProbe {
     let position: SourcePosition
 
     /// Returns the mirror's offsets that the source has lost; `nil` if a loss explains nothing.
-    func lostOffsets() async throws(ClientError) -> Range<Int64>? {
+    func lostOffsets() async throws(ClientError) -> Range<Offset>? {
         let end = position.offset
         guard position.lastEpoch >= 0,
             try await client.version(of: FetchRequest.self) >= Self.version,
-            let first = try await fetch(end, after: position.lastEpoch)?.divergingEpoch.endOffset,
+            let reply = try await fetch(end, after: position.lastEpoch),
+            case let first = Offset(reply.divergingEpoch.endOffset),
             (0..<MirrorIntake.offsetLimit).contains(first)
         else { return nil }
         var cursor = first
         for _ in 0..<Self.maxGapBatches {
             guard let data = try await fetch(cursor) else { return nil }
             // A deletion may have cut the beginning of the gap off.
-            let isCut = first > 0 && first < end && first == data.logStartOffset
+            let isCut = first > 0 && first < end && first == Offset(data.logStartOffset)
             let needed = isCut ? end : max(end, first + Self.skippedOffsets)
-            guard data.highWatermark >= needed else { return nil }
+            guard Offset(data.highWatermark) >= needed else { return nil }
             guard let records = data.records?.joined(), !records.isEmpty else {
                 throw .refused(
                     .offsetNotAvailable,
@@ -40,9 +42,9 @@ struct LossProbe {
                 )
             }
             guard let batch = try? RecordBatch.framed(records), batch.isIntact,
-                (0..<MirrorIntake.offsetLimit).contains(batch.baseOffset.rawValue)
+                (0..<MirrorIntake.offsetLimit).contains(batch.baseOffset)
             else { return nil }
-            cursor = (batch.isGap ? batch.nextOffset : batch.baseOffset).rawValue
+            cursor = (batch.isGap ? batch.nextOffset : batch.baseOffset)
             if cursor >= needed { return min(first, end)..<end }
             guard batch.isGap else { return nil }
         }
@@ -51,12 +53,12 @@ struct LossProbe {
 
     /// Fetches one batch; `nil` if the offset is out of range.
     private func fetch(
-        _ offset: Int64,
-        after epoch: Int32 = -1
+        _ offset: Offset,
+        after epoch: LeaderEpoch = -1
     ) async throws(ClientError) -> FetchResponse.PartitionData? {
         var request = FetchRequest(position.partition, from: offset, bytes: 1)
-        request.topics[0].partitions[0].currentLeaderEpoch = position.leaderEpoch
-        request.topics[0].partitions[0].lastFetchedEpoch = epoch
+        request.topics[0].partitions[0].currentLeaderEpoch = position.leaderEpoch.rawValue
+        request.topics[0].partitions[0].lastFetchedEpoch = epoch.rawValue
         let response = try await client.send(
             request,
             to: .leader(position.partition),
@@ -72,10 +74,10 @@ struct LossProbe {
 
 extension FetchRequest {
     /// A request for one partition, by its name and without a session.
-    init(_ id: TopicPartition, from offset: Int64, bytes: Int32) {
+    init(_ id: TopicPartition, from offset: Offset, bytes: Int32) {
         self.init()
         var partition = FetchPartition()
-        (partition.partition, partition.fetchOffset) = (id.partition, offset)
+        (partition.partition, partition.fetchOffset) = (id.partition, offset.rawValue)
         partition.partitionMaxBytes = bytes
         var topic = FetchTopic()
         (topic.topic, topic.partitions) = (id.topic, [partition])

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import KafkaWire
+import Platform
 
 /// A partition's durable state about the link that writes it, or wrote it last.
 ///
@@ -17,20 +18,20 @@ package struct MirrorCheckpoint: Sendable, Equatable, BinaryCodable {
     package var stage = Stage.copying
     package let linkID: KafkaUUID
     /// The first offset that the link asked the source for.
-    package let origin: Int64
+    package let origin: Offset
     /// The log keeps nothing below this offset: ``origin``, or 0 if it had its own records up to
     /// there.
-    package let start: Int64
+    package let start: Offset
     /// A leader epoch of the source that lasted at least until the log's end; -1 if unknown.
-    package var sourceEpoch: Int32 = -1
-    /// The time, in milliseconds since 1970, as of which the log is complete.
+    package var sourceEpoch: LeaderEpoch = -1
+    /// The time as of which the log is complete.
     ///
     /// The log has every needed tombstone and marker that the source had at that time.
-    package var completeAt: Int64
+    package var completeAt: WallTime
     /// Empty below feature level 4.
     package var history = MirrorHistory()
 
-    package init(linkID: KafkaUUID, origin: Int64, start: Int64 = 0, completeAt: Int64) {
+    package init(linkID: KafkaUUID, origin: Offset, start: Offset = 0, completeAt: WallTime) {
         self.linkID = linkID
         self.origin = origin
         self.start = start
@@ -50,7 +51,7 @@ package struct MirrorCheckpoint: Sendable, Equatable, BinaryCodable {
     ///
     /// Epoch 0 is also what kafka-go and sarama commit with any later offset, so it counts only if
     /// the mirror has seen no later epoch.
-    func end(ofSourceEpoch epoch: Int32) -> Int64? {
+    func end(ofSourceEpoch epoch: LeaderEpoch) -> Offset? {
         epoch == 0 && sourceEpoch > 0 ? nil : promotion?.offset
     }
 
@@ -61,7 +62,7 @@ package struct MirrorCheckpoint: Sendable, Equatable, BinaryCodable {
         Case(2, fields(stage: promoting(Stage.promoted)), where: \.isPromoted),
     ])
     .then(\.history, as: historyUnlessEmpty)
-    .require({ $0.origin >= 0 && $0.completeAt >= 0 }, else: { .invalidLength($0.origin) })
+    .require({ $0.origin >= 0 && $0.completeAt >= 0 }, else: { .invalidLength($0.origin.rawValue) })
 
     private static let historyUnlessEmpty = Layout.trailing(MirrorHistory.layout).map(
         { $0 ?? MirrorHistory() },
@@ -95,25 +96,25 @@ package struct MirrorCheckpoint: Sendable, Equatable, BinaryCodable {
 /// The state that decides whether a mirror may follow its source's log and start offset.
 package struct MirrorHistory: Sendable, Equatable, BinaryCodable {
     /// An epoch in which the source was found to continue the log; -1 if none is recorded.
-    package var leaderEpoch: Int32 = -1
+    package var leaderEpoch: LeaderEpoch = -1
     /// The log's end when the source was last found not to continue it.
-    package var divergedAt: Int64 = 0
+    package var divergedAt: Offset = 0
     /// The start of the source up to which records were hidden under an act.
     ///
     /// Visible records below it stay, since they may be the only copy. A rejoin sets it for that.
-    package var hiddenBefore: Int64 = 0
-    /// When a leader first saw those records visible again, in milliseconds since 1970; or 0.
-    package var undoneAt: Int64 = 0
+    package var hiddenBefore: Offset = 0
+    /// When a leader first saw those records visible again; or 0.
+    package var undoneAt: WallTime = 0
     /// The source has diverged, and has not been found to have the log's records since.
     package var mustCompare = false
     /// Records below this offset may lack a tombstone, until a ``TombstoneAudit`` shows that they
     /// do not.
-    package var doubtBefore: Int64 = 0
+    package var doubtBefore: Offset = 0
     /// The latest offsets that the source deleted before they were copied.
-    package var gap: Range<Int64>?
+    package var gap: Range<Offset>?
     /// The offsets whose records the source lost from its cache after they were copied; ascending,
     /// and empty below feature level 5.
-    package var lostAtSource: [Range<Int64>] = []
+    package var lostAtSource: [Range<Offset>] = []
 
     /// Beyond this many losses, the oldest two count as one.
     private static let maxLosses = 64
@@ -121,7 +122,7 @@ package struct MirrorHistory: Sendable, Equatable, BinaryCodable {
     package init() {}
 
     /// Also forgets the losses below the log's start.
-    mutating func addLoss(_ offsets: Range<Int64>, logStart: Int64) {
+    mutating func addLoss(_ offsets: Range<Offset>, logStart: Offset) {
         let earlier = lostAtSource.map { $0.clamped(to: 0..<offsets.lowerBound) }
         lostAtSource = (earlier + [offsets]).filter { !$0.isEmpty && $0.upperBound > logStart }
         guard lostAtSource.count > Self.maxLosses else { return }
@@ -133,21 +134,21 @@ package struct MirrorHistory: Sendable, Equatable, BinaryCodable {
         .then(\.leaderEpoch)
         .then(\.divergedAt)
         .then(\.hiddenBefore)
-        .then(\.undoneAt, as: .standard.nonNegative)
+        .then(\.undoneAt, as: Int64.layout.nonNegative.typed(as: WallTime.self))
         .then(\.mustCompare, as: .nonZero)
         .then(\.doubtBefore)
         .then(\.gap, as: range)
         .then(\.lostAtSource, as: rangesUnlessEmpty)
 
-    static let ranges: Layout<[Range<Int64>]> = Layout.list(range)
+    static let ranges: Layout<[Range<Offset>]> = Layout.list(range)
         .map({ $0.compactMap { $0 } }, encoding: { $0 })
 
-    private static let rangesUnlessEmpty: Layout<[Range<Int64>]> = Layout.trailing(ranges)
+    private static let rangesUnlessEmpty: Layout<[Range<Offset>]> = Layout.trailing(ranges)
         .map({ $0 ?? [] }, encoding: { $0.isEmpty ? nil : $0 })
 
     /// An empty range stands for `nil`.
-    private static let range: Layout<Range<Int64>?> = Layout.pair(Int64.layout, Int64.layout)
-        .require({ 0 <= $0 && $0 <= $1 }, else: { first, _ in .invalidLength(first) })
+    private static let range: Layout<Range<Offset>?> = Layout.pair(Offset.layout, Offset.layout)
+        .require({ 0 <= $0 && $0 <= $1 }, else: { first, _ in .invalidLength(first.rawValue) })
         .map({ $0 < $1 ? $0..<$1 : nil }, encoding: { ($0?.lowerBound ?? 0, $0?.upperBound ?? 0) })
 }
 
@@ -155,9 +156,9 @@ package struct MirrorHistory: Sendable, Equatable, BinaryCodable {
 package struct MirrorPromotion: Sendable, Equatable, BinaryCodable {
     package struct Transaction: Sendable, Equatable {
         package let producerID: Int64
-        package let firstOffset: Int64
+        package let firstOffset: Offset
 
-        package init(producerID: Int64, firstOffset: Int64) {
+        package init(producerID: Int64, firstOffset: Offset) {
             self.producerID = producerID
             self.firstOffset = firstOffset
         }
@@ -167,7 +168,7 @@ package struct MirrorPromotion: Sendable, Equatable, BinaryCodable {
     package static let maxListed = 100
 
     /// The end of the mirrored batches; the abort markers follow.
-    package let offset: Int64
+    package let offset: Offset
     /// -1 if the log never had a producer.
     package let highestProducerID: Int64
     package let abortedCount: Int
@@ -185,7 +186,7 @@ package struct MirrorPromotion: Sendable, Equatable, BinaryCodable {
 }
 
 extension MirrorPromotion {
-    package init(offset: Int64, highestProducerID: Int64, aborted: [Transaction]) {
+    package init(offset: Offset, highestProducerID: Int64, aborted: [Transaction]) {
         self.offset = offset
         self.highestProducerID = highestProducerID
         abortedCount = aborted.count

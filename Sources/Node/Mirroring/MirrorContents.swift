@@ -1,4 +1,6 @@
 import Bytes
+import KafkaProtocol
+import Platform
 
 /// What a mirrored partition holds, beyond its offsets; the defaults claim nothing.
 package struct MirrorContents: Sendable, Equatable, BinaryCodable {
@@ -12,16 +14,16 @@ package struct MirrorContents: Sendable, Equatable, BinaryCodable {
 
     package var redundancy = Redundancy.unknown
     /// The mirror reveals hidden records if the source's start goes back below this offset.
-    package var revealsBefore: Int64 = 0
+    package var revealsBefore: Offset = 0
     /// The latest act that hides records; 0 if none does.
     package var latestAct: Int64 = 0
     /// An estimate of the bytes from the log's start to the source's end; 0 without
     /// `retention.bytes`.
     package var retainedBytes: Int64 = 0
     /// The visible part of ``MirrorHistory/lostAtSource``.
-    package var lostAtSource: [Range<Int64>] = []
+    package var lostAtSource: [Range<Offset>] = []
     /// The mirror's own compaction may have removed records below this offset.
-    package var compactedBefore: Int64 = 0
+    package var compactedBefore: Offset = 0
 
     package init() {}
 

@@ -19,7 +19,7 @@ package protocol MirrorSources: AnyObject, Sendable {
 final class MirrorEnvironment: Sendable {
     private struct Debt {
         var bytes: Double
-        var time: Int64
+        var time: MonotonicTime
     }
 
     let sources: any MirrorSources
@@ -37,7 +37,7 @@ final class MirrorEnvironment: Sendable {
 
     /// Counts fetched bytes against a link's rate; returns the nanoseconds until more may be fetched.
     @discardableResult
-    func spend(_ bytes: Int, of link: KafkaUUID, rate: Int, at now: Int64) -> Int64 {
+    func spend(_ bytes: Int, of link: KafkaUUID, rate: Int, at now: MonotonicTime) -> Int64 {
         let perNanosecond = Double(max(1, rate)) / 1e9
         return debts.withLock { debts in
             let old = debts[link] ?? Debt(bytes: 0, time: now)

@@ -1,3 +1,5 @@
+import KafkaProtocol
+
 /// The reason why a partition cannot continue copying; the copied records stay.
 package struct MirrorFailure: Error, Sendable, Equatable, CustomStringConvertible {
     package enum Kind: UInt8, Sendable {
@@ -29,7 +31,7 @@ package struct MirrorFailure: Error, Sendable, Equatable, CustomStringConvertibl
         description = "\(finding); \(remedy ?? kind.remedy)"
     }
 
-    static func otherRecords(at offset: Int64) -> Self {
+    static func otherRecords(at offset: Offset) -> Self {
         Self(.truncated, "the source's log has diverged: it has other records at offset \(offset)")
     }
 
@@ -38,7 +40,7 @@ package struct MirrorFailure: Error, Sendable, Equatable, CustomStringConvertibl
         "the source's log has diverged, and no longer has the mirror's last records to compare"
     )
 
-    static func missedTombstone(of offset: Int64) -> Self {
+    static func missedTombstone(of offset: Offset) -> Self {
         Self(
             .compacted,
             "the source no longer has the key of the record at offset \(offset), and dropped its"

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Partitions
+import Platform
 
 /// Turns one partition's records in a fetch response into the batches that continue a log.
 ///
@@ -9,7 +10,7 @@ import Partitions
 /// cut is dropped. The batches before a bad one are kept.
 package struct MirrorIntake: Sendable {
     /// Bounds the gap batches of a log, each of which may take a segment, at 8,192.
-    package static let offsetLimit: Int64 = 1 << 44
+    package static let offsetLimit = Offset(1 << 44)
     /// The smallest length that any message format can state.
     private static let shortestMessage = 14
     private static let magicPosition = 16
@@ -17,18 +18,18 @@ package struct MirrorIntake: Sendable {
     /// Contiguous batches, whose bytes are not shared with other buffers.
     package private(set) var batches: [RecordBatch] = []
     /// The end of the log after ``batches``.
-    package private(set) var end: Int64
+    package private(set) var end: Offset
     /// The first offset from the fetched one on that has no record: the source has compacted it.
-    package private(set) var firstRemoved: Int64?
+    package private(set) var firstRemoved: Offset?
     /// The source's leader epoch of the last batch; `nil` if it sent none.
-    package private(set) var lastEpoch: Int32?
+    package private(set) var lastEpoch: LeaderEpoch?
     package private(set) var failure: MirrorFailure?
     package private(set) var isDone = false
 
     private var rest: ByteSlice
     private var ownsBytes = false
-    private let fetchOffset: Int64
-    private let highWatermark: Int64
+    private let fetchOffset: Offset
+    private let highWatermark: Offset
     private var expectsWholeBatch: Bool
     /// False for a log of this cluster, whose batches are copied even if their records are unreadable.
     package var checksRecords = true
@@ -38,9 +39,9 @@ package struct MirrorIntake: Sendable {
     /// The first partition of a response that has records has a whole batch, whatever its size (KIP-74).
     package init(
         _ records: ByteSlice,
-        logEnd: Int64,
-        fetchOffset: Int64,
-        highWatermark: Int64,
+        logEnd: Offset,
+        fetchOffset: Offset,
+        highWatermark: Offset,
         isFirstInResponse: Bool
     ) {
         precondition((0...fetchOffset).contains(logEnd), "a fetch at \(fetchOffset) of \(logEnd)")
@@ -113,7 +114,7 @@ package struct MirrorIntake: Sendable {
     /// Whether the log is as long as the source's after the batches.
     package var reachesEnd: Bool { end >= highWatermark }
 
-    private var position: Int64 { max(end, fetchOffset) }
+    private var position: Offset { max(end, fetchOffset) }
 
     private mutating func take(
         _ batch: RecordBatch,
@@ -122,7 +123,7 @@ package struct MirrorIntake: Sendable {
     ) throws(MirrorFailure) {
         budget -= batch.bytes.count
         try checkHeader(of: batch)
-        let (base, next) = (batch.baseOffset.rawValue, batch.nextOffset.rawValue)
+        let (base, next) = (batch.baseOffset, batch.nextOffset)
         // Like a consumer, skip batches that precede the fetch offset.
         if batches.isEmpty, next <= fetchOffset { return }
         guard base >= end || batch.isGap && batches.isEmpty else {
@@ -137,7 +138,7 @@ package struct MirrorIntake: Sendable {
         if firstRemoved == nil, base > position || batch.recordCount <= batch.lastOffsetDelta {
             firstRemoved = position
         }
-        lastEpoch = batch.partitionLeaderEpoch.rawValue
+        lastEpoch = batch.partitionLeaderEpoch
         // A source that merges its gap batches may send one that we have in part.
         guard base >= end else { return fill(to: next) }
         fill(to: base)
@@ -151,7 +152,7 @@ package struct MirrorIntake: Sendable {
 
     private func checkHeader(of batch: RecordBatch) throws(MirrorFailure) {
         guard batch.isIntact else { throw malformed("it does not match its CRC-32C") }
-        let (base, delta) = (batch.baseOffset.rawValue, batch.lastOffsetDelta)
+        let (base, delta) = (batch.baseOffset, batch.lastOffsetDelta)
         // The CRC leaves out the base offset.
         guard base >= 0, delta >= 0, base < highWatermark, Int64(delta) < highWatermark - base
         else {
@@ -160,7 +161,7 @@ package struct MirrorIntake: Sendable {
                     + " \(highWatermark)"
             )
         }
-        try checkLimit(batch.nextOffset.rawValue)
+        try checkLimit(batch.nextOffset)
         guard batch.compression != nil else { throw malformed("unknown codec \(batch.codec)") }
         guard batch.hasProducer || !batch.isTransactional else {
             throw malformed("it is transactional and has no producer")
@@ -197,7 +198,7 @@ package struct MirrorIntake: Sendable {
         isDone = true
     }
 
-    private func checkLimit(_ offset: Int64) throws(MirrorFailure) {
+    private func checkLimit(_ offset: Offset) throws(MirrorFailure) {
         guard offset > Self.offsetLimit else { return }
         throw MirrorFailure(
             .unsupported,
@@ -205,10 +206,10 @@ package struct MirrorIntake: Sendable {
         )
     }
 
-    private mutating func fill(to offset: Int64) {
+    private mutating func fill(to offset: Offset) {
         while end < offset {
             let next = min(offset, end + RecordBatch.longestGap)
-            batches.append(.gap(Offset(end)..<Offset(next), leaderEpoch: .none))
+            batches.append(.gap(end..<next, leaderEpoch: .none))
             end = next
         }
     }

@@ -11,9 +11,10 @@ package enum SourceRetention {
     private static let longestSkew: Int64 = 60_000
 
     /// Older records may have expired at the source.
-    package static func oldestTimestamp(retainedFor milliseconds: Int64, now: Int64) -> Int64 {
+    package static func oldestTimestamp(retainedFor milliseconds: Int64, now: ClusterTime) -> Int64
+    {
         let skew = min(Int64(Double(milliseconds) * tolerance), longestSkew)
-        return max(0, max(0, now) - milliseconds + skew)
+        return max(0, max(0, now.rawValue) - milliseconds + skew)
     }
 
     /// Whether `retention.bytes` may have deleted the records before so many bytes.
@@ -49,13 +50,13 @@ struct MirrorRetention {
     }
 
     /// Where the log would start without its expired segments.
-    var segmentStart: Int64 {
-        log.visibleStart(retainingBytes: bytes, milliseconds: maxAge, now: clock.now).rawValue
+    var segmentStart: Offset {
+        log.visibleStart(retainingBytes: bytes, milliseconds: maxAge, now: clock.now)
     }
 
     /// Whether a log with other segments could have expired all below `start`; `nil` if ours cannot
     /// be read now.
-    func explains(_ start: Int64, sourceEnd: Int64) async -> Bool? {
+    func explains(_ start: Offset, sourceEnd: Offset) async -> Bool? {
         if let kept = log.projectedBytes(from: start, to: sourceEnd),
             SourceRetention.isReached(bytes, by: kept)
         {
@@ -68,7 +69,7 @@ struct MirrorRetention {
             group: partition.groupID,
             .time(SourceRetention.oldestTimestamp(retainedFor: milliseconds, now: clock.now)),
             clientEpoch: -1,
-            until: shard.loop.clock.monotonicNanoseconds + Self.lookupTimeout
+            until: shard.loop.clock.monotonic + Self.lookupTimeout
         )
         guard firstRetained.error == .none else { return nil }
         return firstRetained.offset < 0 || firstRetained.offset >= start
@@ -77,14 +78,14 @@ struct MirrorRetention {
 
 extension PartitionLog {
     /// Records that are not copied yet count with the average size of the copied ones, if any.
-    func projectedBytes(from start: Int64, to sourceEnd: Int64) -> Int64? {
+    func projectedBytes(from start: Offset, to sourceEnd: Offset) -> Int64? {
         let (first, end) = (visibleStartOffset, logEndOffset)
         guard first < end else { return nil }
         let average =
-            Double(estimatedBytes(of: first..<end)) / Double(end.rawValue - first.rawValue)
+            Double(estimatedBytes(of: first..<end)) / Double(end - first)
         let kept =
-            Double(estimatedBytes(of: min(Offset(start), end)..<end))
-            + average * Double(max(sourceEnd, end.rawValue) - end.rawValue)
+            Double(estimatedBytes(of: min(start, end)..<end))
+            + average * Double(max(sourceEnd, end) - end)
         return Int64(min(kept, 1e18))
     }
 }

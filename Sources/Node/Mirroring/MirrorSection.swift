@@ -5,6 +5,7 @@ import KafkaProtocol
 import LogStorage
 import NodeCore
 import Partitions
+import Platform
 
 /// A partition's last committed ``MirrorCheckpoint``; from feature level 3 on.
 package struct MirrorSection: PartitionState {
@@ -27,7 +28,7 @@ package struct MirrorSection: PartitionState {
         if command.isPromoted { producers.expire(before: .max) }
     }
 
-    package mutating func truncate(at end: Int64) {}
+    package mutating func truncate(at end: Offset) {}
 
     package static func memory(in memory: StateMemory) -> MemoryShare? { nil }
 

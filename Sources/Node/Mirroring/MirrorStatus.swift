@@ -19,26 +19,26 @@ package struct MirrorStatus: Sendable, Equatable {
     package let topicID: KafkaUUID
     package let linkID: KafkaUUID
     package var phase: Phase
-    package var logStart: Int64 = -1
+    package var logStart: Offset = -1
     /// The end of the locally committed records.
-    package var logEnd: Int64 = -1
-    package var lastStable: Int64 = -1
-    package var sourceStart: Int64 = -1
+    package var logEnd: Offset = -1
+    package var lastStable: Offset = -1
+    package var sourceStart: Offset = -1
     /// The source's high watermark.
-    package var sourceEnd: Int64 = -1
-    package var sourceLastStable: Int64 = -1
+    package var sourceEnd: Offset = -1
+    package var sourceLastStable: Offset = -1
     /// Since this replica began to lead.
     package var copiedBytes: Int64 = 0
     package var copiedOffsets: Int64 = 0
     /// Over the last five to ten seconds.
     package var bytesPerSecond: Int64 = 0
     package var offsetsPerSecond: Int64 = 0
-    /// Milliseconds since 1970 at which the last fetch that got a response was sent.
-    package var lastContact: Int64?
+    /// When the last fetch that got a response was sent.
+    package var lastContact: WallTime?
     /// Whether ``sourceEnd`` is from the last seconds, and of the log that is copied.
     package var isSourceEndCurrent = false
     /// The latest offsets that the source deleted before they were copied.
-    package var gap: Range<Int64>?
+    package var gap: Range<Offset>?
     /// A comparison with the source's records has yet to show that the copy is right.
     package var isBeingVerified = false
     package var contents = MirrorContents()
@@ -49,7 +49,7 @@ package struct MirrorStatus: Sendable, Equatable {
     /// -1 if the log never had a producer.
     package var highestProducerID: Int64 = -1
     /// The end of the mirrored batches, once the promotion has begun.
-    package var promotedAt: Int64?
+    package var promotedAt: Offset?
 
     package init(partition: TopicPartition, topicID: KafkaUUID, linkID: KafkaUUID, phase: Phase) {
         self.topicID = topicID
@@ -74,7 +74,7 @@ package enum MirrorRefusal: Error, Sendable, Equatable, CustomStringConvertible 
     case notLeader
     /// According to this node's metadata, which may be behind.
     case notMirrored
-    case endsElsewhere(Int64)
+    case endsElsewhere(Offset)
     /// To be tried again.
     case unavailable(String)
 
@@ -91,7 +91,7 @@ package enum MirrorRefusal: Error, Sendable, Equatable, CustomStringConvertible 
 /// Counts what is copied, and its rate between a reading five to ten seconds old and now.
 struct CopyMeter {
     private struct Reading {
-        var time: Int64
+        var time: MonotonicTime
         var bytes: Int64 = 0
         var offsets: Int64 = 0
     }
@@ -102,19 +102,19 @@ struct CopyMeter {
     private var older: Reading
     private var newer: Reading
 
-    init(at now: Int64) {
+    init(at now: MonotonicTime) {
         total = Reading(time: now)
         (older, newer) = (total, total)
     }
 
-    mutating func add(bytes: Int, offsets: Int64, at now: Int64) {
+    mutating func add(bytes: Int, offsets: Int64, at now: MonotonicTime) {
         total.time = now
         if now - newer.time >= Self.interval { (older, newer) = (newer, total) }
         total.bytes += Int64(bytes)
         total.offsets += offsets
     }
 
-    mutating func report(to status: inout MirrorStatus, at now: Int64) {
+    mutating func report(to status: inout MirrorStatus, at now: MonotonicTime) {
         add(bytes: 0, offsets: 0, at: now)
         let milliseconds = max(1_000, (now - older.time) / 1_000_000)
         (status.copiedBytes, status.copiedOffsets) = (total.bytes, total.offsets)

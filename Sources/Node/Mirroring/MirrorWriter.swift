@@ -17,14 +17,14 @@ package final class MirrorWriter: @unchecked Sendable {
     package let partition: Partition
     /// Names the source in the partition's ``MirrorCheckpoint``.
     package internal(set) var linkID: KafkaUUID
-    private let epoch: Int32
+    private let epoch: LeaderEpoch
     private let clock: any Clock
     /// These three include entries that are proposed and not yet committed.
     private var proposed: MirrorCheckpoint?
-    private var proposedEnd: Int64 = 0
-    private var proposedStart: Int64 = 0
+    private var proposedEnd: Offset = 0
+    private var proposedStart: Offset = 0
 
-    package init(_ partition: Partition, linkID: KafkaUUID, epoch: Int32, clock: any Clock) {
+    package init(_ partition: Partition, linkID: KafkaUUID, epoch: LeaderEpoch, clock: any Clock) {
         self.partition = partition
         self.linkID = linkID
         self.epoch = epoch
@@ -42,9 +42,9 @@ package final class MirrorWriter: @unchecked Sendable {
     package var checkpoint: MirrorCheckpoint? { proposed?.linkID == linkID ? proposed : nil }
 
     /// The first offset that clients see.
-    var start: Int64 { max(proposedStart, log.visibleStartOffset.rawValue) }
+    var start: Offset { max(proposedStart, log.visibleStartOffset) }
 
-    package var end: Int64 { max(proposedEnd, partition.nextOffset) }
+    package var end: Offset { max(proposedEnd, partition.nextOffset) }
 
     var hasBegun: Bool { checkpoint != nil }
 
@@ -57,7 +57,7 @@ package final class MirrorWriter: @unchecked Sendable {
     // MARK: Proposals
 
     func checkLead() throws(RaftError) {
-        guard leads, partition.replica.takesProposals(in: Term(UInt64(epoch)))
+        guard leads, partition.replica.takesProposals(in: epoch.term)
         else { throw .stopped }
     }
 
@@ -68,9 +68,9 @@ package final class MirrorWriter: @unchecked Sendable {
 
     /// Deletes records permanently, including hidden ones; returns whether there were any.
     @discardableResult
-    package func deleteRecords(before offset: Int64) throws(RaftError) -> Bool {
+    package func deleteRecords(before offset: Offset) throws(RaftError) -> Bool {
         let start = min(offset, end)
-        guard start > max(proposedStart, log.logStartOffset.rawValue) else { return false }
+        guard start > max(proposedStart, log.logStartOffset) else { return false }
         try propose(.deleteRecords(before: start))
         proposedStart = start
         return true
@@ -94,8 +94,8 @@ package final class MirrorWriter: @unchecked Sendable {
     /// segment.
     package func propose(_ batch: RecordBatch, done: (() -> Void)? = nil) throws(RaftError) {
         try checkLead()
-        precondition(batch.baseOffset.rawValue == end, "\(batch.baseOffset) after \(end)")
-        batch.assign(baseOffset: batch.baseOffset, leaderEpoch: LeaderEpoch(epoch))
+        precondition(batch.baseOffset == end, "\(batch.baseOffset) after \(end)")
+        batch.assign(baseOffset: batch.baseOffset, leaderEpoch: epoch)
         if let done {
             // A refusal is reported at once, and anything else later.
             var (refusal, isAppended): (RaftError?, Bool) = (nil, false)
@@ -108,7 +108,7 @@ package final class MirrorWriter: @unchecked Sendable {
         } else {
             try partition.replica.propose(RaftPayload(batch.bytes))
         }
-        proposedEnd = batch.nextOffset.rawValue
+        proposedEnd = batch.nextOffset
     }
 
     /// Returns once everything that this leader has proposed is applied.
@@ -125,7 +125,7 @@ package final class MirrorWriter: @unchecked Sendable {
     /// Each step is an entry, so any later leader can go on from wherever this one stops.
     package func promote() async throws(RaftError) -> MirrorPromotion {
         while true {
-            let isSettled = end == log.logEndOffset.rawValue && proposed == partition.log.mirror
+            let isSettled = end == log.logEndOffset && proposed == partition.log.mirror
             if isSettled, case .promoted(let promotion) = checkpoint?.stage { return promotion }
             // The log's producers and transactions are this cluster's own.
             if isSettled, awaitsFollow, proposed?.isPromoted != false {
@@ -137,7 +137,7 @@ package final class MirrorWriter: @unchecked Sendable {
     }
 
     private func proposePromotion() throws(RaftError) {
-        let (open, now) = (log.producers.transactions.open, clock.wallMilliseconds)
+        let (open, now) = (log.producers.transactions.open, clock.wall)
         var current =
             checkpoint ?? MirrorCheckpoint(linkID: linkID, origin: end, completeAt: now)
         let promotion =
@@ -146,7 +146,7 @@ package final class MirrorWriter: @unchecked Sendable {
                 offset: end,
                 highestProducerID: highestProducerID,
                 aborted: open.map {
-                    .init(producerID: $0.producerID, firstOffset: $0.firstOffset.rawValue)
+                    .init(producerID: $0.producerID, firstOffset: $0.firstOffset)
                 }
             )
         current.stage = .aborting(promotion)
@@ -165,15 +165,15 @@ package final class MirrorWriter: @unchecked Sendable {
 
     /// Returns a marker per open transaction, at offsets from the log's end on; all proposals must
     /// be applied.
-    func abortMarkers(timestamp: Int64) -> [RecordBatch] {
+    func abortMarkers(timestamp: WallTime) -> [RecordBatch] {
         log.producers.transactions.open.enumerated().map { index, transaction in
             let id = transaction.producerID
             let marker = TransactionMarker(
                 producer: ProducerIdentity(id: id, epoch: log.producers.epoch(of: id) ?? 0),
                 outcome: .abort,
                 coordinatorEpoch: 0
-            ).batch(timestamp: timestamp)
-            marker.assign(baseOffset: Offset(end + Int64(index)), leaderEpoch: .none)
+            ).batch(timestamp: timestamp.rawValue)
+            marker.assign(baseOffset: end + Int64(index), leaderEpoch: .none)
             return marker
         }
     }
@@ -182,10 +182,10 @@ package final class MirrorWriter: @unchecked Sendable {
     ///
     /// - Returns: Where its own records end.
     func follow(
-        from offset: Int64,
-        promotedAt time: Int64,
+        from offset: Offset,
+        promotedAt time: WallTime,
         history: MirrorHistory
-    ) async throws(RaftError) -> Int64 {
+    ) async throws(RaftError) -> Offset {
         try await settle()
         if !hasBegun, end == offset {
             var first = MirrorCheckpoint(linkID: linkID, origin: offset, completeAt: time)

@@ -41,7 +41,7 @@ package struct NodeMirrors: Sendable {
     }
 
     /// Lets these partitions follow deletions at the source up to these offsets.
-    package func allowStarts(_ starts: [(id: TopicPartition, offset: Int64)]) async {
+    package func allowStarts(_ starts: [(id: TopicPartition, offset: Offset)]) async {
         let tasks = starts.compactMap { id, offset in
             shard(of: id).map { run(on: $0) { await $0.allowStart(offset, of: id) } }
         }
@@ -66,12 +66,12 @@ package struct NodeMirrors: Sendable {
     /// Has a partition that was written here copy its link's source from `offset` on, if it ends
     /// there; it can be repeated.
     ///
-    /// `time`, in milliseconds since 1970, is when the source's partition was promoted at that
-    /// offset. A compacted topic counts as behind since then.
+    /// `time` is when the source's partition was promoted at that offset. A compacted topic counts
+    /// as behind since then.
     package func follow(
         _ id: TopicPartition,
-        from offset: Int64,
-        promotedAt time: Int64? = nil
+        from offset: Offset,
+        promotedAt time: WallTime? = nil
     ) async -> Result<Void, MirrorRefusal> {
         guard let shard = shard(of: id) else { return .failure(.notMirrored) }
         return await run(on: shard) { await $0.follow(id, from: offset, promotedAt: time) }.value

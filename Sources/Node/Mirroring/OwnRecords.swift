@@ -13,7 +13,7 @@ struct OwnRecords: @unchecked Sendable {
     let shard: PartitionShard
 
     /// Returns batches from the one that holds `offset`; `nil` if none can be read now.
-    func batches(from offset: Int64, bytes: Int) async -> [RecordBatch]? {
+    func batches(from offset: Offset, bytes: Int) async -> [RecordBatch]? {
         var item = ReadItem(
             groupID: partition.groupID,
             offset: offset,
@@ -40,7 +40,7 @@ struct OwnRecords: @unchecked Sendable {
 
     /// Compares the first of `offsets` with a response of the source; `nil` as for ``batches``.
     func compare(
-        _ offsets: Range<Int64>,
+        _ offsets: Range<Offset>,
         with records: ByteSlice
     ) async -> (overlap: RecordOverlap, ours: [RecordBatch])? {
         let bytes = offsets.count == 1 ? 1 : max(records.count, 16 << 10)

@@ -22,22 +22,26 @@ final class PartitionMirror: @unchecked Sendable {
     private(set) var topic: MirrorConfiguration
     private(set) var source = SourceView()
     private let clock: any Clock
-    /// By the monotonic clock, when this leader last appended a batch, or began to lead.
-    private var appendedAt: Int64
+    /// When this leader last appended a batch, or began to lead.
+    private var appendedAt: MonotonicTime
     private let retentionCheckMilliseconds: Int64
     private var meter: CopyMeter
 
-    init(_ partition: Partition, topic: MirrorConfiguration, epoch: Int32, on shard: PartitionShard)
-    {
+    init(
+        _ partition: Partition,
+        topic: MirrorConfiguration,
+        epoch: LeaderEpoch,
+        on shard: PartitionShard
+    ) {
         id = partition.id
         self.topic = topic
         clock = shard.loop.clock
-        appendedAt = clock.monotonicNanoseconds
+        appendedAt = clock.monotonic
         retentionCheckMilliseconds = shard.environment.retentionNanoseconds / 1_000_000
         writer = MirrorWriter(partition, linkID: topic.linkID, epoch: epoch, clock: clock)
         lineage = SourceLineage(writer, published: shard.environment.published)
         start = StartFollower(writer, lineage, on: shard)
-        meter = CopyMeter(at: clock.monotonicNanoseconds)
+        meter = CopyMeter(at: clock.monotonic)
         if partition.log.mirror?.stage == .copying { CoverageMark.mirrorResumed.hit() }
     }
 
@@ -57,7 +61,7 @@ final class PartitionMirror: @unchecked Sendable {
 
     var partition: Partition { writer.partition }
 
-    var end: Int64 { writer.end }
+    var end: Offset { writer.end }
 
     var hasBegun: Bool { writer.hasBegun }
 
@@ -71,19 +75,19 @@ final class PartitionMirror: @unchecked Sendable {
     }
 
     /// The offset at which copying continues; `nil` until the source has reported where it begins.
-    var nextOffset: Int64? {
+    var nextOffset: Offset? {
         guard let origin = checkpoint?.origin ?? source.origin else { return nil }
         return max(end, origin, source.resumeAt ?? 0, lineage.history.gap?.upperBound ?? 0)
     }
 
     /// The offsets that the next fetch compares with the log before copying continues.
-    var uncompared: Range<Int64>? { lineage.uncompared(sourceStart: source.start) }
+    var uncompared: Range<Offset>? { lineage.uncompared(sourceStart: source.start) }
 
     var position: SourcePosition? {
         nextOffset.map { position(at: uncompared?.lowerBound ?? $0) }
     }
 
-    func position(at offset: Int64) -> SourcePosition {
+    func position(at offset: Offset) -> SourcePosition {
         // The epoch of our last record need not last until beyond a gap.
         let hasEpoch = nextOffset == end && source.leaderEpoch >= 0
         return SourcePosition(
@@ -138,18 +142,18 @@ final class PartitionMirror: @unchecked Sendable {
             linkID: topic.linkID,
             phase: phase
         )
-        status.logStart = log.visibleStartOffset.rawValue
-        status.logEnd = log.logEndOffset.rawValue
-        status.lastStable = log.lastStableOffset.rawValue
+        status.logStart = log.visibleStartOffset
+        status.logEnd = log.logEndOffset
+        status.lastStable = log.lastStableOffset
         status.openTransactions = log.producers.transactions.open.count
         status.highestProducerID = writer.highestProducerID
         status.promotedAt = checkpoint?.promotion?.offset
         status.gap = lineage.history.gap
         status.isBeingVerified =
             wantsRecords && (lineage.history.mustCompare || lineage.history.doubtBefore > 0)
-        source.report(to: &status, isHeldBack: isHeldBack, at: clock.monotonicNanoseconds)
+        source.report(to: &status, isHeldBack: isHeldBack, at: clock.monotonic)
         if !wantsRecords { status.delay = nil }
-        meter.report(to: &status, at: clock.monotonicNanoseconds)
+        meter.report(to: &status, at: clock.monotonic)
         status.contents = contents(with: status)
         return status
     }
@@ -157,10 +161,10 @@ final class PartitionMirror: @unchecked Sendable {
     private func contents(with status: MirrorStatus) -> MirrorContents {
         var contents = MirrorContents()
         contents.revealsBefore = start.revealable?.upperBound ?? 0
-        contents.compactedBefore = CompactionState(log.sections).upTo.rawValue
+        contents.compactedBefore = CompactionState(log.sections).upTo
         contents.latestAct = log.hidden.entries.last?.act ?? 0
         contents.lostAtSource = lineage.history.lostAtSource
-            .map { $0.clamped(to: status.logStart..<Int64.max) }.filter { !$0.isEmpty }
+            .map { $0.clamped(to: status.logStart..<Offset.max) }.filter { !$0.isEmpty }
         if partition.configuration.retentionBytes >= 0 {
             contents.retainedBytes = log.projectedBytes(from: status.logStart, to: source.end) ?? 0
         }
@@ -175,7 +179,7 @@ final class PartitionMirror: @unchecked Sendable {
     }
 
     /// Makes a log that was written here a mirror; returns where its own records end.
-    func follow(from offset: Int64, promotedAt time: Int64) async throws(RaftError) -> Int64 {
+    func follow(from offset: Offset, promotedAt time: WallTime) async throws(RaftError) -> Offset {
         if !hasBegun {
             // The source may have been promoted without the first records.
             lineage.history.hiddenBefore = offset
@@ -222,10 +226,10 @@ final class PartitionMirror: @unchecked Sendable {
             )
         }
         // A marker is retained for `limit` after the last record of its transaction.
-        let ended = intake.batches.prefix { $0.baseOffset.rawValue < removed }
+        let ended = intake.batches.prefix { $0.baseOffset < removed }
             .filter { $0.isControl && !$0.isGap }.map(\.producerID)
         let doubtful = log.producers.transactions.open.first {
-            hasPassed(limit, since: $0.since, monotonic: appendedAt)
+            hasPassed(limit, since: WallTime($0.since.rawValue), monotonic: appendedAt)
                 && !ended.contains($0.producerID)
         }
         return doubtful.map {
@@ -238,7 +242,7 @@ final class PartitionMirror: @unchecked Sendable {
     }
 
     /// Returns the intake's first offset without a record, if a tombstone there would matter.
-    private func hole(in intake: MirrorIntake) -> (offset: Int64, limit: Int64)? {
+    private func hole(in intake: MirrorIntake) -> (offset: Offset, limit: Int64)? {
         guard let removed = intake.firstRemoved, hasRecords, !isOvertaken,
             let limit = partition.configuration.compaction?.deleteRetentionMilliseconds
         else { return nil }
@@ -249,15 +253,15 @@ final class PartitionMirror: @unchecked Sendable {
         let time = max(checkpoint?.completeAt ?? 0, source.completeAt)
         return hasPassed(limit, since: time, monotonic: source.completeSince ?? appendedAt)
             // After the clock was set back, the elapsed time is unknown.
-            || time - clock.wallMilliseconds > limit
+            || time - clock.wall > limit
     }
 
     /// Whether any clock shows more than `limit` milliseconds since a moment.
     ///
     /// The system clock can be set back, and the monotonic one stops while a machine is suspended.
-    private func hasPassed(_ limit: Int64, since time: Int64, monotonic: Int64) -> Bool {
-        time < clock.wallMilliseconds - limit
-            || monotonic / 1_000_000 < clock.monotonicNanoseconds / 1_000_000 - limit
+    private func hasPassed(_ limit: Int64, since time: WallTime, monotonic: MonotonicTime) -> Bool {
+        time < clock.wall - limit
+            || Uptime(monotonic.rawValue / 1_000_000) < clock.uptime - limit
     }
 
     /// No clock measures the time since an earlier term reliably, so the audit decides then.
@@ -267,13 +271,13 @@ final class PartitionMirror: @unchecked Sendable {
     }
 
     /// The end of the offsets that an overtaken copy skips; the source's start may lie in a batch.
-    private func endOfGap(in intake: MirrorIntake) -> Int64? {
+    private func endOfGap(in intake: MirrorIntake) -> Offset? {
         guard isOvertaken else { return nil }
-        return intake.batches.prefix { $0.isGap && !$0.hasProducer }.last?.nextOffset.rawValue
+        return intake.batches.prefix { $0.isGap && !$0.hasProducer }.last?.nextOffset
     }
 
     /// An earlier leader may have recorded the gap, and committed a part of it.
-    private var startOfGap: Int64 {
+    private var startOfGap: Offset {
         lineage.history.gap.flatMap { $0.upperBound > end ? min($0.lowerBound, end) : nil } ?? end
     }
 
@@ -290,7 +294,7 @@ final class PartitionMirror: @unchecked Sendable {
     /// Returns why copying cannot continue beyond a gap yet.
     func obstacle(to intake: MirrorIntake) -> String? {
         guard let resumed = endOfGap(in: intake) else { return nil }
-        guard log.logEndOffset.rawValue == end else { return "its last records are not committed" }
+        guard log.logEndOffset == end else { return "its last records are not committed" }
         guard writer.start >= startOfGap || start.keepsRecords else {
             return "the records that the source has deleted cannot be dropped here yet"
         }
@@ -307,25 +311,25 @@ final class PartitionMirror: @unchecked Sendable {
     /// must not decide their outcome. Their records are all below the source's start. If a
     /// transaction is still open, its later records begin a transaction of their own, with the
     /// right outcome.
-    private func skip(to resumed: Int64, in intake: MirrorIntake) -> [RecordBatch] {
+    private func skip(to resumed: Offset, in intake: MirrorIntake) -> [RecordBatch] {
         CoverageMark.mirrorOvertaken.hit()
         lineage.history.gap = startOfGap..<min(resumed, nextOffset ?? resumed)
         // The last record's epoch is about to be forgotten, and a restore must stay detectable.
         lineage.history.leaderEpoch = max(lineage.history.leaderEpoch, source.leaderEpoch)
-        let markers = writer.abortMarkers(timestamp: clock.wallMilliseconds)
-        let free = Offset(end + Int64(markers.count))
+        let markers = writer.abortMarkers(timestamp: clock.wall)
+        let free = end + Int64(markers.count)
         return markers
             + intake.batches.filter { $0.nextOffset > free }.map {
                 $0.baseOffset < free ? .gap(free..<$0.nextOffset, leaderEpoch: .none) : $0
             }
     }
 
-    /// Proposes the batches of a fetch that was sent at `time`, in milliseconds since 1970.
+    /// Proposes the batches of a fetch that was sent at `time`.
     ///
     /// Unless it throws, `done` is called once they are committed or the term is over.
     func append(
         _ intake: MirrorIntake,
-        fetchedAt time: Int64,
+        fetchedAt time: WallTime,
         done: @escaping () -> Void
     ) throws(RaftError) {
         guard let first = nextOffset else { preconditionFailure("a fetch without a start") }
@@ -341,24 +345,24 @@ final class PartitionMirror: @unchecked Sendable {
             checkpoint
             ?? MirrorCheckpoint(linkID: topic.linkID, origin: first, start: first, completeAt: time)
         var batches = intake.batches
-        if !hasBegun { source.completeSince = clock.monotonicNanoseconds }
+        if !hasBegun { source.completeSince = clock.monotonic }
         if mayLackTombstone(after: intake) { lineage.history.doubtBefore = intake.end }
-        var gap: Range<Int64>?
+        var gap: Range<Offset>?
         if let resumed = endOfGap(in: intake) {
             batches = skip(to: resumed, in: intake)
             gap = startOfGap..<resumed
             (current.sourceEpoch, current.completeAt) = (-1, max(0, time))
-            source.completeSince = clock.monotonicNanoseconds
+            source.completeSince = clock.monotonic
         }
         if lineage.isStored { current.history = lineage.history }
         // Before the batches: if only some are committed, this epoch still covers the log's end.
         current.sourceEpoch = intake.lastEpoch ?? current.sourceEpoch
         try writer.save(current)
         guard !batches.isEmpty else { return done() }
-        appendedAt = clock.monotonicNanoseconds
+        appendedAt = clock.monotonic
         var bytes = 0
         defer {
-            meter.add(bytes: bytes, offsets: max(0, end - first), at: clock.monotonicNanoseconds)
+            meter.add(bytes: bytes, offsets: max(0, end - first), at: clock.monotonic)
         }
         for (index, batch) in batches.enumerated() {
             #if CHRONIK_PLANT
@@ -372,7 +376,7 @@ final class PartitionMirror: @unchecked Sendable {
             try writer.propose(batch, done: index == batches.count - 1 ? done : nil)
             // This must not throw once `done` is registered; if it fails, the next fetch moves the
             // start.
-            if let gap, batch.nextOffset.rawValue == gap.upperBound { try? start.pass(gap) }
+            if let gap, batch.nextOffset == gap.upperBound { try? start.pass(gap) }
             bytes += batch.bytes.count
             if !batch.isControl {
                 partition.traffic.produced(records: batch.recordCount, bytes: batch.bytes.count)
@@ -381,8 +385,8 @@ final class PartitionMirror: @unchecked Sendable {
     }
 
     /// Records that the source has responded to a fetch that was sent at `time`.
-    func recordContact(at time: Int64) {
-        source.recordContact(at: time, now: clock.monotonicNanoseconds, logEnd: end)
+    func recordContact(at time: WallTime) {
+        source.recordContact(at: time, now: clock.monotonic, logEnd: end)
         followStart()
         guard var current = checkpoint, let interval = completenessInterval,
             source.completeAt - current.completeAt > interval
@@ -394,16 +398,16 @@ final class PartitionMirror: @unchecked Sendable {
 
     /// Notes a response without space for the records to compare; a long backlog causes many of
     /// these.
-    func awaitsComparison(at time: Int64) {
+    func awaitsComparison(at time: WallTime) {
         source.compared(at: time)
         // Reporting a lag above zero is safe, whatever the comparison finds.
         if !lineage.history.mustCompare, source.end > end {
-            source.sawEnd(at: time, now: clock.monotonicNanoseconds)
+            source.sawEnd(at: time, now: clock.monotonic)
         }
     }
 
     /// See ``StartFollower/allow(before:)``.
-    func allowStart(_ offset: Int64) async {
+    func allowStart(_ offset: Offset) async {
         guard wantsRecords, !lineage.history.mustCompare else { return }
         await start.allow(before: offset)
     }

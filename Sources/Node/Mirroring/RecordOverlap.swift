@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import Platform
 
 /// Compares a mirror's batches with what its source has at the same offsets.
 ///
@@ -7,16 +8,16 @@ import KafkaProtocol
 /// other batches for each fetch. A record that only the source has was compacted here.
 package struct RecordOverlap: Sendable {
     private struct Digest {
-        let offset: Int64
+        let offset: Offset
         let content: Int
     }
 
     /// The offsets that the batches of both sides cover; empty if the source sent no intact batch.
-    package let offsets: Range<Int64>
+    package let offsets: Range<Offset>
     /// The first offset at which the sides have different records.
-    package private(set) var conflict: Int64?
+    package private(set) var conflict: Offset?
     /// The offsets of the mirror's records that the source lacks, ascending.
-    package private(set) var missing: [Int64] = []
+    package private(set) var missing: [Offset] = []
     /// Whether the source has the mirror's last record in ``offsets``; `nil` if there is none.
     package private(set) var endsAlike: Bool?
     /// The bytes that the source sent after a batch that ends with the wanted offsets.
@@ -25,20 +26,20 @@ package struct RecordOverlap: Sendable {
     package init(
         ours: [RecordBatch],
         theirs records: ByteSlice,
-        in wanted: Range<Int64>,
+        in wanted: Range<Offset>,
         decoder: RecordDecoder
     ) {
-        var (theirs, unread, reached): ([RecordBatch], ByteSlice, Int64) = ([], records, 0)
+        var (theirs, unread, reached): ([RecordBatch], ByteSlice, Offset) = ([], records, 0)
         while reached < wanted.upperBound, let batch = try? RecordBatch.framed(unread),
             batch.isIntact, batch.lastOffsetDelta >= 0,
-            (reached...MirrorIntake.offsetLimit).contains(batch.baseOffset.rawValue)
+            (reached...MirrorIntake.offsetLimit).contains(batch.baseOffset)
         {
             theirs.append(batch)
-            (unread, reached) = (unread.dropFirst(batch.bytes.count), batch.nextOffset.rawValue)
+            (unread, reached) = (unread.dropFirst(batch.bytes.count), batch.nextOffset)
             guard reached <= MirrorIntake.offsetLimit else { break }
         }
         if reached == wanted.upperBound { rest = unread }
-        let end = min(reached, ours.last?.nextOffset.rawValue ?? 0, wanted.upperBound)
+        let end = min(reached, ours.last?.nextOffset ?? 0, wanted.upperBound)
         offsets = wanted.lowerBound..<max(end, wanted.lowerBound)
         compare(ours, theirs[...], decoder)
     }
@@ -50,9 +51,9 @@ package struct RecordOverlap: Sendable {
     ) {
         var (theirs, decoded) = (theirs, ArraySlice<Digest>())
         for own in ours where !own.isGap {
-            let (base, next) = (own.baseOffset.rawValue, own.nextOffset.rawValue)
+            let (base, next) = (own.baseOffset, own.nextOffset)
             guard max(base, offsets.lowerBound) < min(next, offsets.upperBound) else { continue }
-            theirs = theirs.drop { $0.nextOffset.rawValue <= base }
+            theirs = theirs.drop { $0.nextOffset <= base }
             if theirs.first?.baseOffset == own.baseOffset, theirs.first?.checksum == own.checksum {
                 endsAlike = true
                 continue
@@ -60,7 +61,7 @@ package struct RecordOverlap: Sendable {
             for record in Self.digests(of: own, decoder) where offsets.contains(record.offset) {
                 decoded = decoded.drop { $0.offset < record.offset }
                 while decoded.isEmpty, let batch = theirs.first,
-                    batch.baseOffset.rawValue <= record.offset
+                    batch.baseOffset <= record.offset
                 {
                     theirs.removeFirst()
                     decoded = Self.digests(of: batch, decoder).drop { $0.offset < record.offset }
@@ -91,7 +92,7 @@ package struct RecordOverlap: Sendable {
                 }
                 add(record.key)
                 add(record.value)
-                let offset = batch.offset(of: record).rawValue
+                let offset = batch.offset(of: record)
                 digests.append(Digest(offset: offset, content: hasher.finalize()))
             }
             return digests

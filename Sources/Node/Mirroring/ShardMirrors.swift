@@ -38,7 +38,7 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
         ordered.forEach(unroute)
     }
 
-    package func leadershipChanged(of partition: Partition, to epoch: Int32?) {
+    package func leadershipChanged(of partition: Partition, to epoch: LeaderEpoch?) {
         if mirrors[partition.groupID]?.partition === partition { forget(partition) }
         configurationChanged(of: partition)
     }
@@ -66,7 +66,7 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
         if named[old.id] === old { named[old.id] = nil }
     }
 
-    package func retentionDue(for partition: Partition, now: Int64, expires: Bool) {
+    package func retentionDue(for partition: Partition, now: ClusterTime, expires: Bool) {
         guard partition.log.mirror?.isPromoted == false, let mirror = mirrors[partition.groupID]
         else {
             return
@@ -116,7 +116,7 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
         }
     }
 
-    func allowStart(_ offset: Int64, of id: TopicPartition) async {
+    func allowStart(_ offset: Offset, of id: TopicPartition) async {
         await named[id]?.allowStart(offset)
     }
 
@@ -135,15 +135,15 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
 
     func follow(
         _ id: TopicPartition,
-        from offset: Int64,
-        promotedAt time: Int64?
+        from offset: Offset,
+        promotedAt time: WallTime?
     ) async -> Result<Void, MirrorRefusal> {
         guard let mirror = named[id] else { return .failure(.notLeader) }
         guard mirror.topic.state == .stopped || mirror.topic.state == .mirroring else {
             return .failure(.notMirrored)
         }
         do {
-            let now = loop.clock.wallMilliseconds
+            let now = loop.clock.wall
             let since = max(0, min(time ?? now, now))
             let end = try await mirror.follow(from: offset, promotedAt: since)
             if named[id] === mirror { route(mirror) }

@@ -20,7 +20,7 @@ import RaftRuntime
 final class SourceLineage {
     private enum Progress {
         /// A full comparison has reached the offset `next`.
-        case comparing(next: Int64, endsAlike: Bool)
+        case comparing(next: Offset, endsAlike: Bool)
         case done
     }
 
@@ -60,18 +60,18 @@ final class SourceLineage {
 
     func forgetSource() { history = MirrorHistory() }
 
-    private func rise(to leaderEpoch: Int32) -> Int64? {
+    private func rise(to leaderEpoch: LeaderEpoch) -> Int64? {
         let known = max(history.leaderEpoch, writer.checkpoint?.sourceEpoch ?? -1)
-        return known < 0 ? nil : Int64(leaderEpoch) - Int64(known)
+        return known < 0 ? nil : Int64(leaderEpoch.rawValue) - Int64(known.rawValue)
     }
 
     /// Whether the source has been restored since it was last found to continue the log.
-    func isRestored(leaderEpoch: Int32) -> Bool {
+    func isRestored(leaderEpoch: LeaderEpoch) -> Bool {
         rise(to: leaderEpoch) ?? 0 >= Self.restoreEpochRise
     }
 
     /// The source has continued the log in this epoch.
-    func accept(leaderEpoch: Int32) {
+    func accept(leaderEpoch: LeaderEpoch) {
         if rise(to: leaderEpoch) ?? .max >= Self.recordedEpochRise {
             history.leaderEpoch = leaderEpoch
         }
@@ -86,7 +86,7 @@ final class SourceLineage {
     }
 
     /// Whether a ``LossProbe`` may explain a divergence of the source in this epoch.
-    func mayPassLoss(leaderEpoch: Int32) -> Bool {
+    func mayPassLoss(leaderEpoch: LeaderEpoch) -> Bool {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .cachedLossStopsMirror { return false }
         #endif
@@ -95,10 +95,10 @@ final class SourceLineage {
     }
 
     /// Records that the source has skipped the log's last offsets; those before are compared next.
-    func sourceLost(_ offsets: Range<Int64>, leaderEpoch: Int32) throws(RaftError) {
+    func sourceLost(_ offsets: Range<Offset>, leaderEpoch: LeaderEpoch) throws(RaftError) {
         guard var checkpoint = writer.checkpoint else { return }
         (checkpoint.history, checkpoint.sourceEpoch) = (history, -1)
-        checkpoint.history.addLoss(offsets, logStart: writer.partition.log.logStartOffset.rawValue)
+        checkpoint.history.addLoss(offsets, logStart: writer.partition.log.logStartOffset)
         // Without the last record's epoch, this one keeps a restore detectable.
         checkpoint.history.leaderEpoch = max(history.leaderEpoch, leaderEpoch)
         try writer.save(checkpoint)
@@ -108,7 +108,7 @@ final class SourceLineage {
     // MARK: Comparing
 
     /// The log's end, without last records that the source has lost.
-    var commonEnd: Int64 {
+    var commonEnd: Offset {
         guard let lost = history.lostAtSource.last, lost.upperBound == writer.end else {
             return writer.end
         }
@@ -121,12 +121,12 @@ final class SourceLineage {
     }
 
     /// The first offset from which on the log has nothing but the source's batches.
-    var firstCopied: Int64 {
+    var firstCopied: Offset {
         max(writer.start, writer.checkpoint?.start ?? 0, history.gap?.upperBound ?? 0)
     }
 
     /// Returns the offsets to compare before anything is copied; `nil` if there are none.
-    func uncompared(sourceStart: Int64) -> Range<Int64>? {
+    func uncompared(sourceStart: Offset) -> Range<Offset>? {
         guard case .comparing(let next, _) = progress, writer.hasBegun else { return nil }
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .overlapNotCompared { return nil }

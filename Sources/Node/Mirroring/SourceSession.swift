@@ -7,17 +7,17 @@ package struct SourcePosition: Sendable, Equatable {
     package let partition: TopicPartition
     /// Zero if the source has no topic IDs.
     package let topicID: KafkaUUID
-    package let offset: Int64
+    package let offset: Offset
     /// The source's epoch of the batch before ``offset``; -1 if unknown.
-    package let lastEpoch: Int32
-    package let leaderEpoch: Int32
+    package let lastEpoch: LeaderEpoch
+    package let leaderEpoch: LeaderEpoch
 
     package init(
         partition: TopicPartition,
         topicID: KafkaUUID,
-        offset: Int64,
-        lastEpoch: Int32,
-        leaderEpoch: Int32
+        offset: Offset,
+        lastEpoch: LeaderEpoch,
+        leaderEpoch: LeaderEpoch
     ) {
         self.partition = partition
         self.topicID = topicID
@@ -128,9 +128,9 @@ package struct SourceSession {
         }
         var partition = FetchRequest.FetchPartition()
         partition.partition = position.partition.partition
-        partition.fetchOffset = position.offset
-        partition.currentLeaderEpoch = position.leaderEpoch
-        if version >= 12 { partition.lastFetchedEpoch = position.lastEpoch }
+        partition.fetchOffset = position.offset.rawValue
+        partition.currentLeaderEpoch = position.leaderEpoch.rawValue
+        if version >= 12 { partition.lastFetchedEpoch = position.lastEpoch.rawValue }
         partition.partitionMaxBytes = maxBytes
         request.topics[request.topics.count - 1].partitions.append(partition)
     }

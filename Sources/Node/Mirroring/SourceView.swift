@@ -1,12 +1,13 @@
 import KafkaMessages
+import KafkaProtocol
 import Platform
 
 /// The last response of a fetch session, for the partitions that it has left out as unchanged.
 final class SessionContact {
-    /// Milliseconds since 1970 at which its request was sent.
-    var time: Int64 = 0
-    /// When the response arrived, by the monotonic clock.
-    var arrival = Int64.min
+    /// When its request was sent.
+    var time: WallTime = 0
+    /// When the response arrived.
+    var arrival = MonotonicTime.min
     /// The throttle time of a later response, which a quota has emptied.
     var throttleMilliseconds: Int32 = 0
 }
@@ -22,41 +23,38 @@ final class SourceView {
     private static let longestEmptiness = Int64.seconds(10)
 
     /// Where a copy that has not begun will begin.
-    var origin: Int64?
+    var origin: Offset?
     /// The source's start, where that has passed the log's end.
-    var resumeAt: Int64?
-    var leaderEpoch: Int32 = -1
-    /// By the monotonic clock, since when every lookup has found an epoch below that of our records.
-    var outdatedSince: Int64?
+    var resumeAt: Offset?
+    var leaderEpoch: LeaderEpoch = -1
+    /// Since when every lookup has found an epoch below that of our records.
+    var outdatedSince: MonotonicTime?
     /// A fetch was out of range, and the source's start and end must say why.
     var isOutOfRange = false
     /// The source's log seems truncated, and a ``LossProbe`` must say why.
     var needsProbe = false
-    private(set) var start: Int64 = -1
+    private(set) var start: Offset = -1
     /// Only a fetch has the source check ``leaderEpoch`` and the epoch of our last record.
-    private(set) var fetchedStart: Int64 = -1
-    private(set) var end: Int64 = -1
-    private var lastStable: Int64 = -1
-    private var lastContact: Int64?
-    /// By the monotonic clock, when a fetch last returned ``end``, and when the log last reached
-    /// it.
-    private(set) var endSeenAt = Int64.min
-    private(set) var caughtUpAt = Int64.min
-    /// By the monotonic clock, since when responses with free space have had no records from this
-    /// offset.
-    private var emptiness: (offset: Int64, since: Int64)?
-    /// Milliseconds since 1970 at which the source had nothing that the log lacks now.
-    private(set) var completeAt: Int64 = 0
+    private(set) var fetchedStart: Offset = -1
+    private(set) var end: Offset = -1
+    private var lastStable: Offset = -1
+    private var lastContact: WallTime?
+    /// When a fetch last returned ``end``, and when the log last reached it.
+    private(set) var endSeenAt = MonotonicTime.min
+    private(set) var caughtUpAt = MonotonicTime.min
+    /// Since when responses with free space have had no records from this offset.
+    private var emptiness: (offset: Offset, since: MonotonicTime)?
+    /// When the source had nothing that the log lacks now.
+    private(set) var completeAt: WallTime = 0
     /// The same by the monotonic clock; `nil` if that time precedes this leader's term.
-    var completeSince: Int64?
+    var completeSince: MonotonicTime?
     /// An end offset that the source had at a time by both clocks, and that the log has not reached.
-    private var target: (end: Int64, time: Int64, since: Int64)?
+    private var target: (end: Offset, time: WallTime, since: MonotonicTime)?
 
     private var delay: String?
-    /// By the monotonic clock.
-    private(set) var retryAt: Int64 = .min
+    private(set) var retryAt: MonotonicTime = .min
     private var backoff: Int64 = 0
-    private var suspected: (kind: MirrorFailure.Kind, logEnd: Int64)?
+    private var suspected: (kind: MirrorFailure.Kind, logEnd: Offset)?
     private(set) var failure: MirrorFailure?
 
     /// While the partition is idle: replaces a call of ``recordContact(at:now:logEnd:)`` per
@@ -80,24 +78,24 @@ final class SourceView {
     }
 
     func learn(_ data: FetchResponse.PartitionData) {
-        (fetchedStart, end) = (data.logStartOffset, data.highWatermark)
-        lastStable = data.lastStableOffset
+        (fetchedStart, end) = (Offset(data.logStartOffset), Offset(data.highWatermark))
+        lastStable = Offset(data.lastStableOffset)
         // A source may leave its start out of a fetch.
         if fetchedStart >= 0 { start = fetchedStart }
     }
 
     /// Records the result of ListOffsets.
-    func learn(start: Int64, end: Int64) { (self.start, self.end) = (start, end) }
+    func learn(start: Offset, end: Offset) { (self.start, self.end) = (start, end) }
 
     /// The source has responded to a fetch that was sent at `time` as a continuation of the log.
-    func sawEnd(at time: Int64, now: Int64) { (lastContact, endSeenAt) = (time, now) }
+    func sawEnd(at time: WallTime, now: MonotonicTime) { (lastContact, endSeenAt) = (time, now) }
 
     /// The source has responded to a fetch for a comparison.
-    func compared(at time: Int64) { (lastContact, delay, backoff) = (time, nil, 0) }
+    func compared(at time: WallTime) { (lastContact, delay, backoff) = (time, nil, 0) }
 
     /// Notes a response with free space but no records from `offset`; returns whether that has
     /// lasted too long.
-    func sentNothing(from offset: Int64, at now: Int64) -> Bool {
+    func sentNothing(from offset: Offset, at now: MonotonicTime) -> Bool {
         if emptiness?.offset != offset || offset >= end { emptiness = (offset, now) }
         guard let since = emptiness?.since, now - since > Self.longestEmptiness else {
             return false
@@ -107,7 +105,7 @@ final class SourceView {
     }
 
     /// The log has accepted the records of a fetch that was sent at `time`.
-    func recordContact(at time: Int64, now: Int64, logEnd: Int64) {
+    func recordContact(at time: WallTime, now: MonotonicTime, logEnd: Offset) {
         sawEnd(at: time, now: now)
         (delay, backoff) = (nil, 0)
         // A response without new records, as after a comparison, refutes no finding.
@@ -127,7 +125,7 @@ final class SourceView {
     /// Schedules a retry with exponential backoff.
     ///
     /// A routine reason shows as a delay only if it recurs.
-    func postpone(_ reason: String, isRoutine: Bool = false, at now: Int64) {
+    func postpone(_ reason: String, isRoutine: Bool = false, at now: MonotonicTime) {
         if !isRoutine || backoff > 0 { delay = String(reason.prefix(Self.longestReason)) }
         (resumeAt, emptiness) = (nil, nil)
         retryAt = now + backoff
@@ -139,7 +137,7 @@ final class SourceView {
 
     /// Damage in transit and outdated metadata are temporary, so only a repeated finding is a
     /// failure.
-    func suspect(_ found: MirrorFailure, logEnd: Int64, at now: Int64) {
+    func suspect(_ found: MirrorFailure, logEnd: Offset, at now: MonotonicTime) {
         if suspected?.kind == found.kind { failure = found }
         suspected = (found.kind, logEnd)
         postpone(found.description, at: now)
@@ -155,7 +153,7 @@ final class SourceView {
     }
 
     /// `isHeldBack` says that this node, not the source, delays the next fetch.
-    func report(to status: inout MirrorStatus, isHeldBack: Bool, at now: Int64) {
+    func report(to status: inout MirrorStatus, isHeldBack: Bool, at now: MonotonicTime) {
         readContact()
         (status.sourceStart, status.sourceEnd, status.sourceLastStable) = (start, end, lastStable)
         let isFetched = status.phase == .starting || status.phase == .copying

@@ -26,12 +26,11 @@ final class StartFollower: @unchecked Sendable {
     private let loop: EventLoop
     private let lineage: SourceLineage
     private var moving: Task<Void, Never>?
-    /// By the monotonic clock.
-    private var retryAt = Int64.min
+    private var retryAt = MonotonicTime.min
     /// The source's offsets in the last fetch that continued the log.
-    private var seen: (start: Int64, end: Int64) = (-1, -1)
+    private var seen: (start: Offset, end: Offset) = (-1, -1)
     /// No group would need the records below this offset after a failover; see ``allow(before:)``.
-    private var allowedStart: Int64 = 0
+    private var allowedStart: Offset = 0
 
     init(_ writer: MirrorWriter, _ lineage: SourceLineage, on shard: PartitionShard) {
         self.writer = writer
@@ -52,7 +51,7 @@ final class StartFollower: @unchecked Sendable {
     }
 
     /// Applies the source's offsets from a fetch response that continued the log.
-    func follow(_ sourceStart: Int64, sourceEnd: Int64) {
+    func follow(_ sourceStart: Offset, sourceEnd: Offset) {
         guard let checkpoint = writer.checkpoint else { return }
         seen = (sourceStart, sourceEnd)
         defer { lineage.save() }
@@ -66,12 +65,12 @@ final class StartFollower: @unchecked Sendable {
         if let hidden = revealable, sourceStart < hidden.upperBound {
             return reveal(from: max(sourceStart, hidden.lowerBound))
         }
-        let target = min(sourceStart, log.logEndOffset.rawValue)
-        guard target > writer.start, loop.clock.monotonicNanoseconds >= retryAt, let shard
+        let target = min(sourceStart, log.logEndOffset)
+        guard target > writer.start, loop.clock.monotonic >= retryAt, let shard
         else { return }
         let undoRetention = shard.environment.published.read { $0.undoRetention }
         if mustKeep(before: target, undoRetention: undoRetention) {
-            retryAt = loop.clock.monotonicNanoseconds + Self.retryInterval
+            retryAt = loop.clock.monotonic + Self.retryInterval
             if !hasHidden { delete(before: min(target, retention(on: shard).segmentStart)) }
         } else if shard.environment.published.read({ $0.featureLevel < .level4 }) {
             delete(before: target)
@@ -88,24 +87,24 @@ final class StartFollower: @unchecked Sendable {
     /// The hidden offsets that an undo at the source brings back.
     ///
     /// Those before a gap stay hidden, or a consumer would pass the gap without an error.
-    var revealable: Range<Int64>? {
+    var revealable: Range<Offset>? {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .sourceUndoNotFollowed { return nil }
         #endif
         let copied = max(writer.checkpoint?.start ?? 0, history.gap?.upperBound ?? 0)
-        let (first, end) = (max(copied, log.hidden.deletedBefore.rawValue), log.hidden.end.rawValue)
+        let (first, end) = (max(copied, log.hidden.deletedBefore), log.hidden.end)
         guard first < end, shard?.environment.published.read({ $0.featureLevel >= .level5 }) == true
         else { return nil }
         return first..<end
     }
 
     /// A refused proposal is repeated after the next fetch.
-    private func reveal(from offset: Int64) {
+    private func reveal(from offset: Offset) {
         // The groups go back too, so the next deletion waits for them again.
         allowedStart = min(allowedStart, offset)
         // Saved first, or the next leader could take this for a local undo.
         lineage.save()
-        guard (try? writer.propose(.hiding(.revealFrom(Offset(offset))))) != nil else { return }
+        guard (try? writer.propose(.hiding(.revealFrom(offset)))) != nil else { return }
         CoverageMark.mirrorUndoFollowed.hit()
         moving = Task(executorPreference: loop) { [self] in
             try? await writer.settle()
@@ -131,7 +130,7 @@ final class StartFollower: @unchecked Sendable {
     /// Kafka Streams deletes the input that it has processed. While the outputs are not mirrored, a
     /// failover must process that input again, so only the metadata leader knows when it may be
     /// deleted.
-    func allow(before offset: Int64) async {
+    func allow(before offset: Offset) async {
         await finishMove()
         guard offset > allowedStart else { return }
         (allowedStart, retryAt) = (offset, .min)
@@ -149,34 +148,34 @@ final class StartFollower: @unchecked Sendable {
     /// Moves the start over a gap that has just been proposed, unless records stay before it.
     ///
     /// A consumer at the gap is then out of range, as at the source, instead of passing it unawares.
-    func pass(_ gap: Range<Int64>) throws(RaftError) {
+    func pass(_ gap: Range<Offset>) throws(RaftError) {
         guard gap.contains(writer.start) else { return }
         // A deletion would also delete the hidden records.
         guard hasHidden, let act = log.hidden.entries.last?.act else {
             try writer.deleteRecords(before: gap.upperBound)
             return
         }
-        let offsets = Offset(writer.start)..<Offset(gap.upperBound)
+        let offsets = writer.start..<gap.upperBound
         try writer.propose(.hiding(.hide(act: act, offsets: offsets)))
     }
 
-    private func observeUndo(sourceStart: Int64) {
-        let hidden = hasHidden ? log.visibleStartOffset.rawValue : 0
+    private func observeUndo(sourceStart: Offset) {
+        let hidden = hasHidden ? log.visibleStartOffset : 0
         // An undo at the source moves its start back.
         history.hiddenBefore = min(sourceStart, max(history.hiddenBefore, hidden))
         if writer.start >= history.hiddenBefore {
             history.undoneAt = 0
         } else if history.undoneAt == 0 {
-            history.undoneAt = max(1, loop.clock.wallMilliseconds)
+            history.undoneAt = max(1, loop.clock.wall)
         }
     }
 
     /// After an undo the operator has as long to repair the source, or to fail over, as for the undo.
-    private func mustKeep(before target: Int64, undoRetention: Int64) -> Bool {
+    private func mustKeep(before target: Offset, undoRetention: Int64) -> Bool {
         if writer.start < history.divergedAt { return true }
         guard history.undoneAt > 0 else { return false }
         return target <= history.hiddenBefore
-            || loop.clock.wallMilliseconds - history.undoneAt < undoRetention
+            || loop.clock.wall - history.undoneAt < undoRetention
     }
 
     /// The limits from before any act that has shortened them.
@@ -188,20 +187,20 @@ final class StartFollower: @unchecked Sendable {
         return retention
     }
 
-    private func delete(before offset: Int64) {
+    private func delete(before offset: Offset) {
         if (try? writer.deleteRecords(before: offset)) == true {
             CoverageMark.mirrorStartFollowed.hit()
         }
     }
 
-    private func move(to target: Int64, sourceEnd: Int64, on shard: PartitionShard) async {
+    private func move(to target: Offset, sourceEnd: Offset, on shard: PartitionShard) async {
         let isExpired = await retention(on: shard).explains(target, sourceEnd: sourceEnd)
         // Records that stayed before a gap would let consumers pass it without an error.
-        let isOvertaken = seen.start > log.logEndOffset.rawValue
+        let isOvertaken = seen.start > log.logEndOffset
         let allowed = isExpired == true ? firstNeeded(on: shard) : limit(on: shard)
         let limit = isOvertaken ? target : min(target, allowed)
         guard limit > writer.start else {
-            retryAt = loop.clock.monotonicNanoseconds + Self.retryInterval
+            retryAt = loop.clock.monotonic + Self.retryInterval
             guard !hasHidden, mayMove(on: shard) else { return }
             return delete(before: min(target, retention(on: shard).segmentStart))
         }
@@ -232,22 +231,22 @@ final class StartFollower: @unchecked Sendable {
         }
         if let act, mayMove(on: shard), writer.start < limit {
             if act == 0 { return delete(before: limit) }
-            let offsets = Offset(writer.start)..<Offset(limit)
+            let offsets = writer.start..<limit
             try? writer.propose(.hiding(.hide(act: act, offsets: offsets)))
             try? await writer.settle()
         }
         guard writer.start < limit else { return CoverageMark.mirrorStartFollowed.hit() }
-        retryAt = loop.clock.monotonicNanoseconds + Self.retryInterval
+        retryAt = loop.clock.monotonic + Self.retryInterval
     }
 
     /// A job that the source has settled is settled here only once its outputs are mirrored.
-    private func firstNeeded(on shard: PartitionShard) -> Int64 {
+    private func firstNeeded(on shard: PartitionShard) -> Offset {
         let hold = shard.assumeIsolated { $0.features.recordHold }
-        return hold?.firstNeeded(in: partition, by: shard.environment.published.current).rawValue
+        return hold?.firstNeeded(in: partition, by: shard.environment.published.current)
             ?? .max
     }
 
-    private func limit(on shard: PartitionShard) -> Int64 {
+    private func limit(on shard: PartitionShard) -> Offset {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .startOutrunsPositions { return .max }
         #endif

@@ -22,7 +22,7 @@ final class TombstoneAudit: @unchecked Sendable {
 
     private struct Keyed: Sendable {
         let key: Int
-        let offset: Int64
+        let offset: Offset
         let hasValue: Bool
     }
 
@@ -38,9 +38,9 @@ final class TombstoneAudit: @unchecked Sendable {
     private let client: ClusterClient
     private let environment: MirrorEnvironment
     private let link: KafkaUUID
-    private var cursor: Int64 = 0
+    private var cursor: Offset = 0
     /// By the hash of its key, each value that the source lacks and that is the latest so far.
-    private var suspects: [Int: Int64] = [:]
+    private var suspects: [Int: Offset] = [:]
 
     init(_ mirror: PartitionMirror, client: ClusterClient, for router: LinkRouter) {
         self.mirror = mirror
@@ -52,12 +52,12 @@ final class TombstoneAudit: @unchecked Sendable {
     private var loop: EventLoop { own.shard.loop }
 
     /// Whether a later record counts is known only once its transaction has ended.
-    private var stableEnd: Int64 { mirror.partition.log.firstUnstableOffset.rawValue }
+    private var stableEnd: Offset { mirror.partition.log.firstUnstableOffset }
 
-    private var first: Int64 { max(mirror.lineage.firstCopied, mirror.source.fetchedStart) }
+    private var first: Offset { max(mirror.lineage.firstCopied, mirror.source.fetchedStart) }
 
     /// Examines the records below `end`; `nil` if no tombstone of theirs was missed.
-    func run(before end: Int64) async throws -> MirrorFailure? {
+    func run(before end: Offset) async throws -> MirrorFailure? {
         try await mirror.writer.settle()
         let end = min(end, stableEnd)
         while try skipDeleted() < end {
@@ -75,7 +75,7 @@ final class TombstoneAudit: @unchecked Sendable {
     }
 
     /// Returns the cursor.
-    private func skipDeleted() throws(Interruption) -> Int64 {
+    private func skipDeleted() throws(Interruption) -> Offset {
         guard mirror.wantsRecords, mirror.topic.linkID == link else {
             throw Interruption(description: "the copying has stopped")
         }
@@ -86,7 +86,7 @@ final class TombstoneAudit: @unchecked Sendable {
     // MARK: Both logs
 
     /// Takes one step; returns the offset of a conflict.
-    private func compare(before end: Int64) async throws(Interruption) -> Int64? {
+    private func compare(before end: Offset) async throws(Interruption) -> Offset? {
         var failure = ""
         for _ in 0..<Self.attemptsPerStep {
             guard try skipDeleted() < end else { return nil }
@@ -127,7 +127,7 @@ final class TombstoneAudit: @unchecked Sendable {
         }
         let records = data?.records?.joined() ?? ByteSlice()
         if let rate {
-            let now = loop.clock.monotonicNanoseconds
+            let now = loop.clock.monotonic
             let wait = environment.spend(records.count, of: link, rate: rate, at: now)
             // Twice as long, so that the copying gets its turns.
             await loop.sleep(nanoseconds: 2 * min(wait, Self.longestSilence))
@@ -138,7 +138,7 @@ final class TombstoneAudit: @unchecked Sendable {
     // MARK: The mirror's log
 
     /// Moves the cursor past `offsets`; `missing` are those among them that the source lacks.
-    private func note(_ ours: [RecordBatch], in offsets: Range<Int64>, missing: [Int64]) async {
+    private func note(_ ours: [RecordBatch], in offsets: Range<Offset>, missing: [Offset]) async {
         cursor = offsets.upperBound
         guard !suspects.isEmpty || !missing.isEmpty else { return }
         var missing = missing[...]
@@ -166,7 +166,7 @@ final class TombstoneAudit: @unchecked Sendable {
                     guard let key = record.key else { return false }
                     var hasher = Hasher()
                     hasher.combine(bytes: key)
-                    let (hash, offset) = (hasher.finalize(), record.offset.rawValue)
+                    let (hash, offset) = (hasher.finalize(), record.offset)
                     found.append(Keyed(key: hash, offset: offset, hasValue: record.hasValue))
                     return false
                 }
@@ -177,25 +177,25 @@ final class TombstoneAudit: @unchecked Sendable {
 
     /// The record that has replaced a suspect at the source is here once the copy has caught up.
     private func readLaterRecords() async throws {
-        let began = loop.clock.monotonicNanoseconds
+        let began = loop.clock.monotonic
         while !suspects.isEmpty {
             let caughtUp = mirror.source.caughtUpAt
             if caughtUp > began { try await mirror.writer.settle() }
             while !suspects.isEmpty, try skipDeleted() < stableEnd {
                 let end = stableEnd
                 let ours = try await batches(from: cursor, bytes: Self.stepBytes)
-                let reached = min(end, ours.last?.nextOffset.rawValue ?? end)
+                let reached = min(end, ours.last?.nextOffset ?? end)
                 await note(ours, in: cursor..<max(cursor + 1, reached), missing: [])
             }
             if caughtUp > began { return }
-            guard loop.clock.monotonicNanoseconds < mirror.source.endSeenAt + Self.longestSilence
+            guard loop.clock.monotonic < mirror.source.endSeenAt + Self.longestSilence
             else { throw Interruption(description: "the source does not respond") }
             await loop.sleep(nanoseconds: Self.pause)
         }
     }
 
     /// Compaction here may have removed a suspect meanwhile, and its tombstone too.
-    private func firstStaleValue() async throws -> Int64? {
+    private func firstStaleValue() async throws -> Offset? {
         for offset in suspects.values.sorted() where offset >= first {
             let ours = try await batches(from: offset, bytes: 1)
             if await keyed(ours).contains(where: { $0.offset == offset }) { return offset }
@@ -203,7 +203,7 @@ final class TombstoneAudit: @unchecked Sendable {
         return nil
     }
 
-    private func batches(from offset: Int64, bytes: Int) async throws -> [RecordBatch] {
+    private func batches(from offset: Offset, bytes: Int) async throws -> [RecordBatch] {
         guard let batches = await own.batches(from: offset, bytes: bytes) else {
             throw Interruption(description: "offset \(offset) cannot be read here")
         }

@@ -36,15 +36,17 @@ extension Layout<Int64> {
     package func within(_ bounds: some RangeExpression<Int64> & Sendable) -> Layout {
         require({ bounds.contains($0) }, else: { .invalidLength($0) })
     }
+}
 
+extension Layout<Offset> {
     /// The lower and the upper bound of a range, each in this layout.
-    package var range: Layout<Range<Int64>> {
-        Layout<(Int64, Int64)>.pair(self, self).map { first, end in
+    package var range: Layout<Range<Offset>> {
+        Layout<(Offset, Offset)>.pair(self, self).map { first, end in
             first <= end ? first..<end : nil
         } encoding: {
             ($0.lowerBound, $0.upperBound)
         } else: {
-            .invalidLength($0.1)
+            .invalidLength($0.1.rawValue)
         }
     }
 }

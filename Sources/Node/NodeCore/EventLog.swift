@@ -9,7 +9,7 @@ package final class EventLog: Sendable {
     private static let period = Int64.seconds(10)
 
     private struct Budget {
-        var end = Int64.min
+        var end = MonotonicTime.min
         var events = 0
     }
 
@@ -27,7 +27,7 @@ package final class EventLog: Sendable {
 
     package func info(_ message: String, _ fields: @autoclosure () -> KeyValuePairs<String, String>)
     {
-        let now = clock.monotonicNanoseconds
+        let now = clock.monotonic
         let events = budget.withLock { budget in
             if now >= budget.end { budget = Budget(end: now + Self.period) }
             budget.events += 1

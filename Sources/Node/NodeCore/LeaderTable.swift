@@ -1,14 +1,16 @@
 import ClusterMetadata
+import KafkaProtocol
+import Platform
 import Synchronization
 
 /// The leader of a partition, as a replica on this node knows it.
 package struct KnownLeader: Sendable, Equatable {
     /// `nil` while none is known.
-    package let id: Int32?
+    package let id: NodeID?
     /// The Raft term in which it leads, or the latest known term.
-    package let epoch: Int32
+    package let epoch: LeaderEpoch
 
-    package init(id: Int32?, epoch: Int32) {
+    package init(id: NodeID?, epoch: LeaderEpoch) {
         self.id = id
         self.epoch = epoch
     }
@@ -28,11 +30,11 @@ package final class LeaderTable: Sendable {
     /// A partition that this node has begun to lead.
     package struct Leading: Sendable {
         package let groupID: UInt64
-        let epoch: Int32
+        let epoch: LeaderEpoch
     }
     private struct State {
         /// The epochs of the groups that this node leads and is ready to serve.
-        var epochs: [UInt64: Int32] = [:]
+        var epochs: [UInt64: LeaderEpoch] = [:]
         var observer: Observer?
         var leaders: [UInt64: KnownLeader] = [:]
         /// The groups whose replica cannot start.
@@ -41,10 +43,10 @@ package final class LeaderTable: Sendable {
         /// The number of reports that the disk is full.
         var fullDisks = 0
     }
-    package let nodeID: Int32
+    package let nodeID: NodeID
     private let state = Mutex(State())
 
-    package init(nodeID: Int32) { self.nodeID = nodeID }
+    package init(nodeID: NodeID) { self.nodeID = nodeID }
 
     /// Is notified of every partition that this node begins to lead.
     package final class Observer: Sendable {
@@ -64,7 +66,7 @@ package final class LeaderTable: Sendable {
     }
 
     /// Records that this node leads and serves in `epoch`, or with `nil` that it has stopped.
-    package func set(_ groupID: UInt64, epoch: Int32?) {
+    package func set(_ groupID: UInt64, epoch: LeaderEpoch?) {
         let observer = state.withLock { state in
             state.epochs[groupID] = epoch
             if epoch != nil { state.abandoned.remove(groupID) }
@@ -136,7 +138,7 @@ package final class LeaderTable: Sendable {
     package var count: Int { state.withLock { $0.epochs.count } }
 
     /// The epoch this node leads in.
-    package func epoch(of groupID: UInt64) -> Int32? { state.withLock { $0.epochs[groupID] } }
+    package func epoch(of groupID: UInt64) -> LeaderEpoch? { state.withLock { $0.epochs[groupID] } }
 
     /// The leader, if a replica on this node knows it; this node counts only once it serves.
     package func leader(of groupID: UInt64) -> KnownLeader? {
@@ -151,7 +153,7 @@ package final class LeaderTable: Sendable {
     package func leader(
         of partition: MetadataImage.Partition,
         in image: MetadataImage
-    ) -> Int32? {
+    ) -> NodeID? {
         if let known = leader(of: partition.groupID)?.id { return known }
         let view = image.clientView(of: partition)
         return view.leader < 0 ? nil : view.leader

@@ -1,4 +1,5 @@
 import Bytes
+import KafkaProtocol
 import Synchronization
 
 /// A service that other nodes call.
@@ -20,7 +21,7 @@ extension NodeCallRoute {
     fileprivate var operation: NodeOperation { call.operation }
 
     /// The encoded response; `nil` refuses the call, as for a malformed request.
-    package func serve(_ payload: ByteSlice, from sender: Int32) async -> ByteSlice? {
+    package func serve(_ payload: ByteSlice, from sender: NodeID) async -> ByteSlice? {
         guard let request = try? call.request.decode(payload),
             let response = await respond(request, sender)
         else { return nil }
@@ -30,7 +31,7 @@ extension NodeCallRoute {
 
 extension NodeCall {
     /// Runs on the first event loop; `nil` refuses the call.
-    package typealias Responder = @Sendable (Request, _ sender: Int32) async -> Response?
+    package typealias Responder = @Sendable (Request, _ sender: NodeID) async -> Response?
 
     private struct Route: NodeCallRoute {
         let call: NodeCall

@@ -1,4 +1,5 @@
 import Bytes
+import KafkaProtocol
 import RaftRuntime
 
 /// A call between nodes: its operation, and the layouts of its request and its response.
@@ -23,11 +24,11 @@ package enum NodeCallError: Error {
 /// Sends calls to the other nodes of the cluster.
 package protocol NodeCalls: Sendable {
     /// The nodes that are sending heartbeats, and the incarnation of each.
-    var livePeers: [Int32: UInt64] { get }
+    var livePeers: [NodeID: UInt64] { get }
 
     /// Sends an encoded request; ``send(_:_:to:within:)`` is the typed form.
     func call(
-        _ node: Int32,
+        _ node: NodeID,
         _ operation: NodeOperation,
         _ payload: ByteRope,
         within nanoseconds: Int64
@@ -39,7 +40,7 @@ extension NodeCalls {
     package func send<Request, Response>(
         _ call: NodeCall<Request, Response>,
         _ request: Request,
-        to node: Int32,
+        to node: NodeID,
         within nanoseconds: Int64
     ) async throws(NodeCallError) -> Response {
         var writer = ByteWriter(capacity: 128)

@@ -1,26 +1,27 @@
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 
 /// Why a node cannot serve.
 package enum NodeError: Error, CustomStringConvertible {
-    case notRegistered(Int32, MetadataError)
-    case logLost(Int32, directory: KafkaUUID)
+    case notRegistered(NodeID, MetadataError)
+    case logLost(NodeID, directory: KafkaUUID)
     case noBootstrapUser(MetadataError)
     /// The text has the cause and the remedy.
     case unreadableMetadata(String)
-    case forkedMetadata(Int32)
-    case offlineMetadata(Int32, any Error)
+    case forkedMetadata(NodeID)
+    case offlineMetadata(NodeID, any Error)
     case logGone(String)
-    case logGoneOf(Int32, String)
+    case logGoneOf(NodeID, String)
     case belongsToCluster(String)
-    case removed(Int32)
+    case removed(NodeID)
     /// A cluster below feature level 3 has no id.
-    case foreignDirectory(Int32, of: KafkaUUID?, among: KafkaUUID?)
-    case directoryReplaced(Int32, KafkaUUID, by: KafkaUUID)
-    case rolledBack(Int32)
-    case idTaken(Int32, at: String)
+    case foreignDirectory(NodeID, of: KafkaUUID?, among: KafkaUUID?)
+    case directoryReplaced(NodeID, KafkaUUID, by: KafkaUUID)
+    case rolledBack(NodeID)
+    case idTaken(NodeID, at: String)
     case joinRefused(by: String, String)
-    case featureLevel(finalized: FeatureLevel, node: Int32, supports: FeatureLevel)
+    case featureLevel(finalized: FeatureLevel, node: NodeID, supports: FeatureLevel)
 
     private static func name(_ cluster: KafkaUUID?) -> String {
         cluster.map { "\($0)" } ?? "(without an id)"

@@ -1,3 +1,5 @@
+import KafkaProtocol
+import Platform
 import Raft
 
 extension ReplicaID {
@@ -5,7 +7,7 @@ extension ReplicaID {
     ///
     /// Raft id 0 means "none" in the write-ahead log and on the wire. The low 32 bits of a Raft id
     /// are always the node id.
-    package init(node: Int32) { self.init(node == 0 ? 1 << 32 : UInt64(node)) }
+    package init(node: NodeID) { self.init(node == 0 ? 1 << 32 : UInt64(node.rawValue)) }
 
-    package var node: Int32 { Int32(truncatingIfNeeded: rawValue) }
+    package var node: NodeID { NodeID(Int32(truncatingIfNeeded: rawValue)) }
 }

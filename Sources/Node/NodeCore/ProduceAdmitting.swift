@@ -17,7 +17,7 @@ package protocol ProduceAdmitting: AnyObject, Sendable {
     func admit(
         bytes: Int,
         timeoutMs: @Sendable () -> Int32,
-        since arrival: Int64,
+        since arrival: MonotonicTime,
         from client: (any RequestOrigin)?,
         on loop: EventLoop
     ) async -> Bool

@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaProtocol
 import Platform
 import Synchronization
 
@@ -39,7 +40,7 @@ package final class PublishedImage: Sendable {
     }
 
     /// Whether the partition is assigned a replica on a node.
-    func hosts(_ groupID: UInt64, on node: Int32) -> Bool {
+    func hosts(_ groupID: UInt64, on node: NodeID) -> Bool {
         read { $0.partition(ofGroup: groupID)?.assignment.isHosted(on: node) ?? false }
     }
 

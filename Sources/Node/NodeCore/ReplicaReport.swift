@@ -1,5 +1,7 @@
 import Admin
 import Bytes
+import KafkaProtocol
+import Platform
 
 /// A node's report of its replicas, from which every node computes the cluster's health.
 ///
@@ -47,7 +49,10 @@ package struct ReplicaReport: Sendable, Equatable, BinaryCodable {
     )
 
     private static let groups = Layout<Set<UInt64>>.set(sortedBy: \.self)
-    private static let offsets = Int64.layout.nonNegative.range
+    private static let offsets = Int64.layout.nonNegative.typed(as: Offset.self).range.map(
+        { $0.lowerBound.rawValue..<$0.upperBound.rawValue },
+        encoding: { Offset($0.lowerBound)..<Offset($0.upperBound) }
+    )
 
     private static let damage = Layout(
         DamagedRecords.init(topic:partition:file:offsets:),

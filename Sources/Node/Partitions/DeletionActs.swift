@@ -18,7 +18,7 @@ package protocol PositionSaving: AnyObject, Sendable {
     func save(
         in topicID: KafkaUUID,
         partition: Int32,
-        below offset: Int64,
+        below offset: Offset,
         for act: Int64
     ) async -> Bool
 }
@@ -30,11 +30,11 @@ package final class DeletionActs: Sendable {
         weak var positions: (any PositionSaving)?
     }
 
-    private let nodeID: Int32
+    private let nodeID: NodeID
     private let published: PublishedImage
     private let connection = Mutex(Connection())
 
-    init(nodeID: Int32, published: PublishedImage) {
+    init(nodeID: NodeID, published: PublishedImage) {
         self.nodeID = nodeID
         self.published = published
     }
@@ -53,7 +53,7 @@ package final class DeletionActs: Sendable {
     package func savePositions(
         in topicID: KafkaUUID,
         partition: Int32,
-        below offset: Int64,
+        below offset: Offset,
         for act: Int64
     ) async -> Bool {
         guard act != 0 else { return true }

@@ -38,12 +38,12 @@ package final class Partition: @unchecked Sendable {
     private var knownRules = PartitionRules()
 
     /// The offset of the next batch; it is ahead of the log end by the uncommitted records.
-    package private(set) var nextOffset: Int64
+    package private(set) var nextOffset: Offset
     /// The term this replica leads in; `nil` while it does not lead.
-    package private(set) var leaderEpoch: Int32? { didSet { fetches.changed() } }
+    package private(set) var leaderEpoch: LeaderEpoch? { didSet { fetches.changed() } }
     /// The replica serves only above this epoch, because clients ignore a leader below an epoch
     /// that they know for the topic name.
-    private var epochFloor: Int32
+    private var epochFloor: LeaderEpoch
     /// The error that took the replica offline.
     package private(set) var fault: (any Error)? { didSet { fetches.changed() } }
     package var hasFailed: Bool { fault != nil }
@@ -59,8 +59,8 @@ package final class Partition: @unchecked Sendable {
     package let traffic = PartitionTraffic()
     let events: PartitionEvents
     private let memory: PartitionMemory
-    /// The monotonic time at which this replica learned of the current leader; `.max` without one.
-    private(set) var hasLeaderSince = Int64.max
+    /// When this replica learned of the current leader; `.max` without one.
+    private(set) var hasLeaderSince = MonotonicTime.max
 
     init(
         _ start: PartitionStart,
@@ -80,7 +80,7 @@ package final class Partition: @unchecked Sendable {
         self.events = events
         self.clock = clock
         log = stateMachine.log
-        nextOffset = log.logEndOffset.rawValue
+        nextOffset = log.logEndOffset
         memory = PartitionMemory(events.shard.environment.stateMemory, states: stateMachine.states)
         memory.charge(for: log)
         fetches.follow(log)
@@ -178,7 +178,7 @@ package final class Partition: @unchecked Sendable {
 
     private func expect(
         _ result: AppendResult,
-        lastOffset: Int64,
+        lastOffset: Offset,
         until point: AppendPoint,
         _ wait: ProduceWait,
         _ slot: Int
@@ -200,14 +200,14 @@ package final class Partition: @unchecked Sendable {
 
     private func propose(
         _ batch: RecordBatch,
-        at now: Int64,
+        at now: ClusterTime,
         firstNewProducerID: Int64,
         bumpsEpoch: Bool
     ) throws(AppendError) -> (AppendResult, BatchState) {
         guard !hasFailed else { throw AppendError(failure) }
         // Check this before the sequence. Otherwise a producer's first batch would be refused, and
         // its later batches reported as out of order.
-        guard let epoch = leaderEpoch, replica.takesProposals(in: Term(UInt64(epoch))) else {
+        guard let epoch = leaderEpoch, replica.takesProposals(in: epoch.term) else {
             throw AppendError(.notLeaderOrFollower)
         }
         let maxBytes = RecordRules.longestBatch
@@ -230,10 +230,10 @@ package final class Partition: @unchecked Sendable {
         case .new: break
         case .duplicate(let offset, let time):
             CoverageMark.duplicateAcknowledged.hit()
-            return (result(baseOffset: offset.rawValue, logAppendTime: time), .committed)
+            return (result(baseOffset: offset, logAppendTime: time), .committed)
         case .duplicatePending(let offset, let time):
             CoverageMark.duplicatePendingAcknowledged.hit()
-            return (result(baseOffset: offset.rawValue, logAppendTime: time), .uncommitted)
+            return (result(baseOffset: offset, logAppendTime: time), .uncommitted)
         case .sendAgain:
             // Every client retries this error, and takes it to mean that nothing was written.
             throw AppendError(
@@ -249,7 +249,7 @@ package final class Partition: @unchecked Sendable {
         }
         let time = configuration.usesLogAppendTime ? clock.timestamp : RecordBatch.noTimestamp
         if configuration.usesLogAppendTime { batch.setLogAppendTime(time) }
-        batch.assign(baseOffset: Offset(nextOffset), leaderEpoch: LeaderEpoch(epoch))
+        batch.assign(baseOffset: nextOffset, leaderEpoch: epoch)
         let index: LogIndex
         do {
             index = try replica.propose(RaftPayload(batch.bytes))
@@ -266,11 +266,11 @@ package final class Partition: @unchecked Sendable {
         return (result(baseOffset: base, logAppendTime: time), .proposed(index))
     }
 
-    private func result(baseOffset: Int64, logAppendTime: Int64) -> AppendResult {
+    private func result(baseOffset: Offset, logAppendTime: Int64) -> AppendResult {
         AppendResult(
             baseOffset: baseOffset,
             logAppendTime: logAppendTime,
-            logStartOffset: log.visibleStartOffset.rawValue
+            logStartOffset: log.visibleStartOffset
         )
     }
 
@@ -281,7 +281,7 @@ package final class Partition: @unchecked Sendable {
     }
 
     /// Fails the produces that have timed out; their batches may still be committed.
-    func expireProduces(at time: Int64) { purgatory.expire(at: time) }
+    func expireProduces(at time: MonotonicTime) { purgatory.expire(at: time) }
 
     /// Returns true if no produce waits; the next waiting produce then registers the partition with
     /// the shard again.
@@ -325,7 +325,7 @@ package final class Partition: @unchecked Sendable {
         purgatory.replicated(
             through: requiredReplicas > 0
                 ? replica.index(heldBy: requiredReplicas) : replica.lastIndex,
-            committedBelow: log.logEndOffset.rawValue
+            committedBelow: log.logEndOffset
         )
     }
 
@@ -347,18 +347,18 @@ package final class Partition: @unchecked Sendable {
     }
 
     package func serve(in term: Term) {
-        let (epoch, floor) = (Int32(truncatingIfNeeded: term.rawValue), LeaderEpoch(epochFloor))
+        let epoch = LeaderEpoch(term)
         guard epoch > epochFloor else { return campaignAboveFloor() }
         // Only a topic whose deletion was undone has epochs at or below its floor.
-        if let first = log.epochs.entries.first, first.epoch <= floor {
-            let later = log.epochs.entries.first { $0.epoch > floor }?.startOffset
+        if let first = log.epochs.entries.first, first.epoch <= epochFloor {
+            let later = log.epochs.entries.first { $0.epoch > epochFloor }?.startOffset
             log.producers.resumedAt = max(log.producers.resumedAt, later ?? log.logEndOffset)
         }
         leadershipChanged(epoch)
     }
 
     private func campaignAboveFloor() {
-        events.shard.loop.execute { [self] in replica.campaign(above: Term(UInt64(epochFloor))) }
+        events.shard.loop.execute { [self] in replica.campaign(above: epochFloor.term) }
     }
 
     /// Renames the partition; the replica keeps running, and its proposals may still be committed.
@@ -369,10 +369,10 @@ package final class Partition: @unchecked Sendable {
         (id, isKept) = (new, new.isKept)
     }
 
-    func raiseEpochFloor(to floor: Int32) {
+    func raiseEpochFloor(to floor: LeaderEpoch) {
         guard floor > epochFloor else { return }
         epochFloor = floor
-        replica.expectTerms(above: Term(UInt64(floor)))
+        replica.expectTerms(above: floor.term)
         guard let epoch = leaderEpoch, epoch <= epochFloor else { return }
         leadershipChanged(nil)
         campaignAboveFloor()
@@ -389,10 +389,10 @@ package final class Partition: @unchecked Sendable {
         try? replica.transferLeadership(to: successor)
     }
 
-    private func leadershipChanged(_ epoch: Int32?) {
+    private func leadershipChanged(_ epoch: LeaderEpoch?) {
         leaderEpoch = epoch
         log.producers.dropStaged()
-        nextOffset = log.logEndOffset.rawValue
+        nextOffset = log.logEndOffset
         if epoch == nil {
             // An idempotent producer may resend these batches: the next leader knows which of them
             // are in the log before it accepts any.
@@ -412,7 +412,7 @@ package final class Partition: @unchecked Sendable {
     // MARK: Fetching
 
     /// Checks that this replica leads, and that the client's leader epoch matches (KIP-320).
-    package func checkLeadership(clientEpoch: Int32) -> ErrorCode? {
+    package func checkLeadership(clientEpoch: LeaderEpoch) -> ErrorCode? {
         if hasFailed { return failure }
         guard let leaderEpoch else { return .notLeaderOrFollower }
         if clientEpoch < 0 || clientEpoch == leaderEpoch { return nil }
@@ -428,8 +428,8 @@ package final class Partition: @unchecked Sendable {
         let info = replica.info
         let other = info.leader == replica.manager.replicaID ? nil : info.leader
         return KnownLeader(
-            id: other.map { Int32(truncatingIfNeeded: $0.rawValue) },
-            epoch: Int32(truncatingIfNeeded: info.term.rawValue)
+            id: other?.node,
+            epoch: LeaderEpoch(info.term)
         )
     }
 
@@ -449,8 +449,8 @@ package final class Partition: @unchecked Sendable {
     /// (KIP-392).
     ///
     /// `mayFollow` says whether the client supports fetching from a follower.
-    func checkReadable(clientEpoch: Int32, offset: Int64, mayFollow: Bool) -> ErrorCode? {
-        if offset < log.logStartOffset.rawValue, let refusal = startRefusal { return refusal }
+    func checkReadable(clientEpoch: LeaderEpoch, offset: Offset, mayFollow: Bool) -> ErrorCode? {
+        if offset < log.logStartOffset, let refusal = startRefusal { return refusal }
         guard leaderEpoch == nil, mayFollow, !hasFailed, !isRemoved else {
             return checkLeadership(clientEpoch: clientEpoch)
         }
@@ -459,7 +459,7 @@ package final class Partition: @unchecked Sendable {
             return clientEpoch < leader.epoch ? .fencedLeaderEpoch : .unknownLeaderEpoch
         }
         // The leader may have more.
-        return offset > log.logEndOffset.rawValue ? .offsetNotAvailable : nil
+        return offset > log.logEndOffset ? .offsetNotAvailable : nil
     }
 
     /// The error for an offset below the log start.
@@ -536,10 +536,10 @@ extension Partition: ReplicaDelegate {
         in term: Term
     ) {
         let known = KnownLeader(
-            id: leader.map { Int32(truncatingIfNeeded: $0.rawValue) },
-            epoch: Int32(truncatingIfNeeded: term.rawValue)
+            id: leader?.node,
+            epoch: LeaderEpoch(term)
         )
-        hasLeaderSince = leader == nil ? .max : clock.monotonicNanoseconds
+        hasLeaderSince = leader == nil ? .max : clock.system.monotonic
         fetches.changed()
         events.leaderChanged(of: self, to: known)
     }
@@ -561,7 +561,7 @@ extension Partition: ReplicaDelegate {
         if let error = stateMachine.replayError {
             return replica.fail(.storageFailed, because: error)
         }
-        let end = log.logEndOffset.rawValue
+        let end = log.logEndOffset
         if nextOffset < end { nextOffset = end }
         purgatory.committed(below: end)
         completeReplicated()

@@ -1,11 +1,12 @@
 import Bytes
+import KafkaProtocol
 import LogStorage
 
 /// An entry of a partition's Raft log that is not a record batch.
 ///
 /// An entry begins with a tag u8: 0 for a batch, one of the cases below, or else a feature's.
 package enum PartitionCommand: Equatable {
-    case deleteRecords(before: Int64)
+    case deleteRecords(before: Offset)
     /// From feature level 4 on.
     case hiding(HidingCommand)
     /// From feature level 2 on.
@@ -15,11 +16,11 @@ package enum PartitionCommand: Equatable {
     /// From feature level 2 on.
     case uploaded(UploadCommand)
     /// From feature level 2 on.
-    case endTiering(logStart: Int64)
+    case endTiering(logStart: Offset)
     /// The first entry of a restored partition; from feature level 2 on.
     case restore(PartitionManifest)
     /// The last entry that ``PartitionRestorer`` writes; from feature level 2 on.
-    case restored(epoch: Int32)
+    case restored(epoch: LeaderEpoch)
     /// The whole entry of a ``FeatureCommand``, which only its ``PartitionState`` can read.
     case feature(ByteSlice)
 

@@ -16,7 +16,7 @@ struct PartitionEvents {
     let leaders: LeaderTable
     let logger: Logger
 
-    func leadershipChanged(of partition: Partition, to epoch: Int32?) {
+    func leadershipChanged(of partition: Partition, to epoch: LeaderEpoch?) {
         leaders.set(partition.groupID, epoch: epoch)
         for observer in features.observers { observer.leadershipChanged(of: partition, to: epoch) }
     }

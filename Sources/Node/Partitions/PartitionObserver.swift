@@ -1,5 +1,6 @@
 import KafkaProtocol
 import NodeCore
+import Platform
 
 /// A feature that follows the partitions of one event loop, and keeps its own state about them.
 ///
@@ -8,7 +9,7 @@ package protocol PartitionObserver: AnyObject, Sendable {
     /// The replica has started; `isReopened` is true if it was on this node before a restart.
     func started(_ partition: Partition, isReopened: Bool)
     /// The replica serves as leader in `epoch`, or has stopped leading if `epoch` is `nil`.
-    func leadershipChanged(of partition: Partition, to epoch: Int32?)
+    func leadershipChanged(of partition: Partition, to epoch: LeaderEpoch?)
     /// The replica has learned which node leads.
     func leaderChanged(of partition: Partition, to leader: KnownLeader)
     func configurationChanged(of partition: Partition)
@@ -18,7 +19,7 @@ package protocol PartitionObserver: AnyObject, Sendable {
     /// A limit of retention has become lower, or the disk is filling.
     func retentionIsDue(in partition: Partition)
     /// Local retention is about to be applied; it deletes by age only if `expires` is true.
-    func retentionDue(for partition: Partition, now: Int64, expires: Bool)
+    func retentionDue(for partition: Partition, now: ClusterTime, expires: Bool)
     /// `log.hidden` may have changed.
     func hidingChanged(in partition: Partition)
     /// ``PartitionRules/cachesWrites`` has changed; this may precede ``started(_:isReopened:)``.
@@ -40,12 +41,12 @@ package protocol CommitObserver: PartitionObserver {
 
 extension PartitionObserver {
     package func started(_ partition: Partition, isReopened: Bool) {}
-    package func leadershipChanged(of partition: Partition, to epoch: Int32?) {}
+    package func leadershipChanged(of partition: Partition, to epoch: LeaderEpoch?) {}
     package func leaderChanged(of partition: Partition, to leader: KnownLeader) {}
     package func configurationChanged(of partition: Partition) {}
     package func renamed(_ partition: Partition, from old: TopicPartition) {}
     package func retentionIsDue(in partition: Partition) {}
-    package func retentionDue(for partition: Partition, now: Int64, expires: Bool) {}
+    package func retentionDue(for partition: Partition, now: ClusterTime, expires: Bool) {}
     package func hidingChanged(in partition: Partition) {}
     package func cachingChanged(in partition: Partition, to isOn: Bool) {}
     package func damageFound(in partition: Partition) {}

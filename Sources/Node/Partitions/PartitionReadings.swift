@@ -1,22 +1,24 @@
 import Admin
 import KafkaProtocol
 import LogStorage
+import NodeCore
+import Platform
 import Raft
 import RaftRuntime
 
 /// A snapshot of one partition's state on its shard.
 package struct PartitionReading: Sendable {
     /// The epoch this node leads in; `nil` while it does not lead, or cannot.
-    package let leaderEpoch: Int32?
+    package let leaderEpoch: LeaderEpoch?
     /// The leader that this replica knows of, in `epoch`; `nil` once the replica has failed.
-    package let leader: Int32?
-    package let epoch: Int32
-    package let logStartOffset: Int64
-    package let highWatermark: Int64
+    package let leader: NodeID?
+    package let epoch: LeaderEpoch
+    package let logStartOffset: Offset
+    package let highWatermark: Offset
     /// `nil` unless the partition uploads, or has uploaded.
     package let tiering: PartitionStatus.Tiering?
-    /// Milliseconds since 1970 at which the oldest open transaction began.
-    package let oldestTransaction: Int64?
+    /// When the oldest open transaction began.
+    package let oldestTransaction: ClusterTime?
     package let abortedTransactions: Int
     package let proposals: Int
     package let statistics: ReplicaStatistics
@@ -44,15 +46,15 @@ extension PartitionReading {
         let info = replica.info
         leaderEpoch = partition.hasFailed ? nil : partition.leaderEpoch
         leader =
-            partition.hasFailed ? nil : info.leader.map { Int32(truncatingIfNeeded: $0.rawValue) }
-        epoch = partition.hasFailed ? -1 : Int32(truncatingIfNeeded: info.term.rawValue)
-        logStartOffset = partition.log.visibleStartOffset.rawValue
-        highWatermark = partition.log.logEndOffset.rawValue
+            partition.hasFailed ? nil : info.leader?.node
+        epoch = partition.hasFailed ? -1 : LeaderEpoch(info.term)
+        logStartOffset = partition.log.visibleStartOffset
+        highWatermark = partition.log.logEndOffset
         tiering =
             partition.log.remote.isTiered || partition.isUploading
             ? PartitionStatus.Tiering(
-                localStartOffset: max(partition.log.localStartOffset.rawValue, logStartOffset),
-                remoteEndOffset: max(partition.log.uploadedEndOffset.rawValue, logStartOffset)
+                localStartOffset: max(partition.log.localStartOffset, logStartOffset).rawValue,
+                remoteEndOffset: max(partition.log.uploadedEndOffset, logStartOffset).rawValue
             ) : nil
         let transactions = partition.log.producers.transactions
         oldestTransaction = transactions.open.first?.since

@@ -111,7 +111,7 @@ package actor PartitionShard: LoopActor {
 
     /// Starts the periodic sweep for produce timeouts, retention and the handling of a full disk.
     package func startSweeping() {
-        retentionDue = loop.clock.monotonicNanoseconds + environment.retentionNanoseconds
+        retentionDue = loop.clock.monotonic + environment.retentionNanoseconds
         planSweep(after: Self.sweepInterval)
     }
 
@@ -122,15 +122,15 @@ package actor PartitionShard: LoopActor {
         }
     }
 
-    private var retentionDue = Int64.max
+    private var retentionDue = MonotonicTime.max
     /// From this time on, a full disk makes retention due.
-    private var earlyRetentionDue = Int64.min
+    private var earlyRetentionDue = MonotonicTime.min
     /// Partitions in which a produce has begun to wait.
     private var swept: [Partition] = []
     package nonisolated let readLimiter: LogLimiter
 
-    package nonisolated var nodeID: Int32 {
-        Int32(truncatingIfNeeded: environment.replicaID.rawValue)
+    package nonisolated var nodeID: NodeID {
+        environment.replicaID.node
     }
 
     nonisolated var coldReader: Worker { environment.coldReader }
@@ -149,7 +149,7 @@ package actor PartitionShard: LoopActor {
     }
 
     private func sweep() {
-        let now = loop.clock.monotonicNanoseconds
+        let now = loop.clock.monotonic
         for partition in partitionsWithProduces() {
             partition.expireProduces(at: now)
             partition.refuseUnmet()
@@ -178,7 +178,7 @@ package actor PartitionShard: LoopActor {
     /// Runs the periodic check of retention now.
     package func applyRetention() {
         if environment.clusterClock.isStarting {
-            retentionDue = min(retentionDue, loop.clock.monotonicNanoseconds + Self.restingInterval)
+            retentionDue = min(retentionDue, loop.clock.monotonic + Self.restingInterval)
         }
         applyRetention(to: partitions.values.sorted { $0.groupID < $1.groupID })
     }
@@ -425,7 +425,7 @@ package actor PartitionShard: LoopActor {
     package func update(
         _ groupID: UInt64,
         to id: TopicPartition,
-        epochFloor: Int32,
+        epochFloor: LeaderEpoch,
         _ configuration: EffectiveTopicConfiguration
     ) {
         guard let partition = partitions[groupID] else { return }

@@ -39,7 +39,7 @@ final class PartitionSnapshotSource: SnapshotSource {
         self.snapshot = snapshot
         self.context = context
         index = LogIndex(snapshot.raftIndex)
-        term = Term(UInt64(snapshot.raftTerm))
+        term = snapshot.raftTerm.term
     }
 
     deinit {
@@ -82,7 +82,7 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
     private let index: LogIndex
     private let priority: SpaceClaims.Priority
     private let oldBytes: Int
-    private let began: Int64
+    private let began: MonotonicTime
     private(set) var received: UInt64 = 0
 
     init(
@@ -93,7 +93,7 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
         self.stateMachine = stateMachine
         self.context = context
         limiter = LogLimiter(every: .seconds(10), clock: context.loop.clock)
-        (index, began) = (metadata.index, context.loop.clock.monotonicNanoseconds)
+        (index, began) = (metadata.index, context.loop.clock.monotonic)
         oldBytes = stateMachine.log.segments.reduce(0) { $0 + $1.size }
         let isVoter = context.shard.map { metadata.membership.isVoter($0.environment.replicaID) }
         priority = context.admission.priority(of: context.groupID, isVoter: isVoter ?? false)

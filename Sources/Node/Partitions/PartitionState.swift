@@ -1,5 +1,6 @@
 import ClusterMetadata
 import Coordinators
+import KafkaProtocol
 import LogStorage
 import NodeCore
 
@@ -25,7 +26,7 @@ package struct PartitionRules {
     package var checksSequences = true
     /// For a log that began in another cluster: returns the end offset of that cluster's epoch, if
     /// it is before the log end.
-    package var endOfForeignEpoch: ((Int32) -> Int64?)?
+    package var endOfForeignEpoch: ((LeaderEpoch) -> Offset?)?
     /// Whether this replica may acknowledge batches without a sync.
     package var cachesWrites = false
     /// An estimate of the state's memory.

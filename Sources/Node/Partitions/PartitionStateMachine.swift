@@ -34,22 +34,27 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
     var wantsWholeSnapshots = false
     /// Whether a leader with ``TrimmedRecords`` may send snapshots; ``TrimmedLeaders`` decides.
     var sharesTrimmedLog = false
-    private let clock: any Clock
+    private let clusterClock: ClusterClock?
     let context: SnapshotContext
 
     init(log: PartitionLog, states: [any PartitionState.Type], context: SnapshotContext) {
         self.log = log
         self.states = states
         self.context = context
-        clock = context.shard?.environment.clusterClock ?? context.loop.clock
+        clusterClock = context.shard?.environment.clusterClock
         lastApplied = .zero
+    }
+
+    /// A replica without a shard trusts the system clock.
+    private var now: ClusterTime {
+        clusterClock?.now ?? ClusterTime(context.loop.clock.wall.rawValue)
     }
 
     /// Starts the state machine at the log's applied index, and opens the features' state.
     func begin() throws(MalformedBytes) {
         lastApplied = LogIndex(log.appliedRaftIndex)
         try log.features.open(states)
-        log.features.truncate(at: log.logEndOffset.rawValue)
+        log.features.truncate(at: log.logEndOffset)
     }
 
     /// Reloads the features' state after a snapshot or a restore has replaced their sections.
@@ -83,12 +88,12 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
                 fork = entry.index
                 return ByteSlice()
             }
-            log.append(batch: batch, raftIndex: index, term: epoch, now: clock.wallMilliseconds)
+            log.append(batch: batch, raftIndex: index, term: epoch, now: now)
             do { try replicatedLog?.committed(batch) } catch { replayError = error }
             return ByteSlice()
         }
         switch PartitionCommand(decoding: payload) {
-        case .deleteRecords(let before): log.deleteRecords(before: Offset(before), raftIndex: index)
+        case .deleteRecords(let before): log.deleteRecords(before: before, raftIndex: index)
         case .hiding(let command):
             log.apply(command, raftIndex: index)
             hasHidingChanged = true
@@ -102,7 +107,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
             if log.isCleanEnough(command) { log.apply(command, raftIndex: index, term: epoch) }
         case .endTiering(let logStart):
             CoverageMark.tieringEnded.hit()
-            log.endTiering(logStart: Offset(logStart), raftIndex: index)
+            log.endTiering(logStart: logStart, raftIndex: index)
         case .restore(let manifest):
             log.restore(manifest, raftIndex: index)
             log.sections.restoreEpoch = CheckpointSections.restoreInProgress

@@ -10,13 +10,13 @@ import RaftRuntime
 package enum RecordDeletion: Sendable {
     case refused(ErrorCode)
     /// No visible record is below the offset.
-    case nothing(lowWatermark: Int64)
-    case due(Range<Int64>)
+    case nothing(lowWatermark: Offset)
+    case due(Range<Offset>)
 
     /// An `offset` of -1 is the log's end.
-    fileprivate init(before offset: Int64, in partition: Partition) {
+    fileprivate init(before offset: Offset, in partition: Partition) {
         let log = partition.log
-        let (start, end) = (log.visibleStartOffset.rawValue, log.logEndOffset.rawValue)
+        let (start, end) = (log.visibleStartOffset, log.logEndOffset)
         let target = offset == -1 ? end : offset
         if let error = partition.checkLeadership(clientEpoch: -1)
             ?? partition.rules.appendRefusal?.code
@@ -38,7 +38,7 @@ extension PartitionShard {
     package func planDeletion(
         of id: TopicPartition,
         group: UInt64,
-        before offset: Int64
+        before offset: Offset
     ) -> RecordDeletion {
         partition(id, of: group).map { RecordDeletion(before: offset, in: $0) }
             ?? .refused(.notLeaderOrFollower)
@@ -53,9 +53,9 @@ extension PartitionShard {
     package func deleteRecords(
         of id: TopicPartition,
         group: UInt64,
-        before offset: Int64,
+        before offset: Offset,
         act: Int64 = 0
-    ) async -> (lowWatermark: Int64, error: ErrorCode) {
+    ) async -> (lowWatermark: Offset, error: ErrorCode) {
         guard let partition = partition(id, of: group) else { return (-1, .notLeaderOrFollower) }
         return await partition.deleteRecords(before: offset, act: act)
     }
@@ -70,21 +70,21 @@ extension Partition {
 
     /// Advances the log start through the Raft log, so that every replica applies the change.
     func deleteRecords(
-        before offset: Int64,
+        before offset: Offset,
         act: Int64 = 0
-    ) async -> (lowWatermark: Int64, error: ErrorCode) {
-        let offsets: Range<Int64>
+    ) async -> (lowWatermark: Offset, error: ErrorCode) {
+        let offsets: Range<Offset>
         switch RecordDeletion(before: offset, in: self) {
         case .refused(let error): return (-1, error)
         case .nothing(let start): return (start, .none)
         case .due(let due): offsets = due
         }
         CoverageMark.recordsDeleted.hit()
-        let (first, end) = (Offset(offsets.lowerBound), Offset(offsets.upperBound))
+        let (first, end) = (offsets.lowerBound, offsets.upperBound)
         let act = hidingAct(given: act)
         let command: PartitionCommand =
             act == 0
-            ? .deleteRecords(before: end.rawValue) : .hiding(.hide(act: act, offsets: first..<end))
+            ? .deleteRecords(before: end) : .hiding(.hide(act: act, offsets: first..<end))
         do {
             _ = try await replica.proposeAndWait(RaftPayload(command.encoded()))
         } catch {
@@ -93,7 +93,7 @@ extension Partition {
         // The act was undone meanwhile. Clients retry this error, and get another act.
         guard log.visibleStartOffset >= end else { return (-1, .requestTimedOut) }
         if !isRemoved { events.shard.deletions.requested(of: self, offsets) }
-        return (log.visibleStartOffset.rawValue, .none)
+        return (log.visibleStartOffset, .none)
     }
 
     /// Removes the segments below the log's start now, instead of at the next check of retention.

@@ -16,7 +16,7 @@ extension PartitionShard {
 
     /// The number of damaged offsets that another node's replica knows of; `nil` without a
     /// response.
-    package func damagedOffsets(of partition: Partition, on node: Int32) async -> Int64? {
+    package func damagedOffsets(of partition: Partition, on node: NodeID) async -> Int64? {
         let request = PartitionReference(partition.id, groupID: partition.groupID)
         guard environment.logFormat() != .initial, let calls = environment.calls(),
             calls.livePeers[node] != nil
@@ -25,7 +25,7 @@ extension PartitionShard {
     }
 
     /// Whether the node's replica would hand leadership straight back to this one.
-    package func isMoreDamaged(_ node: Int32, of id: TopicPartition) async -> Bool {
+    package func isMoreDamaged(_ node: NodeID, of id: TopicPartition) async -> Bool {
         guard let partition = partition(id) else { return false }
         let damaged = await damagedOffsets(of: partition, on: node)
         return damaged ?? 0 > partition.log.damagedOffsetCount

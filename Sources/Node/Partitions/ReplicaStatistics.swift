@@ -4,9 +4,9 @@ import LogStorage
 /// The size and traffic of one replica.
 package struct ReplicaStatistics: Sendable, Equatable {
     /// `nil` unless the replica serves as the leader.
-    package var leaderEpoch: Int32?
-    package var startOffset: Int64
-    package var endOffset: Int64
+    package var leaderEpoch: LeaderEpoch?
+    package var startOffset: Offset
+    package var endOffset: Offset
     /// The bytes of batches on the node's disk, in segments or still in the WAL, including those
     /// that are kept for undo.
     package var localBytes: Int64
@@ -21,9 +21,9 @@ package struct ReplicaStatistics: Sendable, Equatable {
     package var isDense = false
 
     package init(
-        leaderEpoch: Int32? = nil,
-        startOffset: Int64,
-        endOffset: Int64,
+        leaderEpoch: LeaderEpoch? = nil,
+        startOffset: Offset,
+        endOffset: Offset,
         localBytes: Int64,
         remoteBytes: Int64,
         pendingBytes: Int64 = 0,
@@ -43,8 +43,8 @@ extension ReplicaStatistics {
     /// Call it on the partition's loop.
     package init(_ partition: Partition) {
         leaderEpoch = partition.hasFailed ? nil : partition.leaderEpoch
-        startOffset = partition.log.visibleStartOffset.rawValue
-        endOffset = partition.log.logEndOffset.rawValue
+        startOffset = partition.log.visibleStartOffset
+        endOffset = partition.log.logEndOffset
         localBytes = Int64(partition.log.byteCount)
         remoteBytes = Int64(partition.log.remote.byteCount)
         if partition.isUploading {

@@ -34,7 +34,7 @@ package final class ReplicatedLog: @unchecked Sendable {
 
     private enum Snapshotting {
         /// The next check for a due snapshot comes when the log end reaches `until`.
-        case idle(until: Int64)
+        case idle(until: Offset)
         case running
     }
 
@@ -43,7 +43,7 @@ package final class ReplicatedLog: @unchecked Sendable {
     private weak var state: (any ReplicatedState)?
     package private(set) weak var partition: Partition?
     private var snapshotting = Snapshotting.idle(until: 0)
-    private var waiters: [(offset: Int64, continuation: UnsafeContinuation<Void, Never>)] = []
+    private var waiters: [(offset: Offset, continuation: UnsafeContinuation<Void, Never>)] = []
 
     package init(shard: PartitionShard, snapshots policy: SnapshotPolicy) {
         self.shard = shard
@@ -51,10 +51,10 @@ package final class ReplicatedLog: @unchecked Sendable {
     }
 
     /// The offset after the last applied record.
-    package var end: Int64 { partition?.log.logEndOffset.rawValue ?? 0 }
+    package var end: Offset { partition?.log.logEndOffset ?? 0 }
 
     /// The first offset of the oldest open transaction; ``end`` if there is none.
-    package var stableEnd: Int64 { partition?.log.lastStableOffset.rawValue ?? 0 }
+    package var stableEnd: Offset { partition?.log.lastStableOffset ?? 0 }
 
     // MARK: Following
 
@@ -72,7 +72,7 @@ package final class ReplicatedLog: @unchecked Sendable {
         resumeWaiters(through: end)
     }
 
-    func leadershipChanged(to epoch: Int32?) {
+    func leadershipChanged(to epoch: LeaderEpoch?) {
         state?.leadershipChanged(to: epoch)
         resumeWaiters(through: .max)
     }
@@ -109,13 +109,13 @@ package final class ReplicatedLog: @unchecked Sendable {
     }
 
     /// Returns once the log is applied up to `offset`, or this replica has stopped leading.
-    package func waitUntilApplied(_ offset: Int64) async {
+    package func waitUntilApplied(_ offset: Offset) async {
         await suspend(unless: end >= offset || partition?.leaderEpoch == nil) {
             waiters.append((offset, $0))
         }
     }
 
-    private func resumeWaiters(through offset: Int64) {
+    private func resumeWaiters(through offset: Offset) {
         guard !waiters.isEmpty else { return }
         let ready = waiters.filter { $0.offset <= offset }
         waiters.removeAll { $0.offset <= offset }
@@ -132,13 +132,13 @@ package final class ReplicatedLog: @unchecked Sendable {
     ///     state; `nil` if it failed.
     package func snapshotIfDue(
         stateRecords: @autoclosure () -> Int,
-        write: @escaping @Sendable () async -> Int64?
+        write: @escaping @Sendable () async -> Offset?
     ) {
         guard case .idle(let until) = snapshotting, end >= until, let partition,
             partition.leaderEpoch != nil
         else { return }
         let length = max(policy.leastRecords, Self.snapshotGain * Int64(stateRecords()))
-        let due = partition.log.logStartOffset.rawValue + length
+        let due = partition.log.logStartOffset + length
         guard end >= due else {
             // The state may shrink meanwhile.
             snapshotting = .idle(until: min(due, end + policy.leastRecords))
@@ -148,7 +148,7 @@ package final class ReplicatedLog: @unchecked Sendable {
         Task.immediate(executorPreference: shard.loop) {
             var interval = self.policy.leastRecords
             if let start = await write() {
-                if start > self.policy.keptRecords {
+                if start > Offset(self.policy.keptRecords) {
                     _ = await partition.deleteRecords(before: start - self.policy.keptRecords)
                 }
                 // An open transaction keeps the log long, which would make the next snapshot due at

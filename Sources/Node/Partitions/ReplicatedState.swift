@@ -15,7 +15,7 @@ package protocol ReplicatedState: AnyObject, Sendable {
     func replay(_ batch: RecordBatch) throws
 
     /// The replica leads in `epoch`; with `nil` it stopped leading, failed or was removed.
-    func leadershipChanged(to epoch: Int32?)
+    func leadershipChanged(to epoch: LeaderEpoch?)
 
     /// A membership change was applied, or came with a snapshot.
     func membershipChanged(to membership: Membership)

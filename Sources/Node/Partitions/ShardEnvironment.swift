@@ -102,7 +102,7 @@ package struct ShardEnvironment: Sendable {
         self.published = published
         self.clusterClock = clusterClock
         deletionActs = DeletionActs(nodeID: leaders.nodeID, published: published)
-        incoming = IncomingReplicas(log: log, clock: clusterClock)
+        incoming = IncomingReplicas(log: log, clock: clusterClock.system)
         self.retentionNanoseconds = retentionNanoseconds
         self.producerMilliseconds = producerMilliseconds
         self.log = log

@@ -23,7 +23,7 @@ actor RegistryFollower: LoopActor {
     private let workers: SchemaWorkers
     /// The replica's position as of the last read.
     private(set) var position: SchemaLog.Position?
-    private var lastRead: Int64 = 0
+    private var lastRead: WallTime = 0
     private var waiting: [(confirms: Bool, done: UnsafeContinuation<RegistryError?, Never>)] = []
     private var isReading = false
     private var isIndexing = false
@@ -117,7 +117,7 @@ actor RegistryFollower: LoopActor {
     private func startOver(in groupID: UInt64?) async throws(RegistryError) {
         let start = groupID.map { SchemaLog.Position(groupID: $0) }
         position = start
-        lastRead = loop.clock.wallMilliseconds
+        lastRead = loop.clock.wall
         monitor.update(
             try await withReplica {
                 $0.startOver(at: start)
@@ -127,13 +127,13 @@ actor RegistryFollower: LoopActor {
     }
 
     private func read(confirms: Bool) async throws(RegistryError) {
-        var deadline = loop.clock.monotonicNanoseconds + Self.timeout
+        var deadline = loop.clock.monotonic + Self.timeout
         // The log's end in the first response, so that ongoing writes cannot keep the round from
         // ending.
-        var target: Int64?
+        var target: Offset?
         while true {
             let groupID = try await owner.find(confirms: confirms)?.partitions.first?.groupID
-            let absence = loop.clock.wallMilliseconds - lastRead
+            let absence = loop.clock.wall - lastRead
             if groupID != position?.groupID || groupID != nil && absence > Self.longestAbsence {
                 try await startOver(in: groupID)
                 target = nil
@@ -142,18 +142,18 @@ actor RegistryFollower: LoopActor {
             let response = await log.read(from: start, confirms: confirms && target == nil)
             switch response.status {
             case .done, .doneBeforeOthers:
-                lastRead = loop.clock.wallMilliseconds
+                lastRead = loop.clock.wall
                 let end = target ?? response.end
                 target = end
                 try await apply(response, after: start, through: end)
                 if position?.offset ?? end >= end { return }
-                if position != start { deadline = loop.clock.monotonicNanoseconds + Self.timeout }
+                if position != start { deadline = loop.clock.monotonic + Self.timeout }
             case .mismatch:
                 try await startOver(in: groupID)
                 target = nil
             case .refused, .unknown: await loop.sleep(nanoseconds: Self.pause)
             }
-            guard !isStopped, loop.clock.monotonicNanoseconds < deadline else {
+            guard !isStopped, loop.clock.monotonic < deadline else {
                 throw RegistryError(
                     .noLeader,
                     "\(SchemasTopic.name) cannot be read (\(response.error.name)); retry, and see "
@@ -166,7 +166,7 @@ actor RegistryFollower: LoopActor {
     private func apply(
         _ response: SchemaLog.Response,
         after start: SchemaLog.Position,
-        through end: Int64
+        through end: Offset
     ) async throws(RegistryError) {
         guard response.end > start.offset else { return }
         let (reached, statistics) = try await withReplica { replica in

@@ -50,16 +50,16 @@ final class RegistryReplica: @unchecked Sendable {
             }
             rest = rest.dropFirst(batch.bytes.count)
             // After an error the same range is read again.
-            guard batch.nextOffset.rawValue > offset else { continue }
-            for record in records where record.offset.rawValue >= offset {
+            guard batch.nextOffset > offset else { continue }
+            for record in records where record.offset >= offset {
                 core.apply(
                     RegistryRecord(key: record.key?.array ?? [], value: record.value?.array),
                     at: record.offset.rawValue,
                     timestamp: record.timestamp < 0 ? nil : record.timestamp
                 )
             }
-            position?.offset = batch.nextOffset.rawValue
-            position?.epoch = batch.partitionLeaderEpoch.rawValue
+            position?.offset = batch.nextOffset
+            position?.epoch = batch.partitionLeaderEpoch
         }
     }
 

@@ -43,7 +43,7 @@ package actor RegistryService: LoopActor {
     /// A request's jobs so far.
     private struct Work {
         let findings = SchemaFindings()
-        var deadline: Int64
+        var deadline: MonotonicTime
     }
 
     private typealias Decided = (decision: RegistryDecision, position: SchemaLog.Position?)
@@ -229,7 +229,7 @@ package actor RegistryService: LoopActor {
     }
 
     private func newWork() -> Work {
-        Work(deadline: loop.clock.monotonicNanoseconds + Self.jobTimeout)
+        Work(deadline: loop.clock.monotonic + Self.jobTimeout)
     }
 
     /// Decides until no more jobs are needed; `willRun` is called before each job.
@@ -292,10 +292,10 @@ package actor RegistryService: LoopActor {
         }
         try request.checkRoute()
         if let failure = await follower.catchUp() { throw failure }
-        work.deadline = loop.clock.monotonicNanoseconds + Self.jobTimeout
+        work.deadline = loop.clock.monotonic + Self.jobTimeout
         let first = try await decide(request, caller, work).decision
         guard !first.records.isEmpty else { return first.response }
-        work.deadline = loop.clock.monotonicNanoseconds + 2 * RegistryFollower.timeout
+        work.deadline = loop.clock.monotonic + 2 * RegistryFollower.timeout
         return try await change(request, caller, work)
     }
 
@@ -327,7 +327,7 @@ package actor RegistryService: LoopActor {
         // Turns only save repeated decisions: the position keeps an append safe without one.
         var turn: Signal?
         defer { end(&turn) }
-        while !isStopped, loop.clock.monotonicNanoseconds < work.deadline {
+        while !isStopped, loop.clock.monotonic < work.deadline {
             guard turn != nil else {
                 turn = await takeTurn()
                 continue
@@ -398,7 +398,7 @@ package actor RegistryService: LoopActor {
 
     /// One batch, so that a change is committed whole or not at all.
     private func batch(of records: [RegistryRecord]) throws(RegistryError) -> RecordBatch {
-        var builder = RecordBatchBuilder(baseTimestamp: loop.clock.wallMilliseconds)
+        var builder = RecordBatchBuilder(baseTimestamp: loop.clock.wall.rawValue)
         for record in records {
             builder.append(key: ByteSlice(record.key), value: record.value.map { ByteSlice($0) })
         }

@@ -13,14 +13,14 @@ package final class SchemaLog: NodeCallHandler {
     /// A reader's position in the log.
     struct Position: Sendable, Equatable, BinaryCodable {
         let groupID: UInt64
-        var offset: Int64 = 0
+        var offset: Offset = 0
         /// The leader epoch of the batch before the offset.
-        var epoch: Int32 = -1
+        var epoch: LeaderEpoch = -1
 
         static let layout = Layout(
             Self.init,
             fields: Field(\.groupID),
-            Field(\.offset, as: .standard.nonNegative),
+            Field(\.offset, as: Int64.layout.nonNegative.typed(as: Offset.self)),
             Field(\.epoch)
         )
     }
@@ -40,7 +40,7 @@ package final class SchemaLog: NodeCallHandler {
 
         let status: Status
         var error = ErrorCode.none
-        var end: Int64 = 0
+        var end: Offset = 0
         var batches = ByteSlice()
 
         static let layout = Layout(
@@ -103,7 +103,7 @@ package final class SchemaLog: NodeCallHandler {
         return await send(Self.appendCall, (position, batch.bytes), to: leader)
     }
 
-    private var leader: Int32? {
+    private var leader: NodeID? {
         let image = environment.published.current
         return image.topic(SchemasTopic.name)?.partitions.first.flatMap {
             environment.leaders.leader(of: $0, in: image)
@@ -117,7 +117,7 @@ package final class SchemaLog: NodeCallHandler {
     private func send<Request>(
         _ call: NodeCall<Request, Response>,
         _ request: Request,
-        to leader: Int32
+        to leader: NodeID
     ) async -> Response {
         let timeout = Int64.milliseconds(Int64(Self.timeoutMilliseconds) + 500)
         let response = try? await environment.calls()?.send(
@@ -175,7 +175,7 @@ package final class SchemaLog: NodeCallHandler {
         if confirms, !(await partition.confirmsLead()) { return notLeader }
         var item = ReadItem(
             groupID: position.groupID,
-            offset: max(position.offset, partition.log.logStartOffset.rawValue),
+            offset: max(position.offset, partition.log.logStartOffset),
             maxBytes: readBytes,
             mode: .inOrder(ResponseSpace(bytes: readBytes)),
             lastFetchedEpoch: position.epoch

@@ -40,7 +40,7 @@ final class SchemaWorkers: Sendable {
     func run(_ job: SchemaJob) async { _ = await perform(job, beginningBy: .max) }
 
     /// Runs a job for a request.
-    func run(_ job: SchemaJob, beginningBy deadline: Int64) async throws(RegistryError) {
+    func run(_ job: SchemaJob, beginningBy deadline: MonotonicTime) async throws(RegistryError) {
         let kind = job.kind
         let count = state.withLock {
             $0.requests[kind, default: 0] += 1
@@ -59,10 +59,10 @@ final class SchemaWorkers: Sendable {
         }
     }
 
-    private func perform(_ job: SchemaJob, beginningBy deadline: Int64) async -> Bool {
+    private func perform(_ job: SchemaJob, beginningBy deadline: MonotonicTime) async -> Bool {
         guard !isStopped else { return false }
         return await worker(for: job.kind).run { [self] in
-            guard !isStopped, clock.monotonicNanoseconds < deadline else { return false }
+            guard !isStopped, clock.monotonic < deadline else { return false }
             job.run()
             return true
         }

@@ -1,5 +1,7 @@
 import ClusterMetadata
+import KafkaProtocol
 import NodeCore
+import Platform
 import Security
 
 /// An act as an operator sees it, whether the metadata or a coordinator keeps it.
@@ -37,9 +39,8 @@ package struct ActSummary: Sendable, Equatable {
     package var subject: Subject
     /// `nil` if no client asked for it: a link did, or the nodes' settings.
     package var principal: String?
-    /// Milliseconds since 1970, like ``expiry``.
-    package var time: Int64
-    package var expiry: Int64
+    package var time: ClusterTime
+    package var expiry: ClusterTime
     package var state: State
     /// Offsets that are kept; `nil` if that is unknown, and for a group.
     package var records: Int64?
@@ -100,7 +101,7 @@ extension ActSummary {
             subject: .group(act.group),
             principal: act.principal,
             time: act.time,
-            expiry: min(act.time, .max / 2) + image.undoRetention,
+            expiry: min(act.time, ClusterTime(.max / 2)) + image.undoRetention,
             state: .kept,
             positions: act.positions
         )
@@ -120,7 +121,7 @@ extension ActSummary {
 
 extension KeptPartition {
     /// The offsets of a range that the log still has.
-    func count(_ range: Range<Int64>) -> Int64 { Int64(range.clamped(to: offsets).count) }
+    func count(_ range: Range<Offset>) -> Int64 { Int64(range.clamped(to: offsets).count) }
 
     fileprivate func size(keptFor act: UndoAct) -> (records: Int64, bytes: Int64) {
         let all = hidden.reduce(0) { $0 + count($1.offsets) }

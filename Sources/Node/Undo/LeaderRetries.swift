@@ -8,19 +8,19 @@ struct LeaderRetries {
     private static let interval = Int64.milliseconds(200)
 
     private let loop: EventLoop
-    private let deadline: Int64
+    private let deadline: MonotonicTime
     private var hasRetried = false
 
     init(on loop: EventLoop) {
         self.loop = loop
-        deadline = loop.clock.monotonicNanoseconds + Self.duration
+        deadline = loop.clock.monotonic + Self.duration
     }
 
     /// Waits until the next attempt is due; false if there is none.
     ///
     /// There is always a second one, since the first may have spent the time on a dead leader.
     mutating func pause() async -> Bool {
-        guard !hasRetried || loop.clock.monotonicNanoseconds < deadline else { return false }
+        guard !hasRetried || loop.clock.monotonic < deadline else { return false }
         hasRetried = true
         await loop.sleep(nanoseconds: Self.interval)
         return true

@@ -247,7 +247,7 @@ struct TopicPlanner {
     private func addReplacement(of topic: MetadataImage.Topic, to plan: inout UndoPlan) async {
         plan.needs.append((.delete, .topic(topic.name)))
         let partitions = await parts.records.describe([topic])[topic.id] ?? []
-        let counts = partitions.compactMap { $0.map { $0.count($0.visibleStart()..<Int64.max) } }
+        let counts = partitions.compactMap { $0.map { $0.count($0.visibleStart()..<Offset.max) } }
         let amount =
             counts.count == topic.partitions.count
             ? "up to " + counted(counts.reduce(0, &+), "record") + " so far"

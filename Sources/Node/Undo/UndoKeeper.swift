@@ -31,7 +31,7 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
     private var isStopped = false
     private var running: Set<Job> = []
     /// By act, since when all partitions of its topic respond, and one has an open transaction.
-    private var openSince: [Int64: Int64] = [:]
+    private var openSince: [Int64: MonotonicTime] = [:]
     private var timer: LoopTimer?
 
     package init(cluster: ClusterState, parts: UndoParts) {
@@ -69,7 +69,7 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
             start(act.isPurging ? .erase : .undo(topicID: act.topicID))
         }
         if let next = image.undo.nextToExpire {
-            let left = image.expiry(of: next) &- now
+            let left = image.expiry(of: next).rawValue &- now.rawValue
             if image.undoRetention == 0 || mayExpire && left <= 0 {
                 start(.expire)
             } else {
@@ -191,7 +191,7 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
         keepsName: Bool
     ) async -> Bool {
         let partitions = await parts.records.describe([topic])[topic.id] ?? [nil]
-        let now = loop.clock.monotonicNanoseconds
+        let now = loop.clock.monotonic
         let since = openSince.removeValue(forKey: act.id) ?? now
         guard !partitions.contains(where: { $0 == nil }) else { return false }
         guard !keepsName, partitions.contains(where: { $0?.hasOpenTransactions == true }),

@@ -264,9 +264,9 @@ package struct UndoService: Sendable {
             begun.append((plan, id))
         }
         let clock = cluster.loop.clock
-        let deadline = clock.monotonicNanoseconds + timeout
+        let deadline = clock.monotonic + timeout
         for (plan, id) in begun
-        where await !hasEnded(plan, from: id, within: deadline - clock.monotonicNanoseconds) {
+        where await !hasEnded(plan, from: id, within: deadline - clock.monotonic) {
             let ids = Set(begun.flatMap(\.plan.acts))
             let purging = cluster.image.undo.all.filter { $0.isPurging && ids.contains("\($0.id)") }
             let awaited = await parts.eraser.erase(purging)
@@ -285,7 +285,7 @@ package struct UndoService: Sendable {
     /// Waits until no act of the plan is being undone or purged any more.
     private func hasEnded(_ plan: UndoPlan, from id: Int64, within timeout: Int64) async -> Bool {
         let (loop, ids) = (cluster.loop, plan.acts.compactMap { Int64($0) })
-        let deadline = loop.clock.monotonicNanoseconds + timeout
+        let deadline = loop.clock.monotonic + timeout
         func isCopyKept(_ act: UndoAct) -> Bool {
             act.id == id && act.state == .kept && plan.act.kind == .enableCompaction
                 && plan.name == nil
@@ -294,7 +294,7 @@ package struct UndoService: Sendable {
             id < undo.nextID && ids.allSatisfy { undo[$0].map(isCopyKept) ?? true }
         }
         while !isOver(cluster.image.undo) {
-            guard loop.clock.monotonicNanoseconds < deadline else { return false }
+            guard loop.clock.monotonic < deadline else { return false }
             await loop.sleep(nanoseconds: Self.pollInterval)
         }
         return true

@@ -27,7 +27,7 @@ final class CachedPartition: EntryCachePolicy {
     /// The entries through `index` were cached at `time` or later.
     private struct Sample {
         let index: UInt64
-        let time: Int64
+        let time: MonotonicTime
     }
 
     let partition: Partition
@@ -36,7 +36,7 @@ final class CachedPartition: EntryCachePolicy {
     private var sampledIndex: UInt64 = 0
     private var flushRequestedThrough: UInt64 = 0
     /// When the entries that no sample covers began to arrive; `nil` while the replica is not marked.
-    private var unsampledSince: Int64?
+    private var unsampledSince: MonotonicTime?
 
     init(_ partition: Partition, owner: ShardCaching) {
         self.partition = partition
@@ -48,7 +48,7 @@ final class CachedPartition: EntryCachePolicy {
         guard payload.isRecordBatchEntry, let batch = RecordBatch(entry: payload),
             !mustBeSynced(batch), !partition.log.hasFailedWrite
         else { return false }
-        let unflushed = batch.nextOffset.rawValue - partition.log.flushedOffset.rawValue
+        let unflushed = batch.nextOffset - partition.log.flushedOffset
         if unflushed > Self.maxOffsets / 2 { owner.requestFlush(partition) }
         guard unflushed <= Self.maxOffsets, partition.log.unflushedBytes < Self.maxBytes else {
             return false
@@ -78,7 +78,7 @@ final class CachedPartition: EntryCachePolicy {
     }
 
     /// Makes old entries durable; returns false once nothing is cached and the mark is cleared.
-    func syncOldEntries(now: Int64) -> Bool {
+    func syncOldEntries(now: MonotonicTime) -> Bool {
         let (log, replica) = (partition.log, partition.replica)
         let last = replica.lastIndex.rawValue
         let isIdle = last == sampledIndex

@@ -1,16 +1,18 @@
 import Bytes
 import ClusterMetadata
 import Coordinators
+import KafkaProtocol
 import LogStorage
 import NodeCore
 import Partitions
+import Platform
 
 /// A majority of a partition's voters may have lost records that they had not yet synced.
 package struct CachedWriteLoss: Sendable, Equatable {
-    /// When a leader recorded it, in milliseconds since 1970.
-    package let time: Int64
+    /// When a leader recorded it.
+    package let time: ClusterTime
     /// The offsets that the log skips; any record that is missing had one of them.
-    package let offsets: Range<Int64>
+    package let offsets: Range<Offset>
 }
 
 extension CachedWriteLoss: BinaryCodable {
@@ -21,8 +23,11 @@ extension CachedWriteLoss: BinaryCodable {
             else: { _, run in .invalidLength(run.0) }
         )
         .map(
-            { time, run in Self(time: time, offsets: run.0..<run.0 + Int64(run.1)) },
-            encoding: { ($0.time, ($0.offsets.lowerBound, $0.offsets.count)) }
+            { time, run in
+                let first = Offset(run.0)
+                return Self(time: ClusterTime(time), offsets: first..<first + Int64(run.1))
+            },
+            encoding: { ($0.time.rawValue, ($0.offsets.lowerBound.rawValue, $0.offsets.count)) }
         )
 }
 
@@ -94,7 +99,7 @@ package struct CachingSection: PartitionState, Equatable {
     }
 
     /// A log that is restored from before a loss must not skip that loss's offsets later.
-    package mutating func truncate(at end: Int64) {
+    package mutating func truncate(at end: Offset) {
         if let loss, loss.offsets.lowerBound > end { (self.loss, lossCount) = (nil, 0) }
     }
 

@@ -22,7 +22,7 @@ final class LossRecorder: LeadershipGate {
     }
 
     func defersServing(_ partition: Partition, in term: Term, on loop: EventLoop) -> Bool {
-        let (section, end) = (partition.log.writeCaching, partition.log.logEndOffset.rawValue)
+        let (section, end) = (partition.log.writeCaching, partition.log.logEndOffset)
         guard section.suspectsLoss || section.loss?.offsets.contains(end) == true else {
             return false
         }
@@ -51,12 +51,12 @@ final class LossRecorder: LeadershipGate {
     }
 
     private func nextEntry(of partition: Partition, in term: Term) -> RaftPayload? {
-        let (section, end) = (partition.log.writeCaching, partition.log.logEndOffset.rawValue)
+        let (section, end) = (partition.log.writeCaching, partition.log.logEndOffset)
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .cacheLossUnreported { return nil }
         #endif
         if section.suspectsLoss {
-            CoverageMark.cacheLoss.hit(partition.groupID, UInt64(end))
+            CoverageMark.cacheLoss.hit(partition.groupID, UInt64(end.rawValue))
             let loss = CachedWriteLoss(
                 time: max(0, clock.now),
                 offsets: end..<end + CachedPartition.maxOffsets
@@ -68,7 +68,7 @@ final class LossRecorder: LeadershipGate {
         #endif
         guard let skipped = section.loss?.offsets, skipped.contains(end) else { return nil }
         let gap = RecordBatch.gap(
-            Offset(end)..<Offset(skipped.upperBound),
+            end..<skipped.upperBound,
             leaderEpoch: LeaderEpoch(term)
         )
         return RaftPayload(gap.bytes)

@@ -44,10 +44,10 @@ package final class ShardCaching: PartitionObserver, @unchecked Sendable {
         partition.replica.announceLoss(with: lossNotice)
     }
 
-    package func leadershipChanged(of partition: Partition, to epoch: Int32?) {
+    package func leadershipChanged(of partition: Partition, to epoch: LeaderEpoch?) {
         proposed[partition.groupID] = nil
         if let skipped = partition.log.writeCaching.loss?.offsets {
-            partition.log.producers.lostBefore = Offset(skipped.upperBound)
+            partition.log.producers.lostBefore = skipped.upperBound
         }
         configurationChanged(of: partition)
     }
@@ -110,10 +110,10 @@ package final class ShardCaching: PartitionObserver, @unchecked Sendable {
     func requestFlush(_ partition: Partition) { shard?.onLoop { $0.requestFlush(partition) } }
 
     /// Starts checking the age of a partition's cached entries, and returns the monotonic time.
-    func startTiming(_ partition: CachedPartition) -> Int64 {
+    func startTiming(_ partition: CachedPartition) -> MonotonicTime {
         timed.append(partition)
         scheduleCheck()
-        return loop.clock.monotonicNanoseconds
+        return loop.clock.monotonic
     }
 
     private func scheduleCheck() {
@@ -123,7 +123,7 @@ package final class ShardCaching: PartitionObserver, @unchecked Sendable {
 
     private func check() {
         timer = nil
-        let now = loop.clock.monotonicNanoseconds
+        let now = loop.clock.monotonic
         timed = timed.filter { $0.syncOldEntries(now: now) }
         scheduleCheck()
     }

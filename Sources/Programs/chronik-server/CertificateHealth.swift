@@ -33,7 +33,7 @@ struct CertificateHealth {
         _ clock: any Clock,
         canFail: Bool = true
     ) -> NodeCondition? {
-        let now = clock.wallMilliseconds / 1_000
+        let now = clock.wall.rawValue / 1_000
         let failed = status.expiries.first { canFail && $0.isRequired && $0.validUntil <= now }
         guard let due = failed ?? status.expiries.first(where: { $0.isDue(at: now) }) else {
             return nil

@@ -1,6 +1,7 @@
 import Configuration
 import Glibc
 import Inspection
+import KafkaProtocol
 import ObjectStorage
 import Platform
 import ServerDefaults
@@ -57,7 +58,7 @@ enum DirectoryTool {
                 request,
                 in: command.configuration.dataDirectory,
                 files: platform.files,
-                now: platform.clock.wallMilliseconds
+                now: platform.clock.wall
             )
             print(report, terminator: "")
             fflush(nil)
@@ -73,13 +74,13 @@ enum DirectoryTool {
         let platform = RealPlatform(loopCount: 1)
         let configuration = command.configuration
         var defaults = DirectoryInspection.Defaults()
-        defaults.nodeID = Int32(configuration.nodeID)
+        defaults.nodeID = NodeID(Int32(configuration.nodeID))
         defaults.offsetsPartitions = configuration.broker.offsetsPartitions
         defaults.transactionPartitions = configuration.broker.transactionPartitions
         defaults.hasPeers = command.hasPeers
         defaults.generator = platform.makeGenerator()
         let (path, files) = (configuration.dataDirectory, platform.files)
-        let now = command.action == .applyRepair ? platform.clock.wallMilliseconds : nil
+        let now = command.action == .applyRepair ? platform.clock.wall : nil
         let report =
             command.action == .inspect
             ? Report(inspecting: path, files: files, defaults: defaults)

@@ -155,7 +155,7 @@ struct DryStart: StartChecker {
     }
 
     private func expiredCertificate(of tls: NodeTLS) -> String? {
-        let now = platform.clock.wallMilliseconds / 1_000
+        let now = platform.clock.wall.rawValue / 1_000
         guard let first = tls.status.expiries.first, first.validUntil <= now else { return nil }
         return "\(first.description(at: now)); replace it, so that nodes can connect"
     }

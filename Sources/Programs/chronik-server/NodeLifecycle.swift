@@ -80,7 +80,7 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
     private func start(
         _ openListener: @Sendable () async throws -> (AdminEndpoint?, RegistryServer?)
     ) async {
-        let began = loop.clock.monotonicNanoseconds
+        let began = loop.clock.monotonic
         Self.log.info(
             "starting",
             ["release": ChronikServer.version, "node": "\(settings.broker.nodeID)"]
@@ -112,7 +112,7 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
             reportCertificates(of: node)
             admin?.publish(node, loop: loop)
             registry?.publish(node, loop: loop)
-            let took = (loop.clock.monotonicNanoseconds - began) / 1_000_000
+            let took = (loop.clock.monotonic - began) / 1_000_000
             Self.log.info(
                 "ready for Kafka clients",
                 [

@@ -1,5 +1,6 @@
 import Bytes
 import Configuration
+import KafkaProtocol
 import NodeCore
 import Platform
 import Raft
@@ -24,7 +25,7 @@ struct NodeSecurity {
         marker = configuration.server.nodeTLSMarker
         hosts = Dictionary(
             uniqueKeysWithValues: configuration.nodes.map {
-                (ReplicaID(node: Int32($0.id)), $0.raftAddress.host)
+                (ReplicaID(node: NodeID(Int32($0.id))), $0.raftAddress.host)
             }
         )
         let own = configuration.raftAdvertisedAddress.host

@@ -4,6 +4,7 @@ import ClusterMetadata
 import Configuration
 import ControlPlane
 import Coordinators
+import KafkaProtocol
 import Links
 import LogStorage
 import NodeCore
@@ -59,7 +60,9 @@ enum NodeSettings {
         let cluster = configuration.server.cluster
         settings.cluster = ClusterSettings(
             clusterID: configuration.name,
-            nodes: configuration.nodes.map { .init(id: Int32($0.id), raft: $0.raftAddress) },
+            nodes: configuration.nodes.map {
+                .init(id: NodeID(Int32($0.id)), raft: $0.raftAddress)
+            },
             raftListen: configuration.raftListenAddress,
             raftAdvertised: configuration.raftAdvertisedAddress,
             defaultReplicationFactor: Int16(configuration.defaultReplicationFactor),
@@ -150,7 +153,7 @@ enum NodeSettings {
         broker.listeners = configuration.listeners
         broker.isTrial = configuration.isTrial
         broker.dataDirectory = configuration.dataDirectory
-        broker.nodeID = Int32(configuration.nodeID)
+        broker.nodeID = NodeID(Int32(configuration.nodeID))
         if let level = configuration.maxFeatureLevel.flatMap({ FeatureLevel(rawValue: Int16($0)) })
         {
             broker.maxFeatureLevel = min(level, .newest)

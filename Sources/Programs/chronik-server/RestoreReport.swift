@@ -10,7 +10,8 @@ enum RestoreReport {
             switch listed.root {
             case .success(let point):
                 [
-                    "\(point.id)", UTCText.iso8601(milliseconds: point.time), "\(point.nodeCount)",
+                    "\(point.id)", UTCText.iso8601(milliseconds: point.time.rawValue),
+                    "\(point.nodeCount)",
                     "\(point.topics.count)",
                     "\(point.topics.reduce(0) { $0 &+ $1.byteCount })",
                 ]
@@ -31,7 +32,7 @@ enum RestoreReport {
                 + (topic.isTiered ? [] : [remark])
         }
         let nodes = point.nodeCount == 1 ? "1 node" : "\(point.nodeCount) nodes"
-        let time = UTCText.iso8601(milliseconds: point.time)
+        let time = UTCText.iso8601(milliseconds: point.time.rawValue)
         return [
             "recovery point \(point.id) of \(time), cluster \(point.clusterID), \(nodes)",
             "",
@@ -58,7 +59,8 @@ enum RestoreReport {
     }
 
     /// Times are in milliseconds.
-    static func warnings(_ plan: RestorePlan, now: Int64, recoveryInterval: Int64) -> [String] {
+    static func warnings(_ plan: RestorePlan, now: ClusterTime, recoveryInterval: Int64) -> [String]
+    {
         var warnings: [String] = []
         if let newest = plan.newest, (now - newest.time) / 2 < recoveryInterval {
             warnings.append(
@@ -70,7 +72,7 @@ enum RestoreReport {
         for other in plan.alternatives {
             warnings.append(
                 "another cluster shares the prefix, and its newest point is of"
-                    + " \(UTCText.iso8601(milliseconds: other.time)); if that is the one to"
+                    + " \(UTCText.iso8601(milliseconds: other.time.rawValue)); if that is the one to"
                     + " continue, use --point \(other.id)"
             )
         }

@@ -81,7 +81,7 @@ struct RestoreTool: Sendable {
         }
         output(RestoreReport.plan(plan))
         let interval = Int64(command.configuration.objectStore.recoveryIntervalMilliseconds)
-        let now = platform.clock.wallMilliseconds
+        let now = ClusterTime(platform.clock.wall.rawValue)
         for warning in RestoreReport.warnings(plan, now: now, recoveryInterval: interval) {
             note("warning: " + warning)
         }

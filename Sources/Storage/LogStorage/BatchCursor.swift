@@ -45,7 +45,7 @@ struct BatchCursor {
         guard bytes[16] == 2, count >= RecordBatch.headerBytes, count <= left else {
             throw damage("no valid batch header")
         }
-        let offsetsLeft = segment.nextOffset.rawValue - offset.rawValue
+        let offsetsLeft = segment.nextOffset - offset
         let offsetCount = Int64(batch.lastOffsetDelta) + 1
         guard batch.baseOffset == offset, offsetCount > 0, offsetCount <= offsetsLeft,
             (count == left) == (offsetCount == offsetsLeft)

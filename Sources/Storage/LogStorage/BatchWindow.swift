@@ -9,8 +9,8 @@ struct BatchWindow {
     static let overhead = 192
 
     private struct Slot {
-        let baseOffset: Int64
-        let nextOffset: Int64
+        let baseOffset: Offset
+        let nextOffset: Offset
         let maxTimestamp: Int64
         /// The running total of batch bytes through this batch, since the window began.
         let end: Int
@@ -36,14 +36,14 @@ struct BatchWindow {
 
     var unflushedMemory: Int { unflushedBytes + (slots.count - firstUnflushed) * Self.overhead }
 
-    var firstOffset: Offset? { first < slots.count ? Offset(slots[first].baseOffset) : nil }
+    var firstOffset: Offset? { first < slots.count ? slots[first].baseOffset : nil }
 
     /// Adds the next batch; returns the memory it takes.
     mutating func append(_ batch: RecordBatch) -> Int {
         end += batch.bytes.count
         let slot = Slot(
-            baseOffset: batch.baseOffset.rawValue,
-            nextOffset: batch.nextOffset.rawValue,
+            baseOffset: batch.baseOffset,
+            nextOffset: batch.nextOffset,
             maxTimestamp: batch.maxTimestamp,
             end: end,
             bytes: batch.bytes,
@@ -59,13 +59,13 @@ struct BatchWindow {
 
     /// Reads the batches that overlap `offsets`, whose first offset must be in memory.
     func read(_ offsets: Range<Offset>, maxBytes: Int, minOneBatch: Bool) -> ReadBatches {
-        var index = batchIndex(of: offsets.lowerBound.rawValue)
+        var index = batchIndex(of: offsets.lowerBound)
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .fetchSkips, offsets.lowerBound.rawValue % 64 == 63 {
             index = min(index + 1, slots.count - 1)
         }
         #endif
-        let limit = slots[index...].firstPosition { $0.baseOffset >= offsets.upperBound.rawValue }
+        let limit = slots[index...].firstPosition { $0.baseOffset >= offsets.upperBound }
         while index < limit - 1, slots[index].isGap { index += 1 }
         var (after, count, copied) = (index, 0, 0)
         for next in index..<limit where next == index || !slots[next].isGap {
@@ -76,7 +76,7 @@ struct BatchWindow {
             after = next + 1
         }
         guard after > index else { return ReadBatches(ByteRope(), end: offsets.lowerBound) }
-        let end = Offset(slots[after - 1].nextOffset)
+        let end = slots[after - 1].nextOffset
         let tail = slots[after - 1].isThinned ? slots[after - 1].bytes.count : 0
         guard after - index > 1 else {
             return ReadBatches(
@@ -99,13 +99,13 @@ struct BatchWindow {
 
     /// Bytes from the batch that holds an offset to the end.
     func bytes(from offset: Offset) -> Int {
-        let index = batchIndex(of: offset.rawValue)
+        let index = batchIndex(of: offset)
         guard index < slots.count else { return 0 }
         return end - slots[index].end + slots[index].bytes.count
     }
 
     /// The index of the batch that holds an offset, which is the first that ends after it.
-    private func batchIndex(of offset: Int64) -> Int {
+    private func batchIndex(of offset: Offset) -> Int {
         // Most readers are near the end, and older slots are not in the processor's cache.
         var (low, high) = (max(first, slots.count - 4), slots.count)
         if low > first, slots[low - 1].nextOffset > offset { (low, high) = (first, low - 1) }
@@ -118,13 +118,13 @@ struct BatchWindow {
 
     /// The first batch with at least `timestamp`, starting at the one that holds `offset`.
     func firstBatch(from offset: Offset, reaching timestamp: Int64) -> RecordBatch? {
-        slots[batchIndex(of: offset.rawValue)...].first { $0.maxTimestamp >= timestamp }
+        slots[batchIndex(of: offset)...].first { $0.maxTimestamp >= timestamp }
             .map { RecordBatch(committed: $0.bytes) }
     }
 
     /// The batch with the largest timestamp, starting at the one that holds `offset`.
     func batchOfMaxTimestamp(from offset: Offset) -> RecordBatch? {
-        slots[batchIndex(of: offset.rawValue)...].max { $0.maxTimestamp < $1.maxTimestamp }
+        slots[batchIndex(of: offset)...].max { $0.maxTimestamp < $1.maxTimestamp }
             .map { RecordBatch(committed: $0.bytes) }
     }
 
@@ -132,14 +132,14 @@ struct BatchWindow {
     /// total.
     func batches(from offset: Offset, maxBytes: Int) -> [RecordBatch] {
         let start = end - bytes(from: offset)
-        return slots[batchIndex(of: offset.rawValue)...]
+        return slots[batchIndex(of: offset)...]
             .prefix { $0.end - $0.bytes.count - start < maxBytes }
             .map { RecordBatch(committed: $0.bytes) }
     }
 
     /// The batches from the one that holds an offset on.
     func batches(from offset: Offset) -> some Sequence<RecordBatch> {
-        slots[batchIndex(of: offset.rawValue)...].lazy.map { RecordBatch(committed: $0.bytes) }
+        slots[batchIndex(of: offset)...].lazy.map { RecordBatch(committed: $0.bytes) }
     }
 
     var unflushed: [RecordBatch] {
@@ -159,7 +159,7 @@ struct BatchWindow {
     /// Marks the batches below `offset` as flushed, and returns the newly flushed bytes.
     mutating func markFlushed(through offset: Offset) -> Int {
         var count = 0
-        while firstUnflushed < slots.count, slots[firstUnflushed].nextOffset <= offset.rawValue {
+        while firstUnflushed < slots.count, slots[firstUnflushed].nextOffset <= offset {
             count += slots[firstUnflushed].bytes.count
             firstUnflushed += 1
         }
@@ -171,7 +171,7 @@ struct BatchWindow {
     mutating func evict(through offset: Offset) -> Int {
         let start = first
         var count = 0
-        while first < firstUnflushed, slots[first].nextOffset <= offset.rawValue {
+        while first < firstUnflushed, slots[first].nextOffset <= offset {
             count += slots[first].memory
             first += 1
         }

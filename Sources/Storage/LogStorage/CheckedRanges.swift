@@ -25,9 +25,9 @@ package final class CheckedRanges: Sendable {
     private struct State {
         var newer: [Key: Run] = [:]
         var older: [Key: Run] = [:]
-        var agedAt = Int64.min / 2
+        var agedAt = MonotonicTime(Int64.min / 2)
 
-        mutating func age(at now: Int64) {
+        mutating func age(at now: MonotonicTime) {
             guard now - agedAt >= CheckedRanges.period || newer.count >= CheckedRanges.mostRuns
             else { return }
             older = now - agedAt < 2 * CheckedRanges.period ? newer : [:]
@@ -59,7 +59,7 @@ package final class CheckedRanges: Sendable {
     func forgetAll() { state.withLock { ($0.newer, $0.older) = ([:], [:]) } }
 
     fileprivate func run(of file: FileVersion, at position: Int) -> Run? {
-        let (key, now) = (Key(file: file, position: position), clock.monotonicNanoseconds)
+        let (key, now) = (Key(file: file, position: position), clock.monotonic)
         return state.withLock { state in
             state.age(at: now)
             return state.newer[key] ?? state.older[key]
@@ -67,7 +67,7 @@ package final class CheckedRanges: Sendable {
     }
 
     fileprivate func add(_ run: Run, of file: FileVersion) {
-        let now = clock.monotonicNanoseconds
+        let now = clock.monotonic
         state.withLock { state in
             state.age(at: now)
             state.newer[Key(file: file, position: run.bytes.lowerBound)] = run

@@ -208,7 +208,7 @@ package struct Checkpoint: Sendable, Equatable {
         for segment in segments {
             for number in [
                 segment.baseOffset.rawValue, segment.nextOffset.rawValue, Int64(segment.size),
-                segment.maxTimestamp, segment.maxTimestampOffset.rawValue, segment.created,
+                segment.maxTimestamp, segment.maxTimestampOffset.rawValue, segment.created.rawValue,
             ] { out.write(number) }
             // A snapshot has all index entries, whereas a restart finds only the written ones.
             let (offsets, timestamps) =
@@ -222,7 +222,7 @@ package struct Checkpoint: Sendable, Equatable {
         for (id, producer) in producers {
             out.write(id)
             out.write(producer.epoch)
-            out.write(producer.lastActive)
+            out.write(producer.lastActive.rawValue)
             out.write(UInt8(producer.recent.count))
             for batch in producer.recent {
                 out.write(batch.baseSequence)
@@ -240,7 +240,7 @@ package struct Checkpoint: Sendable, Equatable {
     }
 
     var hasProducerTimestamps: Bool {
-        producers.values.contains { $0.lastTimestamp != $0.lastActive }
+        producers.values.contains { $0.lastTimestamp != $0.lastActive.rawValue }
     }
 
     /// One number per element of a list; `nil` if all have the usual value.
@@ -334,7 +334,8 @@ package struct Checkpoint: Sendable, Equatable {
             logEndOffset == segments.last?.nextOffset ?? logEndOffset
         else { throw .invalidLength(logEndOffset.rawValue) }
         for segment in segments {
-            guard segment.created.magnitude < limit, segment.size > 0 || segment.offsets.isEmpty
+            guard segment.created.rawValue.magnitude < limit,
+                segment.size > 0 || segment.offsets.isEmpty
             else { throw .invalidLength(segment.baseOffset.rawValue) }
         }
     }
@@ -355,7 +356,7 @@ package struct Checkpoint: Sendable, Equatable {
         segment.size = Int(size)
         segment.maxTimestamp = try reader.read()
         segment.maxTimestampOffset = Offset(try reader.read())
-        segment.created = try reader.read()
+        segment.created = ClusterTime(try reader.read())
         segment.indexEntries = Int(try reader.readUInt32())
         segment.timeIndexEntries = Int(try reader.readUInt32())
         segments.append(segment)
@@ -365,7 +366,7 @@ package struct Checkpoint: Sendable, Equatable {
         let id: Int64 = try reader.read()
         var producer = ProducerTable.Producer(
             epoch: try reader.read(),
-            lastActive: try reader.read()
+            lastActive: ClusterTime(try reader.read())
         )
         let count: UInt8 = try reader.read()
         for _ in 0..<count {

@@ -1,4 +1,5 @@
 import Bytes
+import KafkaProtocol
 
 /// An entry of a partition's Raft log that changes a ``FeatureSection``.
 package protocol FeatureCommand: Sendable {
@@ -47,7 +48,7 @@ package protocol FeatureSection: Sendable {
 
     mutating func apply(_ command: Command, producers: inout ProducerTable)
     /// Forgets the offsets from `end` on, which a repaired log will assign again.
-    mutating func truncate(at end: Int64)
+    mutating func truncate(at end: Offset)
 }
 
 extension FeatureSection {
@@ -98,7 +99,7 @@ package struct FeatureSections: Sendable, Equatable {
         opened.indices.contains { opened[$0].apply(entry: entry, producers: &producers) }
     }
 
-    package mutating func truncate(at end: Int64) {
+    package mutating func truncate(at end: Offset) {
         for index in opened.indices { opened[index].truncate(at: end) }
     }
 

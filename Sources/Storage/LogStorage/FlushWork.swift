@@ -29,7 +29,7 @@ package struct FlushWork: Sendable {
     let format: LogFormat
     /// Set after a failure, so that one bad file does not fail the syncs of other partitions again.
     let syncsAlone: Bool
-    let now: Int64
+    let now: ClusterTime
 
     /// A flush that is complete except for renaming the new checkpoint.
     struct Staged {

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Platform
 
 /// At which offset each leader epoch began (KIP-101).
 package struct LeaderEpochs: Sendable, Equatable {

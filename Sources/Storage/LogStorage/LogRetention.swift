@@ -31,15 +31,14 @@ struct LogRetention {
     /// Either an earlier check had to spare that segment, or an upload or a flush has made a check
     /// worthwhile.
     var deferred: Check?
-    /// When retention first saw the current unflushed batches, in milliseconds since 1970.
-    var unflushedSince: Int64?
+    /// When retention first saw the current unflushed batches.
+    var unflushedSince: ClusterTime?
     var segmentGrowth = LastGrowth()
     private var logGrowth = LastGrowth()
     /// See ``PartitionLog/holdRetention(_:)``.
     fileprivate var hold: (Offset) -> Offset = { _ in Offset(.max) }
 
-    /// `now` is in milliseconds since 1970.
-    mutating func decide(for log: PartitionLog, now: Int64, _ check: Check) -> Decision {
+    mutating func decide(for log: PartitionLog, now: ClusterTime, _ check: Check) -> Decision {
         let isTiered = log.remote.isTiered
         let limits = isTiered ? Self.localLimits(of: log) : Self.limits(of: log, check)
         if log.unflushedBytes > 0, unflushedSince == nil { unflushedSince = now }
@@ -75,7 +74,7 @@ struct LogRetention {
     }
 
     /// The log start that `retention.*` gives a tiered log.
-    mutating func tieredStart(of log: PartitionLog, now: Int64, _ check: Check) -> Offset {
+    mutating func tieredStart(of log: PartitionLog, now: ClusterTime, _ check: Check) -> Offset {
         start(of: log, from: log.logStartOffset, Self.limits(of: log, check), now: now)
     }
 
@@ -85,7 +84,7 @@ struct LogRetention {
         of log: PartitionLog,
         from first: Offset,
         _ limits: LogConfiguration,
-        now: Int64
+        now: ClusterTime
     ) -> Offset {
         let start = unheldStart(of: log, from: first, limits, now: now)
         return start > first ? min(start, hold(first)) : start
@@ -97,7 +96,7 @@ struct LogRetention {
         of log: PartitionLog,
         from first: Offset,
         _ limits: LogConfiguration,
-        now: Int64
+        now: ClusterTime
     ) -> Offset {
         let localStart = log.localStartOffset
         let remoteOnly = log.remote.extents(from: first)
@@ -181,7 +180,7 @@ struct LogRetention {
         of log: PartitionLog,
         before first: Offset,
         _ limits: LogConfiguration,
-        now: Int64
+        now: ClusterTime
     ) -> Int {
         Retention.segmentsToDrop(
             log.segments,
@@ -200,7 +199,7 @@ struct LogRetention {
         from first: Offset,
         without dropped: Int,
         _ limits: LogConfiguration,
-        now: Int64
+        now: ClusterTime
     ) -> Offset {
         if dropped < log.segments.count { return log.segments[dropped].baseOffset }
         let newest = log.tail.batchOfMaxTimestamp(from: max(log.flushedOffset, first))
@@ -248,7 +247,7 @@ extension PartitionLog {
     }
 
     /// The log start that retention gives a tiered log; the leader replicates it.
-    package func tieredStart(now: Int64, expires: Bool = true) -> Offset {
+    package func tieredStart(now: ClusterTime, expires: Bool = true) -> Offset {
         retention.tieredStart(of: self, now: now, expires ? .all : .withoutExpiry)
     }
 }

@@ -9,7 +9,7 @@ import Platform
 package final class LogSnapshot: @unchecked Sendable {
     // Unchecked: read on one worker, one call at a time.
     package let raftIndex: UInt64
-    package let raftTerm: Int32
+    package let raftTerm: LeaderEpoch
     /// Identifies the content on any node, because the header lists the segments with their sizes,
     /// generations and compaction state.
     package let contentID: UInt64
@@ -28,7 +28,7 @@ package final class LogSnapshot: @unchecked Sendable {
     init(_ checkpoint: Checkpoint, format: LogFormat) {
         self.checkpoint = checkpoint
         raftIndex = checkpoint.raftIndex
-        raftTerm = checkpoint.raftTerm.rawValue
+        raftTerm = checkpoint.raftTerm
         header = SnapshotLayout.header(checkpoint, format: format)
         layout = SnapshotLayout(checkpoint.segments, headerBytes: header.count, format: format)
         for segment in checkpoint.segments { segment.files.pin() }

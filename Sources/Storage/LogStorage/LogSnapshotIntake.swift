@@ -182,7 +182,7 @@ package final class LogSnapshotIntake: @unchecked Sendable {
             guard let entry = peek(SegmentIndex.entryBytes) else { return false }
             let relative = Int64(entry.loadBigEndian(at: 0, as: UInt32.self))
             let start = Int(entry.loadBigEndian(at: 4, as: UInt32.self))
-            if relative < transfer.firstWanted.rawValue - segment.baseOffset.rawValue,
+            if relative < transfer.firstWanted - segment.baseOffset,
                 start + RecordBatch.headerBytes <= segment.size
             {
                 skip(to: position + UInt64(entry.count))

@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import Platform
 
 /// A search for the time of the first record at or after an offset, for a consumer's lag.
 ///
@@ -30,7 +31,7 @@ package struct NextRecordLookup: Sendable {
     package struct SegmentVersion: Sendable, Equatable {
         private let baseOffset: Offset
         private let generation: UInt32
-        private let created: Int64
+        private let created: ClusterTime
 
         fileprivate init(_ segment: Segment) {
             baseOffset = segment.baseOffset

@@ -125,13 +125,13 @@ package final class PartitionLog: @unchecked Sendable {
 
     /// Appends the next committed batch, and advances the log end.
     ///
-    /// `now`, in milliseconds since 1970, is evaluated only for a producer's batch that this node
+    /// `now` is evaluated only for a producer's batch that this node
     /// did not stage as leader.
     package func append(
         batch: RecordBatch,
         raftIndex: UInt64,
         term: LeaderEpoch,
-        now: @autoclosure () -> Int64 = Int64.min
+        now: @autoclosure () -> ClusterTime = .min
     ) {
         precondition(batch.baseOffset == logEndOffset, "\(batch.baseOffset) after \(logEndOffset)")
         if term > epochs.latest { epochs.append(term, startingAt: batch.baseOffset) }
@@ -291,7 +291,7 @@ package final class PartitionLog: @unchecked Sendable {
     /// `membership` is the group's as of ``appliedRaftIndex``. With `besideWrites`, a flush that
     /// only adopts may overlap with direct writes.
     package func beginFlush(
-        now: Int64,
+        now: ClusterTime,
         membership: @autoclosure () -> ByteSlice,
         format: LogFormat = .level2,
         besideWrites: Bool = false
@@ -321,13 +321,14 @@ package final class PartitionLog: @unchecked Sendable {
     /// during another flush.
     ///
     /// It needs almost no disk space. Unflushed batches stay due.
-    package func beginRemoval(now: Int64, format: LogFormat = .level2) -> FlushWork? {
+    package func beginRemoval(now: ClusterTime, format: LogFormat = .level2) -> FlushWork? {
         guard mayFlush else { return nil }
         writers.begin(.exclusive)
         return begin(Checkpoint(afterRemovalsOf: self), format, now: now)
     }
 
-    private func begin(_ checkpoint: Checkpoint, _ format: LogFormat, now: Int64) -> FlushWork {
+    private func begin(_ checkpoint: Checkpoint, _ format: LogFormat, now: ClusterTime) -> FlushWork
+    {
         defer { manifest.retired = [] }
         return FlushWork(
             directory: directory,
@@ -403,7 +404,7 @@ package final class PartitionLog: @unchecked Sendable {
     package func beginDirectWrite(
         unappliedNewestFirst: some Sequence<RecordBatch>,
         reserveBytes: Int,
-        now: Int64
+        now: ClusterTime
     ) -> DirectWrite? {
         let newest = segments.last
         // A new file would take the name of an empty segment, which the checkpoint may still have.
@@ -473,7 +474,7 @@ package final class PartitionLog: @unchecked Sendable {
     }
 
     /// Begins segments that go before the first, like ``beginRewrite(of:)``.
-    func beginPrepending(_ offsets: Range<Offset>, created: Int64) -> SegmentRewrite? {
+    func beginPrepending(_ offsets: Range<Offset>, created: ClusterTime) -> SegmentRewrite? {
         guard lifecycle == .open, rewrite == nil else { return nil }
         lastGeneration += 1
         rewrite = SegmentRewrite(
@@ -568,10 +569,10 @@ package final class PartitionLog: @unchecked Sendable {
     /// Drops records that are expired, in excess, or below the log start (``LogRetention``).
     ///
     /// - Parameters:
-    ///   - now: Milliseconds since 1970.
+    ///   - now: The time that ages are measured at.
     ///   - expires: Whether records may expire by age; false while the clock may be wrong.
     /// - Returns: Whether a flush is due, which also removes the files.
-    package func applyRetention(now: Int64, expires: Bool = true) -> Bool {
+    package func applyRetention(now: ClusterTime, expires: Bool = true) -> Bool {
         guard lifecycle == .open else { return false }
         let decision = retention.decide(for: self, now: now, expires ? .all : .withoutExpiry)
         if expires { producers.expire(before: now - configuration.producerMilliseconds) }
@@ -593,7 +594,7 @@ package final class PartitionLog: @unchecked Sendable {
 
     /// Runs the retention check that a flush had limited, or that an upload or a flush of a tiered
     /// log requires; returns whether another flush is due.
-    package func applyDeferredRetention(now: Int64) -> Bool {
+    package func applyDeferredRetention(now: ClusterTime) -> Bool {
         retention.deferred.take().map { applyRetention(now: now, expires: $0 == .all) } ?? false
     }
 

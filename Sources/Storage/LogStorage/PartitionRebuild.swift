@@ -13,19 +13,18 @@ package final class PartitionRebuild {
     private let survey: PartitionSurvey
     private let staged: PartitionDirectory
     private let home: SegmentDirectory
-    private let now: Int64
+    private let now: ClusterTime
     private let features: [any FeatureSection.Type]
     private var checkpoint: Checkpoint
     private var producers = ProducerTable()
     /// Writes the batches that follow the surveyed segments.
     private let tail: SegmentWriter
 
-    /// `now` is in milliseconds since 1970.
     package init(
         _ survey: PartitionSurvey,
         staging: StagedFiles,
         features: [any FeatureSection.Type],
-        now: Int64
+        now: ClusterTime
     ) throws {
         self.survey = survey
         self.now = now
@@ -77,7 +76,7 @@ package final class PartitionRebuild {
         substitute(writer.segments, for: old)
     }
 
-    private func created(_ segment: Segment) -> Int64 {
+    private func created(_ segment: Segment) -> ClusterTime {
         survey.checkpointState == .intact ? segment.created : now
     }
 
@@ -236,7 +235,7 @@ package final class PartitionRebuild {
     {
         var next = start
         while next < end {
-            let upTo = next + min(end.rawValue - next.rawValue, RecordBatch.longestGap)
+            let upTo = next + min(end - next, RecordBatch.longestGap)
             let epoch = checkpoint.epochs.epoch(at: upTo - 1)
             try writer.append(.gap(next..<upTo, leaderEpoch: epoch))
             next = upTo

@@ -105,7 +105,7 @@ package struct PartitionSurvey {
 
     package var damagedOffsetCount: Int64 {
         segments.flatMap(\.damage).map(\.offsets).reduce(0) {
-            $0 + $1.upperBound.rawValue - $1.lowerBound.rawValue
+            $0 + ($1.upperBound - $1.lowerBound)
         }
     }
 
@@ -207,7 +207,7 @@ package struct PartitionSurvey {
         var producers = ProducerTable(producers: [:], forgottenThrough: .max)
         let generations = Dictionary(grouping: logs, by: \.baseOffset)
         for (base, candidates) in generations.sorted(by: { $0.key < $1.key }) {
-            let distance = base.rawValue - logEndOffset.rawValue
+            let distance = base - logEndOffset
             guard (0...Self.longestMissingRange).contains(distance) else { continue }
             addMissingSegments(upTo: base, in: home)
             let files = try choose(among: candidates) { generations[$0] != nil }
@@ -256,7 +256,7 @@ package struct PartitionSurvey {
     private mutating func addMissingSegments(upTo end: Offset, in home: SegmentDirectory) {
         while logEndOffset < end {
             var segment = Segment(files: home.segment(at: logEndOffset), created: 0)
-            let count = min(end.rawValue - logEndOffset.rawValue, RecordBatch.longestGap)
+            let count = min(end - logEndOffset, RecordBatch.longestGap)
             segment.nextOffset = logEndOffset + count
             checkpoint.segments.append(segment)
             checkpoint.logEndOffset = segment.nextOffset

@@ -23,7 +23,7 @@ package struct ProducerTable: Sendable, Equatable {
 
     package struct Marker: Sendable, Equatable {
         package let offset: Offset
-        package let coordinatorEpoch: Int32
+        package let coordinatorEpoch: LeaderEpoch
     }
 
     /// A value that changes when a marker of the producer is appended, or leadership changes.
@@ -37,19 +37,19 @@ package struct ProducerTable: Sendable, Equatable {
         package var epoch: Int16
         /// Oldest first, five at the most.
         package var recent: [Batch] = []
-        /// When this replica got the last batch, in milliseconds since 1970.
-        package var lastActive: Int64
+        /// When this replica got the last batch.
+        package var lastActive: ClusterTime
         /// The largest timestamp of its last batch or marker, or ``lastActive`` if that was not stored.
         package var lastTimestamp: Int64
         /// The first offset of its open transaction.
         package var transactionStart: Offset?
         package var lastMarker: Marker?
 
-        package init(epoch: Int16, recent: [Batch] = [], lastActive: Int64) {
+        package init(epoch: Int16, recent: [Batch] = [], lastActive: ClusterTime) {
             self.epoch = epoch
             self.recent = recent
             self.lastActive = lastActive
-            lastTimestamp = lastActive
+            lastTimestamp = lastActive.rawValue
         }
 
         /// Ignores ``lastTimestamp``, which decides nothing and which not every format stores.
@@ -58,7 +58,7 @@ package struct ProducerTable: Sendable, Equatable {
                 && a.transactionStart == b.transactionStart && a.lastMarker == b.lastMarker
         }
 
-        fileprivate mutating func commit(_ batch: RecordBatch, at time: Int64) {
+        fileprivate mutating func commit(_ batch: RecordBatch, at time: ClusterTime) {
             if epoch != batch.producerEpoch {
                 (epoch, recent, lastActive) = (batch.producerEpoch, [], time)
             }
@@ -78,11 +78,11 @@ package struct ProducerTable: Sendable, Equatable {
         /// The transaction state across both layers.
         var isInTransaction: Bool
         var lastMarker: Marker?
-        /// The time of the last append, in milliseconds since 1970 on the leader's clock.
-        var lastActive: Int64 = 0
+        /// The time of the last append, on the leader's clock.
+        var lastActive: ClusterTime = 0
 
         /// - Returns: Whether the batch begins a transaction.
-        mutating func add(_ batch: RecordBatch, now: Int64, spare: inout [Batch]) -> Bool {
+        mutating func add(_ batch: RecordBatch, now: ClusterTime, spare: inout [Batch]) -> Bool {
             if batch.producerEpoch > epoch { (epoch, batches) = (batch.producerEpoch, []) }
             if batches.capacity == 0 { swap(&batches, &spare) }
             if batch.hasSequence { batches.append(summary(batch)) }
@@ -98,7 +98,7 @@ package struct ProducerTable: Sendable, Equatable {
         }
 
         /// Forgets the batches up to a committed one, if later appends are still staged.
-        mutating func drop(through offset: Offset) -> (lastActive: Int64, hasMore: Bool) {
+        mutating func drop(through offset: Offset) -> (lastActive: ClusterTime, hasMore: Bool) {
             if lastOffset > offset { batches.removeAll { $0.baseOffset <= offset } }
             return (lastActive, lastOffset > offset)
         }
@@ -141,7 +141,7 @@ package struct ProducerTable: Sendable, Equatable {
     /// not overtake.
     private var refused = RecentProducers<(epoch: Int16, sequence: Int32)>()
     /// For each unknown producer, when it first sent a batch that does not start at sequence 0.
-    private var unknownProducers = RecentProducers<(epoch: Int16, since: Int64)>()
+    private var unknownProducers = RecentProducers<(epoch: Int16, since: ClusterTime)>()
     /// The milliseconds after which a missing batch will not be resent: the Java client's delivery
     /// timeout.
     ///
@@ -212,12 +212,12 @@ package struct ProducerTable: Sendable, Equatable {
 
     /// Decides whether a batch or a marker may be appended, or is a duplicate.
     ///
-    /// `now` is in milliseconds since 1970. Producers below `firstNewProducerID` may have written
+    /// Producers below `firstNewProducerID` may have written
     /// to an earlier topic of the same name. `bumpsEpoch` is true in the protocol in which every
     /// transaction has its own epoch (KIP-890).
     package mutating func check(
         _ batch: RecordBatch,
-        now: Int64,
+        now: ClusterTime,
         firstNewProducerID: Int64 = 0,
         bumpsEpoch: Bool = false
     ) -> Verdict {
@@ -275,7 +275,7 @@ package struct ProducerTable: Sendable, Equatable {
 
     private mutating func checkSequence(
         _ batch: RecordBatch,
-        now: Int64,
+        now: ClusterTime,
         firstNewProducerID: Int64
     ) -> Verdict {
         #if CHRONIK_PLANT
@@ -345,7 +345,8 @@ package struct ProducerTable: Sendable, Equatable {
         return .sendAgain
     }
 
-    private mutating func hasUnknownProducerTimedOut(_ batch: RecordBatch, now: Int64) -> Bool {
+    private mutating func hasUnknownProducerTimedOut(_ batch: RecordBatch, now: ClusterTime) -> Bool
+    {
         if let known = unknownProducers[batch.producerID], known.epoch == batch.producerEpoch {
             unknownProducers[batch.producerID] = known
             return now - known.since >= Self.unknownProducerTimeout
@@ -376,7 +377,7 @@ package struct ProducerTable: Sendable, Equatable {
     // MARK: Appends
 
     /// Records a batch that the leader has appended, with its offset assigned.
-    package mutating func stage(_ batch: RecordBatch, now: Int64) {
+    package mutating func stage(_ batch: RecordBatch, now: ClusterTime) {
         guard batch.hasProducer else { return }
         if !refused.isEmpty { refused[batch.producerID] = nil }
         if !unknownProducers.isEmpty { unknownProducers[batch.producerID] = nil }
@@ -390,16 +391,16 @@ package struct ProducerTable: Sendable, Equatable {
 
     /// Records a committed batch.
     ///
-    /// `now`, in milliseconds since 1970, is used if this node did not stage the batch.
+    /// `now` is used if this node did not stage the batch.
     package mutating func commit(
         _ batch: RecordBatch,
-        now: @autoclosure () -> Int64 = Int64.min
+        now: @autoclosure () -> ClusterTime = .min
     ) {
         guard batch.hasProducer else { return }
         let (id, epoch) = (batch.producerID, batch.producerEpoch)
         var active = unstage(batch) ?? now()
         // A producer's own clock says little about how long it has been idle.
-        if active == .min { active = batch.maxTimestamp }
+        if active == .min { active = ClusterTime(batch.maxTimestamp) }
         producers[id, default: Producer(epoch: epoch, lastActive: active)].commit(batch, at: active)
         if batch.isTransactional, var producer = producers[id] {
             commitTransactional(batch, of: &producer, at: active)
@@ -409,7 +410,7 @@ package struct ProducerTable: Sendable, Equatable {
     }
 
     /// - Returns: When its producer last appended; `nil` if nothing of that producer is staged.
-    private mutating func unstage(_ batch: RecordBatch) -> Int64? {
+    private mutating func unstage(_ batch: RecordBatch) -> ClusterTime? {
         guard !staged.isEmpty, let index = staged.index(forKey: batch.producerID) else {
             return nil
         }
@@ -426,7 +427,7 @@ package struct ProducerTable: Sendable, Equatable {
     private mutating func commitTransactional(
         _ batch: RecordBatch,
         of producer: inout Producer,
-        at time: Int64
+        at time: ClusterTime
     ) {
         let offset = batch.baseOffset
         if let marker = TransactionMarker(batch) {
@@ -451,13 +452,13 @@ package struct ProducerTable: Sendable, Equatable {
         unknownProducers = RecentProducers()
     }
 
-    /// Forgets producers that have been idle since `moment`, in milliseconds since 1970, unless
+    /// Forgets producers that have been idle since `moment`, unless
     /// they have an open transaction.
-    package mutating func expire(before moment: Int64) {
+    package mutating func expire(before moment: ClusterTime) {
         forget(idle(since: moment))
     }
 
-    private func idle(since moment: Int64) -> [Int64] {
+    private func idle(since moment: ClusterTime) -> [Int64] {
         producers.compactMap { id, producer in
             let isIdle = producer.lastActive < moment && producer.transactionStart == nil
             return isIdle && staged[id] == nil ? id : nil
@@ -466,7 +467,7 @@ package struct ProducerTable: Sendable, Equatable {
 
     /// The command with which the leader evicts the producers that ``expire(before:)`` would
     /// forget; `nil` if there are none.
-    package func eviction(before moment: Int64, logEnd: Offset) -> ProducerEviction? {
+    package func eviction(before moment: ClusterTime, logEnd: Offset) -> ProducerEviction? {
         let ids = idle(since: moment).sorted().prefix(ProducerEviction.maxProducers)
         return ids.isEmpty ? nil : ProducerEviction(logEnd: logEnd, producerIDs: Array(ids))
     }

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Platform
 
 /// Which segments have outlived their topic's configuration.
 enum Retention {
@@ -10,8 +11,8 @@ enum Retention {
         logStart: Offset,
         total: Int,
         _ configuration: LogConfiguration,
-        lastWritten: Int64,
-        now: Int64
+        lastWritten: ClusterTime,
+        now: ClusterTime
     ) -> Int {
         var left = total
         var count = 0
@@ -43,24 +44,24 @@ enum Retention {
     /// Records without a timestamp, or with one in the future, age from when they were written.
     static func isTooOld(
         _ maxTimestamp: Int64,
-        lastWritten: Int64,
+        lastWritten: ClusterTime,
         _ configuration: LogConfiguration,
-        now: Int64
+        now: ClusterTime
     ) -> Bool {
         guard configuration.retentionMilliseconds >= 0 else { return false }
-        let isPlausible = maxTimestamp >= 0 && maxTimestamp <= now
-        return now - (isPlausible ? maxTimestamp : lastWritten)
+        let isPlausible = maxTimestamp >= 0 && maxTimestamp <= now.rawValue
+        return now - (isPlausible ? ClusterTime(maxTimestamp) : lastWritten)
             > configuration.retentionMilliseconds
     }
 }
 
 /// An upper bound for when a log last grew, kept without reading a clock per append.
 struct LastGrowth {
-    private var last: (end: Offset, time: Int64)?
+    private var last: (end: Offset, time: ClusterTime)?
 
-    /// When the log was first seen to end at `end`, in milliseconds since 1970.
+    /// When the log was first seen to end at `end`.
     @discardableResult
-    mutating func observe(_ end: Offset, at now: Int64) -> Int64 {
+    mutating func observe(_ end: Offset, at now: ClusterTime) -> ClusterTime {
         if let last, last.end == end, last.time <= now { return last.time }
         last = (end, now)
         return now

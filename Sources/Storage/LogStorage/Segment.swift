@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Platform
 
 /// A part of a partition's log on disk, in Kafka's format.
 ///
@@ -15,12 +16,11 @@ package struct Segment: Sendable, Equatable {
     /// The newest entries may be in memory only (``UnwrittenIndexes``).
     package var indexEntries = 0
     package var timeIndexEntries = 0
-    /// The creation time, in milliseconds since 1970.
-    package var created: Int64
+    package var created: ClusterTime
     package var files: SegmentFiles
 
     /// An empty segment.
-    package init(files: SegmentFiles, created: Int64) {
+    package init(files: SegmentFiles, created: ClusterTime) {
         nextOffset = files.baseOffset
         self.created = created
         self.files = files

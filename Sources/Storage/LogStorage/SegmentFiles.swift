@@ -26,7 +26,7 @@ package struct SegmentDirectory: Sendable {
 package final class SegmentFiles: Sendable {
     private struct State {
         /// The positions of the batches that sequential readers will want next.
-        var hints: [(offset: Int64, position: Int)] = []
+        var hints: [(offset: Offset, position: Int)] = []
         /// The number of snapshots that are reading the files.
         var pins = 0
         var isRemovalDue = false
@@ -119,14 +119,14 @@ package final class SegmentFiles: Sendable {
     }
 
     func hint(for offset: Offset) -> Int? {
-        state.withLock { $0.hints.first { $0.offset == offset.rawValue }?.position }
+        state.withLock { $0.hints.first { $0.offset == offset }?.position }
     }
 
     func setHint(_ offset: Offset, _ position: Int) {
         state.withLock { state in
-            state.hints.removeAll { $0.offset == offset.rawValue }
+            state.hints.removeAll { $0.offset == offset }
             if state.hints.count == Self.hintsKept { state.hints.removeFirst() }
-            state.hints.append((offset.rawValue, position))
+            state.hints.append((offset, position))
         }
     }
 

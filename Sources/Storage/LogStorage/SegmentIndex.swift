@@ -27,7 +27,7 @@ struct SegmentIndex {
         if let position = segment.files.hint(for: offset) {
             return Location(position: position, baseOffset: offset)
         }
-        let target = UInt32(clamping: offset.rawValue - segment.baseOffset.rawValue)
+        let target = UInt32(clamping: offset - segment.baseOffset)
         let indexed = try location { $0.loadBigEndian(at: 0, as: UInt32.self) <= target }
         // Prefer a later resume point, because the reader might have to cross damage from the
         // indexed batch.

@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import Platform
 
 /// Derives a segment's description and index entries from its batches, in Kafka's formats.
 ///
@@ -22,7 +23,7 @@ package struct SegmentIndexBuilder: Sendable {
 
     /// Whether the batch's last offset fits into an index entry's 31 bits.
     package static func reaches(_ batch: RecordBatch, from segment: Segment) -> Bool {
-        batch.lastOffset.rawValue - segment.baseOffset.rawValue <= Int64(Int32.max)
+        batch.lastOffset - segment.baseOffset <= Int64(Int32.max)
     }
 
     /// Accounts for a batch at the end of the segment.
@@ -31,7 +32,7 @@ package struct SegmentIndexBuilder: Sendable {
     }
 
     mutating func add(_ batch: RecordBatch, to segment: inout Segment, isIndexed: Bool) {
-        let relative = UInt32(clamping: batch.lastOffset.rawValue - segment.baseOffset.rawValue)
+        let relative = UInt32(clamping: batch.lastOffset - segment.baseOffset)
         if isIndexed {
             Self.append(relative, to: &index)
             Self.append(UInt32(clamping: segment.size), to: &index)

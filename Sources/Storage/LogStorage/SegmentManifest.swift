@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Platform
 
 /// The segments of a log, oldest first, each beginning where the previous one ends.
 ///

@@ -55,7 +55,8 @@ package final class SegmentRewrite: @unchecked Sendable {
     }
 
     /// Segments for offsets below those that the log has on its disk.
-    init(of offsets: Range<Offset>, in log: PartitionLog, generation: UInt32, created: Int64) {
+    init(of offsets: Range<Offset>, in log: PartitionLog, generation: UInt32, created: ClusterTime)
+    {
         sources = []
         epochs = log.epochs
         self.offsets = offsets
@@ -108,7 +109,7 @@ package final class SegmentRewrite: @unchecked Sendable {
         precondition(offset >= nextOffset, "offset \(offset) is rewritten after \(nextOffset)")
         while nextOffset < offset {
             let end =
-                nextOffset + min(offset.rawValue - nextOffset.rawValue, RecordBatch.longestGap)
+                nextOffset + min(offset - nextOffset, RecordBatch.longestGap)
             try write(.gap(nextOffset..<end, leaderEpoch: epochs.epoch(at: end - 1)))
         }
     }

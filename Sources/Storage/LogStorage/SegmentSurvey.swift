@@ -307,7 +307,7 @@ package final class SegmentSurvey: @unchecked Sendable {
     /// Whether nothing but the last offset delta is damaged.
     private func hasRightChecksum(length: Int, endingBefore next: Offset) throws(FileError) -> Bool
     {
-        guard let delta = Int32(exactly: next.rawValue - cursor.offset.rawValue - 1),
+        guard let delta = Int32(exactly: next - cursor.offset - 1),
             let copy = try bytes(at: cursor.position, count: length)?.copied()
         else { return false }
         copy.patchBigEndian(delta, at: Self.lastOffsetDeltaStart)

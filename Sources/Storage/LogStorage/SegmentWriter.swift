@@ -30,8 +30,8 @@ final class SegmentWriter {
     /// The disk space reserved for checkpoints, so that retention can free space on a full disk.
     private static let reserveBytes = 1 << 20
 
-    /// The creation time for new segments, in milliseconds since 1970.
-    var created: Int64
+    /// The creation time for new segments.
+    var created: ClusterTime
     /// The segments that are finished, oldest first; a continued one is the first.
     private(set) var segments: [Segment] = []
     /// The files of all segments that this writer began, to be removed if its work is dropped.
@@ -58,7 +58,7 @@ final class SegmentWriter {
         pacer: WritePacer? = nil,
         role: Role = .complete,
         spares: SpareSegments? = nil,
-        created: Int64
+        created: ClusterTime
     ) {
         self.directory = directory
         self.generation = generation

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Platform
 
 extension PartitionLog {
     package func damage(of segment: Segment) -> [SegmentDamage] {
@@ -7,7 +8,7 @@ extension PartitionLog {
     }
 
     package var damagedOffsetCount: Int64 {
-        damage.reduce(0) { $0 + $1.offsets.upperBound.rawValue - $1.offsets.lowerBound.rawValue }
+        damage.reduce(0) { $0 + ($1.offsets.upperBound - $1.offsets.lowerBound) }
     }
 
     /// The segment as it is now; `nil` once it was dropped or replaced.

@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import Platform
 
 /// Marks a replica that lacks records which the cluster may still keep.
 ///
@@ -8,13 +9,13 @@ import KafkaProtocol
 package struct TrimmedRecords: Sendable, Equatable {
     /// The cluster's log starts here or later.
     package let clusterStart: Offset
-    /// When the replica was last trimmed, in milliseconds since 1970; no trimmed record is newer.
-    package let time: Int64
+    /// When the replica was last trimmed; no trimmed record is newer.
+    package let time: ClusterTime
 
     fileprivate func encoded() -> ByteSlice {
         var writer = ByteWriter(capacity: 16)
         writer.write(clusterStart.rawValue)
-        writer.write(time)
+        writer.write(time.rawValue)
         return writer.finishContiguous()
     }
 
@@ -22,7 +23,7 @@ package struct TrimmedRecords: Sendable, Equatable {
     fileprivate static func decoded(_ bytes: ByteSlice) -> Self {
         var reader = ByteReader(bytes)
         let (start, time) = (try? reader.readInt64(), try? reader.readInt64())
-        return Self(clusterStart: Offset(max(0, start ?? 0)), time: time ?? .max)
+        return Self(clusterStart: Offset(max(0, start ?? 0)), time: ClusterTime(time ?? .max))
     }
 }
 
@@ -30,7 +31,7 @@ extension PartitionLog {
     package var trimmed: TrimmedRecords? { sections[.trimmed].map(TrimmedRecords.decoded) }
 
     /// Marks the log before its start moves by one node's own limits; one checkpoint saves both.
-    package func markTrimmed(now: Int64) {
+    package func markTrimmed(now: ClusterTime) {
         let mark = TrimmedRecords(
             clusterStart: trimmed?.clusterStart ?? logStartOffset,
             time: max(now, trimmed?.time ?? now)

@@ -39,7 +39,7 @@ package final class DirectoryObjectStore: ObjectStore {
         _ condition: PutCondition
     ) async throws(ObjectStoreError) {
         let staging = ObjectDirectory.StagingName(
-            milliseconds: clock.wallMilliseconds,
+            milliseconds: clock.wall,
             random: generator.withLock { $0.next() }
         )
         try await run(on: writers, key) { [self] () throws(ObjectStoreError) in

@@ -11,7 +11,7 @@ struct ObjectDirectory: Sendable {
     /// A name that is unique among all writers, and dated, so that any writer can remove the files
     /// of a crash.
     struct StagingName {
-        let milliseconds: Int64
+        let milliseconds: WallTime
         let random: UInt64
     }
 
@@ -154,9 +154,11 @@ struct ObjectDirectory: Sendable {
         return path
     }
 
-    private func removeFiles(in staging: String, before milliseconds: Int64) {
+    private func removeFiles(in staging: String, before milliseconds: WallTime) {
         for name in (try? files.list(staging)) ?? [] {
-            guard let time = Int64(name.prefix { $0 != "-" }), time < milliseconds else { continue }
+            guard let time = Int64(name.prefix { $0 != "-" }), WallTime(time) < milliseconds else {
+                continue
+            }
             try? files.remove(staging + "/" + name)
         }
     }

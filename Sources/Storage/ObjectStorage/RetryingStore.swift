@@ -9,7 +9,7 @@ package final class RetryingStore: ObjectStore {
     private struct State {
         var generator: SeededGenerator
         /// Per operation, the failure that no success has followed yet.
-        var failures: [Operation: (error: ObjectStoreError, time: Int64)] = [:]
+        var failures: [Operation: (error: ObjectStoreError, time: MonotonicTime)] = [:]
     }
 
     private static let firstBackoff = Int64.milliseconds(50)
@@ -66,7 +66,7 @@ package final class RetryingStore: ObjectStore {
 
     /// Why the store does not work; `nil` if the last request of each kind succeeded.
     package var failure: ObjectStoreError? {
-        let oldest = loop.clock.monotonicNanoseconds - Self.failureLifetime
+        let oldest = loop.clock.monotonic - Self.failureLifetime
         return state.withLock { state in
             Operation.allCases.compactMap { state.failures[$0] }.first { $0.time > oldest }?.error
         }
@@ -151,7 +151,7 @@ package final class RetryingStore: ObjectStore {
     }
 
     private func record(_ error: ObjectStoreError?, of operation: Operation) {
-        let now = loop.clock.monotonicNanoseconds
+        let now = loop.clock.monotonic
         state.withLock { $0.failures[operation] = error.map { ($0, now) } }
     }
 }

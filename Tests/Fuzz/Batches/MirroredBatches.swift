@@ -3,6 +3,7 @@ import FuzzDriver
 import KafkaProtocol
 import Mirroring
 import Partitions
+import Platform
 
 /// What a link's source sends for a partition: whatever is taken of it continues the log.
 enum MirroredBatches {
@@ -10,7 +11,7 @@ enum MirroredBatches {
 
     static func check(_ bytes: ByteSlice, variant: UInt8) {
         _ = try? MirrorCheckpoint(decoding: bytes)
-        let logEnd = Int64(variant & 3)
+        let logEnd = Offset(Int64(variant & 3))
         var intake = MirrorIntake(
             bytes,
             logEnd: logEnd,
@@ -22,14 +23,14 @@ enum MirroredBatches {
             var budget = 100
             intake.advance(with: decoder, budget: &budget)
         }
-        var end = Offset(logEnd)
+        var end = logEnd
         for batch in intake.batches {
             require(batch.baseOffset == end, "a batch at \(batch.baseOffset) after \(end)")
             require(batch.nextOffset > end && batch.isIntact, "a bad batch at \(end)")
             require(batch.codec != 0 || (try? batch.records()) != nil, "bad records at \(end)")
             end = batch.nextOffset
         }
-        require(end.rawValue == intake.end, "batches up to \(end), not \(intake.end)")
+        require(end == intake.end, "batches up to \(end), not \(intake.end)")
         require(intake.end <= MirrorIntake.offsetLimit, "a log up to \(intake.end)")
         let copied = logEnd..<intake.end
         let overlap = RecordOverlap(

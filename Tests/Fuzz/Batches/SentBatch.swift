@@ -1,6 +1,7 @@
 import Bytes
 import FuzzDriver
 import KafkaProtocol
+import Platform
 
 /// What a producer sends for a partition: refused, or as good as its checks say.
 enum SentBatch {

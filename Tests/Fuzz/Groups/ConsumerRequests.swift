@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import FuzzDriver
 import KafkaMessages
+import Platform
 
 /// Requests of the consumer protocol, and the topics that they name.
 final class ConsumerRequests {

@@ -4,6 +4,7 @@ import Coordinators
 import FuzzDriver
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// A coordinator under requests of the input's choice.
 ///
@@ -13,8 +14,8 @@ final class CoordinatorRun {
     typealias Encoder = (GroupReply) throws -> Void
 
     private let shard: GroupCoordinatorShard
-    private let clock: WallClock
-    private var now: Int64 {
+    private let clock: SteppedClock
+    private var now: Uptime {
         get { clock.now }
         set { clock.now = newValue }
     }
@@ -31,13 +32,13 @@ final class CoordinatorRun {
 
     init() {
         nonisolated(unsafe) var members = 0
-        let clock = WallClock()
+        let clock = SteppedClock()
         self.clock = clock
         var settings = GroupSettings()
         settings.brokerConfigs["group.streams.num.standby.replicas"] = "1"
         shard = GroupCoordinatorShard(
             settings: settings,
-            wallMilliseconds: { clock.now },
+            clusterTime: { ClusterTime(clock.now.rawValue) },
             image: { [consumers] in consumers.image },
             memberSuffix: {
                 members += 1
@@ -205,7 +206,11 @@ final class CoordinatorRun {
         let write = writes.remove(at: fails ? Int(flags >> 2) % writes.count : 0)
         if !fails {
             for record in write.records {
-                shard.replay(record, from: RecordOrigin(offset: Int64(log.count)), isLoading: false)
+                shard.replay(
+                    record,
+                    from: RecordOrigin(offset: Offset(Int64(log.count))),
+                    isLoading: false
+                )
                 log.append(record)
             }
         }
@@ -217,11 +222,11 @@ final class CoordinatorRun {
     private func checkReplay() {
         let next = GroupCoordinatorShard(
             settings: GroupSettings(),
-            wallMilliseconds: { [now] in now },
+            clusterTime: { [now] in ClusterTime(now.rawValue) },
             memberSuffix: { "" }
         )
         for (offset, record) in log.enumerated() {
-            next.replay(record, from: RecordOrigin(offset: Int64(offset)), isLoading: true)
+            next.replay(record, from: RecordOrigin(offset: Offset(Int64(offset))), isLoading: true)
         }
         require(next.unknownRecords == 0, "\(next.unknownRecords) records of the log are unknown")
         for group in shard.list() {
@@ -428,6 +433,6 @@ enum Encoded {
 }
 
 /// The only clock that a coordinator sees during a run.
-private final class WallClock {
-    var now: Int64 = 0
+private final class SteppedClock {
+    var now: Uptime = 0
 }

@@ -1,6 +1,7 @@
 import Bytes
 import FuzzDriver
 import KafkaWire
+import Platform
 
 @testable import ClientMetrics
 

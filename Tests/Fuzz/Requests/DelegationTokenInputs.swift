@@ -2,6 +2,7 @@ import Bytes
 import Cryptography
 import FuzzDriver
 import KafkaWire
+import Platform
 import Security
 
 @testable import ClusterMetadata

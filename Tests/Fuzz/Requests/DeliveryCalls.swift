@@ -1,7 +1,9 @@
 import Bytes
 import Coordinators
 import FuzzDriver
+import KafkaProtocol
 import KafkaWire
+import Platform
 
 @testable import Links
 @testable import ShareDelivery
@@ -24,7 +26,7 @@ enum DeliveryCalls {
         }
         for case let state? in (kafkas ?? []) + [try? ShareProgress(decoding: payload)] {
             require((try? ShareProgress(decoding: state.encoded())) == state, "\(state)")
-            let other = ShareProgress(start: state.start / 2 + 9)
+            let other = ShareProgress(start: Offset(state.start.rawValue / 2 + 9))
             let both = state.limited(to: other)
             require(both.settledCount(aheadOf: other, from: 0) == 0, "\(state)")
             require(both.settledCount(aheadOf: state, from: 0) == 0, "\(state)")
@@ -38,7 +40,7 @@ enum DeliveryCalls {
         ])
         var packed = ShareProgress(stateEpoch: 1, start: 2, compactedBefore: 5)
         packed.apply([
-            ShareUpdate(3..<4, .released(deliveries: 2, due: 1 << 40)),
+            ShareUpdate(3..<4, .released(deliveries: 2, due: ClusterTime(1 << 40))),
             ShareUpdate(5..<20, .accepted),
             ShareUpdate(21..<30, .archiving(deliveries: 0, .expired)),
         ])

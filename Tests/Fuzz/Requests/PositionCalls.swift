@@ -2,6 +2,7 @@ import Bytes
 import Coordinators
 import FuzzDriver
 import KafkaWire
+import Platform
 
 @testable import Links
 

@@ -1,5 +1,6 @@
 import Bytes
 import FuzzDriver
+import Platform
 import ReplicaPlanning
 
 @testable import Balancing

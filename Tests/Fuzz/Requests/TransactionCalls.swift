@@ -1,6 +1,7 @@
 import Bytes
 import FuzzDriver
 import KafkaProtocol
+import Platform
 
 @testable import Coordination
 @testable import NodeCore

@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import FuzzDriver
 import KafkaProtocol
+import Platform
 
 @testable import ControlPlane
 @testable import Partitions

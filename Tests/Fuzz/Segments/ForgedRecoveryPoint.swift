@@ -3,6 +3,7 @@ import ClusterMetadata
 import FuzzDriver
 import KafkaProtocol
 import ObjectStorage
+import Platform
 
 @testable import LogStorage
 

@@ -1,5 +1,7 @@
 import Bytes
 import FuzzDriver
+import KafkaProtocol
+import Platform
 
 @testable import ShareDelivery
 
@@ -10,7 +12,7 @@ enum ForgedShareCommands {
         var table = (try? ShareTable(decoding: bytes)) ?? ShareTable()
         var reader = ByteReader(bytes)
         while let command = try? ShareCommand(from: &reader) { table.apply(command) }
-        table.truncate(at: 1 << 40)
+        table.truncate(at: Offset(1 << 40))
         guard let stored = table.encoded() else { return }
         require(
             (try? ShareTable(decoding: stored))?.encoded() == stored,

@@ -1,6 +1,7 @@
 import Bytes
 import FuzzDriver
 import KafkaProtocol
+import Platform
 
 @testable import ShareDelivery
 
@@ -13,7 +14,7 @@ enum LetteredBatch {
         let batch = RecordBatch(committed: bytes)
         guard batch.lastOffsetDelta >= 0 else { return }
         batch.assign(baseOffset: Offset(0), leaderEpoch: LeaderEpoch(0))
-        let owed = 0..<min(batch.nextOffset.rawValue, 16)
+        let owed = 0..<min(batch.nextOffset, 16)
         let round = DeadLetterRound.batches(
             for: [ShareUpdate(owed, .archiving(deliveries: 1, .rejected))],
             from: [DataBatch(batch)],

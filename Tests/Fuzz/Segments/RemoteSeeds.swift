@@ -5,6 +5,7 @@ import FuzzDriver
 import KafkaMessages
 import KafkaProtocol
 import ObjectStorage
+import Platform
 
 @testable import LogStorage
 

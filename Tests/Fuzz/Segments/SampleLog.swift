@@ -9,7 +9,7 @@ import Simulator
 
 /// A small flushed log on a disk of its own; the same count of batches gives the same batches.
 final class SampleLog {
-    static let now: Int64 = 1_000_000
+    static let now: ClusterTime = 1_000_000
     static let configuration = LogConfiguration(segmentBytes: 700, indexIntervalBytes: 150)
 
     let disk = SimulatedFileSystem(Simulation(seed: 1))

@@ -2,6 +2,7 @@ import Bytes
 import Compression
 import FuzzDriver
 import KafkaProtocol
+import Platform
 import Simulator
 
 @testable import LogStorage
@@ -76,7 +77,7 @@ enum SegmentSeeds {
                 upTo: Offset(20 * n),
                 dropBefore: Offset(n / 2),
                 cleanEverywhere: Offset(10 * n),
-                time: n * n
+                time: ClusterTime(n * n)
             )
             command.write(to: &writer)
         }

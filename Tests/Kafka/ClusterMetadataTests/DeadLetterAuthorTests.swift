@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import Platform
 import Security
 import TestSupport
 import Testing

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import KafkaWire
+import Platform
 import Security
 import TestSupport
 import Testing
@@ -11,7 +12,7 @@ import Testing
     private static func token(
         _ number: Int,
         of owner: String,
-        at time: Int64 = 0
+        at time: ClusterTime = 0
     ) -> DelegationToken {
         DelegationToken(
             id: KafkaUUID(high: 1, low: UInt64(number)),
@@ -35,7 +36,7 @@ import Testing
     private func create(
         _ token: DelegationToken,
         byStoredUser: Bool = false,
-        at time: Int64 = 0,
+        at time: ClusterTime = 0,
         with controller: inout MetadataController
     ) -> ErrorCode {
         let command = MetadataCommand(.delegationToken(.create(token, byStoredUser: byStoredUser)))
@@ -69,7 +70,7 @@ import Testing
     @Test func `a retry of an expiry succeeds, and a late renewal revives nothing`() {
         let token = Self.token(1, of: "a")
         var controller = controller(with: [token])
-        func setExpiry(_ end: Int64, now: Int64, at time: Int64) -> Bool {
+        func setExpiry(_ end: ClusterTime, now: ClusterTime, at time: ClusterTime) -> Bool {
             let command = MetadataCommand(.delegationToken(.setExpiry(token.id, end, now: now)))
             return controller.handle(command, at: time).result == .outcomes([.done])
         }

@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 
@@ -134,7 +135,7 @@ import Testing
         cluster.run(.createTopics([topic], validateOnly: false))
         let groups = cluster.image.allGroups
         var image = cluster.image
-        for (group, leader) in zip(groups, [1, 2, 1] as [Int32]) {
+        for (group, leader) in zip(groups, [1, 2, 1] as [NodeID]) {
             let leadership = PartitionLeadership(leader: leader, epoch: 1, inSync: [leader])
             image.replay(.leaderships([GroupLeadership(groupID: group, leadership)]))
             image.replay(.assignment(groupID: group, .init(replicas: [leader, 3], adding: [3])))

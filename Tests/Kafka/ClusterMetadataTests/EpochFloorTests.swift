@@ -1,3 +1,5 @@
+import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 
@@ -6,7 +8,7 @@ import Testing
 @Suite struct EpochFloorTests {
     private var cluster = Cluster()
 
-    private mutating func delete(after epoch: Int32, at level: FeatureLevel = .level3) {
+    private mutating func delete(after epoch: LeaderEpoch, at level: FeatureLevel = .level3) {
         _ = cluster.controller.decide { $0.add([.featureLevel(level)]) }
         cluster.create("t", partitions: 3)
         cluster.electPreferred(epoch: epoch)

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 
@@ -10,19 +11,19 @@ import Testing
 @Suite struct FeatureLevelTests {
     private struct Cluster {
         var controller = MetadataController(settings: .init(nodeID: 1), committed: MetadataImage())
-        var running: [Int32: UInt64] = [:]
-        private var milliseconds: Int64 = 1_750_000_000_000
+        var running: [NodeID: UInt64] = [:]
+        private var milliseconds: WallTime = 1_750_000_000_000
 
-        mutating func start(_ id: Int32, _ level: FeatureLevel) {
+        mutating func start(_ id: NodeID, _ level: FeatureLevel) {
             milliseconds += 1
             running[id] = NodeIncarnation.number(startedAt: milliseconds, supports: level)
         }
 
-        mutating func register(_ id: Int32, _ level: FeatureLevel) throws(MetadataError) {
+        mutating func register(_ id: NodeID, _ level: FeatureLevel) throws(MetadataError) {
             start(id, level)
             let registration = BrokerRegistration(
                 id: id,
-                directoryID: KafkaUUID(high: 1, low: UInt64(id)),
+                directoryID: KafkaUUID(high: 1, low: UInt64(id.rawValue)),
                 incarnation: NodeIncarnation.id(of: running[id] ?? 0),
                 kafka: BrokerEndpoint(host: "node\(id)", port: 9092),
                 raft: BrokerEndpoint(host: "node\(id)", port: 5001)
@@ -38,8 +39,8 @@ import Testing
     }
 
     @Test func `the incarnations of release 0_1_0 declare the initial level`() {
-        for milliseconds: Int64 in [1, 999, 1_750_000_000_123] {
-            let old = UInt64(milliseconds) * 1_000_000
+        for milliseconds: WallTime in [1, 999, 1_750_000_000_123] {
+            let old = UInt64(milliseconds.rawValue) * 1_000_000
             expectEqual(NodeIncarnation.number(startedAt: milliseconds, supports: .initial), old)
             expectEqual(NodeIncarnation.supportedLevel(of: old), .initial)
             expectEqual(NodeIncarnation.supportedLevel(of: old + 1), .level2)
@@ -49,8 +50,8 @@ import Testing
 
     @Test func `the level rises with the last node, and once`() throws {
         var cluster = Cluster()
-        for id: Int32 in 1...3 { try cluster.register(id, .initial) }
-        for id: Int32 in 1...3 {
+        for id: NodeID in [1, 2, 3] { try cluster.register(id, .initial) }
+        for id: NodeID in [1, 2, 3] {
             expectEqual(cluster.finalize(), [])
             try cluster.register(id, .level2)
         }
@@ -60,7 +61,7 @@ import Testing
 
     @Test func `a node that is down, went back or is not registered yet holds the level`() throws {
         var upgraded = Cluster()
-        for id: Int32 in 1...3 { try upgraded.register(id, .level2) }
+        for id: NodeID in [1, 2, 3] { try upgraded.register(id, .level2) }
         var (down, wentBack, joining) = (upgraded, upgraded, upgraded)
         down.running[2] = nil
         wentBack.start(2, .initial)
@@ -82,7 +83,7 @@ import Testing
         var cluster = Cluster()
         try cluster.register(1, .level2)
         _ = cluster.finalize()
-        for id: Int32 in [1, 2] {
+        for id: NodeID in [1, 2] {
             let refusal = #expect(throws: MetadataError.self) {
                 try cluster.register(id, .initial)
             }

@@ -1,20 +1,21 @@
 import Bytes
 import ClusterMetadata
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 
 @Suite struct LeadershipTests {
     private var cluster = Cluster()
-    private var epoch: Int32 = 10
+    private var epoch: LeaderEpoch = 10
 
     init() { cluster.create("t", assignments: [[1, 2, 3]]) }
 
     private mutating func report(
-        leader: Int32,
-        epoch: Int32,
-        inSync: [Int32] = [1, 2, 3],
-        by broker: Int32? = nil
+        leader: NodeID,
+        epoch: LeaderEpoch,
+        inSync: [NodeID] = [1, 2, 3],
+        by broker: NodeID? = nil
     ) -> MetadataResult {
         cluster.report(
             [.init(groupID: 1, .init(leader: leader, epoch: epoch, inSync: inSync))],
@@ -81,7 +82,7 @@ import Testing
             $0.leadership.leader == 1
         }
         cluster.silence(1)
-        var reports: [Int32: [GroupLeadership]] = [:]
+        var reports: [NodeID: [GroupLeadership]] = [:]
         for partition in moved {
             let leader = partition.replicas[1]
             reports[leader, default: []].append(
@@ -126,7 +127,7 @@ import Testing
         for round in 0..<100 {
             let transfers = transfers(limit: limit)
             if transfers.isEmpty { return round }
-            epoch += 1
+            epoch = LeaderEpoch(epoch.rawValue + 1)
             for transfer in transfers {
                 let partition = cluster.image.partition(ofGroup: transfer.groupID)
                 expectEqual(partition?.leadership.leader, transfer.from)

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import Security
 import TestSupport
 import Testing
@@ -313,8 +314,8 @@ import Testing
         #expect(cluster.image.links.brokers(of: secured).isEmpty)
     }
 
-    @Test(arguments: [-1, 0, 9, .max] as [Int64])
-    func `a source's end that was only seen earlier is stored as unknown`(seen: Int64) throws {
+    @Test(arguments: [-1, 0, 9, .max] as [Offset])
+    func `a source's end that was only seen earlier is stored as unknown`(seen: Offset) throws {
         let partition = PromotionResult.Partition(offset: 5, sourceEnd: -1, lastSeenEnd: seen)
         let result = PromotionResult(time: 3, isForced: true, partitions: [partition])
         let mirror = TopicMirror(

@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 
@@ -15,7 +16,7 @@ import Testing
         return cluster
     }
 
-    private func set(_ id: Int32, _ status: BrokerStatus, in cluster: inout Cluster) -> Bool {
+    private func set(_ id: NodeID, _ status: BrokerStatus, in cluster: inout Cluster) -> Bool {
         cluster.run(.setBrokerStatus(id: id, status)) == .outcomes([.done])
     }
 
@@ -68,7 +69,7 @@ import Testing
         var cluster = cluster()
         cluster.create("t", assignments: [[3, 1, 2], [3, 4, 1]])
         var image = cluster.image
-        let new = [Int32(1): Cluster.id(1), 2: Cluster.id(2)]
+        let new = [NodeID(1): Cluster.id(1), 2: Cluster.id(2)]
         image.recover(survivors: new, sources: [1: 2], epoch: 500)
         expectEqual(image.brokers.map(\.id), [1, 2])
         expectEqual(image.removedNodes.count, 4)
@@ -77,7 +78,7 @@ import Testing
             image.partition(ofGroup: 1)?.beginning(on: 1),
             .addedReplica(after: 500, index: 0)
         )
-        for node in Int32(1)...4 {
+        for node: NodeID in [1, 2, 3, 4] {
             expectNil(image.partition(ofGroup: 2)?.beginning(on: node))
         }
     }

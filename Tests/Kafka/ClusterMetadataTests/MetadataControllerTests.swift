@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 
@@ -154,7 +155,7 @@ import Testing
 
     private mutating func refusal(
         adding count: Int32,
-        _ assignments: [[Int32]]? = nil
+        _ assignments: [[NodeID]]? = nil
     )
         -> ErrorCode?
     {

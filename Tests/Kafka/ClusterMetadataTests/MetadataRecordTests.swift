@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import Platform
 import TestSupport
 import Testing
 

@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 
@@ -109,8 +110,8 @@ import Testing
         expectEqual(cluster.create("t", replicationFactor: -2)?.code, .invalidReplicationFactor)
     }
 
-    @Test(arguments: [[[1, 9]], [[]], [[1, 1]], [[1, 2], [1]]] as [[[Int32]]])
-    func `assignments that cannot be are refused`(_ assignments: [[Int32]]) {
+    @Test(arguments: [[[1, 9]], [[]], [[1, 1]], [[1, 2], [1]]] as [[[NodeID]]])
+    func `assignments that cannot be are refused`(_ assignments: [[NodeID]]) {
         var cluster = Cluster()
         expectEqual(cluster.create("t", assignments: assignments)?.code, .invalidReplicaAssignment)
         expectEqual(cluster.image.topicCount, 0)

@@ -1,5 +1,6 @@
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 
@@ -96,7 +97,7 @@ import Testing
         )
         let partitions = try unwrap(cluster.image.topic("t")).partitions
         expectEqual([3, 6].map { node in partitions.count { $0.replicas[0] == node } }, [6, 6])
-        #expect(partitions.allSatisfy { Set($0.replicas.map { $0 % 3 }).count == 3 })
+        #expect(partitions.allSatisfy { Set($0.replicas.map { $0.rawValue % 3 }).count == 3 })
     }
 }
 

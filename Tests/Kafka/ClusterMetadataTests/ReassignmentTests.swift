@@ -12,13 +12,13 @@ import Testing
         cluster.electPreferred()
     }
 
-    private mutating func reassign(_ replicas: [Int32]?) -> ErrorCode? {
+    private mutating func reassign(_ replicas: [NodeID]?) -> ErrorCode? {
         cluster.run(.reassign([.init(topic: "t", partition: 0, replicas: replicas)])).code
     }
 
     private mutating func report(
         _ members: GroupMembers,
-        epoch: Int32 = 1,
+        epoch: LeaderEpoch = 1,
         revision: Int32? = nil,
         commit: UInt64 = 40
     ) -> ErrorCode? {
@@ -101,7 +101,7 @@ import Testing
     }
 
     @Test mutating func `targets that cannot be are refused`() {
-        for target in [[], [1, 1], [1, 9]] as [[Int32]] {
+        for target in [[], [1, 1], [1, 9]] as [[NodeID]] {
             expectEqual(reassign(target), .invalidReplicaAssignment)
         }
         let unknown = cluster.run(.reassign([.init(topic: "t", partition: 7, replicas: [1])]))
@@ -214,8 +214,8 @@ import Testing
     private func step(
         _ assignment: ReplicaAssignment,
         _ members: GroupMembers,
-        caughtUp: [Int32] = [1, 2, 3, 4, 5, 6],
-        leader: Int32 = 1
+        caughtUp: [NodeID] = [1, 2, 3, 4, 5, 6],
+        leader: NodeID = 1
     ) -> MembershipStep? {
         .next(for: assignment, members: members, caughtUp: caughtUp, leader: leader)
     }
@@ -300,7 +300,7 @@ import Testing
     /// A group that does what its leader's steps say, at its own pace.
     private struct Group {
         var members: GroupMembers
-        var leader: Int32
+        var leader: NodeID
 
         mutating func carryOut(_ step: MembershipStep, _ generator: inout SeededGenerator) {
             switch step {
@@ -325,19 +325,19 @@ import Testing
         var generator = SeededGenerator(seed: seed)
         var group = Group(members: .init(voters: [1, 2, 3]), leader: 1)
         var delayed: [GroupMembersReport] = []
-        var lastVoted: [Int32: UInt64] = [:]
+        var lastVoted: [NodeID: UInt64] = [:]
         for round in 0..<400 {
             let isAsking = round < 200
             if isAsking && generator.below(8) == 0 {
                 let target = (1...6).shuffled(using: &generator).prefix(1 + generator.below(4))
-                _ = reassign(generator.below(3) == 0 ? nil : target.map { Int32($0) })
+                _ = reassign(generator.below(3) == 0 ? nil : target.map { NodeID(Int32($0)) })
             }
             let partition = try unwrap(cluster.partition("t"))
             let caughtUp = (1...6).filter { _ in generator.below(3) > 0 || !isAsking }
             let step = MembershipStep.next(
                 for: partition.assignment,
                 members: group.members,
-                caughtUp: caughtUp.map { Int32($0) },
+                caughtUp: caughtUp.map { NodeID(Int32($0)) },
                 leader: group.leader
             )
             // Only who hosts the partition can be a member.

@@ -1,5 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 
@@ -17,7 +19,7 @@ import Testing
         for (index, value) in values.enumerated() {
             var policy = NodePolicy()
             policy.wanted.retention[key] = value
-            image.replay(.policy(.node(Int32(index + 1), policy)))
+            image.replay(.policy(.node(NodeID(Int32(index + 1)), policy)))
         }
         image.replay(.policy(.cluster(image.duePolicy(members: 3))))
     }

@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import Security
 import TestSupport
 import Testing

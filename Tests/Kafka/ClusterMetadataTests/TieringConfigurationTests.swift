@@ -1,5 +1,6 @@
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 

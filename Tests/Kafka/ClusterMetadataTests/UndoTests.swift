@@ -1,6 +1,7 @@
 import Bytes
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 
@@ -31,7 +32,7 @@ import Testing
     }
 
     @discardableResult
-    private mutating func deleteRecords(on node: Int32 = 1) -> MetadataResult {
+    private mutating func deleteRecords(on node: NodeID = 1) -> MetadataResult {
         cluster.run(.undo(.deleteRecords(topicID: Cluster.id(1), node: node, isMirror: false)))
     }
 
@@ -93,10 +94,10 @@ import Testing
         cluster.create("u", number: 2)
         cluster.run(.deleteTopics([Cluster.id(1), Cluster.id(2)]))
         cluster.run(.undo(.begin(act: 2, name: "u")))
-        cluster.now = Self.day - 1
+        cluster.now = ClusterTime(Self.day - 1)
         cluster.run(.undo(.expire))
         #expect(acts == [1, 2] && !cluster.image.undo.isFinal(1))
-        cluster.now = Self.day
+        cluster.now = ClusterTime(Self.day)
         cluster.run(.undo(.expire))
         expectEqual(acts, [2])
         expectEqual(cluster.image.removedTopics, [Cluster.id(1)])
@@ -179,7 +180,7 @@ import Testing
     @Test mutating func `a majority's shorter setting is an act, and one node's is not`() {
         var policy = NodePolicy()
         policy.wanted.retention[.milliseconds] = "7"
-        for node: Int32 in [1, 2] {
+        for node: NodeID in [1, 2] {
             #expect(acts.isEmpty)
             let epoch = cluster.image.broker(node)?.epoch ?? 0
             cluster.run(.security(.declare(policy, node: node, epoch: epoch, members: 3)))

@@ -2,6 +2,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 
@@ -18,8 +19,8 @@ import Testing
 
     @discardableResult
     private func move(
-        from old: Int64?,
-        to new: Int64?,
+        from old: Offset?,
+        to new: Offset?,
         use: LocalGroup.Use = .neverJoined
     ) -> GroupReply? {
         let change = GroupUpdate.Change(place, from: old, to: new.map { GroupOffset($0) })
@@ -60,7 +61,7 @@ import Testing
     }
 
     @Test func `a position goes forward and back, and is deleted`() {
-        for (old, new): (Int64?, Int64?) in [(nil, 900), (900, 100), (100, nil)] {
+        for (old, new): (Offset?, Offset?) in [(nil, 900), (900, 100), (100, nil)] {
             expectEqual(move(from: old, to: new), .followed(.none))
             expectEqual(group?.positions[place]?.offset, new)
         }
@@ -81,7 +82,7 @@ import Testing
         move(from: nil, to: 200)
         move(from: 200, to: 300)
         #expect(log.acts.isEmpty)
-        for trial: Int64 in [800, 850] {
+        for trial: Offset in [800, 850] {
             log.commit(trial)
             move(from: trial, to: 300)
         }

@@ -1,5 +1,6 @@
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 
@@ -9,7 +10,7 @@ import Testing
     private let coordinator = Coordinator()
 
     @discardableResult
-    private func offer(_ offset: Int64, wasPrimary: Bool = false) -> ReplyToken {
+    private func offer(_ offset: Offset, wasPrimary: Bool = false) -> ReplyToken {
         let position = ImportedOffset(
             TopicPartition(topic: "t", partition: 0),
             topicID: KafkaUUID(high: 1, low: 2),
@@ -20,7 +21,7 @@ import Testing
             $0.importOffsets(
                 [position],
                 of: "g",
-                wallMilliseconds: coordinator.wall,
+                clusterTime: coordinator.wall,
                 token: $1,
                 now: coordinator.now
             )
@@ -28,7 +29,7 @@ import Testing
     }
 
     @Test func `a position has no leader epoch, and only moves forward`() {
-        for (offered, stored): (Int64, Int64) in [(5, 5), (9, 9), (7, 9)] {
+        for (offered, stored): (Offset, Offset) in [(5, 5), (9, 9), (7, 9)] {
             offer(offered)
             expectEqual(coordinator.offset("t"), stored)
         }

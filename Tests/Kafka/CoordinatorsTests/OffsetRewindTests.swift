@@ -1,6 +1,7 @@
 import KafkaMessages
 import KafkaProtocol
 import KafkaWire
+import Platform
 import TestSupport
 import Testing
 
@@ -11,7 +12,7 @@ import Testing
     private static let producer = ProducerIdentity(id: 7, epoch: 0)
 
     private func commit(
-        _ offset: Int64,
+        _ offset: Offset,
         inTransaction: Bool = false,
         topicID: KafkaUUID = topicID
     ) -> RecordBatch {
@@ -37,14 +38,14 @@ import Testing
     }
 
     /// The offsets that are written for a log that ends at 10; `nil` removes the group's.
-    private func rewound(_ batches: RecordBatch...) throws -> [Int64?] {
+    private func rewound(_ batches: RecordBatch...) throws -> [Offset?] {
         var rewind = OffsetRewind()
         for (place, batch) in batches.enumerated() {
             batch.assign(baseOffset: Offset(Int64(place)), leaderEpoch: LeaderEpoch(1))
             rewind.replay(batch)
         }
         let ends = [
-            TopicPartition(topic: "t", partition: 0): (topicID: Self.topicID, end: Int64(10))
+            TopicPartition(topic: "t", partition: 0): (topicID: Self.topicID, end: Offset(10))
         ]
         return try rewind.records(for: ends).map {
             guard case .offset(_, _, _, let offset) = try GroupRecords.decode($0) else { return -1 }

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import ServerDefaults
 import TestSupport
 import Testing
@@ -62,7 +63,7 @@ import Testing
     @Test func `a later commit takes the place of the earlier, even when it goes back`() {
         for offset: Int64 in [10, 20, 3] {
             coordinator.askToCommit([("t", 0, offset)])
-            expectEqual(coordinator.offset("t"), offset)
+            expectEqual(coordinator.offset("t"), Offset(offset))
         }
     }
 

@@ -2,15 +2,16 @@ import Bytes
 import ClusterMetadata
 import Coordinators
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 
 /// A link's imports of delivery state.
 @Suite struct ShareImportTests {
     private let coordinator = Coordinator.forShares()
-    private var epoch: Int32 { coordinator.shard.shares.epoch(of: "g") }
+    private var epoch: GroupEpoch { coordinator.shard.shares.epoch(of: "g") }
 
-    private func importStart(_ start: Int64, inEpoch epoch: Int32) throws -> ReplyToken {
+    private func importStart(_ start: Offset, inEpoch epoch: GroupEpoch) throws -> ReplyToken {
         let delivery = ImportedDelivery(
             topicID: try unwrap(coordinator.image.topic("t")).id,
             partition: 0,
@@ -28,7 +29,7 @@ import Testing
     }
 
     @Test func `an import creates the group, and a later one may go back`() throws {
-        for start: Int64 in [9, 4] {
+        for start: Offset in [9, 4] {
             let token = try importStart(start, inEpoch: epoch)
             expectEqual(coordinator.shard.shares.use(of: "g")?.isChanging, true)
             let intents = coordinator.respondToShareCalls()

@@ -2,6 +2,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 
@@ -204,7 +205,7 @@ import Testing
         expectEqual(checks.map(\.stateEpoch), [epoch, epoch])
         expectEqual(checks.map(\.start), [.earliest, .earliest])
         restored.wait(100)
-        expectEqual(restored.respondToShareCalls().map { $0.stateEpoch >> 32 }, [100_000])
+        expectEqual(restored.respondToShareCalls().map { $0.stateEpoch.rawValue >> 32 }, [100_000])
         expectEqual(restored.startedShares(), [[0, 1]])
         expectEqual(restored.shard.list().map(\.members), [0])
     }

@@ -1,6 +1,7 @@
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 
@@ -11,7 +12,7 @@ private final class OffsetsLog {
         case marker(TransactionMarker)
     }
 
-    var wall: Int64 = 1_700_000_000_000
+    var wall: ClusterTime = 1_700_000_000_000
     lazy var shard = makeShard()
     private(set) var entries: [Entry] = []
     private var start = 0
@@ -28,7 +29,7 @@ private final class OffsetsLog {
     private static func replay(_ entry: Entry, at offset: Int, in shard: GroupCoordinatorShard) {
         switch entry {
         case .record(let record, let producer):
-            let origin = RecordOrigin(offset: Int64(offset), transaction: producer)
+            let origin = RecordOrigin(offset: Offset(Int64(offset)), transaction: producer)
             shard.replay(record, from: origin, isLoading: false)
         case .marker(let marker): shard.replay(marker)
         }
@@ -112,7 +113,7 @@ private final class OffsetsLog {
 
 extension GroupCoordinatorShard {
     fileprivate func offset(_ partition: Int32 = 0) -> Int64? {
-        committedOffset(group: "g", topic: "t", partition: partition)?.offset
+        committedOffset(group: "g", topic: "t", partition: partition)?.offset.rawValue
     }
 
     fileprivate var unstable: Set<Int32> { unstablePartitions(group: "g")["t"] ?? [] }

@@ -1,5 +1,6 @@
 import Bytes
 import Compression
+import Platform
 import TestSupport
 import Testing
 

@@ -10,8 +10,8 @@ import Testing
 @testable import ClusterMetadata
 
 @Suite struct BalancerTests {
-    private let ring: [[Int32]] = [[0, 1, 2], [1, 2, 3], [2, 3, 0], [3, 0, 1]]
-    private let uneven = [[Int32]](repeating: [0, 1, 2], count: 4)
+    private let ring: [[NodeID]] = [[0, 1, 2], [1, 2, 3], [2, 3, 0], [3, 0, 1]]
+    private let uneven = [[NodeID]](repeating: [0, 1, 2], count: 4)
 
     @Test(arguments: [6...20, 20...60])
     func `skewed sizes and rates end within a fifth of the mean, and then nothing moves`(
@@ -69,7 +69,7 @@ import Testing
                     )
                     for node in move.to where !move.from.contains(node) {
                         expectEqual(
-                            cluster.layout.nodes[Int(node)].disk?.isAbove(percent: 80),
+                            cluster.layout.nodes[Int(node.rawValue)].disk?.isAbove(percent: 80),
                             false,
                             "seed \(seed)"
                         )
@@ -106,7 +106,7 @@ import Testing
 
     @Test func `a move whose target is lost gets another`() {
         var cluster = ModelCluster(racks: "-----", [[0, 1, 2]])
-        for (node, target) in [(Int32(2), [Int32(0), 1, 3]), (3, [0, 1, 4])] {
+        for (node, target) in [(NodeID(2), [NodeID(0), 1, 3]), (3, [0, 1, 4])] {
             cluster.fence(node, forMinutes: 15)
             cluster.play()
             expectEqual(cluster.targets, [target])
@@ -118,11 +118,11 @@ import Testing
             ("abcdc", [2, 4], "rack_down: all of rack 'c' is down"),
             ("abca", [2], "would share a rack"),
             ("---", [2], "no other node"), ("-----", [1, 2], "no majority"),
-        ] as [(String, [Int32], String)]
+        ] as [(String, [NodeID], String)]
     )
     func `what cannot be healed stays, and the health says why`(
         racks: String,
-        lost: [Int32],
+        lost: [NodeID],
         why: String
     ) {
         var cluster = ModelCluster(racks: racks, [[0, 1, 2]])

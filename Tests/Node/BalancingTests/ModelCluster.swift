@@ -23,8 +23,8 @@ struct ModelCluster {
     private var balancer = Balancer()
     private var traffic = TrafficAverages()
     private var produced: [Int64]
-    private var downSince: [Int32: Int64] = [:]
-    private var now: Int64 = 0
+    private var downSince: [NodeID: MonotonicTime] = [:]
+    private var now: MonotonicTime = 0
     private var random = SeededGenerator(seed: 1)
 
     init(_ layout: ReplicaLayout, isNew: Bool = true) {
@@ -47,10 +47,10 @@ struct ModelCluster {
     }
 
     /// A letter for each node's rack, or `-`; partitions of 10 GiB, on disks of 100 GiB.
-    init(racks: String, _ replicas: [[Int32]], isNew: Bool = true) {
+    init(racks: String, _ replicas: [[NodeID]], isNew: Bool = true) {
         let disk = DiskCapacity(total: 100 << 30, free: 100 << 30)
         let nodes = racks.enumerated().map {
-            ReplicaLayout.Node(id: Int32($0), rack: $1 == "-" ? nil : "\($1)", disk: disk)
+            ReplicaLayout.Node(id: NodeID(Int32($0)), rack: $1 == "-" ? nil : "\($1)", disk: disk)
         }
         var partitions = replicas.map {
             ReplicaLayout.Partition(id: .init(topic: "t", partition: 0), replicas: $0)
@@ -61,7 +61,7 @@ struct ModelCluster {
 
     var image: MetadataImage { controller.decided }
     var partitions: [MetadataImage.Partition] { image.storedTopics.flatMap(\.partitions) }
-    var targets: [[Int32]] { partitions.map(\.assignment.target) }
+    var targets: [[NodeID]] { partitions.map(\.assignment.target) }
 
     /// With the replicas that come and those that go.
     var layout: ReplicaLayout {
@@ -82,12 +82,12 @@ struct ModelCluster {
     }
 
     /// `minutes` of `nil` bring the node back.
-    mutating func fence(_ node: Int32, forMinutes minutes: Int64?) {
+    mutating func fence(_ node: NodeID, forMinutes minutes: Int64?) {
         add([.brokerState(id: node, epoch: 0, isFenced: minutes != nil, isStopping: false)])
         downSince[node] = minutes.map { now - .seconds(60 * $0) }
     }
 
-    mutating func fallBehind(_ node: Int32) {
+    mutating func fallBehind(_ node: NodeID) {
         for partition in partitions {
             var led = partition.leadership
             led.inSync.removeAll { $0 == node }
@@ -100,7 +100,7 @@ struct ModelCluster {
             let (group, target) = (old.groupID, old.assignment.target)
             let led = PartitionLeadership(
                 leader: target[0],
-                epoch: old.leadership.epoch + 1,
+                epoch: LeaderEpoch(old.leadership.epoch.rawValue + 1),
                 inSync: target
             )
             let done = old.assignment.after(GroupMembers(voters: target), at: 1)
@@ -137,8 +137,8 @@ struct ModelCluster {
         }
     }
 
-    private mutating func report() -> [Int32: LoadReport] {
-        var reports: [Int32: LoadReport] = [:]
+    private mutating func report() -> [NodeID: LoadReport] {
+        var reports: [NodeID: LoadReport] = [:]
         for node in given.nodes where downSince[node.id] == nil {
             let (total, used) = (node.disk?.total ?? 1 << 50, node.disk?.used ?? 0)
             reports[node.id] = LoadReport(totalBytes: total, freeBytes: total - used, replicas: [])

@@ -14,7 +14,9 @@ import Testing
         topics: [(partitions: Int, replicas: Int)]
     ) -> ReplicaLayout {
         var random = SeededGenerator(seed: seed)
-        let nodes = racks.enumerated().map { ReplicaLayout.Node(id: Int32($0 + 1), rack: $1) }
+        let nodes = racks.enumerated().map {
+            ReplicaLayout.Node(id: NodeID(Int32($0 + 1)), rack: $1)
+        }
         let holders = nodes.prefix(used).map(\.id)
         let partitions = topics.enumerated().flatMap { number, topic in
             (0..<Int32(topic.partitions)).map {
@@ -93,7 +95,7 @@ import Testing
             let leaders = after.partitions.prefix(24).compactMap { $0.replicas.first { $0 <= 2 } }
             expectEqual(leaders.count, 24, "seed \(seed)")
             let planner = MovePlanner(after)
-            let traffic = (1...6).map { planner.loads[$0]?.traffic ?? 0 }
+            let traffic = (1...6).map { planner.loads[NodeID($0)]?.traffic ?? 0 }
             expectEqual(traffic.reduce(0, +), 36 << 24, "seed \(seed)")
             #expect(abs(traffic[0] - traffic[1]) <= 4 << 24, "seed \(seed)")
             // With fewer replicas than racks, the rack also holds more than its share of the bytes.
@@ -105,7 +107,7 @@ import Testing
     @Test func `a lost replica is replaced in the preferred rack, or elsewhere if that is gone`() {
         let scattered = preferringRack(seed: 1, replicas: 2)
         let before = scattered.applying(MovePlanner.rebalance(scattered))
-        for (lost, inRack) in [([Int32(1)], 24), ([1, 2], 0)] {
+        for (lost, inRack) in [([NodeID(1)], 24), ([1, 2], 0)] {
             var planner = MovePlanner(before)
             let refusals = planner.evacuate(lost) { $0.preferredRack != nil }
             expectEqual(refusals, [])
@@ -173,7 +175,7 @@ import Testing
     @Test func `a decommission copies the node's replicas and no others`() throws {
         for seed in UInt64(0)..<sized(50, full: 200) {
             let before = anyLayout(seed: seed, racks: Int(seed % 5), replicas: 1...3)
-            let leaving: [Int32] = before.nodes.count > 4 ? [1, 3] : [2]
+            let leaving: [NodeID] = before.nodes.count > 4 ? [1, 3] : [2]
             let moves = try MovePlanner.decommission(leaving, in: before)
             let after = before.applying(moves)
             expectValid(moves, seed: seed)
@@ -199,7 +201,7 @@ import Testing
         var before = layout(seed: 3, racks: racks, used: 6, topics: [(50, 3), (30, 3)])
         before = before.applying(MovePlanner.rebalance(before))
         let after = before.applying(try MovePlanner.decommission([2], in: before))
-        let rest: [Int32] = [1, 3, 4, 5, 6]
+        let rest: [NodeID] = [1, 3, 4, 5, 6]
         #expect(spread(rest.map(after.replicaCount)) <= 1)
         #expect(spread(rest.map(after.leaderCount)) <= 1)
     }
@@ -219,7 +221,7 @@ import Testing
     @Test func `a rebalance evens out bytes although the numbers are even`() {
         var before = layout(seed: 1, racks: [nil, nil, nil, nil], used: 4, topics: [(32, 1)])
         for index in 0..<32 {
-            before.partitions[index].replicas = [Int32(1 + index % 4)]
+            before.partitions[index].replicas = [NodeID(Int32(1 + index % 4))]
             before.partitions[index].bytes = [136, 133, 132, 10][index % 4] << 17
         }
         let after = before.applying(MovePlanner.rebalance(before))
@@ -261,10 +263,10 @@ import Testing
 }
 
 extension ReplicaLayout {
-    fileprivate func replicaCount(on node: Int32) -> Int {
+    fileprivate func replicaCount(on node: NodeID) -> Int {
         partitions.count { $0.replicas.contains(node) }
     }
-    fileprivate func leaderCount(on node: Int32) -> Int {
+    fileprivate func leaderCount(on node: NodeID) -> Int {
         partitions.count { $0.replicas.first == node }
     }
 }

@@ -10,11 +10,13 @@ extension ReplicaLayout {
         var random = SeededGenerator(seed: seed)
         let (count, factor) = (4 + random.below(6), [1, 3, 3][random.below(3)])
         let hasRacks = count % 3 == 0 && random.chance(1, in: 2)
-        let nodes = (0..<count).map { Node(id: Int32($0), rack: hasRacks ? "r\($0 % 3)" : nil) }
+        let nodes = (0..<count).map {
+            Node(id: NodeID(Int32($0)), rack: hasRacks ? "r\($0 % 3)" : nil)
+        }
         var layout = ReplicaLayout(nodes: nodes, partitions: [])
-        func spread(_ order: [Int32]) -> [Int32] {
+        func spread(_ order: [NodeID]) -> [NodeID] {
             order.reduce(into: []) { chosen, node in
-                let isApart = !hasRacks || !chosen.contains { $0 % 3 == node % 3 }
+                let isApart = !hasRacks || !chosen.contains { $0.rawValue % 3 == node.rawValue % 3 }
                 if chosen.count < factor, isApart { chosen.append(node) }
             }
         }
@@ -25,14 +27,16 @@ extension ReplicaLayout {
             }
             layout.partitions = sizes.sorted(by: >).enumerated().map { index, bytes in
                 let replicas = spread(
-                    nodes.map(\.id).sorted { loads[Int($0)].bytes < loads[Int($1)].bytes }
+                    nodes.map(\.id).sorted {
+                        loads[Int($0.rawValue)].bytes < loads[Int($1.rawValue)].bytes
+                    }
                 )
                 var partition = Partition(
                     id: .init(topic: "t\(index % 5)", partition: Int32(index)),
                     replicas: replicas
                 )
                 partition.bytes = bytes
-                for node in replicas { loads[Int(node)].bytes += bytes }
+                for node in replicas { loads[Int(node.rawValue)].bytes += bytes }
                 return partition
             }
             let rates = sizes.map { _ in Int64((1 << 28) / (1 + random.below(64))) }
@@ -40,14 +44,14 @@ extension ReplicaLayout {
             for rate in rates.sorted(by: >) {
                 let idlest = nodes.indices.min { loads[$0].traffic < loads[$1].traffic } ?? 0
                 let held = unrated.firstIndex {
-                    layout.partitions[$0].replicas.contains(Int32(idlest))
+                    layout.partitions[$0].replicas.contains(NodeID(Int32(idlest)))
                 }
                 let index = unrated.remove(at: held ?? 0)
                 layout.partitions[index].replicas.sort {
-                    loads[Int($0)].traffic < loads[Int($1)].traffic
+                    loads[Int($0.rawValue)].traffic < loads[Int($1.rawValue)].traffic
                 }
                 layout.partitions[index].traffic = rate
-                loads[Int(layout.partitions[index].replicas[0])].traffic += rate
+                loads[Int(layout.partitions[index].replicas[0].rawValue)].traffic += rate
             }
         } while layout.skew > 1.2
         let used = nodes.map(\.id).prefix(Int.random(in: 3...count, using: &random))

@@ -22,7 +22,7 @@ private final class Wire: RaftTransport {
     private let wire = Wire()
     private lazy var outbox = Outbox(wire, maxFrameBytes: 1 << 20)
     private var held = HeldAppendsTests.make(minObjectBytes: 0)
-    private var now: Int64 = 0
+    private var now: MonotonicTime = 0
 
     private static func make(minObjectBytes: Int, maxBytes: Int = 1 << 20) -> HeldAppends {
         var settings = BucketReplicationSettings()

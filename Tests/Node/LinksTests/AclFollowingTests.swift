@@ -1,4 +1,5 @@
 import ClusterMetadata
+import Platform
 import Security
 import TestSupport
 import Testing

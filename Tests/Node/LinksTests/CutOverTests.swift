@@ -73,7 +73,7 @@ import Testing
     }
 
     @Test func `a partition that is behind, ahead or without a leader is not drained`() {
-        for end: Int64? in [9, 11, nil] {
+        for end: Offset? in [9, 11, nil] {
             var reports = mirrors.reports(endingAt: 10)
             reports[a1] = end.map { MirrorReport(id: a1, mirroredEnd: $0) }
             let found = records.behind(reports, source: mirrors.ends(at: 10))
@@ -162,7 +162,7 @@ import Testing
         expectNil(result([:]).lost)
         expectEqual(result(mirrors.ends(at: 13)).lost, 6)
         expectEqual(result(mirrors.ends(at: .max)).lost, .max)
-        for (seen, atLeast) in [(10, 0), (12, 4)] as [(Int64, Int64)] {
+        for (seen, atLeast) in [(10, 0), (12, 4)] as [(Offset, Int64)] {
             for id in mirrors.partitions { reports[id]?.sourceEnd = seen }
             expectNil(result([:]).lost)
             expectEqual(result([:]).lostAtLeast, atLeast)

@@ -3,6 +3,7 @@ import Coordinators
 import KafkaProtocol
 import KafkaWire
 import Mirroring
+import Platform
 import TestSupport
 import Testing
 

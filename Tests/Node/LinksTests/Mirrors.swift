@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaProtocol
 import KafkaWire
+import Platform
 
 @testable import Links
 
@@ -48,13 +49,13 @@ struct Mirrors {
     var topics: [MirroredTopic] { image.topics(of: link) }
     var partitions: [TopicPartition] { topics.flatMap(\.partitions) }
 
-    func reports(endingAt end: Int64) -> [TopicPartition: MirrorReport] {
+    func reports(endingAt end: Offset) -> [TopicPartition: MirrorReport] {
         Dictionary(
             uniqueKeysWithValues: partitions.map { ($0, MirrorReport(id: $0, mirroredEnd: end)) }
         )
     }
 
-    func ends(at end: Int64) -> [TopicPartition: SourceEnd] {
+    func ends(at end: Offset) -> [TopicPartition: SourceEnd] {
         Dictionary(
             uniqueKeysWithValues: partitions.map { ($0, SourceEnd(end: end, lastStable: end)) }
         )

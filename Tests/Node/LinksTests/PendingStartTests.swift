@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import Coordinators
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 
@@ -12,7 +13,7 @@ import Testing
     private let place = PartitionID(topic: Mirrors.id(2), index: 0)
 
     /// The source has deleted the first 500 records of topic b.
-    private func allowed(_ change: (inout PositionReading) -> Void) -> [Int64] {
+    private func allowed(_ change: (inout PositionReading) -> Void) -> [Offset] {
         var reports = mirrors.reports(endingAt: 1_000)
         reports[TopicPartition(topic: "b", partition: 0)]?.sourceStart = 500
         var reading = PositionReading()
@@ -25,10 +26,10 @@ import Testing
     @Test(arguments: [(100, 600, 100), (100, 300, 100), (100, 100, 500), (550, 600, 500)])
     func `a start stops at a position that is held back`(here: Int, source: Int, expected: Int) {
         let found = allowed {
-            $0.local.groups["g"] = LocalGroup(positions: [place: GroupOffset(Int64(here))])
-            $0.source.groups["g"] = [place: GroupOffset(Int64(source))]
+            $0.local.groups["g"] = LocalGroup(positions: [place: GroupOffset(Offset(Int64(here)))])
+            $0.source.groups["g"] = [place: GroupOffset(Offset(Int64(source)))]
         }
-        expectEqual(found, [Int64(expected)])
+        expectEqual(found, [Offset(Int64(expected))])
     }
 
     @Test func `positions that are not known hold a start back`() {

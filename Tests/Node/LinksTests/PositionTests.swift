@@ -10,23 +10,23 @@ import Testing
 
 private let place = PartitionID(topic: Mirrors.id(1), index: 0)
 
-private func positions(_ offset: Int64?) -> GroupPositions {
+private func positions(_ offset: Offset?) -> GroupPositions {
     offset.map { [place: GroupOffset($0)] } ?? [:]
 }
 
 @Suite struct PositionRuleTests {
     private let mirrors = Mirrors()
 
-    private func rules(start: Int64 = 0) -> PositionRules {
+    private func rules(start: Offset = 0) -> PositionRules {
         var reports = mirrors.reports(endingAt: 1_000)
         for id in reports.keys { reports[id]?.start = start }
         return PositionRules(topics: mirrors.topics, reports: reports)
     }
 
     private func group(
-        here: Int64?,
-        source: Int64?,
-        settled: Int64? = nil,
+        here: Offset?,
+        source: Offset?,
+        settled: Offset? = nil,
         _ use: LocalGroup.Use = .neverJoined
     ) -> PositionRules.Group {
         let local = LocalGroup(use, positions: positions(here))
@@ -34,7 +34,7 @@ private func positions(_ offset: Int64?) -> GroupPositions {
     }
 
     /// Where the group is after the update.
-    private func result(_ group: PositionRules.Group, start: Int64 = 0) -> Int64? {
+    private func result(_ group: PositionRules.Group, start: Offset = 0) -> Offset? {
         guard let update = rules(start: start).update(of: group, mayDelete: { _ in true }) else {
             return group.local.positions[place]?.offset
         }
@@ -42,8 +42,8 @@ private func positions(_ offset: Int64?) -> GroupPositions {
     }
 
     private func reading(
-        here: Int64?,
-        source: Int64?,
+        here: Offset?,
+        source: Offset?,
         _ use: LocalGroup.Use = .neverJoined
     ) -> PositionReading {
         var reading = PositionReading()
@@ -93,7 +93,7 @@ private func positions(_ offset: Int64?) -> GroupPositions {
     func `a group that consumes here keeps its positions, and gets those it lacks`(
         use: LocalGroup.Use
     ) {
-        for source: Int64? in [2, 9, nil] {
+        for source: Offset? in [2, 9, nil] {
             expectEqual(result(group(here: 6, source: source, settled: source, use)), 6)
         }
         expectEqual(result(group(here: nil, source: 9, settled: 9, use)), 9)
@@ -133,7 +133,7 @@ private func positions(_ offset: Int64?) -> GroupPositions {
 
     @Test func `a job that keeps committing here is named`() {
         var memory = PositionMemory()
-        for (here, count): (Int64, Int) in [(300, 0), (800, 0), (900, 1)] {
+        for (here, count): (Offset, Int) in [(300, 0), (800, 0), (900, 1)] {
             memory.remember(reading(here: here, source: 300), now: 0)
             expectEqual(memory.overwritten.count, count)
         }
@@ -237,13 +237,15 @@ private func positions(_ offset: Int64?) -> GroupPositions {
     ) {
         let id = TopicPartition(topic: "a", partition: 0)
         var (reading, memory) = (PositionReading(), PositionMemory())
-        (reading.topics, reading.source.groups["g"]) = (mirrors.topics, positions(Int64(now)))
+        (reading.topics, reading.source.groups["g"]) = (
+            mirrors.topics, positions(Offset(Int64(now)))
+        )
         memory.remember(reading, now: 0)
         var reports = mirrors.reports(endingAt: 10)
         reports[id]?.gap = 4..<6
-        let snapshot = ["g": positions(Int64(then))]
+        let snapshot = ["g": positions(Offset(Int64(then)))]
         expectEqual(
-            memory.lacksInput(of: snapshot, before: [id: Int64(end)], by: reports),
+            memory.lacksInput(of: snapshot, before: [id: Offset(Int64(end))], by: reports),
             isSpoiled
         )
     }

@@ -3,6 +3,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaProtocol
 import KafkaWire
+import Platform
 import ShareDelivery
 import TestSupport
 import Testing
@@ -15,9 +16,9 @@ private func progress(_ updates: ShareUpdate...) -> ShareProgress {
     return progress
 }
 
-private func accepted(_ offsets: Range<Int64>) -> ShareUpdate { ShareUpdate(offsets, .accepted) }
+private func accepted(_ offsets: Range<Offset>) -> ShareUpdate { ShareUpdate(offsets, .accepted) }
 
-private func open(_ progress: ShareProgress?, below end: Int64 = 10) -> [Int64] {
+private func open(_ progress: ShareProgress?, below end: Offset = 10) -> [Offset] {
     progress?.unsettled(in: 0..<end).flatMap(\.offsets) ?? []
 }
 
@@ -34,7 +35,7 @@ private func open(_ progress: ShareProgress?, below end: Int64 = 10) -> [Int64] 
     private func partition(
         _ wanted: ShareProgress,
         local: ShareProgress?,
-        from start: Int64 = 0
+        from start: Offset = 0
     ) -> QueuePartition {
         let id = SharePartitionID(topicID: Mirrors.id(1), partition: 0)
         return QueuePartition(name: name, id: id, offsets: start..<10, wanted: wanted, local: local)
@@ -62,7 +63,8 @@ private func open(_ progress: ShareProgress?, below end: Int64 = 10) -> [Int64] 
     @Test func `every pair of states is limited and counted job by job`() {
         let states = (0..<32).map { bits in
             var state = ShareProgress(start: 0)
-            state.apply((0..<5).filter { bits >> $0 & 1 == 1 }.map { accepted($0..<$0 + 1) })
+            let settled: [Int64] = (0..<5).filter { bits >> $0 & 1 == 1 }
+            state.apply(settled.map { accepted(Offset($0)..<Offset($0 + 1)) })
             return state
         }
         for one in states {
@@ -248,7 +250,7 @@ private func open(_ progress: ShareProgress?, below end: Int64 = 10) -> [Int64] 
         )?.effect
     }
 
-    private func promoted(at time: Int64, isForced: Bool) -> TopicMirror.State {
+    private func promoted(at time: WallTime, isForced: Bool) -> TopicMirror.State {
         .promoted(PromotionResult(time: time, isForced: isForced, partitions: []))
     }
 

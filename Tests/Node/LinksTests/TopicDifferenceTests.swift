@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaWire
+import Platform
 import TestSupport
 import Testing
 

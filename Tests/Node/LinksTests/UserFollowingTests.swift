@@ -1,5 +1,6 @@
 import ClusterMetadata
 import NodeCore
+import Platform
 import Security
 import TestSupport
 import Testing

@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaProtocol
 import Mirroring
+import Platform
 import TestSupport
 import Testing
 
@@ -22,22 +23,22 @@ struct CachedLossTests {
     }
 
     private func lose(
-        from first: Int64,
+        from first: Offset,
         skipping count: Int64 = 1_000_000,
         in cluster: MirrorCluster
     ) {
         let gap = RecordBatch.gap(
-            Offset(first)..<Offset(first + count),
+            first..<first + count,
             leaderEpoch: LeaderEpoch(1)
         )
         cluster.source["a"].epochs.append(first)
         cluster.source["a"].batches =
-            Array(copied[..<Int(first)]) + [gap, .records(at: first + count, epoch: 1)]
+            Array(copied[..<Int(first.rawValue)]) + [gap, .records(at: first + count, epoch: 1)]
     }
 
-    @Test(arguments: [0, 2, 4] as [Int64], [FeatureLevel.level4, .level5])
+    @Test(arguments: [0, 2, 4] as [Offset], [FeatureLevel.level4, .level5])
     func `the mirror keeps the lost records and goes on, also if it failed before the upgrade`(
-        first: Int64,
+        first: Offset,
         level: FeatureLevel
     ) throws {
         let cluster = try stopped(at: level)

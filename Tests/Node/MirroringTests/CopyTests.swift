@@ -17,7 +17,7 @@ struct CopyTests {
     @Test func `scenario 69: every replica keeps odd batches and huge gaps through a restart`()
         throws
     {
-        let (start, far): (Int64, Int64) = (5 << 31, 8 << 31)
+        let (start, far): (Offset, Offset) = (Offset(5 << 31), Offset(8 << 31))
         var sent = Codec.allCases.enumerated().map {
             RecordBatch.records(2, at: start + 2 * Int64($0), codec: $1)
         }
@@ -39,7 +39,7 @@ struct CopyTests {
             try expectEqual(node.batches().content, sent.content)
             try expectEqual(node.batches().count, sent.count, "nor from a run of segments")
             let log = try unwrap(node.partitions["a"]).log
-            expectEqual(log.lastStableOffset, Offset(far + 3))
+            expectEqual(log.lastStableOffset, far + 3)
             expectEqual(log.producers.transactions.aborted.count, 1)
         }
     }
@@ -47,7 +47,7 @@ struct CopyTests {
     @Test func `a backlog is copied once although leaders are killed`() throws {
         let sent = RecordBatch.singles(0..<300, bytes: 4_000)
         let cluster = try MirrorCluster { $0.source["a"].batches = sent }
-        for end: Int64 in [1, 100, 200] {
+        for end: Offset in [1, 100, 200] {
             try cluster.eventually { cluster.status()?.logEnd ?? 0 >= end }
             try cluster.changeLeader()
         }
@@ -78,7 +78,7 @@ struct CopyTests {
     {
         let cluster = try MirrorCluster { $0.source["a"].batches = [.records(10)] }
         try cluster.waitFor(0..<10)
-        for start: Int64 in [4, 10] {
+        for start: Offset in [4, 10] {
             try cluster.changeLeader()
             cluster.source["a"].start = start
             try cluster.waitFor(start..<10)
@@ -101,18 +101,18 @@ struct CopyTests {
 
     @Test(arguments: [2, 99] as [Int64])
     func `scenario 68: a start time copies no earlier history`(later: Int64) throws {
-        let first = min(later, 4)
+        let first = Offset(min(later, 4))
         let cluster = try MirrorCluster {
             $0.startTime = RecordBatch.now + later
             $0.source["a"].batches = (0..<4).map {
-                .records(at: $0, timestamp: RecordBatch.now + $0)
+                .records(at: Offset($0), timestamp: RecordBatch.now + $0)
             }
         }
         try cluster.waitFor(first..<4)
         try cluster.changeLeader()
         cluster.source["a"].batches.append(.records(at: 4))
         try cluster.waitFor(first..<5)
-        let expected = Array(cluster.source["a"].batches[Int(first)...])
+        let expected = Array(cluster.source["a"].batches[Int(first.rawValue)...])
         try expectEqual(cluster.leader().batches().content, expected.content)
     }
 

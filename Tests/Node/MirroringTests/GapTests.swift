@@ -22,12 +22,12 @@ struct GapTests {
         return cluster
     }
 
-    private func resume(_ cluster: MirrorCluster, from start: Int64, with batches: [RecordBatch]) {
+    private func resume(_ cluster: MirrorCluster, from start: Offset, with batches: [RecordBatch]) {
         (cluster.source["a"].start, cluster.source["a"].batches) = (start, batches)
         cluster.state = .mirroring
     }
 
-    private func transactional(_ producer: Int64, at offset: Int64) -> RecordBatch {
+    private func transactional(_ producer: Int64, at offset: Offset) -> RecordBatch {
         .records(at: offset, producer: producer, kind: .transactional)
     }
 
@@ -56,7 +56,7 @@ struct GapTests {
         ["retention.ms": "60000"], ["retention.ms": "-1", "retention.bytes": "5000"],
     ])
     func `what retention explains is deleted without an act`(configs: [String: String]) throws {
-        func batches(_ offsets: Range<Int64>, age: Int64) -> [RecordBatch] {
+        func batches(_ offsets: Range<Offset>, age: Int64) -> [RecordBatch] {
             offsets.map { .records(at: $0, timestamp: RecordBatch.now - age, valueBytes: 1_000) }
         }
         let cluster = try paused(batches(0..<5, age: 100_000), configs)
@@ -74,7 +74,7 @@ struct GapTests {
 
     @Test func `transactions that were open before a gap are not decided by later markers`() throws
     {
-        let cluster = try paused([1, 2, 3].map { transactional($0, at: $0 - 1) })
+        let cluster = try paused([1, 2, 3].map { transactional($0, at: Offset($0 - 1)) })
         // The marker of producer 1 is in the gap, 2 aborts later, and 3 commits later.
         let later: [RecordBatch] = [
             transactional(2, at: 10), transactional(3, at: 11), .marker(.abort, of: 2, at: 12),
@@ -93,7 +93,7 @@ struct GapTests {
 
     @Test func `a gap that is too short for its abort markers waits for the next deletion`() throws
     {
-        let cluster = try paused([1, 2].map { transactional($0, at: $0 - 1) })
+        let cluster = try paused([1, 2].map { transactional($0, at: Offset($0 - 1)) })
         resume(cluster, from: 3, with: RecordBatch.singles(3..<8))
         try cluster.eventually { cluster.status()?.delay?.firstRange(of: "too few") != nil }
         try cluster.waitFor(2..<2)
@@ -113,7 +113,7 @@ struct GapTests {
     }
 
     @Test func `a throttled first copy outruns the retention of full partitions`() throws {
-        func batch(_ offset: Int64) -> RecordBatch { .records(at: offset, valueBytes: 4_000) }
+        func batch(_ offset: Offset) -> RecordBatch { .records(at: offset, valueBytes: 4_000) }
         let cluster = try MirrorCluster {
             $0.level = .level4
             $0.source.rate = 50_000

@@ -12,7 +12,7 @@ import Testing
 struct LineageTests {
     private let copied = RecordBatch.singles(0..<40, bytes: 20_000)
 
-    private func other(_ offsets: Range<Int64>) -> [RecordBatch] {
+    private func other(_ offsets: Range<Offset>) -> [RecordBatch] {
         offsets.map { .records(at: $0, timestamp: RecordBatch.now + 1) }
     }
 
@@ -35,10 +35,10 @@ struct LineageTests {
         cluster.state = .mirroring
     }
 
-    @Test(arguments: [FeatureLevel.level3, .level4], [40, 50] as [Int64])
+    @Test(arguments: [FeatureLevel.level3, .level4], [40, 50] as [Offset])
     func `a source that has regrown in the same epoch is noticed, also after a resume`(
         level: FeatureLevel,
-        end: Int64
+        end: Offset
     ) throws {
         let cluster = try mirrored(level)
         try restart(cluster, with: copied[..<30] + other(30..<end))
@@ -67,8 +67,8 @@ struct LineageTests {
         expectEqual(cluster.status()?.isBeingVerified, false)
     }
 
-    @Test(arguments: [40, 45] as [Int64])
-    func `a diverged source that has deleted the overlap is not followed`(start: Int64) throws {
+    @Test(arguments: [40, 45] as [Offset])
+    func `a diverged source that has deleted the overlap is not followed`(start: Offset) throws {
         let cluster = try mirrored()
         try restart(cluster, with: Array(copied[..<10]))
         _ = try cluster.waitForFailure()

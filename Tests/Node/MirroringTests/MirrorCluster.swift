@@ -91,7 +91,7 @@ final class MirrorCluster: @unchecked Sendable {
 
     /// Runs until every replica that is up has these offsets.
     func waitFor(
-        _ offsets: Range<Int64>,
+        _ offsets: Range<Offset>,
         of topic: String = "a",
         at location: SourceLocation = #_sourceLocation
     ) throws {
@@ -136,7 +136,7 @@ final class CountedActs: MetadataWriter, PositionSaving, @unchecked Sendable {
     }
 
     /// These clusters have no groups.
-    func save(in topicID: KafkaUUID, partition: Int32, below offset: Int64, for act: Int64) -> Bool
+    func save(in topicID: KafkaUUID, partition: Int32, below offset: Offset, for act: Int64) -> Bool
     { true }
 }
 
@@ -152,7 +152,7 @@ final class MirrorNode: RaftTransport, @unchecked Sendable {
         func admit(
             bytes: Int,
             timeoutMs: @Sendable () -> Int32,
-            since arrival: Int64,
+            since arrival: MonotonicTime,
             from client: (any RequestOrigin)?,
             on loop: EventLoop
         ) async -> Bool { true }
@@ -180,8 +180,8 @@ final class MirrorNode: RaftTransport, @unchecked Sendable {
 
     var statuses: [MirrorStatus] { mirrors?.statuses(of: nil) ?? [] }
 
-    func offsets(of topic: String = "a") -> Range<Int64>? {
-        partitions[topic].map { $0.log.visibleStartOffset.rawValue..<$0.log.logEndOffset.rawValue }
+    func offsets(of topic: String = "a") -> Range<Offset>? {
+        partitions[topic].map { $0.log.visibleStartOffset..<$0.log.logEndOffset }
     }
 
     func send(_ frame: PeerFrame, to peer: ReplicaID) {
@@ -319,7 +319,7 @@ final class MirrorNode: RaftTransport, @unchecked Sendable {
     /// What a consumer reads from this replica.
     func batches(of topic: String = "a") throws -> [RecordBatch] {
         let (range, partition) = (try unwrap(offsets(of: topic)), try unwrap(partitions[topic]))
-        var (batches, offset): ([RecordBatch], Int64) = ([], range.lowerBound)
+        var (batches, offset): ([RecordBatch], Offset) = ([], range.lowerBound)
         try cluster.eventually { partition.replica.info.leader != nil }
         while offset < range.upperBound {
             let mode = ReadMode.inOrder(ResponseSpace(bytes: 32 << 10))
@@ -339,7 +339,7 @@ final class MirrorNode: RaftTransport, @unchecked Sendable {
             var rest = try unwrap(outcome.records.joined())
             while !rest.isEmpty {
                 let batch = try RecordBatch.framed(rest)
-                (offset, rest) = (batch.nextOffset.rawValue, rest.dropFirst(batch.bytes.count))
+                (offset, rest) = (batch.nextOffset, rest.dropFirst(batch.bytes.count))
                 batches.append(batch)
             }
         }

@@ -2,15 +2,16 @@ import Bytes
 import Compression
 import KafkaProtocol
 import Mirroring
+import Platform
 import TestSupport
 import Testing
 
 struct MirrorIntakeTests {
     private func take(
         _ bytes: ByteSlice,
-        logEnd: Int64 = 0,
-        from fetchOffset: Int64? = nil,
-        highWatermark: Int64 = 1 << 50,
+        logEnd: Offset = 0,
+        from fetchOffset: Offset? = nil,
+        highWatermark: Offset = Offset(1 << 50),
         isFirst: Bool = true,
         decoder: RecordDecoder = RecordDecoder()
     ) -> MirrorIntake {
@@ -50,10 +51,10 @@ struct MirrorIntakeTests {
     }
 
     @Test func `scenario 69: a hole beyond 2^31 offsets becomes several gap batches`() {
-        let far: Int64 = 1 + (2 << 31) + 7
+        let far: Offset = Offset(1 + (2 << 31) + 7)
         let intake = take([.records(at: 0), RecordBatch.records(at: far)].bytes)
-        let bases: [Int64] = [0, 1, 1 + RecordBatch.longestGap, far - 7, far]
-        expectEqual(intake.batches.map(\.baseOffset.rawValue), bases)
+        let bases: [Offset] = [0, 1, 1 + RecordBatch.longestGap, far - 7, far]
+        expectEqual(intake.batches.map(\.baseOffset), bases)
         expectEqual(intake.batches.map(\.isGap), [false, true, true, true, false])
         expectEqual(intake.firstRemoved, 1)
     }

@@ -127,7 +127,7 @@ struct PromotionTests {
 
     @Test func `an epoch of the source ends where the mirror does`() throws {
         let cluster = try mirrored()
-        func end() throws -> Int64 {
+        func end() throws -> Offset {
             try cluster.leader().on { shard, _ in
                 await shard.endOffset(of: .named("a"), group: 7, epoch: 0, clientEpoch: -1)
                     .endOffset
@@ -142,7 +142,7 @@ struct PromotionTests {
 
     // MARK: A standby's reversal
 
-    private func follow(_ cluster: MirrorCluster, from offset: Int64) throws {
+    private func follow(_ cluster: MirrorCluster, from offset: Offset) throws {
         try cluster.leader().on { _, mirrors in
             try await mirrors.follow(.named("a"), from: offset, promotedAt: nil).get()
         }
@@ -152,7 +152,7 @@ struct PromotionTests {
         let cluster = try MirrorCluster(nil) {
             $0.source["a"].batches = (0..<5).map { .records(at: $0) }
         }
-        for offset: Int64 in 0..<3 { _ = try cluster.produce(.records(at: offset)) }
+        for offset: Offset in 0..<3 { _ = try cluster.produce(.records(at: offset)) }
         cluster.state = .mirroring
         cluster.run(seconds: 2)
         expectEqual(cluster.status()?.phase, .awaitingFollow)

@@ -13,14 +13,14 @@ final class ScriptedSource: MirrorSources, @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     struct Log {
         var id: KafkaUUID
-        var start: Int64 = 0
+        var start: Offset = 0
         var batches: [RecordBatch] = []
         /// Where each leader epoch begins; the last is the current one.
-        var epochs: [Int64] = [0]
+        var epochs: [Offset] = [0]
         /// Offsets at the end for which no batch is sent.
         var emptyTail: Int64 = 0
 
-        var end: Int64 { max(start, batches.last?.nextOffset.rawValue ?? 0) + emptyTail }
+        var end: Offset { max(start, batches.last?.nextOffset ?? 0) + emptyTail }
     }
 
     /// A topic in a fetch session.
@@ -147,7 +147,8 @@ final class ScriptedSource: MirrorSources, @unchecked Sendable {
             let (log, time) = (self[asked.name], asked.partitions[0].timestamp)
             let atTime = log.batches.first { $0.maxTimestamp >= time }?.offsets.lowerBound
             var partition = ListOffsetsResponse.ListOffsetsPartitionResponse()
-            partition.offset = time == -2 ? log.start : time == -1 ? log.end : atTime ?? -1
+            partition.offset =
+                (time == -2 ? log.start : time == -1 ? log.end : atTime ?? -1).rawValue
             var topic = ListOffsetsResponse.ListOffsetsTopicResponse()
             (topic.name, topic.partitions) = (asked.name, [partition])
             return topic
@@ -211,17 +212,17 @@ final class ScriptedSource: MirrorSources, @unchecked Sendable {
             data.errorCode = ErrorCode.invalidRequest.rawValue
             return data
         }
-        let next = Int(asked.lastFetchedEpoch) + 1
-        if next > 0, next < log.epochs.count, log.epochs[next] < asked.fetchOffset {
+        let (offset, next) = (Offset(asked.fetchOffset), Int(asked.lastFetchedEpoch) + 1)
+        if next > 0, next < log.epochs.count, log.epochs[next] < offset {
             data.divergingEpoch.epoch = asked.lastFetchedEpoch
-            data.divergingEpoch.endOffset = log.epochs[next]
+            data.divergingEpoch.endOffset = log.epochs[next].rawValue
             return data
         }
-        guard (log.start...log.end).contains(asked.fetchOffset) else {
+        guard (log.start...log.end).contains(offset) else {
             data.errorCode = ErrorCode.offsetOutOfRange.rawValue
             return data
         }
-        let batches = log.batches.filter { $0.nextOffset.rawValue > asked.fetchOffset }
+        let batches = log.batches.filter { $0.nextOffset > offset }
         // As in Kafka, the first batch is whole and the last may be cut.
         let limit = max(Int(asked.partitionMaxBytes), batches.first?.bytes.count ?? 0)
         var records = ByteRope()
@@ -230,7 +231,7 @@ final class ScriptedSource: MirrorSources, @unchecked Sendable {
         }
         data.records = records
         (data.logStartOffset, data.highWatermark, data.lastStableOffset) = (
-            isMinimal ? -1 : log.start, log.end, log.end
+            isMinimal ? -1 : log.start.rawValue, log.end.rawValue, log.end.rawValue
         )
         return data
     }

@@ -1,6 +1,7 @@
 import Bytes
 import Compression
 import KafkaProtocol
+import Platform
 
 /// Batches as a source's log has them.
 extension RecordBatch {
@@ -9,8 +10,8 @@ extension RecordBatch {
 
     static func records(
         _ count: Int = 1,
-        at offset: Int64 = 0,
-        epoch: Int32 = 0,
+        at offset: Offset = 0,
+        epoch: LeaderEpoch = 0,
         producer: Int64 = -1,
         kind: RecordBatchBuilder.Kind = .plain,
         codec: Codec = .none,
@@ -32,15 +33,18 @@ extension RecordBatch {
         return batch.placed(at: offset, epoch: epoch)
     }
 
-    static func singles(_ offsets: Range<Int64>, epoch: Int32 = 0, bytes: Int = 0) -> [RecordBatch]
-    {
+    static func singles(
+        _ offsets: Range<Offset>,
+        epoch: LeaderEpoch = 0,
+        bytes: Int = 0
+    ) -> [RecordBatch] {
         offsets.map { .records(at: $0, epoch: epoch, valueBytes: bytes) }
     }
 
     static func marker(
         _ outcome: TransactionMarker.Outcome,
         of producer: Int64,
-        at offset: Int64
+        at offset: Offset
     ) -> RecordBatch {
         TransactionMarker(
             producer: ProducerIdentity(id: producer, epoch: 0),
@@ -49,16 +53,16 @@ extension RecordBatch {
         ).batch(timestamp: now).placed(at: offset)
     }
 
-    func placed(at offset: Int64, epoch: Int32 = 0) -> RecordBatch {
+    func placed(at offset: Offset, epoch: LeaderEpoch = 0) -> RecordBatch {
         let copy = RecordBatch(committed: bytes.copied())
-        copy.assign(baseOffset: Offset(offset), leaderEpoch: LeaderEpoch(epoch))
+        copy.assign(baseOffset: offset, leaderEpoch: epoch)
         return copy
     }
 
     /// As compaction leaves it.
-    func keeping(_ offsets: Set<Int64>) throws -> RecordBatch {
+    func keeping(_ offsets: Set<Offset>) throws -> RecordBatch {
         try BatchRecords(self, decoder: RecordDecoder())
-            .removing { !offsets.contains($0.offset.rawValue) }
+            .removing { !offsets.contains($0.offset) }
     }
 
     func flipping(byte: Int) -> RecordBatch {
@@ -67,7 +71,7 @@ extension RecordBatch {
         return RecordBatch(committed: ByteSlice(changed))
     }
 
-    var offsets: Range<Int64> { baseOffset.rawValue..<nextOffset.rawValue }
+    var offsets: Range<Offset> { baseOffset..<nextOffset }
 }
 
 extension [RecordBatch] {

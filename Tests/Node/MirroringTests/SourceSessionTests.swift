@@ -3,13 +3,14 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaWire
 import Mirroring
+import Platform
 import TestSupport
 import Testing
 
 struct SourceSessionTests {
     private static let topicID = KafkaUUID(high: 1, low: 1)
 
-    private func at(_ index: Int32, _ offset: Int64, id: KafkaUUID = topicID) -> SourcePosition {
+    private func at(_ index: Int32, _ offset: Offset, id: KafkaUUID = topicID) -> SourcePosition {
         SourcePosition(
             partition: TopicPartition(topic: "t", partition: index),
             topicID: id,

@@ -15,13 +15,13 @@ struct StartTests {
 
     /// Ten records, of which the first `old` are two hours old; the retention is an hour.
     private func start(
-        old: Int64 = 0,
+        old: Offset = 0,
         level: FeatureLevel = .level4,
         _ configs: [String: String] = ["retention.ms": "\(hour)"]
     ) throws -> MirrorCluster {
         let cluster = try MirrorCluster {
             ($0.level, $0.configs, $0.retentionCheck) = (level, configs, .seconds(3_600))
-            $0.source["a"].batches = (Int64(0)..<10).map {
+            $0.source["a"].batches = (Offset(0)..<10).map {
                 let age = $0 < old ? 2 * Self.hour : 0
                 return .records(at: $0, timestamp: RecordBatch.now - age, valueBytes: 1_000)
             }
@@ -30,8 +30,8 @@ struct StartTests {
         return cluster
     }
 
-    private func physicalStarts(_ cluster: MirrorCluster) -> [Int64?] {
-        cluster.nodes.map { $0.partitions["a"]?.log.logStartOffset.rawValue }
+    private func physicalStarts(_ cluster: MirrorCluster) -> [Offset?] {
+        cluster.nodes.map { $0.partitions["a"]?.log.logStartOffset }
     }
 
     private func undo(_ act: Int64, in cluster: MirrorCluster) throws {
@@ -43,7 +43,7 @@ struct StartTests {
     }
 
     /// As a restore leaves the source, with the records from `start` on.
-    private func restore(_ cluster: MirrorCluster, from start: Int64) {
+    private func restore(_ cluster: MirrorCluster, from start: Offset) {
         cluster.source["a"].epochs += Array(repeating: 10, count: 100_000)
         cluster.source["a"].start = start
         // A restarted leader asks for the source's epoch again.
@@ -56,7 +56,7 @@ struct StartTests {
     ])
     func `the source's steady retention makes no act`(configs: [String: String]) throws {
         let cluster = try start(old: 4, configs)
-        for start: Int64 in [2, 4] {
+        for start: Offset in [2, 4] {
             cluster.source["a"].start = start
             try cluster.waitFor(start..<10)
         }
@@ -81,7 +81,7 @@ struct StartTests {
         cluster.source["a"].start = 7
         try cluster.waitFor(7..<10)
         try undo(1, in: cluster)
-        for start: Int64 in [7, 8, 9] {
+        for start: Offset in [7, 8, 9] {
             cluster.source["a"].start = start
             cluster.run(seconds: 3)
             try cluster.changeLeader()
@@ -96,7 +96,7 @@ struct StartTests {
         throws
     {
         let cluster = try start(level: .level5)
-        for start: Int64 in [4, 10, 7, 2, 8, 0, 5] {
+        for start: Offset in [4, 10, 7, 2, 8, 0, 5] {
             cluster.source["a"].start = start
             try cluster.waitFor(start..<10)
             if start == 2 { try cluster.changeLeader() }
@@ -110,7 +110,7 @@ struct StartTests {
     @Test func `an undo at the source reveals nothing before a gap`() throws {
         let cluster = try start(level: .level5)
         cluster.source["a"].batches += RecordBatch.singles(10..<20)
-        for start: Int64 in [12, 15, 0] {
+        for start: Offset in [12, 15, 0] {
             cluster.source["a"].start = start
             try cluster.waitFor(max(12, start)..<20)
         }

@@ -10,7 +10,7 @@ import Testing
 /// A compacted topic that was behind for longer than its source keeps tombstones.
 struct TombstoneTests {
     /// A record of the key that ``RecordBatch/records`` gives to offset `number`.
-    private func update(of number: Int, at offset: Int64, value: String? = "new") -> RecordBatch {
+    private func update(of number: Int, at offset: Offset, value: String? = "new") -> RecordBatch {
         var builder = RecordBatchBuilder(baseTimestamp: RecordBatch.now)
         builder.append(key: ByteSlice("k\(number)"), value: value.map { ByteSlice($0) })
         return builder.finish().placed(at: offset)

@@ -2,6 +2,7 @@ import Bytes
 import Compression
 import KafkaProtocol
 import Partitions
+import Platform
 import TestSupport
 import Testing
 
@@ -30,7 +31,7 @@ import Testing
 
     private func batch(
         _ keys: [String],
-        at offset: Int64 = 0,
+        at offset: Offset = 0,
         value: ByteSlice = ByteSlice("v"),
         headers: [DeadLetter.Header] = [],
         codec: Codec = .none
@@ -38,7 +39,7 @@ import Testing
         var builder = RecordBatchBuilder(baseTimestamp: 1)
         for key in keys { builder.append(key: ByteSlice(key), value: value, headers: headers) }
         let batch = builder.finish(compressedBy: Compressor(codec))
-        batch.assign(baseOffset: Offset(offset), leaderEpoch: LeaderEpoch(0))
+        batch.assign(baseOffset: offset, leaderEpoch: LeaderEpoch(0))
         return batch
     }
 
@@ -54,11 +55,11 @@ import Testing
     }
 
     private func round(
-        _ offsets: Range<Int64>,
+        _ offsets: Range<Offset>,
         of batches: [RecordBatch],
         _ format: DeadLetter.Format,
         cause: ArchiveCause = .rejected,
-        preserved: [Int64: String] = [:]
+        preserved: [Offset: String] = [:]
     ) -> [DeadLetterBatch] {
         DeadLetterRound.batches(
             for: [ShareUpdate(offsets, .archiving(deliveries: 2, cause))],
@@ -109,7 +110,11 @@ import Testing
         let jobs = batch((0..<400).map { "\($0)" }, value: value, codec: .zstd)
         var (keys, rounds) = ([ByteSlice?](), 0)
         while keys.count < 400 {
-            let written = round(Int64(keys.count)..<400, of: [jobs], format(maxBytes: 100_000))
+            let written = round(
+                Offset(Int64(keys.count))..<400,
+                of: [jobs],
+                format(maxBytes: 100_000)
+            )
             for one in written {
                 let batch = try unwrap(one.batch)
                 #expect(batch.bytes.count <= 100_000)

@@ -32,7 +32,7 @@ import Testing
                 expired: $0.value
             )
         }
-        monitor.update(readings, of: loop, now: hour * Self.hour)
+        monitor.update(readings, of: loop, now: MonotonicTime(hour * Self.hour))
         return conditions.all.map { String($0.message.prefix { $0 != "," }) }
     }
 
@@ -68,7 +68,7 @@ import Testing
 
     @Test func `a loss is dated when its count grows, and forgotten with its group`() throws {
         var (losses, producers) = (JobLosses(), ProducerTable())
-        func time(after counts: [String: Int64], at now: Int64) throws -> Int64? {
+        func time(after counts: [String: Int64], at now: ClusterTime) throws -> ClusterTime? {
             for change in losses.changes(to: counts, now: now) {
                 losses.apply(change, producers: &producers)
             }
@@ -76,7 +76,7 @@ import Testing
             expectEqual(losses.changes(to: counts, now: now + 1), [])
             return losses.time(of: "g", count: counts["g"] ?? 0, now: now)
         }
-        try expectEqual(time(after: ["g": 5], at: 1 << 50), 1 << 50)
+        try expectEqual(time(after: ["g": 5], at: ClusterTime(1 << 50)), ClusterTime(1 << 50))
         try expectEqual(time(after: ["g": 5], at: 10), 10, "the clock was ahead")
         try expectEqual(time(after: ["g": 3], at: 20), 10, "an undo has brought jobs back")
         try expectEqual(time(after: ["g": 4], at: 30), 30)

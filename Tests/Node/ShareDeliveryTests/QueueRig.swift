@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import Compression
 import KafkaProtocol
+import Platform
 import Testing
 
 @testable import LogStorage
@@ -13,9 +14,9 @@ struct QueueRig {
     var aborted: [AbortedTransaction] = []
     var progress = ShareProgress(stateEpoch: 1, start: 0)
     var queue: ShareQueue
-    var now = ClockReading(wall: 1_000_000, monotonic: 0)
-    var compactedEnd: Int64 = 0
-    private(set) var end: Int64 = 0
+    var now = ClockReading(clusterTime: 1_000_000, monotonic: 0)
+    var compactedEnd: Offset = 0
+    private(set) var end: Offset = 0
     /// The offsets that all reads have covered.
     private(set) var readCount: Int64 = 0
 
@@ -38,8 +39,8 @@ struct QueueRig {
     var waitingCount: Int64 { queue.waiting(progress, now: now).count(before: end) }
 
     /// One batch; a job without a due time has no header.
-    mutating func append(jobs: [(key: String?, due: Int64?)]) {
-        var builder = RecordBatchBuilder(baseTimestamp: now.wall)
+    mutating func append(jobs: [(key: String?, due: ClusterTime?)]) {
+        var builder = RecordBatchBuilder(baseTimestamp: now.clusterTime.rawValue)
         for (key, due) in jobs {
             let headers: [(key: String, value: ByteSlice?)] =
                 due.map { [("due", ByteSlice("\($0)"))] } ?? []
@@ -55,7 +56,7 @@ struct QueueRig {
         codec: Codec = .none,
         producer: Int64? = nil
     ) {
-        var builder = RecordBatchBuilder(baseTimestamp: now.wall)
+        var builder = RecordBatchBuilder(baseTimestamp: now.clusterTime.rawValue)
         if let producer { (builder.producerID, builder.kind) = (producer, .transactional) }
         let value = ByteSlice([UInt8](repeating: 7, count: valueBytes))
         for key in keys {
@@ -69,13 +70,13 @@ struct QueueRig {
     }
 
     mutating func append(_ batch: RecordBatch) {
-        batch.assign(baseOffset: Offset(end), leaderEpoch: LeaderEpoch(1))
+        batch.assign(baseOffset: end, leaderEpoch: LeaderEpoch(1))
         batches.append(batch)
-        end = batch.nextOffset.rawValue
+        end = batch.nextOffset
     }
 
     /// At most four batches, as a read of a log is limited.
-    func excerpt(of offsets: Range<Int64>) -> LogExcerpt {
+    func excerpt(of offsets: Range<Offset>) -> LogExcerpt {
         let read = batches[batches.firstPosition { $0.offsets.upperBound > offsets.lowerBound }...]
             .prefix(4)
         let bytes = ByteSlice(read.flatMap(\.bytes.array))
@@ -87,9 +88,9 @@ struct QueueRig {
         return excerpt
     }
 
-    mutating func nextRead() -> Range<Int64>? { queue.nextRead(progress, end: end, now: now) }
+    mutating func nextRead() -> Range<Offset>? { queue.nextRead(progress, end: end, now: now) }
 
-    mutating func finishRead(of offsets: Range<Int64>) {
+    mutating func finishRead(of offsets: Range<Offset>) {
         let excerpt = excerpt(of: offsets)
         readCount += excerpt.offsets.length
         queue.admit(excerpt, progress, compactedEnd: compactedEnd, now: now)
@@ -104,8 +105,8 @@ struct QueueRig {
     }
 
     /// Accepts all that is delivered, until nothing is.
-    mutating func drain() throws -> [Int64] {
-        var accepted: [Int64] = []
+    mutating func drain() throws -> [Offset] {
+        var accepted: [Offset] = []
         while true {
             let delivery = fetch()
             guard delivery.recordCount > 0 || queue.hasUpdates else { return accepted }
@@ -144,7 +145,7 @@ struct QueueRig {
     }
 
     mutating func acknowledge(
-        _ offsets: Range<Int64>,
+        _ offsets: Range<Offset>,
         _ kind: Acknowledgement.Kind,
         by owner: UInt32 = 1
     ) throws {
@@ -153,7 +154,10 @@ struct QueueRig {
     }
 
     mutating func advance(_ milliseconds: Int64) {
-        now = ClockReading(wall: now.wall + milliseconds, monotonic: now.monotonic + milliseconds)
+        now = ClockReading(
+            clusterTime: now.clusterTime + milliseconds,
+            monotonic: now.monotonic + milliseconds
+        )
         queue.advance(to: now)
         commit()
     }
@@ -162,7 +166,7 @@ struct QueueRig {
 }
 
 extension Delivery {
-    var offsets: [Int64] { acquired.flatMap(\.offsets) }
+    var offsets: [Offset] { acquired.flatMap(\.offsets) }
 
     var deliveries: [Int16] {
         acquired.flatMap { range in range.offsets.map { _ in range.deliveries } }

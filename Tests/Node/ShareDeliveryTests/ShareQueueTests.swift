@@ -27,7 +27,7 @@ import Testing
         var rig = QueueRig()
         rig.append(count: 4)
         _ = (rig.fetch(records: 2), rig.fetch(by: 2))
-        for offsets in [0..<3, 2..<4, 4..<5, 0..<Int64.max] {
+        for offsets in [0..<3, 2..<4, 4..<5, 0..<Offset.max] {
             #expect(throws: ShareError.notAcquired) { try rig.acknowledge(offsets, .accept) }
         }
         expectEqual(rig.queue.window.lockedCount, 4)
@@ -192,7 +192,7 @@ import Testing
         let delivery = rig.fetch(by: 2, bytes: 1)
         expectEqual(delivery.offsets, [5, 6, 7, 8, 9])
         expectEqual(rig.queue.window.lockedCount, 15)
-        try expectEqual(delivery.records().map(\.offset.rawValue), delivery.offsets)
+        try expectEqual(delivery.records().map(\.offset), delivery.offsets)
     }
 
     @Test func `a batch is acquired to its end unless the limit is strict`() {
@@ -242,12 +242,12 @@ import Testing
 
     @Test func `a delayed record waits without a lock, and lets later ones pass`() {
         var rig = QueueRig { ($0.deliveryDelayMs, $0.deliveryTimeHeader) = (50, "due") }
-        let late = rig.now.wall + 500
+        let late = rig.now.clusterTime + 500
         rig.append(keys: [nil], headers: [("due", ByteSlice("\(late)"))], codec: .zstd)
-        let binary = ByteSlice(withUnsafeBytes(of: (late + 100).bigEndian, Array.init))
+        let binary = ByteSlice(withUnsafeBytes(of: (late + 100).rawValue.bigEndian, Array.init))
         rig.append(keys: [nil], headers: [("due", binary)])
         rig.append(keys: [nil], headers: [("due", ByteSlice("soon")), ("other", binary)])
-        var arrivals: [[Int64]] = [rig.fetch().offsets]
+        var arrivals: [[Offset]] = [rig.fetch().offsets]
         for step: Int64 in [49, 1, 449, 1, 100] {
             rig.advance(step)
             arrivals.append(rig.fetch().offsets)
@@ -287,13 +287,13 @@ import Testing
         var rig = QueueRig { $0.ordersByKey = true }
         let count = RecordIndex.maxEntries + 10
         rig.append(keys: (0..<count).map { "\($0)" }, valueBytes: 0)
-        var next: Int64 = 0
+        var next: Offset = 0
         while let range = rig.fetch(records: 2_000).acquired.first?.offsets {
             expectEqual(range.lowerBound, next)
             try rig.acknowledge(range, .accept)
             next = range.upperBound
         }
-        #expect(next == count)
+        #expect(next.rawValue == count)
     }
 
     @Test(arguments: 1...sized(12, full: 40) as ClosedRange<UInt64>)
@@ -310,8 +310,8 @@ import Testing
         for first in stride(from: 0, to: keys.count, by: 6) {
             rig.append(keys: Array(keys[first..<first + 6]))
         }
-        var settled: Set<Int64> = []
-        var held: [(owner: UInt32, offset: Int64)] = []
+        var settled: Set<Offset> = []
+        var held: [(owner: UInt32, offset: Offset)] = []
         for _ in 0..<20_000 where rig.progress.start < rig.end {
             let owner = UInt32.random(in: 1...3, using: &random)
             switch Int.random(in: 0..<40, using: &random) {
@@ -328,7 +328,7 @@ import Testing
             case 10...19:
                 let delivery = rig.fetch(by: owner, records: 4, isStrict: seed % 5 > 0)
                 #expect(
-                    Set(try delivery.records().map(\.offset.rawValue)).isSuperset(
+                    Set(try delivery.records().map(\.offset)).isSuperset(
                         of: delivery.offsets
                     )
                 )
@@ -337,7 +337,9 @@ import Testing
                         && settled.isDisjoint(with: delivery.offsets)
                 )
                 for offset in delivery.offsets where seed % 2 == 0 {
-                    let earlier = (0..<offset).filter { keys[Int($0)] == keys[Int(offset)] }
+                    let earlier = (0..<offset).filter {
+                        keys[Int($0.rawValue)] == keys[Int(offset.rawValue)]
+                    }
                     #expect(settled.isSuperset(of: earlier))
                 }
                 held += delivery.offsets.map { (owner, $0) }

@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 
@@ -7,7 +8,7 @@ import Testing
 @testable import ShareDelivery
 
 @Suite struct ShareTableTests {
-    private func table(_ commands: (Int64, ShareCommand.Action)...) -> ShareTable {
+    private func table(_ commands: (ShareStateEpoch, ShareCommand.Action)...) -> ShareTable {
         var table = ShareTable()
         for (epoch, action) in commands {
             table.apply(ShareCommand(group: "g", stateEpoch: epoch, action))
@@ -32,8 +33,8 @@ import Testing
         expectEqual(kept, table((3, .delete)))
     }
 
-    @Test(arguments: [0, 6] as [Int64])
-    func `kept jobs are lost only to compaction after their act`(earlier: Int64) {
+    @Test(arguments: [0, 6] as [Offset])
+    func `kept jobs are lost only to compaction after their act`(earlier: Offset) {
         var kept = table(
             (1, .start(at: 3)),
             (2, .keepJobs(compactedBefore: earlier)),

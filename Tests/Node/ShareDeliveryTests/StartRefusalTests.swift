@@ -25,10 +25,10 @@ import Testing
     @Test func `a group that finds no capacity is reported with the remedy, while it asks`() throws
     {
         let evicted = try unwrap(refusal(of: "new", among: 1_000))
-        let failure = try unwrap(evicted.failure(at: .seconds(2)))
+        let failure = try unwrap(evicted.failure(at: MonotonicTime(.seconds(2))))
         #expect(failure.hasPrefix("share group \"new\" cannot start in jobs-3"))
         #expect(failure.hasSuffix("it has 1000 share groups; delete unused ones"))
-        expectNil(evicted.failure(at: .seconds(10)))
+        expectNil(evicted.failure(at: MonotonicTime(.seconds(10))))
         let full = try unwrap(refusal(of: "new", among: 1, memory: 0)?.failure(at: 0))
         #expect(full.hasSuffix("raise memory.bytes"))
     }

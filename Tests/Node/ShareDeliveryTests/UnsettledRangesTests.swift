@@ -1,4 +1,5 @@
 import Bytes
+import KafkaProtocol
 import Platform
 import TestSupport
 import Testing
@@ -11,7 +12,11 @@ import Testing
         var random = SeededGenerator(seed: seed)
         let size = 6_000
         var model = [ShareUpdate.Outcome?](repeating: .undelivered, count: size)
-        var progress = ShareProgress(stateEpoch: 1, start: 0, compactedBefore: Int64(seed % 2))
+        var progress = ShareProgress(
+            stateEpoch: 1,
+            start: 0,
+            compactedBefore: Offset(Int64(seed % 2))
+        )
         let outcomes: [ShareUpdate.Outcome] = [
             .accepted, .undelivered, .released(deliveries: 1, due: .max),
             .released(deliveries: .max, due: .min), .archiving(deliveries: 3, .expired),
@@ -22,7 +27,9 @@ import Testing
             while offset < size - 9, updates.count < (round < 2 ? size : 200) {
                 let offsets = offset..<offset + Int.random(in: 1...3, using: &random)
                 let outcome = try unwrap(outcomes.randomElement(using: &random))
-                updates.append(ShareUpdate(Int64(offset)..<Int64(offsets.upperBound), outcome))
+                updates.append(
+                    ShareUpdate(Offset(Int64(offset))..<Offset(Int64(offsets.upperBound)), outcome)
+                )
                 for place in offsets where model[place] != nil {
                     model[place] = outcome.isSettled ? nil : outcome
                 }
@@ -34,17 +41,18 @@ import Testing
             if round % 3 == 0 { progress = stored }
 
             var found = [ShareUpdate.Outcome?](repeating: nil, count: size)
-            for range in progress.unsettled(in: 0..<Int64(size)) {
-                for offset in range.offsets { found[Int(offset)] = range.outcome }
+            for range in progress.unsettled(in: 0..<Offset(Int64(size))) {
+                for offset in range.offsets { found[Int(offset.rawValue)] = range.outcome }
             }
             expectEqual(found, model)
             let first = Int.random(in: 0..<size / 2, using: &random)
-            let rest = Int64(first)..<Int64(size)
+            let rest = Offset(Int64(first))..<Offset(Int64(size))
             #expect(progress.unsettledCount(in: rest) == model[first...].count { $0 != nil })
             #expect(
-                progress.firstUnsettled(from: rest.lowerBound) == model[first...].firstIndex {
-                    $0 != nil
-                } ?? -1
+                progress.firstUnsettled(from: rest.lowerBound).rawValue == model[first...]
+                    .firstIndex {
+                        $0 != nil
+                    } ?? -1
             )
             let owed = progress.archiving(from: 0, limit: .max).flatMap(\.offsets).count
             #expect(owed == model.count { $0 == outcomes[4] } && progress.archivingCount == owed)
@@ -60,7 +68,9 @@ import Testing
     @Test func `a waiting job between settled ones takes less than a byte`() throws {
         var progress = ShareProgress(stateEpoch: 1, start: 0)
         func accept(_ jobs: Range<Int64>) {
-            progress.apply(jobs.map { ShareUpdate(2 * $0 + 1..<2 * $0 + 2, .accepted) })
+            progress.apply(
+                jobs.map { ShareUpdate(Offset(2 * $0 + 1)..<Offset(2 * $0 + 2), .accepted) }
+            )
         }
         let plain = Int64(UnsettledRanges.maxPlainCount)
         accept(0..<plain)

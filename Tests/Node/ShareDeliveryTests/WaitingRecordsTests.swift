@@ -27,7 +27,7 @@ import Testing
         ordersByKey: Bool
     ) throws {
         var rig = makeRig { $0.ordersByKey = ordersByKey }
-        let due = rig.now.wall + Self.day
+        let due = rig.now.clusterTime + Self.day
         for batch in 0..<30 { rig.append(jobs: (0..<100).map { ("\(batch).\($0)", due) }) }
         #expect(try rig.drain() == [] && rig.queue.window.count == 0 && rig.waitingCount == 3_000)
         rig.append(jobs: [("urgent", nil)])
@@ -44,7 +44,7 @@ import Testing
     @Test func `jobs in back-off hold up no others`() throws {
         var rig = makeRig { $0.retryBackoffMs = 60_000 }
         for _ in 0..<10 { rig.append(count: 100) }
-        for first in stride(from: Int64(0), to: 1_000, by: 100) {
+        for first in stride(from: Offset(0), to: 1_000, by: 100) {
             expectEqual(rig.fetch().offsets, Array(first..<first + 100))
             try rig.acknowledge(first..<first + 100, .release)
         }
@@ -93,9 +93,9 @@ import Testing
     @Test func `a delay counts from now if a timestamp is ahead, also for the next leader`() throws
     {
         var rig = makeRig { $0.deliveryDelayMs = 60_000 }
-        rig.now.wall += Self.day
+        rig.now.clusterTime += Self.day
         for _ in 0..<5 { rig.append(count: 100) }
-        rig.now.wall -= Self.day
+        rig.now.clusterTime -= Self.day
         try expectEqual(rig.drain(), [])
         rig.advance(30_000)
         rig.failOver()
@@ -115,9 +115,9 @@ import Testing
         rig.append(keys: ["a", "a"])
         _ = rig.fetch()
         let error = change == "configuration" ? 0 : 365 * Self.day
-        rig.now.wall += error
+        rig.now.clusterTime += error
         try rig.acknowledge(0..<1, .release)
-        rig.now.wall -= error
+        rig.now.clusterTime -= error
         rig.queue.configuration.retryBackoffMaxMs = 1_000
         if change == "leader" { rig.failOver() }
         rig.advance(0)
@@ -131,7 +131,7 @@ import Testing
         ordersByKey: Bool
     ) throws {
         var rig = makeRig { $0.ordersByKey = ordersByKey }
-        let due = rig.now.wall + Self.day
+        let due = rig.now.clusterTime + Self.day
         rig.append(jobs: [("held", nil)])
         for _ in 0..<5 { rig.append(jobs: (0..<100).map { ("\($0 % 7)", due) }) }
         for batch in 0..<3 { rig.append(jobs: (0..<100).map { ("\(batch).\($0)", nil) }) }
@@ -154,7 +154,7 @@ import Testing
 
     @Test func `a full state stops the cursor, but not the jobs that fall due`() throws {
         var rig = makeRig()
-        rig.append(jobs: [(nil, rig.now.wall + Self.day), (nil, nil)])
+        rig.append(jobs: [(nil, rig.now.clusterTime + Self.day), (nil, nil)])
         try expectEqual(rig.drain(), [1])
         rig.queue.limits.mayGrowState = false
         rig.append(count: 1)
@@ -181,7 +181,10 @@ import Testing
         for _ in 0..<2 {
             while let offsets = rig.fetch().acquired.first?.offsets {
                 for offset in offsets {
-                    try rig.acknowledge(offset..<offset + 1, offset % 2 == 0 ? .reject : .accept)
+                    try rig.acknowledge(
+                        offset..<offset + 1,
+                        offset.rawValue % 2 == 0 ? .reject : .accept
+                    )
                 }
             }
             rig.failOver()
@@ -191,10 +194,10 @@ import Testing
 
     @Test func `a wrong timestamp does not delay a job beyond the time in its header`() throws {
         var rig = makeRig { $0.deliveryDelayMs = 60_000 }
-        let now = rig.now.wall
-        rig.now.wall += 365 * Self.day
+        let now = rig.now.clusterTime
+        rig.now.clusterTime += 365 * Self.day
         rig.append(jobs: [(nil, now + Self.day)])
-        rig.now.wall = now
+        rig.now.clusterTime = now
         try expectEqual(rig.drain(), [])
         rig.advance(Self.day - 1)
         try expectEqual(rig.drain(), [])
@@ -207,7 +210,10 @@ import Testing
         var deferred = DeferredRanges()
         for number in 0..<Int64(3 * DeferredRanges.maxSpans) {
             deferred.add([
-                .init(offsets: 5_000 * number..<5_000 * number + 1, due: number == 7_000 ? 5 : 9)
+                .init(
+                    offsets: Offset(5_000 * number)..<Offset(5_000 * number + 1),
+                    due: number == 7_000 ? 5 : 9
+                )
             ])
         }
         #expect(deferred.spans.count <= DeferredRanges.maxSpans)
@@ -239,15 +245,15 @@ import Testing
         }
         rig.limit(records: 14, waiting: 8)
         let keyCount = [3, 20, 200][Int(seed % 3)]
-        var open: [Int64: (key: String?, due: Int64)] = [:]
-        var reading: Range<Int64>?
-        func eligible() -> [Int64] {
+        var open: [Offset: (key: String?, due: ClusterTime)] = [:]
+        var reading: Range<Offset>?
+        func eligible() -> [Offset] {
             var seen: Set<String> = []
             return open.sorted { $0.key < $1.key }.filter { _, job in
                 let isFirst = job.key.map {
                     !rig.queue.configuration.ordersByKey || seen.insert($0).inserted
                 }
-                return isFirst != false && job.due <= rig.now.wall
+                return isFirst != false && job.due <= rig.now.clusterTime
             }.map(\.key)
         }
         func work(releases: Bool) throws -> Bool {
@@ -258,7 +264,7 @@ import Testing
                 let isReleased = releases && below(3) == 0
                 try rig.acknowledge(offset..<offset + 1, isReleased ? .release : .accept)
                 if isReleased {
-                    open[offset]?.due = rig.now.wall + 15_001
+                    open[offset]?.due = rig.now.clusterTime + 15_001
                 } else {
                     open[offset] = nil
                 }
@@ -278,10 +284,10 @@ import Testing
             case 2: try pause()
             case 3...5: rig.advance(Int64(below(9_000)))
             case 6...10:
-                let jobs: [(key: String?, due: Int64?)] = (0...below(12)).map { _ in
+                let jobs: [(key: String?, due: ClusterTime?)] = (0...below(12)).map { _ in
                     (
                         below(8) == 0 ? nil : "\(below(keyCount))",
-                        below(3) == 0 ? rig.now.wall + Int64(below(60_000)) : nil
+                        below(3) == 0 ? rig.now.clusterTime + Int64(below(60_000)) : nil
                     )
                 }
                 for (offset, job) in zip(rig.end..., jobs) {

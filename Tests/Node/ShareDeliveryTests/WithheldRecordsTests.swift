@@ -1,3 +1,5 @@
+import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 
@@ -32,7 +34,7 @@ import Testing
 
     @Test func `withheld records expire as the log drops them`() throws {
         var rig = try makeRig()
-        for start: Int64 in [6, 20] {
+        for start: Offset in [6, 20] {
             rig.queue.expire(before: start, rig.progress)
             rig.commit()
             expectEqual(rig.progress.totals.expired, start - 2)

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaClient
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Platform
 import ReplicaPlanning
 import TestSupport
 import Testing
@@ -10,7 +11,7 @@ import Testing
         .init(topic: "t", partition: partition)
     }
 
-    private func move(_ partition: Int32, to: [Int32] = [1, 3]) -> PartitionMove {
+    private func move(_ partition: Int32, to: [NodeID] = [1, 3]) -> PartitionMove {
         PartitionMove(partition: id(partition), from: [1, 2], to: to)
     }
 

@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 

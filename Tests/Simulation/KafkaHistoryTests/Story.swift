@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import Platform
 
 @testable import KafkaHistory
 

@@ -56,7 +56,7 @@ import Testing
         _ upTo: Int64,
         drop: Int64 = 0,
         clean: Int64 = 0,
-        at time: Int64 = 0
+        at time: ClusterTime = 0
     ) -> CompactionCommand {
         CompactionCommand(
             upTo: Offset(upTo),
@@ -81,8 +81,11 @@ import Testing
         var state = CompactionState()
         // At each millisecond, one more offset is clean everywhere.
         for now: Int64 in 1...4_000 {
-            let drop = Self.policy().dropBefore(state: state, now: now).rawValue
-            state.apply(Self.command(now, drop: drop, clean: now, at: now), logEnd: Offset(now))
+            let drop = Self.policy().dropBefore(state: state, now: ClusterTime(now)).rawValue
+            state.apply(
+                Self.command(now, drop: drop, clean: now, at: ClusterTime(now)),
+                logEnd: Offset(now)
+            )
             try #require(drop <= max(0, now - 1_000) && drop >= now - 1_150)
             try #require(state.horizons.count <= CompactionState.maxHorizons)
         }
@@ -100,7 +103,7 @@ import Testing
         // Four segments of one size, begun at 10,000, 11,000 and so on; their records at 100 later.
         let log = try CompactedLog()
         for _ in 0..<4 {
-            log.append(LogFixture.batch(timestamp: log.now + 100))
+            log.append(LogFixture.batch(timestamp: log.now.rawValue + 100))
             log.roll()
             log.now += 1_000
         }

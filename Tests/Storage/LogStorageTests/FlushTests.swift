@@ -95,7 +95,9 @@ import Testing
         var configuration = LogConfiguration()
         configuration.segmentMilliseconds = 1_000
         let fixture = try LogFixture(configuration: configuration)
-        for (now, expected) in [(5_000, [0]), (6_000, [0]), (6_001, [0, 2])] as [(Int64, [Int64])] {
+        for (now, expected) in [(5_000, [0]), (6_000, [0]), (6_001, [0, 2])]
+            as [(ClusterTime, [Int64])]
+        {
             fixture.append()
             try fixture.flush(now: now)
             expectEqual(bases(fixture), expected, "at \(now)")

@@ -29,7 +29,7 @@ import Testing
     }
 
     /// As the broker does it: the checkpoint first, then the files.
-    private func retain(_ fixture: LogFixture, now: Int64) throws -> Bool {
+    private func retain(_ fixture: LogFixture, now: ClusterTime) throws -> Bool {
         guard fixture.log.applyRetention(now: now) else { return false }
         try fixture.flush()
         #expect(!fixture.log.hasRetiredSegments)
@@ -162,7 +162,7 @@ import Testing
         isFlushed: Bool
     ) throws {
         let fixture = try LogFixture(configuration: LogConfiguration(retentionMilliseconds: 5_000))
-        for now in [10_000, 14_000, 18_000] as [Int64] {
+        for now in [10_000, 14_000, 18_000] as [ClusterTime] {
             fixture.append(LogFixture.batch(timestamp: timestamp))
             if isFlushed { try fixture.flush(now: now) }
             #expect(try !retain(fixture, now: now))
@@ -296,7 +296,7 @@ import Testing
         let fixture = try fixture(batches: 19, retentionMilliseconds: 0)
         fixture.append()
         let work = try unwrap(fixture.log.beginFlush(now: 1, membership: ByteSlice()))
-        #expect(fixture.log.applyRetention(now: 1 << 40))
+        #expect(fixture.log.applyRetention(now: ClusterTime(1 << 40)))
         try fixture.log.finishFlush(work.perform())
         expectEqual(fixture.log.segments.map(\.offsets), [Offset(16)..<Offset(20)])
         expectEqual(logNames(fixture).count, 5, "the checkpoint still names them")

@@ -86,7 +86,7 @@ import Testing
                 cache: TailCache(budget: 1 << 20)
             )
         }
-        func flush(batches: Int, now: Int64) -> [Bool] {
+        func flush(batches: Int, now: ClusterTime) -> [Bool] {
             for log in logs {
                 for _ in 0..<batches {
                     let (batch, epoch) = (LogFixture.batch(), LeaderEpoch(1))

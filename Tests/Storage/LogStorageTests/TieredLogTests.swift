@@ -32,7 +32,7 @@ import Testing
             try fixture.flush()
         }
 
-        func upload(_ offsets: Range<Int64>, at now: Int64 = 50_000) throws {
+        func upload(_ offsets: Range<Int64>, at now: ClusterTime = 50_000) throws {
             var batches: [RecordBatch] = []
             try log.localBatches(from: Offset(offsets.lowerBound), maxBytes: .max).forEach {
                 batches.append($0)
@@ -58,7 +58,7 @@ import Testing
             return raftIndex
         }
 
-        func retain(now: Int64 = 50_000) throws {
+        func retain(now: ClusterTime = 50_000) throws {
             if log.applyRetention(now: now) { try fixture.flush() }
         }
     }
@@ -210,7 +210,7 @@ import Testing
         let tiered = try Tiered(count: 2)
         try tiered.upload(0..<1, at: 0)
         tiered.log.configuration.extentMilliseconds = 1_000
-        for (now, start) in [(Int64(500), Offset.zero), (501, Offset(1))] {
+        for (now, start) in [(ClusterTime(500), Offset.zero), (501, Offset(1))] {
             var plan = UploadPlan(tiered.log, from: Offset(1))
             plan.absorbExtents(of: tiered.log, maxBytes: 1 << 20, now: now)
             expectEqual(plan.start, start)

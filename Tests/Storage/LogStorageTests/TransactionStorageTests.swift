@@ -124,7 +124,9 @@ import Testing
         log.end(7, .abort)
         #expect(try log.committed().isEmpty && log.log.lastStableOffset == Offset(3))
         log.flush()
-        for days: Int64 in [1, 2] { _ = log.log.applyRetention(now: days * 86_400_000) }
+        for days: Int64 in [1, 2] {
+            _ = log.log.applyRetention(now: ClusterTime(days * 86_400_000))
+        }
         expectEqual(log.log.logStartOffset, Offset(3))
         expectEqual(log.transactions.aborted.count, 0)
     }

@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 
@@ -42,7 +43,11 @@ import Testing
         CompactedLog.transactional(by: id, epoch: epoch, sequence: sequence)
     }
 
-    private func marker(epoch: Int16 = 0, coordinator: Int32 = 1, by id: Int64 = 7) -> RecordBatch {
+    private func marker(
+        epoch: Int16 = 0,
+        coordinator: LeaderEpoch = 1,
+        by id: Int64 = 7
+    ) -> RecordBatch {
         CompactedLog.marker(.abort, by: id, epoch: epoch, coordinator: coordinator)
     }
 
@@ -88,7 +93,7 @@ import Testing
         let leader = Leader(commitsAtOnce: commitsAtOnce)
         let epoch: Int16 = bumpsEpoch ? 1 : 0
         leader.append(data(0), bumpsEpoch: bumpsEpoch)
-        for coordinator: Int32 in [1, 1, 2] {
+        for coordinator: LeaderEpoch in [1, 1, 2] {
             let again = marker(epoch: epoch, coordinator: coordinator)
             expectEqual(leader.append(again, bumpsEpoch: bumpsEpoch), .new)
         }

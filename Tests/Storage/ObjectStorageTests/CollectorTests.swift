@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import LogStorage
 import ObjectStorage
 import Platform
@@ -74,7 +75,7 @@ import Testing
             topic: "t",
             topicID: .zero,
             partition: 1,
-            offset: Int64(number),
+            offset: Offset(Int64(number)),
             leaderEpoch: 2,
             metadata: "m"
         )

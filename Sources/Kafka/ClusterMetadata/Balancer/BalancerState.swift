@@ -1,4 +1,5 @@
 import Bytes
+import KafkaProtocol
 import KafkaWire
 
 /// Marks a reassignment as the balancer's own.
@@ -10,12 +11,12 @@ package struct BalancerMove: Sendable, Equatable, BinaryCodable {
     }
 
     package let reason: Reason
-    package let from: [Int32]
-    package let to: [Int32]
+    package let from: [NodeID]
+    package let to: [NodeID]
     /// The partition's produced bytes per second, which the move gets on top of the budget.
     package var produceRate: Int64
 
-    package init(reason: Reason, from: [Int32], to: [Int32], produceRate: Int64) {
+    package init(reason: Reason, from: [NodeID], to: [NodeID], produceRate: Int64) {
         (self.reason, self.from, self.to, self.produceRate) = (reason, from, to, produceRate)
     }
 

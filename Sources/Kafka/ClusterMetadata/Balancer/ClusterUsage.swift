@@ -3,8 +3,8 @@ import ReplicaPlanning
 
 /// What the balancer last measured; the metadata's leader places replicas by it, and never stores it.
 package struct ClusterUsage: Sendable {
-    package var disks: [Int32: DiskCapacity] = [:]
-    package var loads: [Int32: ReplicaPlacement.Load] = [:]
+    package var disks: [NodeID: DiskCapacity] = [:]
+    package var loads: [NodeID: ReplicaPlacement.Load] = [:]
     /// The size of each Raft group's largest replica.
     package var sizes: [UInt64: Int64] = [:]
 
@@ -32,7 +32,7 @@ package struct ClusterUsage: Sendable {
     }
 
     /// Counts new replicas of a group until the next measurement does.
-    package mutating func add(group: UInt64, to nodes: [Int32]) {
+    package mutating func add(group: UInt64, to nodes: [NodeID]) {
         let bytes = sizes[group] ?? 0
         for node in nodes {
             disks[node]?.used += bytes
@@ -49,7 +49,7 @@ extension MetadataDraft {
         beside topic: PartitionList,
         ledIn rack: String?,
         seed: UInt64
-    ) throws(MetadataError) -> [[Int32]] {
+    ) throws(MetadataError) -> [[NodeID]] {
         // Until a broker has registered, this node is the only one.
         let candidates = image.brokers.isEmpty ? 1 : image.brokers.count { !$0.isDraining }
         guard replicationFactor >= 1, replicationFactor <= candidates else {

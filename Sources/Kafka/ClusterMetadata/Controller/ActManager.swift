@@ -1,5 +1,6 @@
 import KafkaProtocol
 import KafkaWire
+import Platform
 
 /// Records an ``UndoAct`` for each change that deletes data, and makes acts final.
 enum ActManager {
@@ -46,7 +47,7 @@ enum ActManager {
     /// Returns the act's id, or 0 if the records are not to be kept.
     static func deleteRecords(
         of topicID: KafkaUUID,
-        on node: Int32,
+        on node: NodeID,
         isMirror: Bool,
         in draft: inout MetadataDraft
     ) throws(MetadataError) -> Int64 {
@@ -69,14 +70,14 @@ enum ActManager {
 
     private static func mergeableAct(
         of topicID: KafkaUUID,
-        on node: Int32,
+        on node: NodeID,
         isMirror: Bool,
         in draft: MetadataDraft
     ) -> UndoAct? {
         let acts = draft.image.undo.acts(of: topicID).filter(\.movesStart)
         guard let last = acts.last, last.state == .kept, last.principal == draft.origin.principal
         else { return nil }
-        let age = draft.origin.time &- last.time
+        let age = draft.origin.time.rawValue &- last.time.rawValue
         let isInSpan = age < draft.image.undoRetention / mergedSpans
         let isMerged = acts.count >= unmergedDeletions && isInSpan
         switch last.kind {

@@ -1,9 +1,6 @@
 import KafkaProtocol
 import KafkaWire
-
-#if CHRONIK_PLANT
 import Platform
-#endif
 
 /// Registers, fences, drains and removes brokers.
 ///
@@ -20,7 +17,7 @@ package enum BrokerManager {
         _ broker: BrokerRegistration,
         clusterID: String,
         in draft: inout MetadataDraft
-    ) throws(MetadataError) -> Int64 {
+    ) throws(MetadataError) -> BrokerEpoch {
         guard draft.settings.clusterID.isEmpty || clusterID == draft.settings.clusterID else {
             throw .init(
                 .inconsistentClusterId,
@@ -111,7 +108,7 @@ package enum BrokerManager {
 
     /// Gives up a broker's data directory, so that another directory may register under its id.
     static func replace(
-        _ id: Int32,
+        _ id: NodeID,
         directoryID: KafkaUUID,
         in draft: inout MetadataDraft
     ) throws(MetadataError) {
@@ -138,13 +135,13 @@ package enum BrokerManager {
     // MARK: Liveness
 
     /// The metadata leader no longer receives the broker's heartbeats.
-    package static func fence(_ id: Int32, in draft: inout MetadataDraft) {
+    package static func fence(_ id: NodeID, in draft: inout MetadataDraft) {
         guard let broker = draft.image.broker(id), !broker.isFenced else { return }
         draft.add([broker.state(isFenced: true)])
     }
 
     /// Heartbeats unfence only the incarnation that registered; another one must register itself.
-    package static func unfence(_ id: Int32, incarnation: KafkaUUID, in draft: inout MetadataDraft)
+    package static func unfence(_ id: NodeID, incarnation: KafkaUUID, in draft: inout MetadataDraft)
     {
         guard let broker = draft.image.broker(id), broker.isFenced,
             broker.registration.incarnation == incarnation
@@ -154,8 +151,8 @@ package enum BrokerManager {
 
     /// Begins a planned stop, after which the broker is to lead nothing.
     static func beginStop(
-        _ id: Int32,
-        epoch: Int64,
+        _ id: NodeID,
+        epoch: BrokerEpoch,
         in draft: inout MetadataDraft
     ) throws(MetadataError) {
         let broker = try draft.image.registeredBroker(id, epoch: epoch)
@@ -165,7 +162,7 @@ package enum BrokerManager {
     // MARK: Draining and removal
 
     static func setStatus(
-        of id: Int32,
+        of id: NodeID,
         to status: BrokerStatus,
         in draft: inout MetadataDraft
     ) throws(MetadataError) {
@@ -207,7 +204,7 @@ package enum BrokerManager {
 
     /// Removes a broker that is down and has no replicas.
     static func unregister(
-        _ id: Int32,
+        _ id: NodeID,
         isRetry: Bool,
         in draft: inout MetadataDraft
     ) throws(MetadataError) {
@@ -240,7 +237,7 @@ extension MetadataError {
 
 extension MetadataImage {
     /// Throws unless the broker is registered, and with `epoch` if one is given.
-    func registeredBroker(_ id: Int32, epoch: Int64? = nil) throws(MetadataError) -> Broker {
+    func registeredBroker(_ id: NodeID, epoch: BrokerEpoch? = nil) throws(MetadataError) -> Broker {
         guard let broker = broker(id) else {
             throw .init(.brokerIdNotRegistered, "no broker \(id) is registered")
         }
@@ -254,7 +251,7 @@ extension MetadataImage {
     }
 
     /// Throws an error with the number of replicas if the broker has any.
-    package func checkWithoutReplicas(_ id: Int32) throws(MetadataError) {
+    package func checkWithoutReplicas(_ id: NodeID) throws(MetadataError) {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .removedWithReplicas { return }
         #endif

@@ -78,7 +78,7 @@ package enum ConfigurationManager {
     }
 
     private static func records(
-        ofBroker id: Int32,
+        ofBroker id: NodeID,
         _ changes: Changes,
         in draft: MetadataDraft
     ) throws(MetadataError) -> [MetadataRecord] {

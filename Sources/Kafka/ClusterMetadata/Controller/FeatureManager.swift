@@ -1,14 +1,11 @@
 import KafkaProtocol
 import KafkaWire
-
-#if CHRONIK_PLANT
 import Platform
-#endif
 
 /// Raises the feature level, and refuses the nodes that do not support it.
 package enum FeatureManager {
     /// Raises the feature level if a higher one is due; see `MetadataImage.dueFeatureLevel`.
-    package static func finalizeLevel(running: [Int32: UInt64], in draft: inout MetadataDraft) {
+    package static func finalizeLevel(running: [NodeID: UInt64], in draft: inout MetadataDraft) {
         guard let level = draft.image.dueFeatureLevel(running: running) else { return }
         let beginsSaving = draft.image.featureLevel < .level5 && level >= .level5
         draft.add([.featureLevel(level)])
@@ -68,7 +65,7 @@ extension MetadataImage {
     /// `running` has the incarnation of the leader and of each node whose heartbeats arrive,
     /// registered or not. A registered node that is not among them holds the level back, because it
     /// may be in the middle of a rollback to an older release.
-    package func dueFeatureLevel(running: [Int32: UInt64]) -> FeatureLevel? {
+    package func dueFeatureLevel(running: [NodeID: UInt64]) -> FeatureLevel? {
         let levels = running.values.map { NodeIncarnation.supportedLevel(of: $0) }
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .levelFinalizedEarly {
@@ -86,7 +83,7 @@ extension MetadataImage {
 
 extension FeatureLevel {
     /// Why a node cannot take part once this level is finalized, and the remedy.
-    package func refusal(of node: Int32, supports supported: FeatureLevel) -> String {
+    package func refusal(of node: NodeID, supports supported: FeatureLevel) -> String {
         "feature level \(self) is finalized, but node \(node) supports only \(supported): run a"
             + " release that supports level \(self), with feature.level.max unset or at least"
             + " \(self). A finalized level cannot be lowered"

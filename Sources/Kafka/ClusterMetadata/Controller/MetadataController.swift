@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Platform
 
 /// The records to commit, and the response to give once they are committed.
 package struct Decision<Value> {
@@ -21,7 +22,7 @@ extension Decision: Sendable where Value: Sendable {}
 package struct MetadataController: Sendable {
     /// What decisions depend on beside the metadata itself.
     package struct Settings: Sendable {
-        package var nodeID: Int32
+        package var nodeID: NodeID
         /// The id that a registering node must have; empty if none is checked.
         package var clusterID: String
         /// The identity that the cluster gets if this node leads when one is due.
@@ -35,7 +36,7 @@ package struct MetadataController: Sendable {
         package var usage = ClusterUsage()
 
         package init(
-            nodeID: Int32,
+            nodeID: NodeID,
             clusterID: String = "",
             proposedIdentity: ClusterIdentity? = nil,
             defaultPartitions: Int32 = 1,
@@ -96,13 +97,13 @@ package struct MetadataController: Sendable {
         return Decision(records: draft.takeRecords(), result: .outcomes([]))
     }
 
-    /// Decides a command; `time` is the cluster's, in milliseconds since 1970.
+    /// Decides a command.
     ///
     /// Each topic or partition of a command succeeds or fails by itself, as in Kafka's requests. The
     /// records of all that succeed are one batch, so they take effect together.
     package mutating func handle(
         _ command: MetadataCommand,
-        at time: Int64 = 0
+        at time: ClusterTime = 0
     ) -> Decision<MetadataResult> {
         if let refusal = BucketManager.refusalDuringRestore(of: command.request, in: decided) {
             return Decision(records: [], result: .refused(refusal.outcome))

@@ -1,3 +1,5 @@
+import Platform
+
 /// One decision in progress: the records that managers have added, and the image with them replayed.
 ///
 /// A manager that throws must not have added a record. If it can fail after its first record, it
@@ -7,8 +9,7 @@ package struct MetadataDraft: Sendable {
     struct Origin: Sendable {
         var principal: String?
         var host: String?
-        /// Milliseconds since 1970.
-        var time: Int64 = 0
+        var time: ClusterTime = 0
     }
 
     package var settings: MetadataController.Settings

@@ -45,7 +45,7 @@ enum MirrorManager {
         if let outdated, fork.image.storedTopic(outdated.topic.id) == nil {
             throw .init(.policyViolation, "its old copy could not be kept beside a new one")
         }
-        let floor = min(max(0, new.sourceEpoch), 1 << 30) + sourceEpochGap
+        let floor = LeaderEpoch(min(max(0, new.sourceEpoch.rawValue), 1 << 30) + sourceEpochGap)
         let mirror = TopicMirror(
             linkID: linkID,
             sourceTopicID: new.sourceTopicID,

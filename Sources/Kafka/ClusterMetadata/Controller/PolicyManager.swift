@@ -5,8 +5,8 @@ enum PolicyManager {
     /// Records a node's settings and, in the same batch, the policy that results from them.
     static func declare(
         _ policy: NodePolicy,
-        of node: Int32,
-        epoch: Int64,
+        of node: NodeID,
+        epoch: BrokerEpoch,
         members: Int,
         in draft: inout MetadataDraft
     ) throws(MetadataError) {

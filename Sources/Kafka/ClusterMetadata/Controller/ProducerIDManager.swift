@@ -11,8 +11,8 @@ package enum ProducerIDManager {
 
     /// A block of ids for a broker to assign.
     static func allocate(
-        to broker: Int32,
-        epoch: Int64,
+        to broker: NodeID,
+        epoch: BrokerEpoch,
         in draft: inout MetadataDraft
     ) throws(MetadataError) -> Range<Int64> {
         _ = try draft.image.registeredBroker(broker, epoch: epoch)

@@ -1,3 +1,4 @@
+import KafkaProtocol
 import KafkaWire
 import ReplicaPlanning
 
@@ -51,7 +52,7 @@ package enum ReplicaMover {
 
     /// Reassigns the partition to `count` replicas; false if too few nodes are up.
     private static func extend(
-        _ replicas: [Int32],
+        _ replicas: [NodeID],
         to count: Int,
         of partition: MetadataImage.Partition,
         in draft: inout MetadataDraft

@@ -1,5 +1,6 @@
 import KafkaProtocol
 import KafkaWire
+import Platform
 
 /// Decides where a partition's replicas are, and records what its leader reports.
 ///
@@ -72,7 +73,7 @@ package enum ReplicationManager {
     package static func checkKeepsReplicationFactor(
         _ asked: MetadataCommand.PartitionReassignment,
         in image: MetadataImage,
-        nodeID: Int32
+        nodeID: NodeID
     ) throws(MetadataError) {
         guard let target = asked.replicas, let topic = image.topic(asked.topic),
             topic.partitions.indices.contains(Int(asked.partition))
@@ -117,8 +118,8 @@ package enum ReplicationManager {
     /// fail over at once, it has one report in flight, and the log gets one record per thousand groups.
     static func record(
         _ reports: [GroupLeadership],
-        by broker: Int32,
-        epoch: Int64,
+        by broker: NodeID,
+        epoch: BrokerEpoch,
         in draft: inout MetadataDraft
     ) throws(MetadataError) {
         _ = try draft.image.registeredBroker(broker, epoch: epoch)
@@ -196,7 +197,7 @@ package enum ReplicationManager {
 
 extension MetadataImage {
     /// Checks the replicas that a request names; until a broker registers, `nodeID` is the only one.
-    func checkReplicas(_ replicas: [Int32], nodeID: Int32) throws(MetadataError) {
+    func checkReplicas(_ replicas: [NodeID], nodeID: NodeID) throws(MetadataError) {
         guard !replicas.isEmpty else {
             throw .init(.invalidReplicaAssignment, "a partition has at least one replica")
         }
@@ -216,7 +217,7 @@ extension MetadataImage {
     }
 
     /// Throws if one of the brokers must not get a new replica.
-    func checkNotDraining(_ replicas: [Int32]) throws(MetadataError) {
+    func checkNotDraining(_ replicas: [NodeID]) throws(MetadataError) {
         guard let id = replicas.first(where: { broker($0)?.isDraining == true }) else { return }
         throw .init(
             .invalidReplicaAssignment,

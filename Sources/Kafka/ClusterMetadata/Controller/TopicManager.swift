@@ -7,14 +7,14 @@ package struct NewTopic: Sendable {
     package var partitions: Int32
     package var replicationFactor: Int16
     /// The brokers of each partition, in place of the two numbers.
-    package var assignments: [[Int32]]
+    package var assignments: [[NodeID]]
     package var configs: [(key: String, value: String?)]
 
     package init(
         name: String,
         partitions: Int32 = -1,
         replicationFactor: Int16 = -1,
-        assignments: [[Int32]] = [],
+        assignments: [[NodeID]] = [],
         configs: [(key: String, value: String?)] = []
     ) {
         self.name = name
@@ -108,7 +108,7 @@ package enum TopicManager {
         ledIn rack: String?,
         seed: UInt64,
         in draft: MetadataDraft
-    ) throws(MetadataError) -> [[Int32]] {
+    ) throws(MetadataError) -> [[NodeID]] {
         let settings = draft.settings
         if !topic.assignments.isEmpty {
             guard topic.partitions == -1 && topic.replicationFactor == -1 else {
@@ -153,7 +153,7 @@ package enum TopicManager {
 
     /// Checks the replicas that a request names for a new partition, of which there must be `count`.
     private static func checkInitialVoters(
-        _ replicas: [Int32],
+        _ replicas: [NodeID],
         count: Int,
         in draft: MetadataDraft
     ) throws(MetadataError) {
@@ -234,7 +234,7 @@ package enum TopicManager {
     package static func addPartitions(
         to name: String,
         count: Int32,
-        assignments: [[Int32]]? = nil,
+        assignments: [[NodeID]]? = nil,
         validateOnly: Bool = false,
         in draft: inout MetadataDraft
     ) throws(MetadataError) {
@@ -255,7 +255,7 @@ package enum TopicManager {
         var fork = draft.fork()
         try ActManager.freePartitions(Int(count - old), in: &fork)
         let replicationFactor = topic.partitions.first?.assignment.target.count ?? 1
-        let placement: [[Int32]]
+        let placement: [[NodeID]]
         if let assignments {
             guard assignments.count == Int(count - old) else {
                 throw .init(
@@ -302,7 +302,7 @@ extension MetadataImage {
 
     /// The records that create partitions from index `first` on, with the next free group ids.
     func partitionRecords(
-        _ placement: [[Int32]],
+        _ placement: [[NodeID]],
         of topicID: KafkaUUID,
         from first: Int
     ) -> [MetadataRecord] {

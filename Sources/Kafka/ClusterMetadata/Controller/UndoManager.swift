@@ -1,5 +1,6 @@
 import KafkaProtocol
 import KafkaWire
+import Platform
 
 /// Undoes, purges and expires acts.
 ///
@@ -172,10 +173,12 @@ extension MetadataImage {
     }
 
     /// The expired acts, oldest first; with undo turned off, no clock is needed for that.
-    fileprivate func expiredActs(at time: Int64, limit: Int) -> [UndoAct] {
+    fileprivate func expiredActs(at time: ClusterTime, limit: Int) -> [UndoAct] {
         let retention = undoRetention
         return undo.byTime.entries.prefix(limit)
-            .prefix { retention == 0 || $0.key <= time &- retention }.compactMap { undo[$0.id] }
+            .prefix { retention == 0 || $0.key <= time.rawValue &- retention }.compactMap {
+                undo[$0.id]
+            }
     }
 
     /// Whether the topic uploads, or its configuration shows that it once did.

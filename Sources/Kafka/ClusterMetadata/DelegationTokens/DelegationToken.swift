@@ -1,10 +1,11 @@
 import Bytes
 import KafkaWire
+import Platform
 import Security
 
 /// A secret with which a job logs in as the token's owner, for a limited time (KIP-48).
 ///
-/// The metadata does not hold the secret. Times are in milliseconds since 1970.
+/// The metadata does not hold the secret.
 package struct DelegationToken: Equatable, Sendable, BinaryCodable {
     /// What a node needs to check the secret, and with its key to compute it again.
     package struct Keys: Equatable, Sendable, BinaryCodable, CustomStringConvertible {
@@ -30,10 +31,10 @@ package struct DelegationToken: Equatable, Sendable, BinaryCodable {
     package let owner: Principal
     package let requester: Principal
     package let renewers: [Principal]
-    package let issuedAt: Int64
-    package internal(set) var expiresAt: Int64
+    package let issuedAt: ClusterTime
+    package internal(set) var expiresAt: ClusterTime
     /// No renewal reaches beyond it.
-    package let maxExpiresAt: Int64
+    package let maxExpiresAt: ClusterTime
     package let keys: Keys
 
     package init(
@@ -41,9 +42,9 @@ package struct DelegationToken: Equatable, Sendable, BinaryCodable {
         owner: Principal,
         requester: Principal,
         renewers: [Principal],
-        issuedAt: Int64,
-        expiresAt: Int64,
-        maxExpiresAt: Int64,
+        issuedAt: ClusterTime,
+        expiresAt: ClusterTime,
+        maxExpiresAt: ClusterTime,
         keys: Keys
     ) {
         self.id = id
@@ -71,7 +72,7 @@ package struct DelegationToken: Equatable, Sendable, BinaryCodable {
     /// Those who may see it without an ACL.
     package var principals: [Principal] { [owner, requester] + renewers }
 
-    package func hasExpired(at time: Int64) -> Bool { expiresAt <= time }
+    package func hasExpired(at time: ClusterTime) -> Bool { expiresAt <= time }
 }
 
 /// One change of the delegation tokens; it needs ``FeatureLevel/level5``.

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import KafkaWire
+import Platform
 
 /// A change of a delegation token; it needs ``FeatureLevel/level5``.
 ///
@@ -9,7 +10,7 @@ package enum DelegationTokenCommand: Equatable, Sendable, BinaryCodable {
     /// With `byStoredUser`, it fails if the requester has been deleted meanwhile.
     case create(DelegationToken, byStoredUser: Bool)
     /// Fails if the token has expired by `now`.
-    case setExpiry(KafkaUUID, Int64, now: Int64)
+    case setExpiry(KafkaUUID, ClusterTime, now: ClusterTime)
     case remove(KafkaUUID)
 
     /// The error for any such command at this level; `nil` if they are allowed.

@@ -1,5 +1,7 @@
 import Bytes
+import KafkaProtocol
 import KafkaWire
+import Platform
 
 extension LinkRecord: BinaryCodable {
     package static let layout = Layout<Self>(cases: [
@@ -187,12 +189,12 @@ extension PromotionResult: BinaryCodable {
 extension PromotionResult.Partition: BinaryCodable {
     /// Release 0.3.0 reads every negative end as unknown, so those values hold the last seen end.
     package static let layout = Layout<Self>(
-        { Self(offset: $0, sourceEnd: $1, lastSeenEnd: -2 - min($1, -1)) },
+        { Self(offset: $0, sourceEnd: Offset($1), lastSeenEnd: Offset(-2 - min($1, -1))) },
         \.offset,
         \.storedEnd
     )
 
-    private var storedEnd: Int64 { sourceEnd >= 0 ? sourceEnd : -2 - lastSeenEnd }
+    private var storedEnd: Int64 { sourceEnd >= 0 ? sourceEnd.rawValue : -2 - lastSeenEnd.rawValue }
 }
 
 extension PromotionResult.AbortedTransaction: BinaryCodable {

@@ -1,4 +1,6 @@
+import KafkaProtocol
 import KafkaWire
+import Platform
 
 /// A change of links or their topics; it needs ``FeatureLevel/level3``, and may be sent again.
 package enum LinkCommand: Sendable, Equatable {
@@ -7,14 +9,14 @@ package enum LinkCommand: Sendable, Equatable {
         package var topic: MetadataCommand.TopicCreation
         package var sourceTopicID: KafkaUUID
         /// The highest leader epoch of the source's partitions; the mirror's epochs begin above it.
-        package var sourceEpoch: Int32
+        package var sourceEpoch: LeaderEpoch
         /// A topic of the same name: a rejoining one is quarantined, and a mirror is deleted.
         package var replacing: KafkaUUID?
 
         package init(
             _ topic: MetadataCommand.TopicCreation,
             sourceTopicID: KafkaUUID,
-            sourceEpoch: Int32,
+            sourceEpoch: LeaderEpoch,
             replacing: KafkaUUID? = nil
         ) {
             self.topic = topic
@@ -29,16 +31,15 @@ package enum LinkCommand: Sendable, Equatable {
         package var topicID: KafkaUUID
         package var sourceTopicID: KafkaUUID
         /// The offsets of the promotion, per partition.
-        package var offsets: [Int64]
-        /// In milliseconds since 1970.
-        package var promotedAt: Int64
+        package var offsets: [Offset]
+        package var promotedAt: WallTime
         package var mayMoveAside: Bool
 
         package init(
             topicID: KafkaUUID,
             sourceTopicID: KafkaUUID,
-            offsets: [Int64],
-            promotedAt: Int64,
+            offsets: [Offset],
+            promotedAt: WallTime,
             mayMoveAside: Bool
         ) {
             self.topicID = topicID

@@ -1,3 +1,4 @@
+import KafkaProtocol
 import KafkaWire
 
 /// One change of the ``LinkState``; it needs ``FeatureLevel/level3``.
@@ -209,7 +210,7 @@ extension TopicMirror {
     fileprivate var release: TopicRelease {
         switch state {
         case .promoted(let result) where !result.isForced:
-            .promoted(offsets: result.partitions.reduce(0) { $0 &+ $1.offset })
+            .promoted(offsets: result.partitions.reduce(0) { $0 &+ $1.offset.rawValue })
         case .promoting(let promotion) where !promotion.isForced: .unknown
         default: .failedOver
         }

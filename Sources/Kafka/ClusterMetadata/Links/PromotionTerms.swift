@@ -1,4 +1,5 @@
 import Bytes
+import Platform
 
 /// The terms that the operator has accepted for a planned promotion; needs ``FeatureLevel/level4``.
 ///
@@ -10,7 +11,7 @@ package struct PromotionTerms: Sendable, Equatable {
     static let maxReasons = 20
 
     /// The start time of the ``Promotion``.
-    package let startedAt: Int64
+    package let startedAt: WallTime
     /// Whether the whole link is promoted, so that a topic which it does not mirror is a
     /// difference.
     package let isWholeLink: Bool
@@ -19,7 +20,7 @@ package struct PromotionTerms: Sendable, Equatable {
     /// Empty unless the last step has cancelled the promotion.
     package private(set) var cancelledBy: [Difference] = []
 
-    package init(startedAt: Int64, isWholeLink: Bool, accepted: [String]) {
+    package init(startedAt: WallTime, isWholeLink: Bool, accepted: [String]) {
         self.startedAt = startedAt
         self.isWholeLink = isWholeLink
         self.accepted = accepted

@@ -1,5 +1,7 @@
 import Bytes
+import KafkaProtocol
 import KafkaWire
+import Platform
 
 /// The mirroring state of one topic of a link.
 ///
@@ -13,7 +15,7 @@ package struct TopicMirror: Sendable, Equatable {
         case failed(reason: String)
         /// A local topic from which the source was promoted at these offsets, by partition. It is
         /// read-only, and is fetched once no partition turns out to be longer.
-        case rejoining(offsets: [Int64], promotedAt: Int64, mayMoveAside: Bool)
+        case rejoining(offsets: [Offset], promotedAt: WallTime, mayMoveAside: Bool)
         case promoting(Promotion)
         case promoted(PromotionResult)
     }
@@ -63,13 +65,12 @@ package struct Promotion: Sendable, Equatable {
         case committing = 2
     }
 
-    /// In milliseconds since 1970.
-    package let startedAt: Int64
+    package let startedAt: WallTime
     /// A failover, which does not need the source.
     package let isForced: Bool
     package var step: Step
 
-    package init(startedAt: Int64, isForced: Bool) {
+    package init(startedAt: WallTime, isForced: Bool) {
         self.startedAt = startedAt
         self.isForced = isForced
         step = isForced ? .committing : .draining
@@ -80,13 +81,13 @@ package struct Promotion: Sendable, Equatable {
 package struct PromotionResult: Sendable, Equatable {
     package struct Partition: Sendable, Equatable {
         /// The end of what was mirrored; abort markers and new records follow.
-        package let offset: Int64
+        package let offset: Offset
         /// The source's end at the promotion; -1 if the source did not respond then.
-        package let sourceEnd: Int64
+        package let sourceEnd: Offset
         /// The highest end ever seen on the source; -1 if none was.
-        package let lastSeenEnd: Int64
+        package let lastSeenEnd: Offset
 
-        package init(offset: Int64, sourceEnd: Int64, lastSeenEnd: Int64 = -1) {
+        package init(offset: Offset, sourceEnd: Offset, lastSeenEnd: Offset = -1) {
             self.offset = offset
             self.sourceEnd = max(-1, sourceEnd)
             self.lastSeenEnd = sourceEnd >= 0 ? sourceEnd : min(max(-1, lastSeenEnd), .max - 1)
@@ -96,9 +97,9 @@ package struct PromotionResult: Sendable, Equatable {
     package struct AbortedTransaction: Sendable, Equatable {
         package let partition: Int32
         package let producerID: Int64
-        package let firstOffset: Int64
+        package let firstOffset: Offset
 
-        package init(partition: Int32, producerID: Int64, firstOffset: Int64) {
+        package init(partition: Int32, producerID: Int64, firstOffset: Offset) {
             self.partition = partition
             self.producerID = producerID
             self.firstOffset = firstOffset
@@ -107,8 +108,7 @@ package struct PromotionResult: Sendable, Equatable {
 
     package static let maxListedTransactions = 1_000
 
-    /// In milliseconds since 1970.
-    package var time: Int64
+    package var time: WallTime
     package var isForced: Bool
     /// In the order of their index.
     package var partitions: [Partition]
@@ -120,7 +120,7 @@ package struct PromotionResult: Sendable, Equatable {
     package var missing: Int64 = 0
 
     package init(
-        time: Int64,
+        time: WallTime,
         isForced: Bool,
         partitions: [Partition],
         aborted: [AbortedTransaction] = []

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import KafkaWire
+import Platform
 
 /// The state of the groups' positions in the records that an act hides; from feature level 5 on.
 ///
@@ -14,7 +15,7 @@ package enum ActPositions: Sendable, Equatable, BinaryCodable {
     case partlySaved
     case leftAlone
     /// The offsets that return, by partition; the partitions forget them as they reveal them.
-    case rewinding([Range<Int64>])
+    case rewinding([Range<Offset>])
 
     package var isDecided: Bool { self != .saved && self != .partlySaved }
 
@@ -25,12 +26,12 @@ package enum ActPositions: Sendable, Equatable, BinaryCodable {
         },
     ])
 
-    package static let rangesLayout = Layout<[Range<Int64>]>.list(range)
+    package static let rangesLayout = Layout<[Range<Offset>]>.list(range)
 
-    private static let range = Layout<(Int64, Int64)>.pair(.standard, .standard).map(
-        { (first: Int64, end: Int64) in first >= 0 && first <= end ? first..<end : nil },
-        encoding: { (offsets: Range<Int64>) in (offsets.lowerBound, offsets.upperBound) },
-        else: { first, _ in .invalidLength(first) }
+    private static let range = Layout<(Offset, Offset)>.pair(.standard, .standard).map(
+        { (first: Offset, end: Offset) in first >= 0 && first <= end ? first..<end : nil },
+        encoding: { (offsets: Range<Offset>) in (offsets.lowerBound, offsets.upperBound) },
+        else: { first, _ in .invalidLength(first.rawValue) }
     )
 }
 

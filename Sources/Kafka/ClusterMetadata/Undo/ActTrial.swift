@@ -1,5 +1,6 @@
 import KafkaProtocol
 import KafkaWire
+import Platform
 
 /// What the controller would keep of a deletion; it decides the real command on a copy of the image.
 package struct ActTrial: Sendable {
@@ -23,7 +24,7 @@ package struct ActTrial: Sendable {
         _ request: MetadataCommand.Request,
         on before: MetadataImage,
         settings: MetadataController.Settings,
-        at time: Int64
+        at time: ClusterTime
     ) throws(MetadataError) {
         var controller = MetadataController(settings: settings, committed: before)
         let decision = controller.handle(MetadataCommand(request), at: time)

@@ -31,7 +31,7 @@ extension MetadataImage {
         return "\(kind) '\(act.topic)' (act \(act.id))"
     }
 
-    package func keptReplicaCount(on node: Int32) -> Int {
+    package func keptReplicaCount(on node: NodeID) -> Int {
         keptTopics.reduce(0) { $0 + $1.partitions.count { $0.replicas.contains(node) } }
     }
 }

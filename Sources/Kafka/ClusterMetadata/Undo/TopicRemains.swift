@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import KafkaWire
+import Platform
 
 /// What a later purge must know of a topic that was removed for good.
 ///
@@ -61,7 +62,7 @@ extension MetadataImage {
     package func acts(
         erasing targets: [ErasureTarget],
         named name: String,
-        at time: Int64
+        at time: ClusterTime
     ) -> [UndoAct] {
         zip(undo.nextID..., targets).map { id, target in
             let topicID = target.topicID ?? UndoAct.placeholder(for: id)

@@ -1,5 +1,7 @@
 import Bytes
+import KafkaProtocol
 import KafkaWire
+import Platform
 
 /// A deletion that can be undone until it is final.
 package struct UndoAct: Sendable, Equatable {
@@ -7,7 +9,7 @@ package struct UndoAct: Sendable, Equatable {
         case topicDeletion
         /// A client's request is split among the partitions' leaders; `nodes` have received their
         /// part.
-        case recordDeletion(nodes: [Int32])
+        case recordDeletion(nodes: [NodeID])
         /// A mirror has followed a jump of its source's log start.
         case mirrorStart
         case retention(previous: [PreviousValue])
@@ -21,7 +23,7 @@ package struct UndoAct: Sendable, Equatable {
         /// `name` is reserved for the topic that returns, if one does.
         case undoing(name: String?)
         /// The act is final, and its data is being erased.
-        case purging(since: Int64)
+        case purging(since: ClusterTime)
     }
 
     /// The value of a topic's key before the act.
@@ -42,10 +44,9 @@ package struct UndoAct: Sendable, Equatable {
     package let topic: String
     /// `nil` if a link or the nodes' settings caused the act, rather than a client.
     package let principal: String?
-    /// Milliseconds since 1970.
-    package let time: Int64
+    package let time: ClusterTime
     /// The time of the last request that was merged into the act; the undo period starts here.
-    package var lastTime: Int64
+    package var lastTime: ClusterTime
     package var state = State.kept
     /// Whether the bucket may hold the purged data; set by the purge, which may remove the topic.
     package var wasTiered = false
@@ -126,7 +127,7 @@ package enum UndoRecord: Sendable, Equatable {
 package enum UndoCommand: Sendable, Equatable {
     /// Creates or finds the act under which a node hides records; the response is
     /// ``MetadataResult/act(_:)``.
-    case deleteRecords(topicID: KafkaUUID, node: Int32, isMirror: Bool)
+    case deleteRecords(topicID: KafkaUUID, node: NodeID, isMirror: Bool)
     /// Begins an undo; `name` is required for a deleted topic, and for restoring an uncompacted
     /// copy.
     case begin(act: Int64, name: String?)

@@ -1,4 +1,5 @@
 import KafkaWire
+import Platform
 
 /// The acts that are not final yet, or are being purged.
 package struct UndoState: Sendable {
@@ -163,7 +164,7 @@ package struct UndoState: Sendable {
     private mutating func queue(_ act: UndoAct, isPresent: Bool) {
         guard act.state == .kept else { return busy.set((0, act.id), isPresent: isPresent) }
         byPriority.set((act.priority.rawValue, act.id), isPresent: isPresent)
-        byTime.set((act.lastTime, act.id), isPresent: isPresent)
+        byTime.set((act.lastTime.rawValue, act.id), isPresent: isPresent)
     }
 
     private mutating func remove(_ id: Int64) -> UndoAct? {
@@ -221,8 +222,10 @@ extension MetadataImage {
         return topic?.configs[UndoState.enableKey] == "false" ? UndoEnding.optedOut.earlyCause : nil
     }
 
-    /// When the act becomes final, in milliseconds since 1970.
-    package func expiry(of act: UndoAct) -> Int64 { min(act.lastTime, .max / 2) + undoRetention }
+    /// When the act becomes final.
+    package func expiry(of act: UndoAct) -> ClusterTime {
+        min(act.lastTime, ClusterTime(.max / 2)) + undoRetention
+    }
 
     /// The deleted topics that had this name, oldest first.
     package func keptTopics(formerlyNamed name: String) -> [Topic] {

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Platform
 
 /// A request that waits for its reply.
 struct Caller {
@@ -14,14 +15,14 @@ struct Caller {
 ///
 /// Every decision therefore sees the state that the log has, and a failed write leaves nothing to undo.
 final class DecisionQueue {
-    typealias Decision = (inout GroupEffects, _ now: Int64) -> Void
+    typealias Decision = (inout GroupEffects, _ now: Uptime) -> Void
 
     private let writes: GroupContext.Writes
     private var writing: Set<String> = []
     /// The groups whose write in flight removes all members.
     private var fenced: Set<String> = []
     /// The consumer groups whose removed classic members may still commit without their ids.
-    private var emptied: [String: (epoch: Int32, until: Int64)] = [:]
+    private var emptied: [String: (epoch: GroupEpoch, until: Uptime)] = [:]
     private var waiting: [String: ArraySlice<(caller: Caller?, decision: Decision)>] = [:]
 
     init(_ writes: GroupContext.Writes) { self.writes = writes }
@@ -32,12 +33,12 @@ final class DecisionQueue {
     func fenceMembers(of group: String) { if isWriting(group) { fenced.insert(group) } }
 
     /// Refuses commits without a member id while the group has this epoch, for a session timeout.
-    func expectRemovedMembers(of group: String, epoch: Int32, now: Int64) {
+    func expectRemovedMembers(of group: String, epoch: GroupEpoch, now: Uptime) {
         emptied = emptied.filter { $1.until > now }
         emptied[group] = (epoch, now + ClassicGroup.removalNoticeTime)
     }
 
-    func fences(_ committer: Committer, groupEpoch: Int32?, now: Int64) -> Bool {
+    func fences(_ committer: Committer, groupEpoch: GroupEpoch?, now: Uptime) -> Bool {
         guard committer.epoch < 0 else { return fenced.contains(committer.group) }
         guard let (epoch, until) = emptied[committer.group] else { return false }
         return epoch == groupEpoch && now < until && !committer.isAnonymousProducer
@@ -47,7 +48,7 @@ final class DecisionQueue {
     func submit(
         on group: String,
         for caller: Caller?,
-        now: Int64,
+        now: Uptime,
         _ effects: inout GroupEffects,
         _ decision: @escaping Decision
     ) {

@@ -1,4 +1,6 @@
 import KafkaMessages
+import KafkaProtocol
+import Platform
 
 /// The activity of a shard's groups since the last ``GroupCoordinatorShard/takeActivity()``.
 package struct GroupActivity: Sendable {
@@ -34,7 +36,7 @@ struct GroupActivityCounter {
 
     private var activity = GroupActivity()
     /// The newest offsets of commits that may not be replayed yet.
-    private var accepted: [OffsetTable.Key: Int64] = [:]
+    private var accepted: [OffsetTable.Key: Offset] = [:]
 
     mutating func noteChange(of group: String) { activity.changed.insert(group) }
 

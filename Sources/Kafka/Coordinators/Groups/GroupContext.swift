@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// What the parts of a ``GroupCoordinatorShard`` share: settings, clock, writes and limits.
 ///
@@ -9,9 +10,8 @@ final class GroupContext {
     typealias Writes = PendingWrites<GroupReply, GroupAction>
 
     let settings: GroupSettings
-    /// Milliseconds since 1970.
-    let wallMilliseconds: () -> Int64
-    /// False while that time cannot be trusted to measure the age.
+    let clusterTime: () -> ClusterTime
+    /// False while `clusterTime` cannot be trusted to measure the age.
     let mayExpire: (_ age: Int64) -> Bool
     /// Returns a new random string on each call.
     let memberSuffix: () -> String
@@ -28,7 +28,7 @@ final class GroupContext {
 
     init(
         settings: GroupSettings,
-        wallMilliseconds: @escaping () -> Int64,
+        clusterTime: @escaping () -> ClusterTime,
         mayExpire: @escaping (_ age: Int64) -> Bool = { _ in true },
         memberSuffix: @escaping () -> String,
         image: @escaping () -> MetadataImage,
@@ -36,7 +36,7 @@ final class GroupContext {
     ) {
         self.observer = observer
         self.settings = settings
-        self.wallMilliseconds = wallMilliseconds
+        self.clusterTime = clusterTime
         self.mayExpire = mayExpire
         self.memberSuffix = memberSuffix
         self.image = image
@@ -136,9 +136,9 @@ struct GroupNames {
 /// A lower bound on the earliest deadline of a coordinator's groups; postponements do not update
 /// it.
 final class EarliestDeadline {
-    private(set) var time = Int64.max
+    private(set) var time = Uptime.max
 
-    func note(_ deadline: Int64) { time = min(time, deadline) }
+    func note(_ deadline: Uptime) { time = min(time, deadline) }
 
     func reset() { time = .max }
 }

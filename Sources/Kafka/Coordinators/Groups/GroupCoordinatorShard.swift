@@ -1,13 +1,13 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import ServerDefaults
 
 /// The groups of one partition of `__consumer_offsets`: routes each request and record to the
 /// ``OffsetStore`` or to the group's membership protocol.
 ///
-/// Deadlines are milliseconds of a monotonic clock, and times in the log are milliseconds since
-/// 1970. A reply that acknowledges a change is sent only after that change is committed.
+/// A reply that acknowledges a change is sent only after that change is committed.
 package final class GroupCoordinatorShard: CoordinatorShard {
     package typealias Reply = GroupReply
     package typealias Action = GroupAction
@@ -35,14 +35,14 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     ///
     /// - Parameters:
     ///   - settings: limits and times.
-    ///   - wallMilliseconds: the time of day, in milliseconds since 1970.
+    ///   - clusterTime: the time for what goes into the log.
     ///   - mayExpire: whether that time can be trusted to measure an age.
     ///   - image: the node's current metadata, for the topics and configurations of groups.
     ///   - observer: receives the events of groups while this coordinator leads.
     ///   - memberSuffix: returns a new random string on each call, for member ids.
     package init(
         settings: GroupSettings,
-        wallMilliseconds: @escaping () -> Int64,
+        clusterTime: @escaping () -> ClusterTime,
         mayExpire: @escaping (_ age: Int64) -> Bool = { _ in true },
         image: @escaping () -> MetadataImage = { MetadataImage() },
         observer: (any GroupObserver)? = nil,
@@ -50,7 +50,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     ) {
         context = GroupContext(
             settings: settings,
-            wallMilliseconds: wallMilliseconds,
+            clusterTime: clusterTime,
             mayExpire: mayExpire,
             memberSuffix: memberSuffix,
             image: image,
@@ -107,13 +107,13 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     }
 
     /// The epoch or generation in the log: 0 before the first, and `nil` without the group.
-    private func epoch(of id: String) -> Int32? {
+    private func epoch(of id: String) -> GroupEpoch? {
         guard context.names.contains(id) else { return nil }
         return reconciledGroup(id)?.epoch ?? shareGroups[id]?.epoch
-            ?? classicGroups[id]?.committed?.generation ?? 0
+            ?? GroupEpoch(classicGroups[id]?.committed?.generation ?? 0)
     }
 
-    private func reportChange(of id: String, since before: Int32?) {
+    private func reportChange(of id: String, since before: GroupEpoch?) {
         guard let observer = context.observer else { return }
         guard let epoch = epoch(of: id) else {
             return before == nil ? () : observer.observe(.removed, of: id)
@@ -127,7 +127,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         history.kept.replay(marker)
     }
 
-    package func appendFinished(_ id: UInt64, _ code: ErrorCode, now: Int64) -> GroupEffects {
+    package func appendFinished(_ id: UInt64, _ code: ErrorCode, now: Uptime) -> GroupEffects {
         context.writes.finish(id, Self.translated(code), now: now)
     }
 
@@ -163,7 +163,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
 
     // MARK: Leadership and time
 
-    package func lead(epoch: Int32, now: Int64) -> GroupEffects {
+    package func lead(epoch: LeaderEpoch, now: Uptime) -> GroupEffects {
         var effects = GroupEffects()
         classicGroups.lead(now: now, &effects)
         for groups in reconciled { groups.lead(now: now, &effects) }
@@ -189,9 +189,9 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         return effects
     }
 
-    package var nextDeadline: Int64 { context.earliest.time }
+    package var nextDeadline: Uptime { context.earliest.time }
 
-    package func expire(now: Int64) -> GroupEffects {
+    package func expire(now: Uptime) -> GroupEffects {
         var effects = GroupEffects()
         guard context.earliest.time <= now else { return effects }
         context.earliest.reset()
@@ -205,8 +205,8 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     private func decide(
         on id: String,
         for caller: Caller?,
-        now: Int64,
-        _ decision: @escaping (inout GroupEffects, _ now: Int64) throws(GroupRefusal) -> Void
+        now: Uptime,
+        _ decision: @escaping (inout GroupEffects, _ now: Uptime) throws(GroupRefusal) -> Void
     ) -> GroupEffects {
         var effects = GroupEffects()
         context.decisions.submit(on: id, for: caller, now: now, &effects) { effects, now in
@@ -225,7 +225,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         _ request: ConsumerGroupHeartbeatRequest,
         _ client: GroupClient,
         token: ReplyToken,
-        now: Int64
+        now: Uptime
     ) -> GroupEffects {
         let caller = Caller(token: token) { .consumerHeartbeat(.init($0)) }
         let heartbeat = ConsumerHeartbeat(
@@ -243,7 +243,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     package func patternsResolved(
         _ matches: [String: [String]],
         of id: String,
-        now: Int64
+        now: Uptime
     ) -> GroupEffects {
         decide(on: id, for: nil, now: now) { [unowned self] effects, now in
             consumerGroups.resolved(matches, of: id, now: now, &effects)
@@ -256,7 +256,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         _ request: StreamsGroupHeartbeatRequest,
         _ client: GroupClient,
         token: ReplyToken,
-        now: Int64
+        now: Uptime
     ) -> GroupEffects {
         let caller = Caller(token: token) { .streamsHeartbeat(.init($0), missingTopics: []) }
         return decide(on: request.groupId, for: caller, now: now) { [unowned self] effects, now in
@@ -287,7 +287,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         _ request: JoinGroupRequest,
         _ client: GroupClient,
         token: ReplyToken,
-        now: Int64
+        now: Uptime
     ) -> GroupEffects {
         let id = request.groupId
         let caller = Caller(token: token) { code in
@@ -322,7 +322,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         }
     }
 
-    package func sync(_ request: SyncGroupRequest, token: ReplyToken, now: Int64) -> GroupEffects {
+    package func sync(_ request: SyncGroupRequest, token: ReplyToken, now: Uptime) -> GroupEffects {
         let caller = Caller(token: token, failure: GroupReply.syncFailure)
         return decide(on: request.groupId, for: caller, now: now) {
             [unowned self] (effects, now) throws(GroupRefusal) in
@@ -337,7 +337,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     package func heartbeat(
         _ request: HeartbeatRequest,
         token: ReplyToken,
-        now: Int64
+        now: Uptime
     ) -> GroupEffects {
         let caller = Caller(token: token, failure: GroupReply.heartbeatResult)
         return decide(on: request.groupId, for: caller, now: now) {
@@ -354,7 +354,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         _ request: LeaveGroupRequest,
         version: Int16,
         token: ReplyToken,
-        now: Int64
+        now: Uptime
     ) -> GroupEffects {
         let caller = Caller(token: token, failure: GroupReply.leaveFailure)
         return decide(on: request.groupId, for: caller, now: now) { [unowned self] effects, now in
@@ -369,19 +369,19 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     }
 
     /// The connection of a waiting JoinGroup or SyncGroup has closed.
-    package func clientIsGone(_ token: ReplyToken, group id: String, now: Int64) -> GroupEffects {
+    package func clientIsGone(_ token: ReplyToken, group id: String, now: Uptime) -> GroupEffects {
         classic.clientIsGone(token, group: id, now: now)
     }
 
     // MARK: Offsets
 
     /// Why a member may not fetch offsets; classic groups do not check that.
-    package func checkFetch(group: String, member: String, epoch: Int32) -> ErrorCode? {
+    package func checkFetch(group: String, member: String, epoch: GroupEpoch) -> ErrorCode? {
         reconciledGroup(group)?.checkFetch(member: member, epoch: epoch)
     }
 
     /// Why the committer may not commit to its group.
-    func checkCommit(of committer: Committer, now: Int64) -> ErrorCode? {
+    func checkCommit(of committer: Committer, now: Uptime) -> ErrorCode? {
         guard shareGroups[committer.group] == nil else { return .groupIdNotFound }
         let group = reconciledGroup(committer.group)
         if context.decisions.fences(committer, groupEpoch: group?.epoch, now: now) {
@@ -419,13 +419,13 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         refused: [TopicPartition: ErrorCode] = [:],
         by requester: Requester? = nil,
         token: ReplyToken,
-        now: Int64
+        now: Uptime
     ) -> GroupEffects {
         let committer = Committer(
             group: request.groupId,
             memberID: request.memberId,
             instanceID: request.groupInstanceId,
-            epoch: request.generationIdOrMemberEpoch,
+            epoch: GroupEpoch(request.generationIdOrMemberEpoch),
             source: kind == .timed ? .offsetCommit(version: version) : .transaction
         ) {
             request.topics.flatMap { topic in
@@ -477,14 +477,14 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         _ request: OffsetDeleteRequest,
         by requester: Requester? = nil,
         token: ReplyToken,
-        now: Int64,
+        now: Uptime,
         exists: (_ topic: String, _ partition: Int32) -> Bool = { _, _ in true }
     ) -> GroupEffects {
         let usage = usage(of: request.groupId)
         return offsets.delete(request, usage: usage, by: requester, token: token, exists: exists)
     }
 
-    package func topicDeleted(_ topic: String, id: KafkaUUID, now: Int64) -> GroupEffects {
+    package func topicDeleted(_ topic: String, id: KafkaUUID, now: Uptime) -> GroupEffects {
         guard context.image().storedTopic(id) == nil else {
             return history.topicKept(topic, id: id)
         }
@@ -500,7 +500,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         _ id: String,
         by requester: Requester? = nil,
         token: ReplyToken,
-        now: Int64
+        now: Uptime
     ) -> GroupEffects {
         let caller = Caller(token: token) { .delete($0.rawValue) }
         return decide(on: id, for: caller, now: now) {
@@ -533,7 +533,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         }
     }
 
-    package func removeExpired(image: MetadataImage, now: Int64) -> GroupEffects {
+    package func removeExpired(image: MetadataImage, now: Uptime) -> GroupEffects {
         var effects = expireOffsets { topic, id in
             // Offsets return to a kept topic before its name does.
             image.storedTopic(id).map { $0.isKept || $0.name == topic } ?? false

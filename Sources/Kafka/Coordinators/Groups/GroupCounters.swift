@@ -1,11 +1,14 @@
+import KafkaProtocol
+import Platform
+
 /// What a coordinator's metrics need of a group beyond its ``GroupSummary``.
 package struct GroupCounters: Sendable {
     /// The generation or group epoch, which each rebalance raises; 0 before the first member.
     ///
     /// A classic group's is not yet committed, so that rebalances count even if none completes.
-    package var epoch: Int32 = 0
-    /// In milliseconds since 1970; `.min` without offsets.
-    package var lastCommit = Int64.min
+    package var epoch: GroupEpoch = 0
+    /// `.min` without offsets.
+    package var lastCommit = ClusterTime.min
 
     package init() {}
 }

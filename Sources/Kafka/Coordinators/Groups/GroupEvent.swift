@@ -1,7 +1,9 @@
+import KafkaProtocol
+
 /// An event of a group, which its coordinator reports to the operator.
 package enum GroupEvent: Sendable, Equatable {
     /// The group has a new generation or epoch.
-    case rebalanced(GroupType, epoch: Int32, members: Int)
+    case rebalanced(GroupType, epoch: GroupEpoch, members: Int)
     /// A member's session has ended, or it took too long for its part in a rebalance.
     case timedOut(member: String)
     /// The group was deleted, or has expired.

@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// The records of `__consumer_offsets`, in Kafka's own formats: a version, then the message.
 enum GroupRecords {
@@ -37,11 +38,11 @@ enum GroupRecords {
         key.partition = partition
         let value = offset.map { offset in
             var value = OffsetCommitValue()
-            value.offset = offset.offset
-            value.leaderEpoch = offset.leaderEpoch
+            value.offset = offset.offset.rawValue
+            value.leaderEpoch = offset.leaderEpoch.rawValue
             value.metadata = offset.metadata
-            value.commitTimestamp = offset.commitTimestamp
-            value.expireTimestamp = offset.expireTimestamp ?? -1
+            value.commitTimestamp = offset.commitTimestamp.rawValue
+            value.expireTimestamp = offset.expireTimestamp?.rawValue ?? -1
             // Only version 1 has an expiry; requests that set one have no leader epoch.
             return value.versionPrefixed(offset.expireTimestamp == nil ? 3 : 1)
         }
@@ -59,10 +60,10 @@ enum GroupRecords {
     ) -> CoordinatorRecord {
         var value = GroupMetadataValue()
         value.protocolType = group.protocolType ?? ""
-        value.generation = group.generation
+        value.generation = group.generation.rawValue
         value.protocol = group.protocolName
         value.leader = group.isEmpty ? nil : group.leader
-        value.currentStateTimestamp = group.stateSince
+        value.currentStateTimestamp = group.stateSince.rawValue
         value.members = group.members.map { member in
             var entry = GroupMetadataValue.MemberMetadata()
             entry.memberId = member.id
@@ -169,12 +170,12 @@ enum GroupRecords {
         }
         let value = try OffsetCommitValue(from: &reader, version: version)
         var offset = CommittedOffset(
-            offset: value.offset,
-            leaderEpoch: value.leaderEpoch,
+            offset: Offset(value.offset),
+            leaderEpoch: LeaderEpoch(value.leaderEpoch),
             metadata: value.metadata,
-            commitTimestamp: value.commitTimestamp,
+            commitTimestamp: ClusterTime(value.commitTimestamp),
             topicID: value.topicId,
-            expireTimestamp: value.expireTimestamp == -1 ? nil : value.expireTimestamp
+            expireTimestamp: value.expireTimestamp == -1 ? nil : ClusterTime(value.expireTimestamp)
         )
         if let id = headers.first(where: { $0.key == topicIDName })?.value {
             var reader = ByteReader(id)

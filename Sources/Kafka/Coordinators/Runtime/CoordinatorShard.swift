@@ -1,11 +1,12 @@
 import ClusterMetadata
 import KafkaProtocol
+import Platform
 
 /// The state of one partition of an internal topic, and the decisions on it.
 ///
 /// A shard has no clock, I/O or threads: requests, times and the outcome of writes go in, and
-/// ``CoordinatorEffects`` come out. `now` and deadlines are milliseconds of a monotonic clock. Every
-/// replica replays the log; only the leader's shard is given anything else.
+/// ``CoordinatorEffects`` come out. Every replica replays the log; only the leader's shard is
+/// given anything else.
 package protocol CoordinatorShard: AnyObject {
     associatedtype Reply: Sendable
     /// Work that the shard needs done outside, such as writing transaction markers.
@@ -21,22 +22,22 @@ package protocol CoordinatorShard: AnyObject {
     func replay(_ marker: TransactionMarker)
 
     /// This node leads in that Raft term, and has replayed all that earlier leaders committed.
-    func lead(epoch: Int32, now: Int64) -> Effects
+    func lead(epoch: LeaderEpoch, now: Uptime) -> Effects
 
     /// This node has lost leadership: fails every waiting request, and keeps only the committed
     /// state.
     func unload() -> Effects
 
     /// A write is committed and replayed (`.none`), or failed with a produce's error code.
-    func appendFinished(_ id: UInt64, _ code: ErrorCode, now: Int64) -> Effects
+    func appendFinished(_ id: UInt64, _ code: ErrorCode, now: Uptime) -> Effects
 
     /// When to call ``expire(now:)``; `.max` for never.
-    var nextDeadline: Int64 { get }
+    var nextDeadline: Uptime { get }
 
-    func expire(now: Int64) -> Effects
+    func expire(now: Uptime) -> Effects
 
     /// Removes what has outlived its retention; called periodically while the clock is plausible.
-    func removeExpired(image: MetadataImage, now: Int64) -> Effects
+    func removeExpired(image: MetadataImage, now: Uptime) -> Effects
 
     /// How many records a snapshot of the state takes.
     var recordCount: Int { get }
@@ -53,11 +54,11 @@ package protocol CoordinatorShard: AnyObject {
 
 /// Where a replayed record lies in the log.
 package struct RecordOrigin: Sendable, Equatable {
-    package let offset: Int64
+    package let offset: Offset
     /// Set if the record counts only once a commit marker of this producer follows.
     package let transaction: ProducerIdentity?
 
-    package init(offset: Int64, transaction: ProducerIdentity? = nil) {
+    package init(offset: Offset, transaction: ProducerIdentity? = nil) {
         self.offset = offset
         self.transaction = transaction
     }

@@ -1,9 +1,10 @@
 import KafkaProtocol
+import Platform
 
 /// A shard's writes in flight, each with its completion.
 final class PendingWrites<Reply: Sendable, Action: Sendable> {
     typealias Effects = CoordinatorEffects<Reply, Action>
-    typealias Completion = (ErrorCode, inout Effects, _ now: Int64) -> Void
+    typealias Completion = (ErrorCode, inout Effects, _ now: Uptime) -> Void
 
     private var completions: [UInt64: Completion] = [:]
     private var nextID: UInt64 = 1
@@ -24,7 +25,7 @@ final class PendingWrites<Reply: Sendable, Action: Sendable> {
     }
 
     /// Does nothing for a write that was already failed by ``failAll(with:into:)``.
-    func finish(_ id: UInt64, _ code: ErrorCode, now: Int64) -> Effects {
+    func finish(_ id: UInt64, _ code: ErrorCode, now: Uptime) -> Effects {
         var effects = Effects()
         completions.removeValue(forKey: id)?(code, &effects, now)
         return effects

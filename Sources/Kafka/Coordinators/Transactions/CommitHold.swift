@@ -1,19 +1,26 @@
+import Platform
+
 /// Keeps commit markers out of all partitions while a recovery point captures them.
 ///
 /// Transactions that were prepared when the hold began may have some of their markers already, so
 /// they are finished first. From then on each transaction has all of its commit markers or none.
 struct CommitHold {
     private enum Stage {
-        case draining(Set<String>, waiter: ReplyToken, deadline: Int64)
+        case draining(Set<String>, waiter: ReplyToken, deadline: Uptime)
         case established
     }
 
     let id: UInt64
-    private let expiry: Int64
+    private let expiry: Uptime
     private var stage: Stage
 
-    init(id: UInt64, draining: Set<String>, waiter: ReplyToken, drainDeadline: Int64, expiry: Int64)
-    {
+    init(
+        id: UInt64,
+        draining: Set<String>,
+        waiter: ReplyToken,
+        drainDeadline: Uptime,
+        expiry: Uptime
+    ) {
         self.id = id
         self.expiry = expiry
         stage =
@@ -27,7 +34,7 @@ struct CommitHold {
     }
 
     /// When the hold ends by itself.
-    var deadline: Int64 {
+    var deadline: Uptime {
         if case .draining(_, _, let deadline) = stage { deadline } else { expiry }
     }
 

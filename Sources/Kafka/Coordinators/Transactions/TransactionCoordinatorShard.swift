@@ -17,14 +17,14 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
 
     private let settings: TransactionSettings
     private let observer: any TransactionObserver
-    private let wallMilliseconds: () -> Int64
+    private let clusterTime: () -> ClusterTime
     package private(set) var transactions: [String: TransactionMetadata] = [:]
     package private(set) var unknownRecords = 0
     private let charge: MemoryCharge
 
     /// The Raft term in which this node leads; the properties below are empty without one.
-    package private(set) var coordinatorEpoch: Int32?
-    package private(set) var nextDeadline = Int64.max
+    package private(set) var coordinatorEpoch: LeaderEpoch?
+    package private(set) var nextDeadline = Uptime.max
     private let writes = PendingWrites<Reply, Action>()
     private var inProgress: [String: TransactionProgress] = [:]
     /// The ids whose transaction is open, or is once the write in flight commits.
@@ -36,12 +36,12 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
     package init(
         settings: TransactionSettings,
         observer: any TransactionObserver,
-        wallMilliseconds: @escaping () -> Int64
+        clusterTime: @escaping () -> ClusterTime
     ) {
         self.settings = settings
         self.observer = observer
         charge = MemoryCharge(to: settings.idShare)
-        self.wallMilliseconds = wallMilliseconds
+        self.clusterTime = clusterTime
     }
 
     package var idUsage: (used: Int, max: Int) {
@@ -76,7 +76,7 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
 
     // MARK: Leadership
 
-    package func lead(epoch: Int32, now: Int64) -> Effects {
+    package func lead(epoch: LeaderEpoch, now: Uptime) -> Effects {
         coordinatorEpoch = epoch
         var effects = Effects()
         let unfinished = transactions.filter { $0.value.state.isOpen }
@@ -92,7 +92,7 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
                 // The start time comes from another node's clock, so the wait is capped at one
                 // timeout.
                 let timeout = Int64(max(0, metadata.timeoutMilliseconds))
-                let elapsed = max(0, wallMilliseconds()) - max(0, metadata.startTimestamp)
+                let elapsed = max(0, clusterTime()) - max(0, metadata.startTimestamp)
                 progress.timeoutDeadline = now + timeout - min(max(0, elapsed), timeout)
             }
             advance(progress, &effects, now: now)
@@ -123,7 +123,7 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
         _ request: TransactionRequest,
         for id: String,
         token: ReplyToken,
-        now: Int64
+        now: Uptime
     ) -> Effects {
         var effects = Effects()
         if let code = TransactionRules.refusal(of: request, id: id, settings: settings) {
@@ -189,10 +189,10 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
     /// Until the hold ends no commit marker is sent; EndTxn still gets its response.
     package func holdCommits(
         _ id: UInt64,
-        drainDeadline: Int64,
-        expiry: Int64,
+        drainDeadline: Uptime,
+        expiry: Uptime,
         token: ReplyToken,
-        now: Int64
+        now: Uptime
     ) -> Effects {
         var effects = Effects()
         endHold(&effects, now: now)
@@ -210,7 +210,7 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
     }
 
     /// Ends a hold; the reply has no error if it was established, and has lasted until now.
-    package func releaseCommits(_ id: UInt64, token: ReplyToken, now: Int64) -> Effects {
+    package func releaseCommits(_ id: UInt64, token: ReplyToken, now: Uptime) -> Effects {
         var effects = Effects()
         let wasUnbroken = hold?.id == id && hold?.waiter == nil
         if hold?.id == id { endHold(&effects, now: now) }
@@ -218,7 +218,7 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
         return effects
     }
 
-    private func endHold(_ effects: inout Effects, now: Int64) {
+    private func endHold(_ effects: inout Effects, now: Uptime) {
         guard let ended = hold else { return }
         hold = nil
         if let waiter = ended.waiter {
@@ -237,7 +237,7 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
 
     // MARK: Outcomes of writes and actions
 
-    package func appendFinished(_ id: UInt64, _ code: ErrorCode, now: Int64) -> Effects {
+    package func appendFinished(_ id: UInt64, _ code: ErrorCode, now: Uptime) -> Effects {
         let translated: ErrorCode =
             switch code {
             case .none: .none
@@ -248,7 +248,7 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
     }
 
     /// `producerID` is `nil` if none could be allocated.
-    package func producerIDAllocated(_ producerID: Int64?, for id: String, now: Int64) -> Effects {
+    package func producerIDAllocated(_ producerID: Int64?, for id: String, now: Uptime) -> Effects {
         var effects = Effects()
         guard let progress = inProgress[id], progress.phase == .allocatingProducerID else {
             return effects
@@ -266,7 +266,7 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
     package func markersWritten(
         _ codes: [TopicPartition: ErrorCode],
         for id: String,
-        now: Int64
+        now: Uptime
     ) -> Effects {
         var effects = Effects()
         guard let progress = inProgress[id], progress.phase == .writingMarkers else {
@@ -293,7 +293,7 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
 
     // MARK: Time
 
-    package func expire(now: Int64) -> Effects {
+    package func expire(now: Uptime) -> Effects {
         var effects = Effects()
         guard nextDeadline <= now else { return effects }
         if let hold, hold.deadline <= now { endHold(&effects, now: now) }
@@ -312,9 +312,9 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
     }
 
     /// Removes the ids that have no open transaction and were not used for `idExpiration`.
-    package func removeExpired(image: MetadataImage, now: Int64) -> Effects {
+    package func removeExpired(image: MetadataImage, now: Uptime) -> Effects {
         var effects = Effects()
-        let limit = wallMilliseconds() - settings.options.idExpiration
+        let limit = clusterTime() - settings.options.idExpiration
         let expired = transactions.filter { id, metadata in
             metadata.updateTimestamp <= limit && inProgress[id] == nil
         }
@@ -356,7 +356,7 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
         _ progress: TransactionProgress,
         freshID: Int64? = nil,
         _ effects: inout Effects,
-        now: Int64
+        now: Uptime
     ) {
         let id = progress.id
         let committed = transactions[id]
@@ -381,10 +381,10 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
         var batch = TransactionBatch(after: committed)
         var needsProducerID = false
         if let committed, committed.state.isPrepared, let outcome = committed.state.outcome {
-            batch.append(committed.completed(at: wallMilliseconds()))
+            batch.append(committed.completed(at: clusterTime()))
             batch.events.append(.completed(outcome))
         } else if let committed, progress.timeoutDeadline <= now {
-            if let aborted = committed.fenced(freshID: freshID, at: wallMilliseconds()) {
+            if let aborted = committed.fenced(freshID: freshID, at: clusterTime()) {
                 batch.append(aborted)
                 batch.events.append(.timedOut)
             } else {
@@ -430,7 +430,7 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
     ) -> Bool {
         var rules = TransactionRules(
             settings: settings,
-            timestamp: wallMilliseconds(),
+            timestamp: clusterTime(),
             freshID: freshID,
             mayCreateID: transactions.count + uncommittedIDs.count < settings.options.maxIDs,
             mayOpenTransaction: open.contains(progress.id)
@@ -503,7 +503,7 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
     private func continueAfterFailure(
         _ progress: TransactionProgress,
         _ effects: inout Effects,
-        now: Int64
+        now: Uptime
     ) {
         guard progress.unmarked != nil || progress.timeoutDeadline <= now else {
             return advance(progress, &effects, now: now)

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Platform
 
 /// The state of a transactional id's latest transaction; the raw value is its status in the log.
 ///
@@ -43,7 +44,7 @@ package enum TransactionProtocol: Int16, Sendable {
     case epochPerTransaction = 2
 }
 
-/// The committed state of one transactional id; timestamps are milliseconds since 1970.
+/// The committed state of one transactional id.
 package struct TransactionMetadata: Equatable, Sendable {
     package var producer: ProducerIdentity
     /// The producer id before the last transition; differs from the current one after a rotation.
@@ -59,8 +60,8 @@ package struct TransactionMetadata: Equatable, Sendable {
     /// Sorted.
     package var partitions: [TopicPartition] = []
     /// -1 before the first transaction of an epoch that InitProducerId gave out.
-    package var startTimestamp: Int64 = -1
-    package var updateTimestamp: Int64
+    package var startTimestamp: ClusterTime = -1
+    package var updateTimestamp: ClusterTime
     package var transactionProtocol = TransactionProtocol.original
 
     /// The highest epoch that a client gets; the one above is kept for the marker that fences it.
@@ -117,7 +118,7 @@ package struct TransactionMetadata: Equatable, Sendable {
 
     // MARK: Transitions
 
-    private func moved(to state: TransactionState, at timestamp: Int64) -> Self {
+    private func moved(to state: TransactionState, at timestamp: ClusterTime) -> Self {
         var next = self
         next.state = state
         next.previousProducerID = producer.id
@@ -125,7 +126,7 @@ package struct TransactionMetadata: Equatable, Sendable {
         return next
     }
 
-    func initialized(timeoutMilliseconds: Int32, at timestamp: Int64) -> Self {
+    func initialized(timeoutMilliseconds: Int32, at timestamp: ClusterTime) -> Self {
         var next = moved(to: .empty, at: timestamp)
         next.timeoutMilliseconds = timeoutMilliseconds
         next.startTimestamp = -1
@@ -136,7 +137,7 @@ package struct TransactionMetadata: Equatable, Sendable {
     func adding(
         _ added: [TopicPartition],
         in spoken: TransactionProtocol,
-        at timestamp: Int64
+        at timestamp: ClusterTime
     )
         -> Self
     {
@@ -152,7 +153,7 @@ package struct TransactionMetadata: Equatable, Sendable {
         _ outcome: TransactionMarker.Outcome,
         in spoken: TransactionProtocol,
         freshID: Int64?,
-        at timestamp: Int64
+        at timestamp: ClusterTime
     ) -> Self? {
         var next = moved(to: outcome == .commit ? .prepareCommit : .prepareAbort, at: timestamp)
         next.transactionProtocol = spoken
@@ -167,11 +168,11 @@ package struct TransactionMetadata: Equatable, Sendable {
     }
 
     /// An abort that the producer did not ask for; it raises the epoch in both protocols.
-    func fenced(freshID: Int64?, at timestamp: Int64) -> Self? {
+    func fenced(freshID: Int64?, at timestamp: ClusterTime) -> Self? {
         prepared(.abort, in: .epochPerTransaction, freshID: freshID, at: timestamp)
     }
 
-    func completed(at timestamp: Int64) -> Self {
+    func completed(at timestamp: ClusterTime) -> Self {
         var next = moved(
             to: state == .prepareCommit ? .completeCommit : .completeAbort,
             at: timestamp

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Platform
 
 /// The leader's volatile state for a transactional id that is open or being changed.
 final class TransactionProgress {
@@ -10,13 +11,13 @@ final class TransactionProgress {
         case writingMarkers
         /// Its commit markers wait for the end of a ``CommitHold``.
         case commitHeld
-        case backingOff(until: Int64)
+        case backingOff(until: Uptime)
     }
 
     struct HeldRequest {
         let request: TransactionRequest
         let token: ReplyToken
-        let deadline: Int64
+        let deadline: Uptime
     }
 
     private static let minBackoff: Int64 = 50
@@ -27,7 +28,7 @@ final class TransactionProgress {
     /// In order of arrival, and so of deadlines.
     var held: [HeldRequest] = []
     /// Set while the transaction is ongoing.
-    var timeoutDeadline = Int64.max
+    var timeoutDeadline = Uptime.max
     /// The partitions of a prepared transaction that lack their marker; `nil` before any is sent.
     var unmarked: [TopicPartition]?
     /// Since the last committed transition.
@@ -41,7 +42,7 @@ final class TransactionProgress {
     }
 
     /// When the next step is due without any outside event.
-    var stepDeadline: Int64 {
+    var stepDeadline: Uptime {
         switch phase {
         case .idle: timeoutDeadline
         case .backingOff(let until): until
@@ -49,16 +50,16 @@ final class TransactionProgress {
         }
     }
 
-    var nextDeadline: Int64 { min(stepDeadline, expirable.first?.deadline ?? .max) }
+    var nextDeadline: Uptime { min(stepDeadline, expirable.first?.deadline ?? .max) }
 
     /// Removes the requests that were held for too long.
-    func takeExpired(now: Int64) -> [ReplyToken] {
+    func takeExpired(now: Uptime) -> [ReplyToken] {
         let expired = expirable.prefix { $0.deadline <= now }
         held.removeSubrange(expired.indices)
         return expired.map(\.token)
     }
 
-    func backOff(now: Int64) {
+    func backOff(now: Uptime) {
         phase = .backingOff(until: now + min(Self.minBackoff << min(failures, 8), Self.maxBackoff))
         failures += 1
     }

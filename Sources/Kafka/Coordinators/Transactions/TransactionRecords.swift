@@ -1,6 +1,7 @@
 import Bytes
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// The records of `__transaction_state`, in Kafka's formats: a version, then the message.
 enum TransactionRecords {
@@ -44,8 +45,8 @@ enum TransactionRecords {
             return entry
         }
         if metadata.state == .empty { value.transactionPartitions = nil }
-        value.transactionLastUpdateTimestampMs = metadata.updateTimestamp
-        value.transactionStartTimestampMs = metadata.startTimestamp
+        value.transactionLastUpdateTimestampMs = metadata.updateTimestamp.rawValue
+        value.transactionStartTimestampMs = metadata.startTimestamp.rawValue
         value.clientTransactionVersion = metadata.transactionProtocol.rawValue
         return value
     }
@@ -83,8 +84,8 @@ enum TransactionRecords {
             timeoutMilliseconds: value.transactionTimeoutMs,
             state: state,
             partitions: partitions.sorted(),
-            startTimestamp: value.transactionStartTimestampMs,
-            updateTimestamp: value.transactionLastUpdateTimestampMs,
+            startTimestamp: ClusterTime(value.transactionStartTimestampMs),
+            updateTimestamp: ClusterTime(value.transactionLastUpdateTimestampMs),
             transactionProtocol: value.clientTransactionVersion >= 2
                 ? .epochPerTransaction : .original
         )

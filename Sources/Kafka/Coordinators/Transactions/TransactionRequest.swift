@@ -16,7 +16,7 @@ package struct TransactionReply: Sendable, Equatable {
     /// The identity to continue with, after InitProducerId and after EndTxn under KIP-890.
     package let producer: ProducerIdentity?
     /// Set if the reply rests on a read alone: it holds only if that term's leader still leads.
-    package var unconfirmedEpoch: Int32?
+    package var unconfirmedEpoch: LeaderEpoch?
 
     package init(_ code: ErrorCode, producer: ProducerIdentity? = nil) {
         self.code = code

@@ -1,5 +1,6 @@
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import ServerDefaults
 
 #if CHRONIK_PLANT
@@ -20,8 +21,7 @@ struct TransactionRules {
     }
 
     let settings: TransactionSettings
-    /// Milliseconds since 1970.
-    let timestamp: Int64
+    let timestamp: ClusterTime
     /// A producer id that was never used.
     var freshID: Int64?
     let mayCreateID: Bool

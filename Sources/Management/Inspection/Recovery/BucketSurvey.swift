@@ -94,7 +94,7 @@ package struct BucketSurvey: Sendable {
             for index in 0..<Int32(clamping: topic.partitions) {
                 let key = SurvivorState.Replica.Key(topicID: topic.id, index: index)
                 let last = manifests[key]?.extents.last { $0.content != nil }
-                guard let end = last?.offsets.upperBound.rawValue, end > ends[key] ?? 0 else {
+                guard let end = last?.offsets.upperBound, end > ends[key] ?? 0 else {
                     continue
                 }
                 let own = ends[key].map { "have it up to \($0)" } ?? "do not know it"
@@ -103,7 +103,8 @@ package struct BucketSurvey: Sendable {
                 )
             }
         }
-        let name = "recovery point \(point.id) of \(UTCText.iso8601(milliseconds: point.time))"
+        let name =
+            "recovery point \(point.id) of \(UTCText.iso8601(milliseconds: point.time.rawValue))"
         guard !newer.isEmpty else {
             return ["The bucket's newest \(name) has no log that ends later."]
         }

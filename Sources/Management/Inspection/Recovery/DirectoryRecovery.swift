@@ -33,12 +33,12 @@ package final class DirectoryRecovery {
     private let bucket: BucketSurvey
     private var files: FileSystem { inspection.files }
 
-    /// Returns the report; `now` is in milliseconds since 1970.
+    /// Returns the report.
     package static func run(
         _ request: Request,
         in path: String,
         files: FileSystem,
-        now: Int64
+        now: WallTime
     ) throws -> String {
         let lock = try DirectoryInspection.lock(path, files)
         if let journal = try RepairJournal.read(in: path, files) {
@@ -72,7 +72,7 @@ package final class DirectoryRecovery {
         self.properties = properties
     }
 
-    private func run(_ request: Request, now: Int64) throws -> String {
+    private func run(_ request: Request, now: WallTime) throws -> String {
         let own = SurvivorState(inspection, properties)
         if let path = request.savePath {
             try files.replaceAtomically(path, with: own.encoded())
@@ -123,7 +123,7 @@ package final class DirectoryRecovery {
 
     // MARK: Applying
 
-    private func apply(_ plan: RecoveryPlan, now: Int64) throws -> [String] {
+    private func apply(_ plan: RecoveryPlan, now: WallTime) throws -> [String] {
         let path = inspection.path
         return try RepairJournal.apply(in: path, files) { staging in
             let kept = try logsThatCount(in: plan)
@@ -169,13 +169,12 @@ package final class DirectoryRecovery {
         _ plan: RecoveryPlan,
         _ image: MetadataImage?,
         in staging: StagedFiles,
-        now: Int64
+        now: WallTime
     ) throws {
         let rebuild = try partition.rebuild(from: inspection.wal, in: staging, now: now)
         try rebuild.skip(to: partition.endOffset)
-        let epoch = LeaderEpoch(plan.epoch)
         if partition.id == DirectoryLayout.metadataPartition, let image {
-            let snapshot = image.snapshotBatch(at: partition.endOffset, epoch: epoch, now: now)
+            let snapshot = image.snapshotBatch(at: partition.endOffset, epoch: plan.epoch, now: now)
             try rebuild.append(snapshot)
             rebuild.moveStart(to: snapshot.baseOffset)
         }
@@ -190,7 +189,7 @@ package final class DirectoryRecovery {
         try rebuild.finish(
             topicID: "\(partition.topicID)",
             raftIndex: max(partition.lastEntry.index, GroupLog.initialIndex) + 1,
-            raftTerm: epoch
+            raftTerm: plan.epoch
         )
     }
 
@@ -198,20 +197,20 @@ package final class DirectoryRecovery {
         in partition: PartitionInspection,
         _ plan: RecoveryPlan,
         _ rebuild: PartitionRebuild,
-        now: Int64
+        now: WallTime
     ) throws {
         var rewind = OffsetRewind()
         try partition.forEachBatch(inspection.wal) { rewind.replay($0) }
         var end = partition.endOffset
         for record in rewind.records(for: plan.shortenedLogs) {
-            var builder = RecordBatchBuilder(baseTimestamp: now)
+            var builder = RecordBatchBuilder(baseTimestamp: now.rawValue)
             builder.append(
                 key: record.key,
                 value: record.value,
                 headers: record.headers.map { ($0.key, $0.value) }
             )
             let batch = builder.finish()
-            batch.assign(baseOffset: end, leaderEpoch: LeaderEpoch(plan.epoch))
+            batch.assign(baseOffset: end, leaderEpoch: plan.epoch)
             try rebuild.append(batch)
             end = batch.nextOffset
         }

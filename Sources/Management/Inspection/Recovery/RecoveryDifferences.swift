@@ -27,7 +27,7 @@ extension RecoveryPlan {
     }
 
     /// The logs that continue, but may end earlier than they did.
-    var shortenedLogs: [TopicPartition: (topicID: KafkaUUID, end: Int64)] {
+    var shortenedLogs: [TopicPartition: (topicID: KafkaUUID, end: Offset)] {
         let short = partitions.filter { [.mayBeShort, .reset].contains($0.outcome) }
         return Dictionary(short.map { ($0.id, ($0.topicID, $0.endOffset)) }) { first, _ in first }
     }

@@ -27,8 +27,8 @@ package struct RecoveryPlan {
         let groupID: UInt64
         let outcome: Outcome
         /// The node whose log is chosen; `nil` if the partition is lost.
-        let source: Int32?
-        let endOffset: Int64
+        let source: NodeID?
+        let endOffset: Offset
         let wasInSync: Bool
     }
 
@@ -39,10 +39,10 @@ package struct RecoveryPlan {
     let clusterID: String
     /// The new directory id of each survivor, so that a survivor that has not applied the plan is
     /// refused.
-    let survivors: [Int32: KafkaUUID]
-    let lostNodes: [Int32]
-    let metadataSource: Int32
-    let epoch: Int32
+    let survivors: [NodeID: KafkaUUID]
+    let lostNodes: [NodeID]
+    let metadataSource: NodeID
+    let epoch: LeaderEpoch
     let partitions: [Partition]
     /// The newest surviving metadata, without users and ACLs.
     let image: MetadataImage
@@ -52,8 +52,9 @@ package struct RecoveryPlan {
         let logs = states.map { state in
             (node: state.nodeID, replicas: Dictionary(state.replicas.map { ($0.key, $0) }) { $1 })
         }
-        func copies(_ key: SurvivorState.Replica.Key) -> [(node: Int32, log: SurvivorState.Replica)]
-        {
+        func copies(
+            _ key: SurvivorState.Replica.Key
+        ) -> [(node: NodeID, log: SurvivorState.Replica)] {
             logs.compactMap { log in log.replicas[key].map { (log.node, $0) } }
                 .sorted {
                     ($0.log.term, $0.log.index, $1.log.condition.rawValue, $1.node)
@@ -91,7 +92,7 @@ package struct RecoveryPlan {
         var partitions: [Partition] = []
         for topic in image.storedTopics {
             for partition in topic.partitions {
-                term = max(term, UInt64(max(0, partition.leadership.epoch)))
+                term = max(term, UInt64(max(0, partition.leadership.epoch.rawValue)))
                 let found = copies(.init(topicID: topic.id, index: partition.index))
                 let intact = found.count {
                     $0.log.condition == .intact && partition.replicas.contains($0.node)
@@ -122,7 +123,7 @@ package struct RecoveryPlan {
         guard term < UInt64(Int32.max) - 2 * Self.skippedTerms else {
             throw InspectionError("the leader epochs are used up; restore a recovery point")
         }
-        epoch = Int32(term + Self.skippedTerms)
+        epoch = LeaderEpoch(Int32(term + Self.skippedTerms))
     }
 
     private static func check(
@@ -145,7 +146,7 @@ package struct RecoveryPlan {
 
     /// The metadata of `metadataSource`, as the recovered cluster begins with it.
     func applied(to image: MetadataImage) -> MetadataImage {
-        var sources: [UInt64: Int32] = [:]
+        var sources: [UInt64: NodeID] = [:]
         for partition in partitions { sources[partition.groupID] = partition.source }
         var image = image
         image.recover(survivors: survivors, sources: sources, epoch: epoch)
@@ -155,7 +156,7 @@ package struct RecoveryPlan {
     var members: MemberList { MemberList(applied(to: image)) }
 
     package var text: String {
-        let list = { (ids: [Int32]) in
+        let list = { (ids: [NodeID]) in
             ids.isEmpty ? "none" : ids.sorted().map(String.init).joined(separator: ", ")
         }
         let count = { (outcome: Outcome) in partitions.count { $0.outcome == outcome } }

@@ -30,7 +30,7 @@ package struct SurvivorState {
         let key: Key
         let term: UInt64
         let index: UInt64
-        let endOffset: Int64
+        let endOffset: Offset
         let condition: Condition
     }
 
@@ -38,7 +38,7 @@ package struct SurvivorState {
     private static let snapshot = Layout.list(MetadataRecord.layout.sized)
 
     let clusterID: String
-    let nodeID: Int32
+    let nodeID: NodeID
     let directoryID: KafkaUUID
     let highestTerm: UInt64
     /// The replicas with at least one entry; the metadata's only if none of its records is missing.
@@ -61,7 +61,7 @@ package struct SurvivorState {
                 key: key,
                 term: last.term,
                 index: last.index,
-                endOffset: partition.endOffset.rawValue,
+                endOffset: partition.endOffset,
                 condition: partition.condition
             )
         }
@@ -72,7 +72,7 @@ package struct SurvivorState {
         var writer = ByteWriter(capacity: 4096)
         writer.write(UInt8(0))
         clusterID.write(to: &writer)
-        writer.write(nodeID)
+        writer.write(nodeID.rawValue)
         writer.write(directoryID)
         writer.write(highestTerm)
         replicas.write(to: &writer)
@@ -94,7 +94,7 @@ package struct SurvivorState {
             try reader.read(UInt8.self) == 0
         else { throw InspectionError("its checksum or version does not match") }
         clusterID = try String(from: &reader)
-        nodeID = try reader.read()
+        nodeID = NodeID(try reader.read())
         directoryID = try reader.readUUID()
         highestTerm = try reader.read()
         replicas = try Array(from: &reader)

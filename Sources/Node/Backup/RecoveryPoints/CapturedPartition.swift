@@ -12,7 +12,7 @@ import ShareDelivery
 struct CapturedPartition: Sendable {
     let partition: Partition
     /// The capture counts once leadership in this term is confirmed.
-    let epoch: Int32
+    let epoch: LeaderEpoch
     let state: PartitionManifest.Capture
     let extents: [RemoteExtent]
     let objectsInFlight: [ObjectName]
@@ -56,7 +56,7 @@ struct ShardCut: Sendable {
 
     private func capture(
         _ partition: Partition,
-        in epoch: Int32,
+        in epoch: LeaderEpoch,
         on shard: isolated PartitionShard
     ) -> CapturedPartition {
         let state = PartitionManifest.Capture(of: partition.log, isUploading: partition.isUploading)

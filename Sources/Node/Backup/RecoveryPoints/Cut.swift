@@ -2,6 +2,7 @@ import ClusterMetadata
 import ControlPlane
 import Coordination
 import KafkaMessages
+import KafkaProtocol
 import LogMaintenance
 import LogStorage
 import NodeCore
@@ -36,14 +37,14 @@ actor Cut: LoopActor {
 
     nonisolated let loop: EventLoop
     private let id: CutID
-    private let nodeID: Int32
+    private let nodeID: NodeID
     private let sources: CutSession.Sources
     private let metadata: MetadataService
     private let participant: CutParticipant
     private let environment: ShardEnvironment
     private let omittable: OmittableTopics?
     /// The nodes that still take part, and the Raft groups that each last vouched for.
-    private var nodes: [Int32: [UInt64]]
+    private var nodes: [NodeID: [UInt64]]
     /// Why nodes were left out.
     private var exclusions: [String] = []
 
@@ -74,7 +75,7 @@ actor Cut: LoopActor {
                 _ = await self.loop.mapInTasks(everyone) { await self.ask($0, .end) }
             }
         }
-        let time = sources.cluster.environment.clusterClock.timestamp
+        let time = ClusterTime(sources.cluster.environment.clusterClock.timestamp)
         let before = try await capture()
         let references = await perform(.writeParts)
         let confirmed = vouched
@@ -203,16 +204,16 @@ actor Cut: LoopActor {
         return written
     }
 
-    private func complete(_ step: CutRequest.Step, on node: Int32) async -> CutResponse {
-        let deadline = loop.clock.monotonicNanoseconds + Self.stepTimeout
+    private func complete(_ step: CutRequest.Step, on node: NodeID) async -> CutResponse {
+        let deadline = loop.clock.monotonic + Self.stepTimeout
         var response = CutResponse.running
-        while response == .running, isLeading, loop.clock.monotonicNanoseconds < deadline {
+        while response == .running, isLeading, loop.clock.monotonic < deadline {
             response = await ask(node, step)
         }
         return response
     }
 
-    private func ask(_ node: Int32, _ step: CutRequest.Step) async -> CutResponse {
+    private func ask(_ node: NodeID, _ step: CutRequest.Step) async -> CutResponse {
         let request = CutRequest(cut: id, step: step)
         guard node != nodeID else { return await participant.serve(request) }
         guard let calls = environment.calls() else { return .failed("it cannot be reached") }

@@ -1,10 +1,11 @@
 import Bytes
 import ClusterMetadata
+import KafkaProtocol
 import ObjectStorage
 
 /// Names one attempt at a recovery point; a later attempt has a larger id.
 struct CutID: Sendable, Comparable, BinaryCodable {
-    let term: Int32
+    let term: LeaderEpoch
     let number: UInt64
 
     static func < (left: Self, right: Self) -> Bool {

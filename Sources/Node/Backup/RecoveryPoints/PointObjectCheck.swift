@@ -41,9 +41,9 @@ actor PointObjectCheck: LoopActor {
         guard lost.isSubset(of: reported) || repairs == Self.maxRepairs else {
             repairs += 1
             reported.formUnion(lost)
-            let deadline = loop.clock.monotonicNanoseconds + Self.uploadTimeout
+            let deadline = loop.clock.monotonic + Self.uploadTimeout
             var state = await call.send(lost)
-            while state.isBusy, loop.clock.monotonicNanoseconds < deadline {
+            while state.isBusy, loop.clock.monotonic < deadline {
                 await loop.sleep(nanoseconds: Self.pollInterval)
                 state = await call.send()
             }

@@ -34,7 +34,7 @@ actor PointScheduler: LoopActor {
     /// Set while a request needs a cut that has not begun.
     private var isRequested = false
     /// Attempts since the last point, and when the last of them ended.
-    private var failures: (count: Int, time: Int64)?
+    private var failures: (count: Int, time: MonotonicTime)?
     /// Kept over failed attempts at one point: an earlier listing is as safe as a later one.
     private var collector: Collector?
     private var listingToken: String?
@@ -64,7 +64,7 @@ actor PointScheduler: LoopActor {
         unsavedUsersLimiter = LogLimiter(every: .seconds(3_600), clock: loop.clock)
     }
 
-    private var now: Int64 { loop.clock.monotonicNanoseconds }
+    private var now: MonotonicTime { loop.clock.monotonic }
 
     private var leaders: LeaderTable { sources.cluster.environment.leaders }
 
@@ -115,10 +115,10 @@ actor PointScheduler: LoopActor {
 
     private var interval: Int64 { .milliseconds(settings.recoveryIntervalMilliseconds) }
 
-    private var regularTime: Int64 { status.newest.map { $0.began + interval } ?? .min }
+    private var regularTime: MonotonicTime { status.newest.map { $0.began + interval } ?? .min }
 
-    private var dueTime: Int64 {
-        let regular = isRequested ? Int64.min : regularTime
+    private var dueTime: MonotonicTime {
+        let regular = isRequested ? MonotonicTime.min : regularTime
         guard let failures else { return regular }
         let limit = min(interval, isRequested ? Self.requestedBackoff : Self.longestBackoff)
         let backoff = min(.milliseconds(50) << min(failures.count, 16), limit)
@@ -232,7 +232,7 @@ actor PointScheduler: LoopActor {
         // A restored cluster is due for a point of its own, however young the last one is.
         guard point.id.incarnation == sources.bucket.claim?.incarnation else { return }
         let time = sources.cluster.environment.clusterClock.now
-        let age = min(max(0, time &- point.time), Self.maxAgeMilliseconds)
+        let age = min(max(0, time.rawValue &- point.time.rawValue), Self.maxAgeMilliseconds)
         status.newest = .init(
             cut: CutID(term: 0, number: 0),
             began: now - .milliseconds(age),
@@ -303,7 +303,7 @@ extension RecoveryPointSummary {
     init(_ point: RecoveryPoint) {
         self.init(
             id: "\(point.id)",
-            time: point.time,
+            time: point.time.rawValue,
             topics: point.topics.count,
             tieredTopics: point.topics.count { $0.isTiered },
             byteCount: point.topics.reduce(0) { $0 &+ $1.byteCount }

@@ -2,6 +2,7 @@ import Admin
 import Bytes
 import ClusterMetadata
 import NodeCore
+import Platform
 
 /// A node's request to the metadata leader about recovery points.
 enum PointRequest: Sendable, Equatable, BinaryCodable {
@@ -23,16 +24,16 @@ struct PointStatus: Sendable, Equatable, BinaryCodable {
     struct Newest: Sendable, Equatable, BinaryCodable {
         /// A point that was found in the bucket has the lowest id.
         let cut: CutID
-        /// When the cut began, by this node's monotonic clock.
-        var began: Int64
+        /// When the cut began.
+        var began: MonotonicTime
         let summary: RecoveryPointSummary
         /// Why the point does not restore all of its records.
         var defect: String?
 
         static let layout = Layout(
-            { Self(cut: $0, began: -$1, summary: $2) },
+            { Self(cut: $0, began: MonotonicTime(-$1), summary: $2) },
             fields: Field(\.cut),
-            Field({ max(0, -$0.began) }, as: Int64.layout.within(0..<1 << 62)),
+            Field({ max(0, -$0.began.rawValue) }, as: Int64.layout.within(0..<1 << 62)),
             Field(\.summary, as: summary)
         )
 

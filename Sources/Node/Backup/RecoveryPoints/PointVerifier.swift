@@ -78,7 +78,7 @@ package actor PointVerifier: LoopActor {
             step.defects = [.init(error: "\(error)", records: [])]
             return step
         }
-        let deadline = loop.clock.monotonicNanoseconds + Self.stepTime
+        let deadline = loop.clock.monotonic + Self.stepTime
         var due = objects.dropFirst(position).prefix(Self.objectsPerStep)
         var lost: Set<ObjectName> = []
         repeat {
@@ -93,7 +93,7 @@ package actor PointVerifier: LoopActor {
                 lost.insert(object.name)
                 step.defects.append(.init(error: "\(error)", records: Self.records(in: object)))
             }
-        } while !due.isEmpty && loop.clock.monotonicNanoseconds < deadline
+        } while !due.isEmpty && loop.clock.monotonic < deadline
         if !lost.isEmpty { await sources.lostObjects.send(lost) }
         if position + step.objects < objects.count { step.next = position + step.objects }
         return step

@@ -35,7 +35,7 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
     private let scheduler: PointScheduler
     private let metrics: RecoveryPointMetrics
     private let interval: Int64
-    private let startTime: Int64
+    private let startTime: MonotonicTime
     private var isStopped = false
 
     package init(
@@ -48,7 +48,7 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
         self.metadata = metadata
         loop = sources.cluster.loop
         interval = .milliseconds(sources.storage.settings.recoveryIntervalMilliseconds)
-        startTime = loop.clock.monotonicNanoseconds
+        startTime = loop.clock.monotonic
         metrics = RecoveryPointMetrics(in: registry)
         participant = CutParticipant(sources)
         verifier = PointVerifier(sources)
@@ -61,7 +61,7 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
         )
     }
 
-    private var now: Int64 { loop.clock.monotonicNanoseconds }
+    private var now: MonotonicTime { loop.clock.monotonic }
 
     // MARK: The timer
 
@@ -101,7 +101,7 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
 
     private func respond(to request: PointRequest) async -> PointStatus? {
         guard !isStopped else { return nil }
-        return await scheduler.serve(request)?.shifted(by: -now)
+        return await scheduler.serve(request)?.shifted(by: -now.rawValue)
     }
 
     /// `nil` if no metadata leader with an object store responds.
@@ -115,7 +115,7 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
                 request,
                 to: leader,
                 within: Self.callTimeout
-            ).shifted(by: now)
+            ).shifted(by: now.rawValue)
         else { return nil }
         await scheduler.adopt(status)
         return status

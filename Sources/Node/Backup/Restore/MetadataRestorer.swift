@@ -28,7 +28,7 @@ package struct MetadataRestorer: Sendable {
     }
 
     private let settings: BrokerSettings
-    private let nodes: [Int32]
+    private let nodes: [NodeID]
     private let defaultFactor: Int
     private let key: EncryptionKey?
     /// `nil` in a directory that was not prepared; the node still helps with a restore that has begun.

@@ -101,7 +101,7 @@ package final class PartitionRestorer: LeadershipGate {
             if log.logEndOffset == .zero { try await writer.commit(.restore(entries.first)) }
             for upload in entries.rest { try await writer.commit(.uploaded(upload)) }
         }
-        try await writer.commit(abortMarkers(of: log, restore, now: writer.clock.wallMilliseconds))
+        try await writer.commit(abortMarkers(of: log, restore, now: writer.clock.wall))
         try await writer.commit(.restored(epoch: restore.epoch))
         CoverageMark.partitionRestored.hit()
     }
@@ -110,7 +110,7 @@ package final class PartitionRestorer: LeadershipGate {
     private func abortMarkers(
         of log: PartitionLog,
         _ restore: ClusterRestore,
-        now: Int64
+        now: WallTime
     ) -> [RecordBatch] {
         log.producers.transactions.open.map { open in
             CoverageMark.restoredTransactionAborted.hit()
@@ -123,7 +123,7 @@ package final class PartitionRestorer: LeadershipGate {
                 producer: ProducerIdentity(id: open.producerID, epoch: epoch),
                 outcome: outcome,
                 coordinatorEpoch: restore.epoch
-            ).batch(timestamp: now)
+            ).batch(timestamp: now.rawValue)
         }
     }
 
@@ -134,7 +134,7 @@ package final class PartitionRestorer: LeadershipGate {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .offsetsNotRestored { return }
         #endif
-        let now = writer.clock.wallMilliseconds
+        let now = ClusterTime(writer.clock.wall.rawValue)
         let records = cluster.offsetRecords(of: writer.partition.id.partition, now: now)
         for batch in records.batches(timestamp: now, maxBytes: Self.offsetBatchBytes) {
             try await writer.commit([batch])

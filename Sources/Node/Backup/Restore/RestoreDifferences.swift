@@ -14,7 +14,7 @@ struct RestoreDifferences {
     let missingObjects: [String]
 
     var all: [Difference] {
-        let time = "after " + UTCText.iso8601(milliseconds: cluster.point.time)
+        let time = "after " + UTCText.iso8601(milliseconds: cluster.point.time.rawValue)
         let general: [Difference] = StateKind.allCases.compactMap { kind in
             switch kind.outcome(of: .restore) {
             case .carried: nil
@@ -62,10 +62,10 @@ struct RestoreDifferences {
     private var skips: [Difference] {
         var topics: [StateKind: [String: Set<String>]] = [:]
         let untiered = Set(cluster.point.topics.filter { !$0.isTiered }.map(\.name))
-        func note(_ kind: StateKind, _ group: String, at offset: Int64, in id: TopicPartition) {
+        func note(_ kind: StateKind, _ group: String, at offset: Offset, in id: TopicPartition) {
             guard untiered.contains(id.topic), let topic = cluster.image.topic(id.topic),
                 let log = cluster.manifest(ofTopic: topic.id, index: id.partition),
-                offset >= 0, offset < log.offsets.upperBound.rawValue
+                offset >= 0, offset < log.offsets.upperBound
             else { return }
             topics[kind, default: [:]][group, default: []].insert(id.topic)
         }

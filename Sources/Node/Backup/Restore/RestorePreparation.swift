@@ -84,7 +84,7 @@ package enum RestorePreparation {
         // records.
         guard provisional[point.id.incarnation] == nil || others.isEmpty else {
             let choices = ([point] + others).map {
-                "--point \($0.id) (\(UTCText.iso8601(milliseconds: $0.time)))"
+                "--point \($0.id) (\(UTCText.iso8601(milliseconds: $0.time.rawValue)))"
             }
             throw RestoreError(
                 "recovery point \(point.id) is of a restored cluster that never took \(source.url)"

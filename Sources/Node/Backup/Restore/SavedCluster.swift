@@ -72,7 +72,7 @@ struct SavedCluster: Sendable {
     func restore(as incarnation: UInt32) throws(RestoreError) -> ClusterRestore {
         // Clusters in between may have been restored from this point too, and left none of their own.
         let steps = max(1, Int64(incarnation) - Int64(point.id.incarnation))
-        let epoch = Int64(max(0, point.highestEpoch)) + steps * Self.epochGap
+        let epoch = Int64(max(0, point.highestEpoch.rawValue)) + steps * Self.epochGap
         guard epoch < Int32.max - 1_000_000, image.nextProducerID < 1 << 62 else {
             throw RestoreError(
                 "recovery point \(point.id) leaves no leader epochs or producer ids for a new cluster"
@@ -84,7 +84,7 @@ struct SavedCluster: Sendable {
         #endif
         return ClusterRestore(
             point: "\(point.id)",
-            epoch: Int32(epoch),
+            epoch: LeaderEpoch(Int32(epoch)),
             firstProducerID: firstProducerID
         )
     }
@@ -126,7 +126,7 @@ struct SavedCluster: Sendable {
     }
 
     /// A partition of `__consumer_offsets`: share groups, and offsets within their restored logs.
-    func offsetRecords(of partition: Int32, now: Int64) -> [CoordinatorRecord] {
+    func offsetRecords(of partition: Int32, now: ClusterTime) -> [CoordinatorRecord] {
         (groups[partition] ?? []).flatMap { group in
             let share = group.shareTopics.flatMap {
                 try? SavedShareGroup(id: group.id, encodedTopics: $0)
@@ -139,7 +139,7 @@ struct SavedCluster: Sendable {
     private func record(
         of saved: RecoveryPart.SavedOffset,
         group: String,
-        now: Int64
+        now: ClusterTime
     ) -> CoordinatorRecord? {
         guard let topic = image.topic(saved.topic),
             topic.id == saved.topicID || saved.topicID == .zero,
@@ -150,7 +150,7 @@ struct SavedCluster: Sendable {
         let offset =
             saved.offset < 0
             ? saved.offset
-            : min(max(saved.offset, log.lowerBound.rawValue), log.upperBound.rawValue)
+            : min(max(saved.offset, log.lowerBound), log.upperBound)
         if offset != saved.offset { CoverageMark.restoredOffsetClamped.hit() }
         return .restoredOffset(
             offset,

@@ -1,15 +1,16 @@
 import Bytes
 import NodeCore
+import Platform
 
 /// A node's response to ``NodeOperation/clock``.
 struct ClockReading: Sendable, Equatable, BinaryCodable {
-    let wall: Int64
+    let wall: WallTime
     /// `nil` while the node is starting.
     let trusted: TrustedTime?
 
     static let layout = Layout(
         Self.init,
-        fields: Field(\.wall, as: TrustedTime.timeLayout),
+        fields: Field(\.wall, as: TrustedTime.timeLayout.typed(as: WallTime.self)),
         Field(\.trusted, as: .trailing(TrustedTime.layout))
     ).ignoringTrailingBytes
 }
@@ -20,11 +21,11 @@ struct ClockAgreement {
         /// Milliseconds by which the peer's system clock is ahead of this node's.
         let offset: Int64
         /// The time of the peer's system clock.
-        let wall: Int64
+        let wall: WallTime
         private(set) var trusted: TrustedTime?
 
         /// `age`: milliseconds since the reading; `ownWall`: this node's system clock now.
-        init(_ reading: ClockReading, age: Int64, ownWall: Int64) {
+        init(_ reading: ClockReading, age: Int64, ownWall: WallTime) {
             wall = reading.wall + age
             offset = wall - ownWall
             trusted = reading.trusted

@@ -1,5 +1,6 @@
 import ClusterMetadata
 import NodeCore
+import Platform
 
 /// Why nothing expires by time on this node; lengths are in milliseconds, negative for behind.
 enum ClockIssue: Equatable {
@@ -16,7 +17,7 @@ enum ClockIssue: Equatable {
         if abs(skew) > ClusterClock.maxSkew {
             self = isCompared ? .differsFromMajority(by: skew) : .noMajority
         } else if trusted.hasJumped {
-            self = .jumped(by: trusted.reference - trusted.time)
+            self = .jumped(by: trusted.reference.rawValue - trusted.time.rawValue)
         } else if trusted.wait > 0 {
             self = .advancedWhileDown(by: trusted.step, wait: trusted.wait)
         } else {

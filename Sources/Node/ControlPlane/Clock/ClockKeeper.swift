@@ -20,8 +20,7 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
     private enum State {
         /// With the record of the last run, if there is one.
         case starting(TrustedTime?)
-        /// As of that monotonic millisecond.
-        case running(TrustedTime, at: Int64)
+        case running(TrustedTime, at: Uptime)
         case stopped
     }
 
@@ -35,10 +34,10 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
     private let worker: Worker
     private var state: State
     /// When the stored data was last written; only looked up without a record.
-    private var lastUse: Int64?
+    private var lastUse: ClusterTime?
     private var systemClock = ClusterClock.SystemClock.isUncompared
-    private var comparedAt: Int64
-    private var saved: (trusted: TrustedTime, at: Int64)?
+    private var comparedAt: Uptime
+    private var saved: (trusted: TrustedTime, at: Uptime)?
     private var issue: ClockIssue?
 
     /// Reads the record; this blocks.
@@ -54,13 +53,13 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
         var reader = ByteReader((try? file.read()) ?? ByteSlice())
         let stored = try? TrustedTime(from: &reader)
         state = .starting(stored)
-        comparedAt = loop.clock.monotonicNanoseconds / 1_000_000
+        comparedAt = loop.clock.uptime
         guard var estimate = stored else { return }
-        estimate.resume(at: loop.clock.wallMilliseconds)
+        estimate.resume(at: loop.clock.wall)
         environment.clusterClock.set(to: estimate, systemClock: .isUncompared)
     }
 
-    private var uptime: Int64 { loop.clock.monotonicNanoseconds / 1_000_000 }
+    private var uptime: Uptime { loop.clock.uptime }
 
     /// The trusted time if the reference has not moved since its last reading.
     private var current: TrustedTime? {
@@ -94,7 +93,7 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
     }
 
     private func reading() -> ClockReading {
-        ClockReading(wall: loop.clock.wallMilliseconds, trusted: current)
+        ClockReading(wall: loop.clock.wall, trusted: current)
     }
 
     /// - Returns: The time until the next check; `nil` once stopped.
@@ -116,7 +115,7 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
         applyAcceptance(to: &trusted)
         state = .running(trusted, at: uptime)
         environment.clusterClock.set(to: trusted, systemClock: systemClock)
-        let skew = loop.clock.wallMilliseconds - trusted.reference
+        let skew = loop.clock.wall - trusted.reference
         let isCompared = uptime - comparedAt < Self.comparisonTimeout
         report(ClockIssue(trusted, skew: skew, isCompared: isCompared))
         if isSaveDue(trusted) { await save(trusted) }
@@ -136,12 +135,12 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
             livePeers[node].map { NodeIncarnation.supportedLevel(of: $0) >= .level4 } ?? false
         }
         let readings = await loop.mapInTasks(asked) { [clock = loop.clock] node in
-            let began = clock.monotonicNanoseconds
+            let began = clock.monotonic
             let reading = try? await network.send(Self.call, (), to: node, within: Self.callTimeout)
-            let middle = (began + clock.monotonicNanoseconds) / 2_000_000
+            let middle = Uptime((began.rawValue + clock.monotonic.rawValue) / 2_000_000)
             return reading.map { ($0, middle) }
         }
-        let (now, wall) = (uptime, loop.clock.wallMilliseconds)
+        let (now, wall) = (uptime, loop.clock.wall)
         let peers = readings.compactMap { $0 }.map { reading, at in
             ClockAgreement.Peer(reading, age: now - at, ownWall: wall)
         }
@@ -153,7 +152,7 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
     }
 
     private func take(_ agreement: ClockAgreement) {
-        let reading = loop.clock.wallMilliseconds + agreement.offset
+        let reading = loop.clock.wall + agreement.offset
         var trusted: TrustedTime
         switch state {
         case .stopped: return
@@ -178,7 +177,10 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
         guard trusted.accept(stated) || wasSettled else {
             return environment.log.warning(
                 "the accepted time is more than an hour from the clock's, and is ignored",
-                ["accepted": "\(stated / 1_000)", "clock": "\(trusted.reference / 1_000)"]
+                [
+                    "accepted": "\(stated.rawValue / 1_000)",
+                    "clock": "\(trusted.reference.rawValue / 1_000)",
+                ]
             )
         }
     }
@@ -218,8 +220,8 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
 
     /// The newest record, or the newest upload or the restored point if that is earlier: a tiered log
     /// may have no local record.
-    private func findLastUse() async -> Int64? {
-        var (written, uploaded): ([Int64], [Int64]) = ([], [])
+    private func findLastUse() async -> ClusterTime? {
+        var (written, uploaded): ([ClusterTime], [ClusterTime]) = ([], [])
         for shard in shards {
             let times = await shard.readEach { partition in
                 // Records that this process has written to an internal topic carry this clock's
@@ -229,7 +231,7 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
                     partition.log.remote.extents.last?.uploaded
                 )
             }
-            written += times.values.compactMap(\.0).filter { $0 >= 0 }
+            written += times.values.compactMap(\.0).filter { $0 >= 0 }.map(ClusterTime.init(_:))
             uploaded += times.values.compactMap(\.1)
         }
         return [written.max(), uploaded.max(), environment.clusterClock.restoredPointTime]

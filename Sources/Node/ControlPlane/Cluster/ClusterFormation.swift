@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import NodeCore
 import Partitions
 import Platform
@@ -19,7 +20,7 @@ package struct ClusterFormation: Sendable {
     }
 
     private var settings: ClusterSettings { network.settings }
-    private var nodeID: Int32 { network.nodeID }
+    private var nodeID: NodeID { network.nodeID }
 
     /// Determines how a node without a metadata log begins.
     ///
@@ -61,7 +62,7 @@ package struct ClusterFormation: Sendable {
                     }
                     network.admission.adoptCluster(of: id)
                     Self.log.info("the node joins the cluster", ["via": "\(id)"])
-                    let epoch = Int32(truncatingIfNeeded: known.term.rawValue)
+                    let epoch = LeaderEpoch(known.term)
                     return (.addedReplica(after: epoch, index: end.rawValue), .zero)
                 }
                 guard unreachable.contains(id) else { continue }
@@ -93,13 +94,13 @@ package struct ClusterFormation: Sendable {
     }
 
     /// Exchanges member lists with these configured nodes.
-    private func isRefused(byAnyOf ids: [Int32]) async -> Bool {
+    private func isRefused(byAnyOf ids: [NodeID]) async -> Bool {
         guard !ids.isEmpty else { return false }
         let addresses = settings.nodes.filter { ids.contains($0.id) }.map(\.raft)
         return await discovery.isRefused(byAnyOf: addresses)
     }
 
-    private func introduction(by id: Int32) async -> Introduction? {
+    private func introduction(by id: NodeID) async -> Introduction? {
         let call = MetadataCallHandler.introductionCall
         let payload = ByteRope(call.request.encode(network.directoryID))
         return try? call.response.decode(

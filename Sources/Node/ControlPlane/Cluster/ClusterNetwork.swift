@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import NodeCore
 import Platform
 import Raft
@@ -17,7 +18,7 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
     let identity: WireSettings
     private let wire: any ClusterWire
     private let calls: PeerCalls
-    let nodeID: Int32
+    let nodeID: NodeID
     let directoryID: KafkaUUID
     let loop: EventLoop
     private let router: NodeCallRouter
@@ -25,11 +26,11 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
     /// transport.
     private let dispatcher = Mutex<RaftDispatcher?>(nil)
     /// The metadata voters, according to this node's copy of the log.
-    private let voters = Mutex<[Int32]>([])
+    private let voters = Mutex<[NodeID]>([])
 
     package init(
         _ settings: ClusterSettings,
-        nodeID: Int32,
+        nodeID: NodeID,
         directory: NodeIdentification,
         members: MemberList,
         incarnation: UInt64,
@@ -84,7 +85,7 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
     package var advertised: SocketAddress { settings.raftAdvertised }
 
     /// The cluster's nodes, this one among them.
-    var nodeIDs: [Int32] { peers.table.nodeIDs }
+    var nodeIDs: [NodeID] { peers.table.nodeIDs }
 
     /// Updates the peer table with the members in the metadata.
     package func learnMembers(from image: MetadataImage) {
@@ -128,11 +129,11 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
     }
 
     /// The nodes whose heartbeats arrive, and the incarnation in them.
-    package var livePeers: [Int32: UInt64] {
+    package var livePeers: [NodeID: UInt64] {
         let livePeers = dispatcher.withLock { $0 }?.liveIncarnations ?? [:]
         return Dictionary(
             uniqueKeysWithValues: livePeers.map {
-                (Int32(truncatingIfNeeded: $0.key.rawValue), $0.value)
+                ($0.key.node, $0.value)
             }
         )
     }
@@ -146,22 +147,22 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
         return voters.count { $0 == nodeID || isLive($0) } <= voters.count / 2
     }
 
-    package var metadataVoters: [Int32] { voters.withLock { $0 } }
+    package var metadataVoters: [NodeID] { voters.withLock { $0 } }
 
-    package func votersChanged(to voters: [Int32]) { self.voters.withLock { $0 = voters } }
+    package func votersChanged(to voters: [NodeID]) { self.voters.withLock { $0 = voters } }
 
     /// The other nodes whose heartbeats do not arrive.
-    package var unreachableNodes: [Int32] {
+    package var unreachableNodes: [NodeID] {
         nodeIDs.filter { $0 != nodeID && !isLive($0) }.sorted()
     }
 
     /// Whether heartbeats of more than one process have come from a node.
-    func hasRestarted(_ node: Int32) -> Bool {
+    func hasRestarted(_ node: NodeID) -> Bool {
         dispatcher.withLock { $0 }?.hasRestarted(ReplicaID(node: node)) ?? true
     }
 
     /// Whether another node's heartbeats arrive.
-    package func isLive(_ node: Int32) -> Bool {
+    package func isLive(_ node: NodeID) -> Bool {
         dispatcher.withLock { $0 }?.isLive(ReplicaID(node: node)) ?? false
     }
 
@@ -173,7 +174,7 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
     }
 
     package func call(
-        _ node: Int32,
+        _ node: NodeID,
         _ operation: NodeOperation,
         _ payload: ByteRope,
         within nanoseconds: Int64

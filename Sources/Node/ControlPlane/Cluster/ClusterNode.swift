@@ -47,7 +47,7 @@ package final class ClusterNode: Sendable {
         /// `nil` while the group is not started.
         package let group: PartitionReplica.Info?
         /// The metadata leader, as far as this node knows.
-        package let leader: Int32?
+        package let leader: NodeID?
     }
 
     /// The metadata that this node has applied.
@@ -128,7 +128,7 @@ package final class ClusterNode: Sendable {
         }
         let group = await Self.group(partition.groupID, on: shard)
         var response = ByteWriter(capacity: 16)
-        response.write(result.baseOffset)
+        response.write(result.baseOffset.rawValue)
         response.write(result.logAppendTime)
         return Written(
             index: group?.applied ?? LogIndex(0),

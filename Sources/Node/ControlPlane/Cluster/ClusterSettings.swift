@@ -1,3 +1,4 @@
+import KafkaProtocol
 import NodeCore
 import Platform
 import RaftRuntime
@@ -6,11 +7,11 @@ import RaftTransport
 /// The settings that a node needs before its first contact with its cluster.
 package struct ClusterSettings: Sendable {
     package struct Node: Sendable, Equatable {
-        package let id: Int32
+        package let id: NodeID
         /// The address of the node's Raft port.
         package let raft: SocketAddress
 
-        package init(id: Int32, raft: SocketAddress) {
+        package init(id: NodeID, raft: SocketAddress) {
             self.id = id
             self.raft = raft
         }

@@ -13,7 +13,7 @@ import RaftRuntime
 package final class ClusterState: Sendable {
     private static let statusTimeout = Int64.seconds(1)
 
-    package let nodeID: Int32
+    package let nodeID: NodeID
     /// The first event loop, on which everything runs that exists once per node.
     package let loop: EventLoop
     package let environment: ShardEnvironment
@@ -43,16 +43,16 @@ package final class ClusterState: Sendable {
     package var image: MetadataImage { published.current }
 
     /// All nodes by id: those that are configured and those that registered.
-    package var nodeIDs: [Int32] {
+    package var nodeIDs: [NodeID] {
         let configured = network?.nodeIDs ?? [nodeID]
         return Set(configured).union(published.current.brokers.map(\.id)).sorted()
     }
 
     /// Whether the node's heartbeats arrive here.
-    package func isLive(_ node: Int32) -> Bool { node == nodeID || network?.isLive(node) == true }
+    package func isLive(_ node: NodeID) -> Bool { node == nodeID || network?.isLive(node) == true }
 
     /// The metadata's leader, if it can be reached.
-    package func metadataLeader() async -> Int32? {
+    package func metadataLeader() async -> NodeID? {
         guard let leader = await metadata.leader, isLive(leader) else { return nil }
         return leader
     }
@@ -90,9 +90,9 @@ package final class ClusterState: Sendable {
 
     /// Asks the other nodes for their status, omitting those that are unreachable or do not
     /// respond.
-    package func statusOfOthers(_ request: ByteSlice = ByteSlice()) async -> [Int32: NodeStatus] {
+    package func statusOfOthers(_ request: ByteSlice = ByteSlice()) async -> [NodeID: NodeStatus] {
         guard let network else { return [:] }
-        return await withTaskGroup(of: (Int32, NodeStatus?).self) { group in
+        return await withTaskGroup(of: (NodeID, NodeStatus?).self) { group in
             for id in nodeIDs where id != nodeID && isLive(id) {
                 group.addTask {
                     let status = try? await network.send(
@@ -104,7 +104,7 @@ package final class ClusterState: Sendable {
                     return (id, status)
                 }
             }
-            var found: [Int32: NodeStatus] = [:]
+            var found: [NodeID: NodeStatus] = [:]
             for await (id, status) in group { found[id] = status }
             return found
         }

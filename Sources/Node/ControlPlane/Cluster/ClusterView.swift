@@ -3,10 +3,7 @@ import ClusterMetadata
 import KafkaProtocol
 import NodeCore
 import Partitions
-
-#if CHRONIK_PLANT
 import Platform
-#endif
 
 /// A snapshot of the cluster as this node knows it.
 ///
@@ -20,18 +17,18 @@ import Platform
 /// | the local replica, knowing no leader | if its epoch is later than the metadata's |
 /// | the metadata | about another node, while that is up and has not lost its disk |
 package struct ClusterView: Sendable {
-    package let nodeID: Int32
+    package let nodeID: NodeID
     package let image: MetadataImage
     /// The nodes whose heartbeats arrive, except those that the metadata leader has fenced.
-    package let up: Set<Int32>
+    package let up: Set<NodeID>
     /// The metadata's leader, if it can be reached.
-    package let metadataLeader: Int32?
+    package let metadataLeader: NodeID?
     /// The nodes in this node's configuration; `nil` on a standalone node.
-    let configured: [Int32]?
+    let configured: [NodeID]?
     /// The nodes' latest reports on their replicas.
     ///
     /// A node has no entry if it was not asked, did not respond, or runs release 0.1.0.
-    package var reports: [Int32: ReplicaReport] = [:]
+    package var reports: [NodeID: ReplicaReport] = [:]
 
     /// Returns the status of the metadata partition, then of all others; `readings` is per loop.
     package func statuses(_ readings: [PartitionReadings]) -> [PartitionStatus] {
@@ -64,7 +61,7 @@ package struct ClusterView: Sendable {
                     .underReplicated(
                         topic: status.topic,
                         partition: status.partition,
-                        missing: missing
+                        missing: missing.map(\.rawValue)
                     )
                 )
             }
@@ -89,13 +86,13 @@ package struct ClusterView: Sendable {
     package var hasSeveralNodes: Bool { image.brokers.count > 1 }
 
     /// Up to three nodes that take new replicas, sorted; those that are up are preferred.
-    package var nodesForReplicas: [Int32] {
+    package var nodesForReplicas: [NodeID] {
         let open = image.brokers.filter { !$0.isDraining }.map(\.id).sorted()
         return (open.filter(up.contains) + open.filter { !up.contains($0) }).prefix(3).sorted()
     }
 
     package var oneReplica: [ClusterHealth.Issue] {
-        let nodes = nodesForReplicas
+        let nodes = nodesForReplicas.map(\.rawValue)
         return image.sortedTopics.filter(hasOneReplica).map {
             .oneReplica(topic: $0.name, nodes: nodes)
         }
@@ -104,8 +101,8 @@ package struct ClusterView: Sendable {
     /// The ``ClusterHealth/dependencies`` of the leaderless partitions among `issues`.
     package func dependencies(
         of issues: [ClusterHealth.Issue]
-    ) -> [ClusterHealth.Issue: [Int32]] {
-        var found: [ClusterHealth.Issue: [Int32]] = [:]
+    ) -> [ClusterHealth.Issue: [NodeID]] {
+        var found: [ClusterHealth.Issue: [NodeID]] = [:]
         for issue in issues {
             guard case .leaderless(let topic, let index) = issue else { continue }
             guard topic != MetadataPartition.id.topic,
@@ -134,7 +131,7 @@ package struct ClusterView: Sendable {
     ///
     /// The metadata keeps the last leader until another is elected, which may be never.
     package func canServe(_ status: PartitionStatus) -> Bool {
-        guard let leader = status.leader else { return false }
+        guard let leader = status.leader.map(NodeID.init(_:)) else { return false }
         guard let partition = image.topic(status.topic)?.partitions[checked: status.partition]
         else { return true }
         let isDisowned =
@@ -161,9 +158,11 @@ package struct ClusterView: Sendable {
     /// Returns the replicas that are out of sync; none on a standalone node.
     ///
     /// During a reassignment none count as missing while all old or all new replicas are in sync.
-    package func missingReplicas(_ status: PartitionStatus) -> [Int32] {
+    package func missingReplicas(_ status: PartitionStatus) -> [NodeID] {
         guard configured != nil else { return [] }
-        let missing = status.replicas.filter { !status.inSyncReplicas.contains($0) }
+        let missing = status.replicas.filter { !status.inSyncReplicas.contains($0) }.map(
+            NodeID.init(_:)
+        )
         guard !missing.isEmpty,
             let move = image.storedTopic(status.topic)?.partitions[checked: status.partition]?
                 .assignment,
@@ -187,15 +186,16 @@ package struct ClusterView: Sendable {
         let leads =
             metadataLeader == nodeID ? reading?.leaderEpoch != nil : metadataLeader != nil
         let replicas = configured?.sorted() ?? [nodeID]
+        let inSync = configured == nil && !leads ? [] : replicas.filter(up.contains)
         return PartitionStatus(
             topic: id.topic,
             partition: id.partition,
-            leader: leads ? metadataLeader : nil,
-            leaderEpoch: reading?.epoch ?? -1,
-            replicas: replicas,
-            inSyncReplicas: configured == nil && !leads ? [] : replicas.filter(up.contains),
-            logStartOffset: reading?.logStartOffset,
-            highWatermark: reading?.highWatermark
+            leader: leads ? metadataLeader?.rawValue : nil,
+            leaderEpoch: reading?.epoch.rawValue ?? -1,
+            replicas: replicas.map(\.rawValue),
+            inSyncReplicas: inSync.map(\.rawValue),
+            logStartOffset: reading?.logStartOffset.rawValue,
+            highWatermark: reading?.highWatermark.rawValue
         )
     }
 
@@ -212,12 +212,12 @@ package struct ClusterView: Sendable {
         return PartitionStatus(
             topic: id.topic,
             partition: id.partition,
-            leader: leader,
-            leaderEpoch: epoch,
-            replicas: partition.replicas,
-            inSyncReplicas: inSync.filter(up.contains),
-            logStartOffset: reading?.logStartOffset,
-            highWatermark: reading?.highWatermark,
+            leader: leader?.rawValue,
+            leaderEpoch: epoch.rawValue,
+            replicas: partition.replicas.map(\.rawValue),
+            inSyncReplicas: inSync.filter(up.contains).map(\.rawValue),
+            logStartOffset: reading?.logStartOffset.rawValue,
+            highWatermark: reading?.highWatermark.rawValue,
             tiering: reading?.tiering
         )
     }
@@ -225,10 +225,10 @@ package struct ClusterView: Sendable {
     private func leader(
         _ partition: MetadataImage.Partition,
         _ reading: PartitionReading?
-    ) -> (leader: Int32?, epoch: Int32) {
+    ) -> (leader: NodeID?, epoch: LeaderEpoch) {
         if let epoch = reading?.leaderEpoch { return (nodeID, epoch) }
         let said = partition.leadership
-        var candidate: (leader: Int32?, epoch: Int32) = (
+        var candidate: (leader: NodeID?, epoch: LeaderEpoch) = (
             said.leader < 0 || said.leader == nodeID ? nil : said.leader, said.epoch
         )
         if let reading {
@@ -254,12 +254,14 @@ extension ClusterView {
         var issues: [ClusterHealth.Issue] = []
         for (node, report) in sorted {
             issues += report.damage.filter { !MetadataImage.isKept($0.topic) }.map {
-                .damaged(node: node, $0)
+                .damaged(node: node.rawValue, $0)
             }
         }
         for (node, report) in sorted {
             for id in report.offline.sorted().compactMap(partition(ofGroup:)) {
-                issues.append(.offline(node: node, topic: id.topic, partition: id.partition))
+                issues.append(
+                    .offline(node: node.rawValue, topic: id.topic, partition: id.partition)
+                )
             }
         }
         return issues
@@ -291,7 +293,11 @@ extension ClusterView {
         for (node, report) in reports.sorted(by: { $0.key < $1.key }) {
             for condition in report.conditions where condition.severity == severity {
                 found.append(
-                    .condition(node: node, kind: condition.kind, message: condition.message)
+                    .condition(
+                        node: node.rawValue,
+                        kind: condition.kind,
+                        message: condition.message
+                    )
                 )
             }
         }

@@ -1,4 +1,5 @@
 import Admin
+import KafkaProtocol
 import NodeCore
 import Platform
 import Synchronization
@@ -66,11 +67,11 @@ package final class StartupProgress: StartupView {
         }
     }
 
-    package static func noMetadataLeader(unreachable: [Int32]) -> String {
+    package static func noMetadataLeader(unreachable: [NodeID]) -> String {
         "the metadata has no leader that this node knows of" + naming(unreachable)
     }
 
-    private static func naming(_ nodes: [Int32]) -> String {
+    private static func naming(_ nodes: [NodeID]) -> String {
         nodes.isEmpty
             ? "" : "; unreachable nodes: " + nodes.map(String.init).joined(separator: ", ")
     }

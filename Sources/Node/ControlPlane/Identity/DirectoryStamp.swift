@@ -1,17 +1,15 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import NodeCore
-
-#if CHRONIK_PLANT
 import Platform
-#endif
 
 /// The latest state in which a node has seen a peer's registered data directory.
 package struct Witness: Sendable, Equatable {
     let directory: KafkaUUID
     /// See ``DirectoryStamp/epoch``.
-    let epoch: Int64
+    let epoch: BrokerEpoch
     package let position: Lineage.Position
 }
 
@@ -38,7 +36,7 @@ struct DirectoryStamp: Sendable, Equatable {
     var directory: KafkaUUID
     var stage: Stage
     /// A broker epoch of this directory, which orders the directories of one node id; else 0.
-    var epoch: Int64 = 0
+    var epoch: BrokerEpoch = 0
     var lineage = Lineage()
     /// The highest term among all of the sender's Raft groups.
     var highestTerm: UInt64 = 0

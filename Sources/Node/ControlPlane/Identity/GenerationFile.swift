@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import NodeCore
 import Platform
 import Raft
@@ -11,14 +12,14 @@ package struct GenerationRecord: Sendable, Equatable {
 
     let directory: KafkaUUID
     /// See ``DirectoryStamp/epoch``.
-    var epoch: Int64 = 0
+    var epoch: BrokerEpoch = 0
     package var lineage = Lineage()
     package var rollback: Rollback?
     /// By node id.
-    package var witnesses: [Int32: Witness] = [:]
+    package var witnesses: [NodeID: Witness] = [:]
 
     /// Remembers the state of a peer against which there is no objection.
-    mutating func witness(_ stamp: DirectoryStamp, of node: Int32) {
+    mutating func witness(_ stamp: DirectoryStamp, of node: NodeID) {
         guard stamp.epoch > 0 else { return }
         witnesses[node] = Witness(
             directory: stamp.directory,
@@ -48,7 +49,7 @@ extension GenerationRecord: BinaryCodable {
         )
     ).ignoringTrailingBytes
 
-    private static let entries = Layout.list(.pair(Int32.layout, Witness.layout))
+    private static let entries = Layout.list(.pair(NodeID.layout, Witness.layout))
         .require({ $0.count <= maxWitnesses }, else: { .invalidLength(Int64($0.count)) })
 }
 
@@ -56,7 +57,7 @@ extension Rollback: BinaryCodable {
     package static let layout = Layout(
         Self.init,
         fields: Field(\.fence, as: term),
-        Field(\.onlyPeer, as: Int32.layout.orNegative),
+        Field(\.onlyPeer, as: Int32.layout.orNegative.typed(as: NodeID.self)),
         Field(
             \.firstLaterGroup,
             as: UInt64.layout.map({ $0 == 0 ? nil : $0 }, encoding: { $0 ?? 0 })

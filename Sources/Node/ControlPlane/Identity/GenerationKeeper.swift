@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import NodeCore
 import Platform
 import Raft
@@ -42,8 +43,8 @@ package actor GenerationKeeper: LoopActor, NodeCallHandler {
     private var stored: GenerationRecord
     private var isStoring = false
     private var waitingToStore: [UnsafeContinuation<Void, Never>] = []
-    private var lastAdvance: (time: Int64, walCommits: UInt64)
-    private var asking: Set<Int32> = []
+    private var lastAdvance: (time: MonotonicTime, walCommits: UInt64)
+    private var asking: Set<NodeID> = []
 
     init(_ parts: Parts, branch: UInt64, on loop: EventLoop) {
         self.loop = loop
@@ -51,7 +52,7 @@ package actor GenerationKeeper: LoopActor, NodeCallHandler {
         self.branch = branch
         unwritable = LastingCondition(clock: loop.clock)
         stored = parts.admission.current.record
-        lastAdvance = (loop.clock.monotonicNanoseconds - Self.interval, 0)
+        lastAdvance = (loop.clock.monotonic - Self.interval, 0)
     }
 
     package func start(_ network: ClusterNetwork) {
@@ -95,7 +96,7 @@ package actor GenerationKeeper: LoopActor, NodeCallHandler {
     }
 
     /// Witnesses a peer's stamp, and responds with this node's.
-    private func witness(_ stamp: ByteSlice, of node: Int32) async -> ByteSlice {
+    private func witness(_ stamp: ByteSlice, of node: NodeID) async -> ByteSlice {
         parts.admission.witness(node, stamp: stamp)
         let seen = parts.admission.current.record.witnesses[node]
         // A restart is stored at once, and later generations with the next round.
@@ -135,7 +136,7 @@ package actor GenerationKeeper: LoopActor, NodeCallHandler {
         }
         let position = record.lineage.current
         if position.branch == 0 { return record.lineage.start(branch: branch) }
-        let (now, commits) = (loop.clock.monotonicNanoseconds, parts.wal.commitCount)
+        let (now, commits) = (loop.clock.monotonic, parts.wal.commitCount)
         guard commits != lastAdvance.walCommits, now - lastAdvance.time >= Self.interval,
             parts.admission.current.admitted.values.contains(where: {
                 $0.witness?.position == position
@@ -158,7 +159,7 @@ package actor GenerationKeeper: LoopActor, NodeCallHandler {
         }
     }
 
-    private func exchange(with node: Int32, _ network: ClusterNetwork) async {
+    private func exchange(with node: NodeID, _ network: ClusterNetwork) async {
         let own = parts.admission.stamp(for: ReplicaID(node: node))
         if let stamp = try? await network.send(Self.call, own, to: node, within: Self.interval) {
             parts.admission.witness(node, stamp: stamp)
@@ -168,11 +169,11 @@ package actor GenerationKeeper: LoopActor, NodeCallHandler {
 
     // MARK: Objections
 
-    private var nodeID: Int32 { parts.peers.table.own.id }
+    private var nodeID: NodeID { parts.peers.table.own.id }
 
     /// Two nodes of different clusters cannot know whose volume is wrong, so a majority decides.
     private func reviewForeignPeers(_ state: PeerAdmission.State) {
-        let now = loop.clock.monotonicNanoseconds
+        let now = loop.clock.monotonic
         let foreign = state.foreignPeers.filter {
             now - $0.value.lastSeen < Self.foreignPeerLifetime
         }

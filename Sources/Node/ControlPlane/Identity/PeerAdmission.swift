@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import NodeCore
 import Platform
 import Raft
@@ -13,14 +14,13 @@ package final class PeerAdmission: PeerVerifier {
     /// A fact that a peer has proved about this node's own directory.
     enum Finding: Sendable {
         case replaced(by: KafkaUUID)
-        case rolledBack(seen: Lineage.Position, by: Int32, Rollback)
+        case rolledBack(seen: Lineage.Position, by: NodeID, Rollback)
     }
 
     /// A peer of another cluster.
     struct ForeignPeer: Sendable {
         let cluster: KafkaUUID?
-        /// By the monotonic clock.
-        let lastSeen: Int64
+        let lastSeen: MonotonicTime
     }
 
     package struct State: Sendable {
@@ -29,10 +29,10 @@ package final class PeerAdmission: PeerVerifier {
         /// From `meta.properties`, or from the member that introduced this node.
         var cluster: KafkaUUID?
         /// The last stamp of each peer that was admitted with one.
-        var admitted: [Int32: DirectoryStamp] = [:]
-        var foreignPeers: [Int32: ForeignPeer] = [:]
-        /// When each peer's latest run of overtaken stamps began, by the monotonic clock.
-        var overtakenSince: [Int32: Int64] = [:]
+        var admitted: [NodeID: DirectoryStamp] = [:]
+        var foreignPeers: [NodeID: ForeignPeer] = [:]
+        /// When each peer's latest run of overtaken stamps began.
+        var overtakenSince: [NodeID: MonotonicTime] = [:]
         var finding: Finding?
         weak var keeper: GenerationKeeper?
     }
@@ -75,7 +75,7 @@ package final class PeerAdmission: PeerVerifier {
     func attach(_ keeper: GenerationKeeper) { state.withLock { $0.keeper = keeper } }
 
     /// An empty directory adopts the id of the cluster that admits it.
-    func adoptCluster(of member: Int32) {
+    func adoptCluster(of member: NodeID) {
         state.withLock { $0.cluster = $0.cluster ?? $0.admitted[member]?.cluster }
     }
 
@@ -89,10 +89,10 @@ package final class PeerAdmission: PeerVerifier {
     }
 
     package func stamp(for peer: ReplicaID) -> ByteSlice {
-        stamp(for: Int32(truncatingIfNeeded: peer.rawValue)).encoded()
+        stamp(for: peer.node).encoded()
     }
 
-    private func stamp(for node: Int32) -> DirectoryStamp {
+    private func stamp(for node: NodeID) -> DirectoryStamp {
         let record = current.record
         return DirectoryStamp(
             cluster: cluster,
@@ -112,7 +112,7 @@ package final class PeerAdmission: PeerVerifier {
         stamp bytes: ByteSlice?,
         after earlier: ByteSlice?
     ) throws(PeerRefusal) {
-        let node = Int32(truncatingIfNeeded: peer.rawValue)
+        let node = peer.node
         guard current.finding == nil else {
             throw PeerRefusal("the data directory of node \(peers.table.own.id) is out of date")
         }
@@ -127,13 +127,13 @@ package final class PeerAdmission: PeerVerifier {
     }
 
     /// Remembers the state of a peer that has sent its stamp over admitted connections.
-    func witness(_ node: Int32, stamp bytes: ByteSlice) {
+    func witness(_ node: NodeID, stamp bytes: ByteSlice) {
         guard let stamp = try? admit(node, bytes, after: nil) else { return }
         state.withLock { $0.record.witness(stamp, of: node) }
     }
 
     private func admit(
-        _ node: Int32,
+        _ node: NodeID,
         _ bytes: ByteSlice,
         after earlier: DirectoryStamp?
     ) throws(PeerRefusal) -> DirectoryStamp {
@@ -142,7 +142,7 @@ package final class PeerAdmission: PeerVerifier {
         }
         let own = stamp(for: node)
         let (ours, theirs) = (own.objection(to: peer, after: earlier), peer.objection(to: own))
-        let now = clock.monotonicNanoseconds
+        let now = clock.monotonic
         state.withLock { state in
             if ours == .otherCluster || theirs == .otherCluster {
                 state.foreignPeers[node] = ForeignPeer(cluster: peer.cluster, lastSeen: now)
@@ -163,7 +163,7 @@ package final class PeerAdmission: PeerVerifier {
         return peer
     }
 
-    private func beganLately(overtaken node: Int32, now: Int64) -> Bool {
+    private func beganLately(overtaken node: NodeID, now: MonotonicTime) -> Bool {
         state.withLock { state in
             let known = state.overtakenSince[node]
             let since = known.flatMap { now - $0 < Self.overtakenMemory ? $0 : nil } ?? now
@@ -176,7 +176,7 @@ package final class PeerAdmission: PeerVerifier {
         _ objection: DirectoryStamp.Objection?,
         _ own: DirectoryStamp,
         _ peer: DirectoryStamp,
-        of node: Int32
+        of node: NodeID
     ) -> Finding? {
         switch objection {
         case .replaced(let successor): return .replaced(by: successor)
@@ -192,7 +192,7 @@ package final class PeerAdmission: PeerVerifier {
 }
 
 extension DirectoryStamp.Objection {
-    fileprivate func reason(about node: Int32, _ stamp: DirectoryStamp) -> String {
+    fileprivate func reason(about node: NodeID, _ stamp: DirectoryStamp) -> String {
         let subject = "the data directory \(stamp.directory) of node \(node)"
         return switch self {
         case .otherCluster:

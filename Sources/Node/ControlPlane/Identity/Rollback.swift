@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaProtocol
 import NodeCore
 import Raft
 
@@ -14,7 +15,7 @@ package struct Rollback: Sendable, Equatable {
     /// Above every term in which the node may have voted or acknowledged.
     let fence: Term
     /// The other node of a cluster of two.
-    let onlyPeer: Int32?
+    let onlyPeer: NodeID?
     /// Groups from this number on were created afterwards; `nil` until the metadata is current.
     var firstLaterGroup: UInt64?
     /// The node had registered with the copy, among nodes that could not detect it.
@@ -28,7 +29,7 @@ package struct Rollback: Sendable, Equatable {
     }
 
     /// The assignment must be current: the old copy's own log may name outdated voters.
-    func abstention(of node: Int32, in assignment: ReplicaAssignment) -> RollbackAbstention {
+    func abstention(of node: NodeID, in assignment: ReplicaAssignment) -> RollbackAbstention {
         let areTwo = assignment.replicas.count == 2 && !assignment.isMoving
         return RollbackAbstention(
             fence: fence,

@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaProtocol
 import NodeCore
 import Partitions
 import Platform
@@ -15,7 +16,7 @@ package final class ClusterDuties: Sendable {
     /// How long clients are redirected to the new leaders before connections are closed.
     private static let redirectPeriod = Int64.milliseconds(200)
 
-    private let nodeID: Int32
+    private let nodeID: NodeID
     private let loop: EventLoop
     private let metadata: MetadataService
     private let published: PublishedImage
@@ -105,14 +106,14 @@ package final class ClusterDuties: Sendable {
     package func leave() async {
         await balance.stop()
         if let network, network.peers.table.list.hasRemoved(network.directoryID) { return }
-        let began = loop.clock.monotonicNanoseconds
+        let began = loop.clock.monotonic
         await BrokerLifecycle.announceShutdown(in: metadata, within: Self.metadataTimeout)
         let left = await handOver(metadata: false, until: began + Self.timeout)
         let moved = await handOver(
             metadata: true,
-            until: loop.clock.monotonicNanoseconds + Self.metadataTimeout
+            until: loop.clock.monotonic + Self.metadataTimeout
         )
-        let took = (loop.clock.monotonicNanoseconds - began) / 1_000_000
+        let took = (loop.clock.monotonic - began) / 1_000_000
         if left + moved > 0 {
             log.warning(
                 "leaderships were not taken over in time; others will be elected",
@@ -124,8 +125,8 @@ package final class ClusterDuties: Sendable {
         await loop.sleep(nanoseconds: Self.redirectPeriod)
     }
 
-    private func handOver(metadata: Bool, until deadline: Int64) async -> Int {
-        var counts: [Int32: Int] = [:]
+    private func handOver(metadata: Bool, until deadline: MonotonicTime) async -> Int {
+        var counts: [NodeID: Int] = [:]
         for topic in published.current.sortedTopics {
             for partition in topic.partitions {
                 counts[partition.leadership.leader, default: 0] += 1
@@ -138,7 +139,7 @@ package final class ClusterDuties: Sendable {
                 left += round.left
                 counts = round.counts
             }
-            guard left > 0, loop.clock.monotonicNanoseconds < deadline else { return left }
+            guard left > 0, loop.clock.monotonic < deadline else { return left }
             await loop.sleep(nanoseconds: .milliseconds(10))
         }
     }

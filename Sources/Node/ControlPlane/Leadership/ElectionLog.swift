@@ -1,3 +1,4 @@
+import KafkaProtocol
 import NodeCore
 import Partitions
 import Platform
@@ -12,7 +13,7 @@ package final class ElectionLog: PartitionObserver {
     private let log = Logger("cluster")
     private let leaderless: LastingCondition
     /// Elections since the last line, by winner.
-    private let elected = Mutex<[Int32: Int]>([:])
+    private let elected = Mutex<[NodeID: Int]>([:])
 
     package init(loop: EventLoop) {
         self.loop = loop

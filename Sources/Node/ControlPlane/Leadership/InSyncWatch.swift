@@ -15,16 +15,16 @@ struct InSyncWatch {
     /// The end of the leader's log at the last check that counts.
     private var mark: LogIndex
     /// The same for the checks since, oldest first.
-    private var laterMarks: [(index: LogIndex, at: Int64)] = []
+    private var laterMarks: [(index: LogIndex, at: MonotonicTime)] = []
     /// The in-sync replicas, and when each last caught up.
-    private var caughtUp: [(id: ReplicaID, at: Int64)] = []
+    private var caughtUp: [(id: ReplicaID, at: MonotonicTime)] = []
     /// Whether every voter on a linked node had the whole log at the last check.
     ///
     /// Nothing can be learned about the other voters until their nodes are back.
     private var isComplete = false
 
     /// Starts with the previous leader's in-sync replicas, which get a grace period to catch up.
-    init(mark: LogIndex, inSync: [ReplicaID], at now: Int64) {
+    init(mark: LogIndex, inSync: [ReplicaID], at now: MonotonicTime) {
         self.mark = mark
         caughtUp = inSync.map { ($0, now) }
     }
@@ -35,11 +35,11 @@ struct InSyncWatch {
     mutating func update(
         _ status: RaftStatus,
         linked peers: PeerView,
-        cameBack: (ReplicaID) -> Int64?,
+        cameBack: (ReplicaID) -> MonotonicTime?,
         transportDelay: Int64 = 0,
-        at now: Int64
+        at now: MonotonicTime
     ) -> [ReplicaID] {
-        var current: [(id: ReplicaID, at: Int64)] = []
+        var current: [(id: ReplicaID, at: MonotonicTime)] = []
         var isComplete = true
         for peer in status.peers where status.membership.isVoter(peer.id) {
             let isOwn = peer.id == status.id

@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaProtocol
 import NodeCore
 import Partitions
 import Platform
@@ -20,7 +21,7 @@ actor LeaderDuties: LoopActor {
 
     private struct Led {
         let term: Term
-        let since: Int64
+        let since: MonotonicTime
         var watch: InSyncWatch
         /// Whether the in-sync replicas in the table were reported to the metadata.
         var isReported = false
@@ -37,7 +38,7 @@ actor LeaderDuties: LoopActor {
 
     nonisolated let loop: EventLoop
 
-    private let nodeID: Int32
+    private let nodeID: NodeID
     private let manager: RaftReplicaManager
     private let inSync: InSyncTable
     private let published: PublishedImage
@@ -48,9 +49,9 @@ actor LeaderDuties: LoopActor {
     /// Groups that have not been checked since this node began to lead them.
     private var begun: Set<UInt64> = []
     /// When the next check of all groups is due.
-    private var allDue = Int64.min
+    private var allDue = MonotonicTime.min
     /// When the members of a group were last reported, and of which revision.
-    private var reported: [UInt64: (revision: Int32, at: Int64)] = [:]
+    private var reported: [UInt64: (revision: Int32, at: MonotonicTime)] = [:]
     /// The peers at the last check; `nil` after a change, since a quick restart leaves an equal view.
     private var peers: PeerView? = PeerView()
     private var timer: LoopTimer?
@@ -58,7 +59,7 @@ actor LeaderDuties: LoopActor {
 
     init(
         shard: PartitionShard,
-        nodeID: Int32,
+        nodeID: NodeID,
         published: PublishedImage,
         report: @escaping @Sendable (Findings) -> Void
     ) {
@@ -78,7 +79,7 @@ actor LeaderDuties: LoopActor {
             replica.isReadyLeader
         else { return }
         let status = replica.status
-        let now = loop.clock.monotonicNanoseconds
+        let now = loop.clock.monotonic
         let partition = published.current.partition(ofGroup: groupID)
         led[groupID] = Led(
             term: status.term,
@@ -135,8 +136,8 @@ actor LeaderDuties: LoopActor {
     // MARK: Checks
 
     private func schedule(after delay: Int64) {
-        let deadline = loop.clock.monotonicNanoseconds + delay
-        if let timer, timer.body != nil, timer.deadline <= deadline { return }
+        let deadline = loop.clock.monotonic + delay
+        if let timer, timer.body != nil, MonotonicTime(timer.deadline) <= deadline { return }
         timer?.cancel()
         timer = loop.schedule(after: delay) { [weak self] in
             self?.onLoop { $0.look() }
@@ -148,7 +149,7 @@ actor LeaderDuties: LoopActor {
         timer = nil
         guard !isLeaving else { return }
         var findings = Findings()
-        let now = loop.clock.monotonicNanoseconds
+        let now = loop.clock.monotonic
         let peersChanged = manager.peers != peers
         peers = manager.peers
         let isForAll = peersChanged || now >= allDue
@@ -196,9 +197,9 @@ actor LeaderDuties: LoopActor {
         let voters = known.watch.update(
             status,
             linked: manager.peers,
-            cameBack: manager.cameBack,
+            cameBack: { manager.cameBack($0).map(MonotonicTime.init(_:)) },
             transportDelay: manager.replica(groupID)?.transportDelay ?? 0,
-            at: loop.clock.monotonicNanoseconds
+            at: loop.clock.monotonic
         )
         let reported = known.isReported ? inSync.voters(of: groupID, in: status.term) : nil
         inSync.set(groupID, voters, in: status.term)
@@ -209,8 +210,8 @@ actor LeaderDuties: LoopActor {
                     groupID: groupID,
                     PartitionLeadership(
                         leader: nodeID,
-                        epoch: Int32(truncatingIfNeeded: status.term.rawValue),
-                        inSync: voters.map { Int32(truncatingIfNeeded: $0.rawValue) }
+                        epoch: LeaderEpoch(status.term),
+                        inSync: voters.map(\.node)
                     )
                 )
             )
@@ -255,7 +256,7 @@ actor LeaderDuties: LoopActor {
         case .report:
             // Removed members may delete their replicas because of the report, so it must be final.
             guard replica.settleMembership() else { return }
-            let now = loop.clock.monotonicNanoseconds
+            let now = loop.clock.monotonic
             if let last = reported[groupID], last.revision == assignment.revision,
                 now - last.at < Self.reportTimeout
             {
@@ -265,7 +266,7 @@ actor LeaderDuties: LoopActor {
             findings.members.append(
                 GroupMembersReport(
                     groupID: groupID,
-                    epoch: Int32(truncatingIfNeeded: status.term.rawValue),
+                    epoch: LeaderEpoch(status.term),
                     revision: assignment.revision,
                     members: members,
                     commit: status.commit.rawValue
@@ -274,9 +275,9 @@ actor LeaderDuties: LoopActor {
         }
     }
 
-    private func caughtUp(_ groupID: UInt64, _ status: RaftStatus) -> [Int32] {
+    private func caughtUp(_ groupID: UInt64, _ status: RaftStatus) -> [NodeID] {
         (led[groupID]?.watch.caughtUp(status, linked: manager.peers) ?? [])
-            .map { Int32(truncatingIfNeeded: $0.rawValue) }
+            .map(\.node)
     }
 
     // MARK: Handing over
@@ -285,10 +286,10 @@ actor LeaderDuties: LoopActor {
     /// did.
     ///
     /// A leadership that has only just arrived stays for a while, whatever brought it here.
-    func transfer(_ groupID: UInt64, to target: Int32) -> Bool {
+    func transfer(_ groupID: UInt64, to target: NodeID) -> Bool {
         guard let replica = manager.replica(groupID), replica.isReadyLeader else { return false }
         guard let known = led[groupID],
-            loop.clock.monotonicNanoseconds - known.since >= Self.stay
+            loop.clock.monotonic - known.since >= Self.stay
         else { return false }
         let status = replica.status
         let id = ReplicaID(node: target)
@@ -310,8 +311,8 @@ actor LeaderDuties: LoopActor {
     /// other node leads.
     func handOver(
         metadata: Bool,
-        _ counts: [Int32: Int]
-    ) -> (left: Int, counts: [Int32: Int]) {
+        _ counts: [NodeID: Int]
+    ) -> (left: Int, counts: [NodeID: Int]) {
         isLeaving = true
         var counts = counts
         var left = 0
@@ -333,7 +334,7 @@ actor LeaderDuties: LoopActor {
             guard status.transferee == nil, inFlight < Self.concurrentHandovers else { continue }
             let best = candidates.map(\.match).max() ?? .zero
             let ready = candidates.filter { $0.match == best }
-                .map { Int32(truncatingIfNeeded: $0.id.rawValue) }
+                .map(\.id.node)
             let target = published.current.preferredLeaders(among: ready, ofGroup: replica.group)
                 .min { (counts[$0] ?? 0, $0) < (counts[$1] ?? 0, $1) }
             guard let target else { continue }
@@ -353,7 +354,7 @@ actor LeaderDuties: LoopActor {
 
     /// Excludes a node that is also stopping, since it would have to transfer the leadership again.
     private func mayLead(_ id: ReplicaID) -> Bool {
-        let broker = published.current.broker(Int32(truncatingIfNeeded: id.rawValue))
+        let broker = published.current.broker(id.node)
         return broker.map(\.isUsable) ?? true
     }
 
@@ -366,7 +367,7 @@ actor LeaderDuties: LoopActor {
 extension GroupMembers {
     package init(_ membership: Membership) {
         let ids = { (replicas: [ReplicaID]) in
-            replicas.map { Int32(truncatingIfNeeded: $0.rawValue) }
+            replicas.map(\.node)
         }
         self.init(
             voters: ids(membership.voters),
@@ -377,7 +378,7 @@ extension GroupMembers {
 }
 
 extension ConfigurationChange {
-    init(addLearners learners: [Int32], addVoters voters: [Int32], remove leaving: [Int32]) {
+    init(addLearners learners: [NodeID], addVoters voters: [NodeID], remove leaving: [NodeID]) {
         self.init(
             learners.map { .init(.addLearner, ReplicaID(node: $0)) }
                 + voters.map { .init(.addVoter, ReplicaID(node: $0)) }

@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaProtocol
 import NodeCore
 import Partitions
 import Platform
@@ -37,19 +38,19 @@ actor LeadershipBalance: LoopActor {
         let hasFullDisk: Bool
     }
 
-    private let nodeID: Int32
+    private let nodeID: NodeID
     private let moves: LeadershipMoves
     /// One per loop.
     private let duties: [LeaderDuties]
     private let worker: Worker
-    private var settlesAt: Int64 = 0
+    private var settlesAt: MonotonicTime = 0
     private var needsCheck = true
     /// Whether the last check found every partition with its preferred leader.
     private var isSettled = false
     private var isRunning = false
     private var isEnabled = false
     /// When groups that were tried may be tried again.
-    private var retryTimes: [UInt64: Int64] = [:]
+    private var retryTimes: [UInt64: MonotonicTime] = [:]
     /// The next backoff for each group that was transferred.
     private var backoffs: [UInt64: Int64] = [:]
 
@@ -63,7 +64,7 @@ actor LeadershipBalance: LoopActor {
 
     func start() {
         isEnabled = true
-        settlesAt = loop.clock.monotonicNanoseconds + Self.settleDelay
+        settlesAt = loop.clock.monotonic + Self.settleDelay
         begin()
     }
 
@@ -71,7 +72,7 @@ actor LeadershipBalance: LoopActor {
     func changed(_ delta: MetadataDelta) {
         let image = moves.cluster.image
         if !delta.brokers.isEmpty || !delta.removedBrokers.isEmpty {
-            settlesAt = loop.clock.monotonicNanoseconds + Self.settleDelay
+            settlesAt = loop.clock.monotonic + Self.settleDelay
             needsCheck = true
             backoffs = [:]
         }
@@ -101,7 +102,7 @@ actor LeadershipBalance: LoopActor {
 
     private func run() async {
         while needsCheck && isEnabled {
-            let now = loop.clock.monotonicNanoseconds
+            let now = loop.clock.monotonic
             guard now >= settlesAt else {
                 await loop.sleep(nanoseconds: settlesAt - now)
                 continue

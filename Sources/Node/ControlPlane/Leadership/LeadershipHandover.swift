@@ -1,4 +1,5 @@
 import Admin
+import KafkaProtocol
 import NodeCore
 import Partitions
 import Platform
@@ -17,14 +18,14 @@ struct LeadershipHandover {
 
     private let partition: Partition
     private let target: ReplicaID
-    private let deadline: Int64
+    private let deadline: MonotonicTime
     /// The term in which the transfer began.
     private let term: Term
     private var attempts = 0
     /// When the last attempt was first seen to be aborted.
-    private var gaveUp: Int64?
+    private var gaveUp: MonotonicTime?
 
-    init(of partition: Partition, to target: ReplicaID, by deadline: Int64) {
+    init(of partition: Partition, to target: ReplicaID, by deadline: MonotonicTime) {
         self.partition = partition
         self.target = target
         self.deadline = deadline
@@ -39,7 +40,7 @@ struct LeadershipHandover {
         let status = replica.status
         guard status.membership.voters.contains(target) else {
             return .notAReplica(
-                replicas: status.membership.voters.map { Int32(truncatingIfNeeded: $0.rawValue) }
+                replicas: status.membership.voters.map(\.node.rawValue)
             )
         }
         if let other = status.transferee, other != target { return .busy }
@@ -49,7 +50,7 @@ struct LeadershipHandover {
     }
 
     /// Begins an attempt if one is due; returns the final result once it is known.
-    mutating func step(at now: Int64) -> LeadershipTransfer? {
+    mutating func step(at now: MonotonicTime) -> LeadershipTransfer? {
         let info = replica.info
         if info.leader == target { return .transferred }
         if let leader = info.leader, info.term > term, !info.isLeader {

@@ -37,18 +37,18 @@ package struct LeadershipMoves: NodeCallHandler {
     package func transferLeadership(
         topic: String,
         partition: Int32,
-        to node: Int32
+        to node: NodeID
     ) async -> LeadershipTransfer {
         let id = TopicPartition(topic: topic, partition: partition)
         let clock = cluster.loop.clock
-        let deadline = clock.monotonicNanoseconds + Self.leaderTimeout
+        let deadline = clock.monotonic + Self.leaderTimeout
         while true {
             guard let found = await status(of: id) else { return .unknownPartition }
-            guard found.replicas.contains(node) else {
+            guard found.replicas.contains(node.rawValue) else {
                 return .notAReplica(replicas: found.replicas)
             }
-            let outcome = await ask(found.leader, id, to: node)
-            guard outcome == .leaderless, clock.monotonicNanoseconds < deadline else {
+            let outcome = await ask(found.leader.map(NodeID.init(_:)), id, to: node)
+            guard outcome == .leaderless, clock.monotonic < deadline else {
                 return outcome
             }
             await cluster.loop.sleep(nanoseconds: Self.pause)
@@ -69,9 +69,9 @@ package struct LeadershipMoves: NodeCallHandler {
     }
 
     private func ask(
-        _ leader: Int32?,
+        _ leader: NodeID?,
         _ id: TopicPartition,
-        to node: Int32
+        to node: NodeID
     ) async -> LeadershipTransfer {
         guard let leader else { return .leaderless }
         guard leader != node else { return .alreadyLeader }
@@ -97,7 +97,7 @@ package struct LeadershipMoves: NodeCallHandler {
     }
 
     /// Hands a leadership of this node over.
-    private func transferHere(_ id: TopicPartition, to node: Int32) async -> LeadershipTransfer {
+    private func transferHere(_ id: TopicPartition, to node: NodeID) async -> LeadershipTransfer {
         guard let shard = shard(of: id) else { return .unknownPartition }
         guard cluster.isLive(node) else {
             return .targetUnavailable(reason: "node \(node) is down")
@@ -111,18 +111,18 @@ package struct LeadershipMoves: NodeCallHandler {
     /// Returns once the target leads or the transfer has failed.
     static func handOver(
         _ id: TopicPartition,
-        to node: Int32,
+        to node: NodeID,
         on shard: isolated PartitionShard
     ) async -> LeadershipTransfer {
         guard let partition = shard.partition(id), !partition.hasFailed,
             partition.leaderEpoch != nil
         else { return .leaderless }
         let loop = shard.loop
-        let deadline = loop.clock.monotonicNanoseconds + Self.transferTimeout
+        let deadline = loop.clock.monotonic + Self.transferTimeout
         var handover = LeadershipHandover(of: partition, to: ReplicaID(node: node), by: deadline)
         if let refusal = handover.refusal { return refusal }
         while true {
-            if let outcome = handover.step(at: loop.clock.monotonicNanoseconds) { return outcome }
+            if let outcome = handover.step(at: loop.clock.monotonic) { return outcome }
             await loop.sleep(nanoseconds: Self.pause)
         }
     }

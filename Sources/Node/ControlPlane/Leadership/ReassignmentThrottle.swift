@@ -1,5 +1,7 @@
 import ClusterMetadata
+import KafkaProtocol
 import NodeCore
+import Platform
 import Raft
 import RaftRuntime
 import Synchronization
@@ -14,10 +16,10 @@ final class ReassignmentThrottle: LearnerThrottle {
         private static let minMessageBytes = 1024.0
 
         var balance = 0.0
-        var refilledAt: Int64?
+        var refilledAt: MonotonicTime?
 
         /// One tick's worth of bytes, or 0 while nothing may be sent.
-        mutating func allowance(rate: Int64, tickSeconds: Double, now: Int64) -> Int {
+        mutating func allowance(rate: Int64, tickSeconds: Double, now: MonotonicTime) -> Int {
             let perTick = Double(rate) * tickSeconds
             let elapsed = max(0, now - (refilledAt ?? now))
             balance = min(
@@ -33,18 +35,18 @@ final class ReassignmentThrottle: LearnerThrottle {
     private struct State {
         var plan = ThrottlePlan()
         var leader = Bucket()
-        var followers: [Int32: Bucket] = [:]
+        var followers: [NodeID: Bucket] = [:]
     }
 
     let snapshotSlots: SnapshotLimits
-    private let nodeID: Int32
+    private let nodeID: NodeID
     private let tickSeconds: Double
     private let published: PublishedImage
     private let state = Mutex(State())
     /// The Raft groups that have incoming replicas.
     private let moving = Mutex(Set<UInt64>())
 
-    init(nodeID: Int32, config: RaftConfig, published: PublishedImage) {
+    init(nodeID: NodeID, config: RaftConfig, published: PublishedImage) {
         self.nodeID = nodeID
         self.published = published
         snapshotSlots = SnapshotLimits(config)
@@ -74,7 +76,8 @@ final class ReassignmentThrottle: LearnerThrottle {
     func applies(to group: UInt64) -> Bool { state.withLock { $0.plan.partitions[group] != nil } }
 
     func allowance(for learner: ReplicaID, of group: UInt64, now: Int64) -> Int? {
-        state.withLock { state -> Int? in
+        let now = MonotonicTime(now)
+        return state.withLock { state -> Int? in
             guard let limits = state.plan.partitions[group] else { return nil }
             var allowance: Int?
             if limits.isLeaderThrottled, let rate = state.plan.leaderRate {

@@ -2,20 +2,21 @@ import Admin
 import Bytes
 import KafkaProtocol
 import NodeCore
+import Platform
 
 /// The request that a partition's leader hand over to another node.
 struct TransferRequest: Sendable, Equatable, BinaryCodable {
     var id: TopicPartition
-    var node: Int32
+    var node: NodeID
 
-    init(_ id: TopicPartition, to node: Int32) {
+    init(_ id: TopicPartition, to node: NodeID) {
         self.id = id
         self.node = node
     }
 
     static let layout = Layout(
         { Self(TopicPartition(topic: $2, partition: $1), to: $0) },
-        fields: Field(\.node, as: .standard.nonNegative),
+        fields: Field(\.node, as: Int32.layout.nonNegative.typed(as: NodeID.self)),
         Field(\.id.partition),
         Field(\.id.topic, as: .shortText)
     ).ignoringTrailingBytes

@@ -36,7 +36,7 @@ package final class ClusterPeers: MemberService {
 
     package func exchange(_ request: ByteSlice, isHost: (String) -> Bool) -> ByteSlice? {
         guard let request = try? MemberRequest(decoding: request) else { return nil }
-        let now = clock.monotonicNanoseconds
+        let now = clock.monotonic
         return update { $0.respond(to: request, now: now, isHost: isHost) }.encoded()
     }
 

@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import NodeCore
 import Partitions
 import Platform
@@ -24,7 +25,7 @@ package actor MemberDiscovery: LoopActor {
     private let metadata: MetadataService
     private let shard: PartitionShard
     private let log = Logger("cluster")
-    private var connected: (addresses: [Int32: SocketAddress], unasked: Set<Int32>)?
+    private var connected: (addresses: [NodeID: SocketAddress], unasked: Set<NodeID>)?
     private var asking: [SocketAddress] = []
     /// Why each of these refused the last exchange, so that a reason is logged once.
     private var refusals: [SocketAddress: String] = [:]
@@ -115,7 +116,7 @@ package actor MemberDiscovery: LoopActor {
     private func runRound() {
         guard !isStopped else { return }
         scheduleRound()
-        let now = loop.clock.monotonicNanoseconds
+        let now = loop.clock.monotonic
         let links = shard.manager.peers
         let linked = Set(peers.table.addresses.keys.filter { links.isLinked(ReplicaID(node: $0)) })
         peers.update { $0.refresh(linked: linked, now: now) }

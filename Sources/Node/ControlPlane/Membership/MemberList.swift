@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import Platform
 
 /// The nodes of a cluster and those it has removed, as of some committed metadata.
@@ -8,14 +9,14 @@ import Platform
 /// Nodes pass it on outside Raft, so that one with old metadata finds those that have the new.
 package struct MemberList: Sendable, Equatable {
     package struct Member: Sendable, Equatable {
-        package let id: Int32
+        package let id: NodeID
         package let raft: SocketAddress
         /// Zero once an operator has given the directory up.
         package let directoryID: KafkaUUID
     }
 
     /// Of two lists, the one with the higher version is the later; 0 if nothing is known.
-    package var version: Int64 = 0
+    package var version: BrokerEpoch = 0
     package var members: [Member] = []
     package var removed: [RemovedNode] = []
 
@@ -36,7 +37,7 @@ package struct MemberList: Sendable, Equatable {
         removed = image.removedNodes
     }
 
-    func member(_ id: Int32) -> Member? { members.first { $0.id == id } }
+    func member(_ id: NodeID) -> Member? { members.first { $0.id == id } }
 
     package func hasRemoved(_ directoryID: KafkaUUID) -> Bool {
         removed.contains { $0.directoryID == directoryID }
@@ -63,7 +64,7 @@ extension MemberList: BinaryCodable {
 extension MemberList.Member: BinaryCodable {
     package static let layout = Layout(
         Self.init,
-        fields: Field(\.id, as: .standard.nonNegative),
+        fields: Field(\.id, as: Int32.layout.nonNegative.typed(as: NodeID.self)),
         Field(\.raft, as: Layout(SocketAddress.init(host:port:), \.host, \.port)),
         Field(\.directoryID)
     )

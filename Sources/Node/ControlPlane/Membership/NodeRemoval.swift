@@ -21,7 +21,7 @@ package struct NodeRemoval: Sendable {
 
     private var image: MetadataImage { cluster.image }
 
-    package func replaceNode(_ id: Int32) async -> NodeChangeResult {
+    package func replaceNode(_ id: NodeID) async -> NodeChangeResult {
         guard let known = image.broker(id) else { return .unknownNode }
         let directoryID = known.registration.directoryID
         return await write(.replaceBroker(id: id, directoryID: directoryID))
@@ -29,7 +29,7 @@ package struct NodeRemoval: Sendable {
 
     /// Removes the node as a metadata voter first, since an absent voter counts towards the quorum
     /// size.
-    package func removeNode(_ id: Int32) async -> NodeChangeResult {
+    package func removeNode(_ id: NodeID) async -> NodeChangeResult {
         guard image.broker(id) != nil else { return .unknownNode }
         let isMovingKept = await drainKeptReplicas(of: id)
         let image = image
@@ -46,9 +46,9 @@ package struct NodeRemoval: Sendable {
         }
         let given = await replaceNode(id)
         guard given == .done else { return given }
-        let deadline = cluster.loop.clock.monotonicNanoseconds + Self.timeout
+        let deadline = cluster.loop.clock.monotonic + Self.timeout
         while await isInQuorum(id) {
-            guard cluster.loop.clock.monotonicNanoseconds < deadline else {
+            guard cluster.loop.clock.monotonic < deadline else {
                 return .unavailable(reason: "node \(id) is still in the metadata quorum; ask again")
             }
             await cluster.loop.sleep(nanoseconds: Self.pause)
@@ -60,7 +60,7 @@ package struct NodeRemoval: Sendable {
     /// a drain moves.
     ///
     /// - Returns: Whether only such replicas remained and the node is draining.
-    private func drainKeptReplicas(of id: Int32) async -> Bool {
+    private func drainKeptReplicas(of id: NodeID) async -> Bool {
         let image = image
         guard let known = image.broker(id), known.isDraining || known.isFenced,
             case let kept = image.keptReplicaCount(on: id), kept > 0,
@@ -71,7 +71,7 @@ package struct NodeRemoval: Sendable {
         return true
     }
 
-    package func setDraining(_ isDraining: Bool, of id: Int32) async -> NodeChangeResult {
+    package func setDraining(_ isDraining: Bool, of id: NodeID) async -> NodeChangeResult {
         guard image.broker(id) != nil else { return .unknownNode }
         do {
             // A leader of an earlier release could not read the command.
@@ -83,7 +83,7 @@ package struct NodeRemoval: Sendable {
     }
 
     /// The metadata leader completes the removal, whether or not anybody waits for it.
-    private func removeDrained(_ id: Int32) async -> NodeChangeResult {
+    private func removeDrained(_ id: NodeID) async -> NodeChangeResult {
         guard id != cluster.nodeID else {
             return .refused(reason: "node \(id) cannot remove itself; ask another node")
         }
@@ -105,7 +105,7 @@ package struct NodeRemoval: Sendable {
     }
 
     /// Whether the node is a metadata voter or learner, according to this node's copy of the log.
-    private func isInQuorum(_ id: Int32) async -> Bool {
+    private func isInQuorum(_ id: NodeID) async -> Bool {
         guard let group = await cluster.metadata.view().group else { return true }
         return GroupMembers(group.membership).contains(id)
     }

@@ -1,4 +1,5 @@
 import Bytes
+import KafkaProtocol
 import NodeCore
 import Platform
 import RaftRuntime
@@ -12,14 +13,16 @@ package final class PeerReleases: Sendable {
         encoding: { ByteSlice($0) }
     )
 
-    private let known = Mutex<[Int32: (incarnation: UInt64, version: String)]>([:])
+    private let known = Mutex<[NodeID: (incarnation: UInt64, version: String)]>([:])
 
     package init() {}
 
     /// Returns the release of each live peer that responds, by node id.
-    package func all(livePeers: [Int32: UInt64], _ calls: (any NodeCalls)?) async -> [Int32: String]
-    {
-        var versions: [Int32: String] = [:]
+    package func all(
+        livePeers: [NodeID: UInt64],
+        _ calls: (any NodeCalls)?
+    ) async -> [NodeID: String] {
+        var versions: [NodeID: String] = [:]
         for (id, incarnation) in livePeers.sorted(by: { $0.key < $1.key }) {
             if let entry = known.withLock({ $0[id] }), entry.incarnation == incarnation {
                 versions[id] = entry.version

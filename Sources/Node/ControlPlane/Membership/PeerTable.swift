@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import NodeCore
 import Platform
 import Raft
@@ -14,7 +15,7 @@ import Raft
 struct PeerTable: Sendable {
     private struct Candidate {
         let node: MemberList.Member
-        let expires: Int64
+        let expires: MonotonicTime
     }
 
     static let maxCandidates = 64
@@ -23,12 +24,12 @@ struct PeerTable: Sendable {
     let own: MemberList.Member
     private let settings: ClusterSettings
     private(set) var list: MemberList
-    private var candidates: [Int32: Candidate] = [:]
+    private var candidates: [NodeID: Candidate] = [:]
     /// Whether some cluster has registered this data directory.
     private var isRegistered: Bool
-    private var linked: Set<Int32> = []
+    private var linked: Set<NodeID> = []
     /// The members that a joining node has yet to ask: until then they would refuse its connections.
-    private(set) var unasked: Set<Int32> = []
+    private(set) var unasked: Set<NodeID> = []
 
     init(
         own: MemberList.Member,
@@ -48,10 +49,10 @@ struct PeerTable: Sendable {
     }
 
     /// The cluster's nodes, this one among them, without those that only ask to be let in.
-    var nodeIDs: [Int32] { Set(configured.map(\.id) + list.members.map(\.id) + [own.id]).sorted() }
+    var nodeIDs: [NodeID] { Set(configured.map(\.id) + list.members.map(\.id) + [own.id]).sorted() }
 
-    var addresses: [Int32: SocketAddress] {
-        var all: [Int32: SocketAddress] = [:]
+    var addresses: [NodeID: SocketAddress] {
+        var all: [NodeID: SocketAddress] = [:]
         for member in list.members { all[member.id] = member.raft }
         for (id, candidate) in candidates { all[id] = candidate.node.raft }
         for node in configured { all[node.id] = node.raft }
@@ -92,7 +93,7 @@ struct PeerTable: Sendable {
     ///
     /// Other empty nodes agree too. So once a cluster is known, only a late initial voter
     /// qualifies: its id was never registered, and a member agrees.
-    func mayFormCluster(agreeing: [Int32]) -> Bool {
+    func mayFormCluster(agreeing: [NodeID]) -> Bool {
         guard list.version > 0 else { return true }
         return list.member(own.id) == nil && !list.removed.contains { $0.id == own.id }
             && agreeing.contains { list.member($0) != nil }
@@ -128,7 +129,7 @@ struct PeerTable: Sendable {
         list.removed.append(RemovedNode(id: own.id, directoryID: own.directoryID))
     }
 
-    mutating func refresh(linked: Set<Int32>, now: Int64) {
+    mutating func refresh(linked: Set<NodeID>, now: MonotonicTime) {
         self.linked = linked
         candidates = candidates.filter { $0.value.expires > now }
     }
@@ -141,7 +142,7 @@ struct PeerTable: Sendable {
 
     mutating func respond(
         to request: MemberRequest,
-        now: Int64,
+        now: MonotonicTime,
         isHost: (String) -> Bool
     ) -> MemberResponse {
         let caller = request.caller
@@ -202,7 +203,7 @@ struct PeerTable: Sendable {
     }
 
     /// Lets in a new node, a new disk, or a member at a new address; false if it has to wait.
-    private mutating func admit(_ caller: MemberList.Member, now: Int64) -> Bool {
+    private mutating func admit(_ caller: MemberList.Member, now: MonotonicTime) -> Bool {
         guard caller.directoryID != .zero, caller.id != own.id else { return true }
         if let member = list.member(caller.id) {
             let isSameNode = [.zero, caller.directoryID].contains(member.directoryID)

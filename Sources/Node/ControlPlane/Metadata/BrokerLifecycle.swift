@@ -26,7 +26,7 @@ package struct BrokerLifecycle: MetadataObserver {
         in metadata: isolated MetadataService
     ) async throws(MetadataError) {
         let command = MetadataCommand(.registerBroker(registration, clusterID: clusterID))
-        let waiting = LastingCondition(clock: metadata.clock)
+        let waiting = LastingCondition(clock: metadata.clock.system)
         while true {
             do throws(MetadataError) {
                 let response = try await metadata.write(command)
@@ -77,8 +77,8 @@ package struct BrokerLifecycle: MetadataObserver {
         within nanoseconds: Int64
     ) async {
         let command = MetadataCommand(.stopBroker(id: metadata.nodeID, epoch: metadata.brokerEpoch))
-        let deadline = metadata.clock.monotonicNanoseconds + nanoseconds
-        while metadata.clock.monotonicNanoseconds < deadline {
+        let deadline = metadata.clock.system.monotonic + nanoseconds
+        while metadata.clock.system.monotonic < deadline {
             if case .responded = await metadata.attempt(command, deadline) { return }
             await metadata.loop.sleep(nanoseconds: MetadataService.pause)
         }

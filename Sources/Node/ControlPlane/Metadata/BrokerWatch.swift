@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import NodeCore
 import Partitions
 import Platform
@@ -17,7 +18,7 @@ package actor BrokerWatch: LoopActor, MetadataObserver {
 
     package nonisolated let loop: EventLoop
 
-    private let nodeID: Int32
+    private let nodeID: NodeID
     private let incarnation: KafkaUUID
     /// Nanoseconds between checks.
     private let interval: Int64
@@ -100,7 +101,8 @@ package actor BrokerWatch: LoopActor, MetadataObserver {
     }
 
     /// Whether heartbeats arrive from the registered process, rather than another with its node id.
-    static func isResponsive(_ broker: MetadataImage.Broker, _ livePeers: [Int32: UInt64]) -> Bool {
+    static func isResponsive(_ broker: MetadataImage.Broker, _ livePeers: [NodeID: UInt64]) -> Bool
+    {
         guard let incarnation = livePeers[broker.id] else { return false }
         return broker.registration.incarnation == NodeIncarnation.id(of: incarnation)
     }

@@ -17,8 +17,8 @@ package enum MetadataAcknowledgement: Sendable {
 /// later.
 struct EarlyAcknowledgements {
     private struct Batch {
-        let offset: Int64
-        let epoch: Int32
+        let offset: Offset
+        let epoch: LeaderEpoch
     }
 
     private var open: [Batch] = []
@@ -37,7 +37,7 @@ struct EarlyAcknowledgements {
     }
 
     /// A change was acknowledged that is not committed yet.
-    mutating func add(offset: Int64, epoch: Int32) {
+    mutating func add(offset: Offset, epoch: LeaderEpoch) {
         let index = open.lastIndex { $0.offset < offset }.map { $0 + 1 } ?? 0
         open.insert(Batch(offset: offset, epoch: epoch), at: index)
         inFlight.set(open.count)
@@ -45,17 +45,17 @@ struct EarlyAcknowledgements {
 
     /// Notes a committed batch; returns how many acknowledged changes it shows to be lost.
     mutating func committed(_ batch: RecordBatch) -> Int {
-        settle(below: batch.nextOffset.rawValue) {
-            $0.offset == batch.baseOffset.rawValue
-                && $0.epoch == batch.partitionLeaderEpoch.rawValue
+        settle(below: batch.nextOffset) {
+            $0.offset == batch.baseOffset
+                && $0.epoch == batch.partitionLeaderEpoch
         }
     }
 
     /// A snapshot has replaced the log below `end`; the outcome of changes there is unknown, so
     /// they count as lost.
-    mutating func replaced(below end: Int64) -> Int { settle(below: end) { _ in false } }
+    mutating func replaced(below end: Offset) -> Int { settle(below: end) { _ in false } }
 
-    private mutating func settle(below end: Int64, isKept: (Batch) -> Bool) -> Int {
+    private mutating func settle(below end: Offset, isKept: (Batch) -> Bool) -> Int {
         guard let first = open.first, first.offset < end else { return 0 }
         let count = open.firstIndex { $0.offset >= end } ?? open.count
         let gone = open[..<count].count { !isKept($0) }

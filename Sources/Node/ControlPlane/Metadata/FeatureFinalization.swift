@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 
 /// The metadata leader raises the feature level once every node supports a higher one.
 enum FeatureFinalization {
@@ -21,7 +22,7 @@ enum FeatureFinalization {
     static func register(
         _ broker: BrokerRegistration,
         by command: MetadataCommand,
-        running: [Int32: UInt64],
+        running: [NodeID: UInt64],
         with controller: inout MetadataController
     ) -> Decision<MetadataResult> {
         var running = running
@@ -40,7 +41,7 @@ enum FeatureFinalization {
     }
 
     private static func finalize(
-        running: [Int32: UInt64],
+        running: [NodeID: UInt64],
         isNewCluster: Bool,
         in draft: inout MetadataDraft
     ) {
@@ -56,7 +57,7 @@ enum FeatureFinalization {
     /// After a crash of the whole cluster, no leader was running that could have fenced it.
     private static func fencePredecessor(
         of new: BrokerRegistration,
-        running: [Int32: UInt64],
+        running: [NodeID: UInt64],
         in draft: inout MetadataDraft
     ) {
         guard let known = draft.image.broker(new.id), known.registration.raft != new.raft,

@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaProtocol
 import Platform
 
 /// Reports this node's leaderships, in-sync replicas and group members to the metadata, for nodes
@@ -13,13 +14,13 @@ actor LeadershipReports: LoopActor {
 
     nonisolated let loop: EventLoop
 
-    private let nodeID: Int32
+    private let nodeID: NodeID
     private let metadata: MetadataService
     private var due: [UInt64: PartitionLeadership] = [:]
     private var members: [UInt64: GroupMembersReport] = [:]
     private var isRunning = false
 
-    init(loop: EventLoop, nodeID: Int32, metadata: MetadataService) {
+    init(loop: EventLoop, nodeID: NodeID, metadata: MetadataService) {
         self.loop = loop
         self.nodeID = nodeID
         self.metadata = metadata

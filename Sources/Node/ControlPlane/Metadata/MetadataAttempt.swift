@@ -7,7 +7,7 @@ import NodeCore
 package enum MetadataAttempt: Sendable, BinaryCodable {
     /// The command took effect, and is in every image that reaches `position`, an offset of the
     /// metadata log.
-    case responded(MetadataResult, position: Int64)
+    case responded(MetadataResult, position: Offset)
     /// The command did not take effect, and must not be retried.
     case refused(MetadataError)
     /// The command did not take effect, and should be sent to another node.

@@ -1,18 +1,20 @@
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import NodeCore
 import Partitions
+import Platform
 
 /// This node's local view of the topics, their leaders and their shards.
 package final class MetadataCache: Sendable {
-    package let nodeID: Int32
+    package let nodeID: NodeID
     package let published: PublishedImage
     package let leaders: LeaderTable
     package let shards: [PartitionShard]
     private let clusterName: String
 
     package init(
-        nodeID: Int32,
+        nodeID: NodeID,
         clusterName: String,
         published: PublishedImage,
         leaders: LeaderTable,
@@ -40,7 +42,7 @@ package final class MetadataCache: Sendable {
     package func leadership(
         of partition: MetadataImage.Partition,
         in image: MetadataImage
-    ) -> (leader: Int32, epoch: Int32)? {
+    ) -> (leader: NodeID, epoch: LeaderEpoch)? {
         if let epoch = leaders.epoch(of: partition.groupID) { return (nodeID, epoch) }
         let view = image.clientView(of: partition)
         // Metadata that names this node is out of date, since it does not lead.
@@ -48,7 +50,7 @@ package final class MetadataCache: Sendable {
     }
 
     /// Returns a partition's leader, if that is another node.
-    package func otherLeader(of partition: MetadataImage.Partition) -> Int32? {
+    package func otherLeader(of partition: MetadataImage.Partition) -> NodeID? {
         // A local replica knows the leader, which avoids copying the image.
         let leader =
             leaders.leader(of: partition.groupID)?.id ?? leaders.leader(of: partition, in: image)

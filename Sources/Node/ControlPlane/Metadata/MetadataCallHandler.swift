@@ -30,7 +30,7 @@ package final class MetadataCallHandler: NodeCallHandler {
     /// Whether this node starts without a log of the metadata.
     private let isNew: Bool
     /// The data directories of nodes that started without a log, as seen by this process.
-    private let newDirectories = Mutex<[Int32: KafkaUUID]>([:])
+    private let newDirectories = Mutex<[NodeID: KafkaUUID]>([:])
 
     package init(_ metadata: MetadataService, network: ClusterNetwork, isNew: Bool) {
         self.metadata = metadata
@@ -50,7 +50,7 @@ package final class MetadataCallHandler: NodeCallHandler {
     }
 
     private func introduce(
-        _ node: Int32,
+        _ node: NodeID,
         with directoryID: KafkaUUID,
         in metadata: isolated MetadataService
     ) async -> Introduction? {
@@ -105,7 +105,7 @@ package final class MetadataCallHandler: NodeCallHandler {
 
     /// Returns the response to a node without a metadata log; `nil` if it cannot be determined yet.
     private func introduction(
-        to node: Int32,
+        to node: NodeID,
         _ directoryID: KafkaUUID,
         in metadata: isolated MetadataService
     ) async -> Introduction? {
@@ -128,7 +128,7 @@ package final class MetadataCallHandler: NodeCallHandler {
     /// removed.
     private func introduction(
         to broker: MetadataImage.Broker?,
-        _ node: Int32,
+        _ node: NodeID,
         in group: PartitionReplica.Info
     ) -> Introduction? {
         if let broker, !broker.mayBeReplaced {

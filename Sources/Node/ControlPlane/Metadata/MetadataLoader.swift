@@ -52,7 +52,7 @@ final class MetadataLoader: StateLoader {
                 try MetadataRecord(decoding: $0)
             }
         } catch {
-            let part = "batch at offset \(batch.baseOffset.rawValue)"
+            let part = "batch at offset \(batch.baseOffset)"
             if case .unsupportedVersion? = error as? MalformedBytes {
                 throw .laterVersion(part: part)
             }

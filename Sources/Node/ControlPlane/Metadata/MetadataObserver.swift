@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaProtocol
 
 /// Follows the ``MetadataService``, which retains it and calls it on the first event loop.
 package protocol MetadataObserver: Sendable {
@@ -7,11 +8,11 @@ package protocol MetadataObserver: Sendable {
 
     func leadershipChanged(isLeader: Bool)
 
-    func votersChanged(to voters: [Int32])
+    func votersChanged(to voters: [NodeID])
 }
 
 extension MetadataObserver {
     package func imageChanged(_ delta: MetadataDelta, in metadata: MetadataService) {}
     package func leadershipChanged(isLeader: Bool) {}
-    package func votersChanged(to voters: [Int32]) {}
+    package func votersChanged(to voters: [NodeID]) {}
 }

@@ -12,7 +12,7 @@ extension MetadataService {
     package var controllerSettings: MetadataController.Settings { pipeline.settings }
 
     package func linearizableImage() async throws(MetadataError) -> MetadataImage {
-        let deadline = clock.monotonicNanoseconds + Self.timeout
+        let deadline = clock.system.monotonic + Self.timeout
         if let network, !pipeline.isLeading, let leader, leader != nodeID {
             var attempt: MetadataAttempt?
             do {

@@ -25,11 +25,11 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     /// The shard that hosts the metadata partition.
     package nonisolated let shard: PartitionShard
     private let wal: GroupCommitWAL
-    let nodeID: Int32
+    let nodeID: NodeID
     /// The incarnation of this process; see `NodeIncarnation`.
     package nonisolated let incarnation: UInt64
     private let published: PublishedImage
-    let clock: any Clock
+    let clock: ClusterClock
     private var generator: SeededGenerator
     private(set) var pipeline: DecisionPipeline
     /// The last published image, while applied changes are unpublished; waiters resume only after
@@ -40,9 +40,9 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     private(set) var network: (any NodeCalls)?
     private var owner: (any MembershipObserver)?
     /// The other nodes, in the order in which they are asked while this node is not a group member.
-    private var others: [Int32] = []
-    /// When this node last registered as a broker, in nanoseconds of the monotonic clock.
-    private var registeredAt: Int64 = 0
+    private var others: [NodeID] = []
+    /// When this node last registered as a broker.
+    private var registeredAt: MonotonicTime = 0
     /// Reads, and decisions without records, that wait for a position to be settled or applied.
     private var waiting: [Waiting] = []
     private var producerIDs: Range<Int64> = 0..<0
@@ -51,7 +51,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     private var unreadable: UnreadableMetadata?
     private var observers: [any MetadataObserver] = []
     /// The epoch of this node's registration; 0 before it registers.
-    private(set) var brokerEpoch: Int64 = 0
+    private(set) var brokerEpoch: BrokerEpoch = 0
     package nonisolated let authorizer: Authorizer
     let log = Logger("metadata")
     private let acknowledgement: MetadataAcknowledgement
@@ -59,7 +59,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     private let protection: (any CredentialProtection)?
 
     private struct Waiting {
-        let isOver: (DecisionPipeline, _ end: Int64) -> Bool
+        let isOver: (DecisionPipeline, _ end: Offset) -> Bool
         let continuation: UnsafeContinuation<Void, Never>
     }
 
@@ -75,7 +75,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         protection: (any CredentialProtection)?,
         policy: NodePolicy,
         published: PublishedImage,
-        clock: any Clock,
+        clock: ClusterClock,
         generator: SeededGenerator
     ) {
         self.loop = loop
@@ -144,8 +144,8 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         if pipeline.isLeading { observer.leadershipChanged(isLeader: true) }
     }
 
-    func registered(epoch: Int64) {
-        (brokerEpoch, registeredAt) = (epoch, clock.monotonicNanoseconds)
+    func registered(epoch: BrokerEpoch) {
+        (brokerEpoch, registeredAt) = (epoch, clock.system.monotonic)
     }
 
     /// Waits until the write-ahead log has a record of the metadata; false if it cannot be written.
@@ -157,7 +157,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     }
 
     /// Other nodes can be asked from now on.
-    func connect(_ network: any NodeCalls, others: [Int32], owner: (any MembershipObserver)?) {
+    func connect(_ network: any NodeCalls, others: [NodeID], owner: (any MembershipObserver)?) {
         self.owner = owner
         self.network = network
         self.others = others
@@ -185,7 +185,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         owner?.nodeWasRefused(.unreadableMetadata("\(error)"))
     }
 
-    package nonisolated func leadershipChanged(to epoch: Int32?) {
+    package nonisolated func leadershipChanged(to epoch: LeaderEpoch?) {
         onLoop { $0.leadershipChanged(epoch) }
     }
 
@@ -261,7 +261,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
             pipeline.committed.restore?.epoch ?? 0,
             pipeline.committed.highestEpochFloor
         )
-        partition?.replica.expectTerms(above: Term(UInt64(max(0, epoch))))
+        partition?.replica.expectTerms(above: max(0, epoch).term)
         guard let follow else { return }
         let delta =
             isSnapshot
@@ -273,10 +273,10 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         for observer in observers { observer.imageChanged(delta, in: self) }
     }
 
-    private func leadershipChanged(_ epoch: Int32?) {
+    private func leadershipChanged(_ epoch: LeaderEpoch?) {
         notifyApplied()
         if let epoch {
-            pipeline.begin(term: UInt64(epoch))
+            pipeline.begin(term: epoch.term.rawValue)
         } else {
             // A follower's replica may have failed.
             guard pipeline.isLeading else { return resumeWaiting(end: appliedEnd) }
@@ -286,9 +286,9 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         for observer in observers { observer.leadershipChanged(isLeader: epoch != nil) }
     }
 
-    var appliedEnd: Int64 { replicatedLog.end }
+    var appliedEnd: Offset { replicatedLog.end }
 
-    private func resumeWaiting(end: Int64) {
+    private func resumeWaiting(end: Offset) {
         guard !waiting.isEmpty else { return }
         let all = waiting
         waiting = []
@@ -302,7 +302,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     }
 
     private func wait(
-        until isOver: @escaping (DecisionPipeline, _ end: Int64) -> Bool
+        until isOver: @escaping (DecisionPipeline, _ end: Offset) -> Bool
     ) async {
         await suspend(unless: unpublished == nil && isOver(pipeline, appliedEnd)) {
             waiting.append(Waiting(isOver: isOver, continuation: $0))
@@ -323,14 +323,14 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     /// The metadata leader, as far as this node knows.
     ///
     /// It is `nil` once the replica has failed, since it then receives no updates.
-    package var leader: Int32? {
+    package var leader: NodeID? {
         guard let partition, !partition.hasFailed else { return nil }
         return pipeline.isLeading
-            ? nodeID : partition.replica.info.leader.map { Int32(truncatingIfNeeded: $0.rawValue) }
+            ? nodeID : partition.replica.info.leader.map(\.node)
     }
 
     /// The incarnations of this node and of those whose heartbeats arrive.
-    var runningNodes: [Int32: UInt64] {
+    var runningNodes: [NodeID: UInt64] {
         var running = network?.livePeers ?? [:]
         running[nodeID] = incarnation
         return running
@@ -356,7 +356,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
             (command.principal, command.host) = (client.principal.description, client.host)
         }
         let client = client.flatMap { published.forwarded($0, by: nodeID) }
-        let deadline = clock.monotonicNanoseconds + Self.timeout
+        let deadline = clock.system.monotonic + Self.timeout
         while true {
             let attempt = await attempt(command, deadline, for: client)
             switch attempt {
@@ -373,7 +373,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
             case .refused(let failure): throw failure
             case .notLeading(let failure), .unknown(let failure):
                 if case .unknown = attempt { command.isRetry = true }
-                guard clock.monotonicNanoseconds < deadline, !hasFailed else {
+                guard clock.system.monotonic < deadline, !hasFailed else {
                     // An earlier attempt may still be committed, whatever kept this one from starting.
                     let isOpen = command.isRetry && failure.code != .kafkaStorageError
                     throw isOpen ? .init(.requestTimedOut, failure.message) : failure
@@ -385,7 +385,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
 
     func attempt(
         _ command: MetadataCommand,
-        _ deadline: Int64,
+        _ deadline: MonotonicTime,
         for client: ForwardedClient? = nil
     ) async -> MetadataAttempt {
         if let unreadable { return .refused(.init(.kafkaStorageError, "\(unreadable)")) }
@@ -398,7 +398,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
                 )
             )
         }
-        let left = max(1, deadline - clock.monotonicNanoseconds)
+        let left = max(1, deadline - clock.system.monotonic)
         do {
             return try await network.send(
                 MetadataCallHandler.writeCall,
@@ -426,7 +426,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     ///
     /// No leader contacts a node that is not a member yet, or that was given up while it was down
     /// and does not know it.
-    private func nextToAsk() -> Int32? {
+    private func nextToAsk() -> NodeID? {
         guard let replica = partition?.replica, !others.isEmpty,
             brokerEpoch == 0 || !GroupMembers(replica.info.membership).contains(nodeID)
         else { return nil }
@@ -447,7 +447,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
             return .refused(.init(.invalidRequest, "the metadata leader's clock is not trusted"))
         }
         let isEarly = acknowledgement == .leader && command.mayBeAcknowledgedEarly
-        let (running, now) = (runningNodes, clock.wallMilliseconds)
+        let (running, now) = (runningNodes, clock.now)
         return await decide(until: isEarly ? .written : .committed) { controller in
             guard case .registerBroker(let broker, _) = command.request else {
                 return controller.handle(command, at: now)
@@ -466,7 +466,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     package func decide(
         until point: AppendPoint = .committed,
         _ body: (inout MetadataController) -> Decision<MetadataResult>,
-        onCommitted: ((_ offset: Int64) -> Void)? = nil
+        onCommitted: ((_ offset: Offset) -> Void)? = nil
     ) async -> MetadataAttempt {
         #if CHRONIK_PLANT
         let point = PlantedMistake.inForce == .decisionNotAwaited ? .written : point
@@ -518,7 +518,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
 
     private func respond(
         _ pending: DecisionPipeline.Pending<MetadataResult>,
-        position: Int64
+        position: Offset
     ) -> MetadataAttempt {
         do {
             return .responded(try pending.result.get(), position: position)
@@ -529,7 +529,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
 
     private func append(_ records: [MetadataRecord], until point: AppendPoint) -> PendingAppend {
         if records.contains(where: \.holdsCredential) { protection?.protect() }
-        var builder = RecordBatchBuilder(baseTimestamp: clock.wallMilliseconds)
+        var builder = RecordBatchBuilder(baseTimestamp: clock.now.rawValue)
         for record in records { builder.append(key: nil, value: record.encoded()) }
         return replicatedLog.append(
             [builder.finish()],
@@ -543,7 +543,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     }
 
     /// Waits until so much of the log is applied here; false at the deadline, or if the replica fails.
-    func waitForPosition(_ position: Int64, until deadline: Int64) async -> Bool {
+    func waitForPosition(_ position: Offset, until deadline: MonotonicTime) async -> Bool {
         await wait(before: deadline) { _, end in end >= position }
         return appliedEnd >= position
     }
@@ -554,18 +554,18 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     /// made then would lack that broker.
     package func waitForFellowNodes() async {
         let (deadline, others) = (registeredAt + .seconds(2), others)
-        guard clock.monotonicNanoseconds < deadline else { return }
+        guard clock.system.monotonic < deadline else { return }
         await wait(before: deadline) { pipeline, _ in
             others.allSatisfy { pipeline.committed.broker($0) != nil }
         }
     }
 
     private func wait(
-        before deadline: Int64,
-        until isOver: @escaping (DecisionPipeline, _ end: Int64) -> Bool
+        before deadline: MonotonicTime,
+        until isOver: @escaping (DecisionPipeline, _ end: Offset) -> Bool
     ) async {
         guard unpublished != nil || !isOver(pipeline, appliedEnd) else { return }
-        let timer = loop.schedule(after: max(1, deadline - clock.monotonicNanoseconds)) {
+        let timer = loop.schedule(after: max(1, deadline - clock.system.monotonic)) {
             [weak self] in
             self?.onLoop {
                 $0.notifyApplied()
@@ -573,7 +573,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
             }
         }
         await wait { [clock, weak partition] in
-            isOver($0, $1) || clock.monotonicNanoseconds >= deadline || partition?.hasFailed == true
+            isOver($0, $1) || clock.system.monotonic >= deadline || partition?.hasFailed == true
         }
         timer.cancel()
     }

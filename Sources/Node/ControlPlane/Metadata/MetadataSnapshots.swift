@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaProtocol
 import NodeCore
 import Partitions
 import Platform
@@ -9,14 +10,14 @@ import Platform
 /// records after it. A follower that is up to date already has the image and skips the snapshot.
 enum MetadataSnapshots {
     /// - Returns: The snapshot's offset, once it is committed.
-    static func write(in metadata: isolated MetadataService) async -> Int64? {
-        let began = metadata.clock.monotonicNanoseconds
-        var start: Int64 = -1
+    static func write(in metadata: isolated MetadataService) async -> Offset? {
+        let began = metadata.clock.system.monotonic
+        var start: Offset = -1
         let attempt = await metadata.decide(
             { controller in
                 let position = MetadataSnapshot.Position(
-                    index: UInt64(metadata.appliedEnd),
-                    term: UInt64(max(0, metadata.partition?.leaderEpoch ?? 0))
+                    index: UInt64(metadata.appliedEnd.rawValue),
+                    term: UInt64(max(0, metadata.partition?.leaderEpoch ?? 0).rawValue)
                 )
                 return Decision(
                     records: MetadataRecord.snapshot(of: controller.decided, at: position),
@@ -30,7 +31,7 @@ enum MetadataSnapshots {
             "the metadata log now begins with a snapshot",
             [
                 "offset": "\(start)",
-                "milliseconds": "\((metadata.clock.monotonicNanoseconds - began) / 1_000_000)",
+                "milliseconds": "\((metadata.clock.system.monotonic - began) / 1_000_000)",
             ]
         )
         return start

@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaProtocol
 import NodeCore
 import Partitions
 import Platform
@@ -20,7 +21,7 @@ struct MetadataVoters: Sendable {
     private static let promotionLag = 100
 
     /// The nodes that this one is configured with.
-    let configured: [Int32]
+    let configured: [NodeID]
 
     /// Unregisters the nodes that are leaving, once their votes are gone for good.
     func finishRemovals(in metadata: isolated MetadataService) async {
@@ -67,11 +68,11 @@ struct MetadataVoters: Sendable {
             ),
             members: members,
             caughtUp: status.promotableLearners(maxLag: Self.promotionLag).map {
-                Int32(truncatingIfNeeded: $0.rawValue)
+                $0.node
             },
             leader: metadata.nodeID
         )
-        let (learners, voters, leaving): ([Int32], [Int32], [Int32])
+        let (learners, voters, leaving): ([NodeID], [NodeID], [NodeID])
         switch step {
         case .change(let added, let promoted, let removed):
             (learners, voters, leaving) = (added, promoted, removed)

@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaProtocol
 import NodeCore
 import Partitions
 import Platform
@@ -15,7 +16,7 @@ package final class OfflineMetadataWatch: PartitionObserver, @unchecked Sendable
     /// How long the node stays up: other partitions may need its votes.
     package static let votingTime = Int64.seconds(3)
 
-    private let nodeID: Int32
+    private let nodeID: NodeID
     private let loop: EventLoop
     private let authorizer: Authorizer
     private let owner: any MembershipObserver
@@ -37,7 +38,7 @@ package final class OfflineMetadataWatch: PartitionObserver, @unchecked Sendable
     }
 
     /// A replica that fails also reports that it does not lead.
-    package func leadershipChanged(of partition: Partition, to epoch: Int32?) {
+    package func leadershipChanged(of partition: Partition, to epoch: LeaderEpoch?) {
         guard state == .watching, partition.groupID == MetadataPartition.groupID,
             let fault = partition.fault, checksClients
         else { return }
@@ -56,7 +57,7 @@ package final class OfflineMetadataWatch: PartitionObserver, @unchecked Sendable
 }
 
 extension NodeError {
-    package init(offlineMetadataOf node: Int32, _ fault: any Error) {
+    package init(offlineMetadataOf node: NodeID, _ fault: any Error) {
         if fault is UnreadableMetadata || fault is WrittenByLaterVersion {
             self = .unreadableMetadata("\(fault)")
         } else if case .logConflict = fault as? RaftError {

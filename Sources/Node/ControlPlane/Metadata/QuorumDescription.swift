@@ -1,5 +1,6 @@
 import Bytes
 import ClusterMetadata
+import KafkaProtocol
 import NodeCore
 import Partitions
 import Platform
@@ -9,12 +10,12 @@ import RaftRuntime
 /// The state of the metadata's Raft group; positions are Raft indexes.
 package struct QuorumDescription: Sendable, Equatable, BinaryCodable {
     package struct Replica: Sendable, Equatable, BinaryCodable {
-        package let node: Int32
+        package let node: NodeID
         package let isVoter: Bool
-        /// -1 if unknown, like the two times, which are milliseconds since 1970.
+        /// -1 if unknown, like the two times.
         package var logEnd: Int64 = -1
-        package var lastContact: Int64 = -1
-        package var lastCaughtUp: Int64 = -1
+        package var lastContact: ClusterTime = -1
+        package var lastCaughtUp: ClusterTime = -1
 
         package static let layout = Layout(
             Self.init,
@@ -26,8 +27,8 @@ package struct QuorumDescription: Sendable, Equatable, BinaryCodable {
         )
     }
 
-    package let leader: Int32
-    package let epoch: Int32
+    package let leader: NodeID
+    package let epoch: LeaderEpoch
     package let commit: Int64
     /// Sorted by node.
     package let replicas: [Replica]
@@ -39,9 +40,9 @@ package struct QuorumDescription: Sendable, Equatable, BinaryCodable {
 
 extension QuorumDescription {
     /// Describes the quorum as one replica sees it; only the leader knows the others' progress.
-    init(_ status: RaftStatus, leader: Int32, linked peers: PeerView, now: Int64) {
+    init(_ status: RaftStatus, leader: NodeID, linked peers: PeerView, now: ClusterTime) {
         self.leader = leader
-        epoch = Int32(truncatingIfNeeded: status.term.rawValue)
+        epoch = LeaderEpoch(status.term)
         commit = Int64(clamping: status.commit.rawValue)
         replicas = status.membership.members.map { id in
             var replica = Replica(node: id.node, isVoter: status.membership.isVoter(id))
@@ -64,8 +65,8 @@ extension QuorumDescription {
 
     /// The quorum as its confirmed leader sees it; `nil` if there is no such leader in time.
     package static func current(in metadata: isolated MetadataService) async -> QuorumDescription? {
-        let deadline = metadata.clock.monotonicNanoseconds + timeout
-        while metadata.clock.monotonicNanoseconds < deadline {
+        let deadline = metadata.clock.system.monotonic + timeout
+        while metadata.clock.system.monotonic < deadline {
             if let description = await askLeader(in: metadata, until: deadline) {
                 return description
             }
@@ -76,12 +77,12 @@ extension QuorumDescription {
 
     private static func askLeader(
         in metadata: isolated MetadataService,
-        until deadline: Int64
+        until deadline: MonotonicTime
     ) async -> QuorumDescription? {
         guard let network = metadata.network, let leader = metadata.leader,
             leader != metadata.nodeID
         else { return await confirmed(in: metadata) }
-        let left = max(1, deadline - metadata.clock.monotonicNanoseconds)
+        let left = max(1, deadline - metadata.clock.system.monotonic)
         do {
             let call = MetadataCallHandler.quorumCall
             let response = try await network.send(call, (), to: leader, within: left)
@@ -107,7 +108,7 @@ extension QuorumDescription {
             replica.status,
             leader: leader,
             linked: replica.manager.peers,
-            now: metadata.clock.wallMilliseconds
+            now: metadata.clock.now
         )
     }
 }

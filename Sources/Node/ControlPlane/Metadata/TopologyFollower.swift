@@ -27,7 +27,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
 
     package nonisolated let loop: EventLoop
 
-    private let nodeID: Int32
+    private let nodeID: NodeID
     private let shards: [PartitionShard]
     private let published: PublishedImage
     private let staticConfigs: [String: String]
@@ -91,7 +91,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
 
     package init(
         loop: EventLoop,
-        nodeID: Int32,
+        nodeID: NodeID,
         shards: [PartitionShard],
         published: PublishedImage,
         staticConfigs: [String: String],
@@ -213,7 +213,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     /// Returns the metadata group's recovered WAL state, including what damage may have destroyed.
     ///
     /// If there is none, the cluster is asked whether it knows this node.
-    package func takeMetadata(voters: [Int32]) throws -> RecoveredGroup? {
+    package func takeMetadata(voters: [NodeID]) throws -> RecoveredGroup? {
         try takeRecovered(MetadataPartition.groupID, voters)
     }
 
@@ -396,7 +396,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     /// Returns a group's recovered WAL state; `nil` if this node never had a replica of it.
     ///
     /// With a damaged WAL, that is certain only for groups that are newer than the damage.
-    private func takeRecovered(_ group: UInt64, _ voters: [Int32]) throws -> RecoveredGroup? {
+    private func takeRecovered(_ group: UInt64, _ voters: [NodeID]) throws -> RecoveredGroup? {
         let mayBeLost = !hasMetAll && !recovered.damage.isEmpty
         guard mayBeLost || recovered.has(group) else { return nil }
         return try recovered.storage(
@@ -437,7 +437,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         do {
             if remembered == nil {
                 // An added replica learns the group's members from its leader.
-                var voters: [Int32] = []
+                var voters: [NodeID] = []
                 if case .initialVoter(let initialVoters) = beginning { voters = initialVoters }
                 remembered = try takeRecovered(groupID, voters)
             }
@@ -464,7 +464,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
                 start.abstention = rollback?.abstention(of: nodeID, in: assignment)
             }
             // Clients may know any name from the cluster that this one was restored from.
-            start.votedUpTo = Term(UInt64(max(topic.epochFloor, image.restore?.epoch ?? 0)))
+            start.votedUpTo = max(topic.epochFloor, image.restore?.epoch ?? 0).term
             starting[groupID] = remembered?.oldestFile
             start.state = await coordinators.makeState(of: id, on: shard(of: groupID).loop)
             _ = try await shard(of: groupID).start(start)

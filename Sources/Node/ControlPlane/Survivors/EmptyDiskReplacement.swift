@@ -2,6 +2,7 @@ import Admin
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import NodeCore
 import Partitions
 import Platform
@@ -69,7 +70,7 @@ package struct EmptyDiskReplacement {
 /// data.
 package struct EmptyDiskApproval: NodeCallHandler {
     struct Request: BinaryCodable {
-        let node: Int32
+        let node: NodeID
         /// The id of the old directory.
         let directory: KafkaUUID
         /// The node's Raft address.
@@ -118,7 +119,7 @@ package struct EmptyDiskApproval: NodeCallHandler {
     ///
     /// The reason reaches `/readyz`, which needs no credentials, so it names no topic.
     private func obstacle(
-        to node: Int32,
+        to node: NodeID,
         at address: String,
         in image: MetadataImage
     ) async -> String? {

@@ -14,8 +14,8 @@ struct ReplicaSurvey: Sendable {
     let image: MetadataImage
     /// The nodes to ask: one that is unreachable only from here, or only from the metadata leader,
     /// may hold the best log.
-    private let expected: [Int32]
-    private var replicas: [UInt64: [(node: Int32, replica: SurvivingReplica)]] = [:]
+    private let expected: [NodeID]
+    private var replicas: [UInt64: [(node: NodeID, replica: SurvivingReplica)]] = [:]
 
     init(of groups: [UInt64], in image: MetadataImage, by cluster: ClusterState) async {
         self.image = image
@@ -40,7 +40,7 @@ struct ReplicaSurvey: Sendable {
     }
 
     private static func ask(
-        _ node: Int32,
+        _ node: NodeID,
         for groups: [UInt64],
         _ cluster: ClusterState
     ) async -> [SurvivingReplica]? {
@@ -73,7 +73,7 @@ struct ReplicaSurvey: Sendable {
         var plan = SurvivorPlan(
             topic: id.topic,
             partition: id.partition,
-            replicas: partition.replicas
+            replicas: partition.replicas.map(\.rawValue)
         )
         let found = replicas[group] ?? []
         let up = expected.filter(partition.assignment.isHosted)
@@ -91,7 +91,7 @@ struct ReplicaSurvey: Sendable {
         } else if let (node, replica) = best,
             replica.state == .complete || replica.state == .mayLackRecords
         {
-            (plan.survivor, plan.endOffset) = (node, replica.endOffset)
+            (plan.survivor, plan.endOffset) = (node.rawValue, replica.endOffset.rawValue)
             plan.verdict = replica.state == .complete ? .complete : .mayLoseRecords
             let damage = replica.isDamaged ? ", and its damaged ones cannot be repaired" : ""
             let complete =
@@ -112,7 +112,7 @@ struct ReplicaSurvey: Sendable {
     }
 
     /// Whether some replica would get the votes of its majority, or conditional ones of all voters.
-    private static func canElect(_ found: [(node: Int32, replica: SurvivingReplica)]) -> Bool {
+    private static func canElect(_ found: [(node: NodeID, replica: SurvivingReplica)]) -> Bool {
         found.contains { node, candidate in
             let voters = found.filter { _, voter in
                 voter.votesFor == node

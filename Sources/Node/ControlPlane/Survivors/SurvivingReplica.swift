@@ -21,11 +21,11 @@ struct SurvivingReplica: Sendable, Equatable, BinaryCodable {
     }
 
     static let maxPerRequest = 5_000
-    static let anyone: Int32 = -1
-    static let nobody: Int32 = -2
+    static let anyone: NodeID = -1
+    static let nobody: NodeID = -2
     /// The replica votes only for a candidate that all other voters vote for; from feature level 4
     /// on.
-    static let longestLog: Int32 = -3
+    static let longestLog: NodeID = -3
 
     var groupID: UInt64
     var state = State.offline
@@ -34,7 +34,7 @@ struct SurvivingReplica: Sendable, Equatable, BinaryCodable {
     var votesFor = nobody
     var term: UInt64 = 0
     var end = LogPosition.zero
-    var endOffset: Int64 = 0
+    var endOffset: Offset = 0
     var members = GroupMembers(voters: [])
 
     static let layout = Layout({ Self(groupID: $0) }, \.groupID)
@@ -53,7 +53,7 @@ struct SurvivingReplica: Sendable, Equatable, BinaryCodable {
 
     /// Whether the nodes that `counts` accepts are a majority of each voter set that this replica
     /// knows.
-    func hasMajority(_ counts: (Int32) -> Bool) -> Bool {
+    func hasMajority(_ counts: (NodeID) -> Bool) -> Bool {
         2 * members.voters.count(where: counts) > members.voters.count
             && (members.outgoing.isEmpty
                 || 2 * members.outgoing.count(where: counts) > members.outgoing.count)
@@ -61,20 +61,20 @@ struct SurvivingReplica: Sendable, Equatable, BinaryCodable {
 
     /// The command that makes it the survivor; `term` is the highest of any replica.
     static func election(
-        of node: Int32,
+        of node: NodeID,
         in partition: MetadataImage.Partition,
         above term: UInt64,
         isUnclean: Bool
     ) -> SurvivorCommand {
         let known = max(
-            Int32(clamping: term),
+            LeaderEpoch(Int32(clamping: term)),
             partition.leadership.epoch,
             partition.assignment.election?.epoch ?? 0
         )
         return .elect(
             groupID: partition.groupID,
             node: node,
-            epoch: Int32(clamping: UInt64(known) + ForcedLeadership.termMargin),
+            epoch: LeaderEpoch(Int32(clamping: known.term.rawValue + ForcedLeadership.termMargin)),
             revision: partition.assignment.revision,
             isUnclean: isUnclean
         )
@@ -100,7 +100,7 @@ extension SurvivingReplica {
         term = info.term.rawValue
         let last = replica.lastIndex
         end = LogPosition(term: (try? replica.storage.term(at: last)) ?? .zero, index: last)
-        endOffset = partition.log.logEndOffset.rawValue
+        endOffset = partition.log.logEndOffset
         members = GroupMembers(info.membership)
         members.learners = []
     }

@@ -21,7 +21,7 @@ package actor SurvivorElector: LoopActor {
 
     package nonisolated let loop: EventLoop
 
-    private let nodeID: Int32
+    private let nodeID: NodeID
     private let shards: [PartitionShard]
     private let metadata: MetadataService
     private let follower: TopologyFollower
@@ -31,7 +31,7 @@ package actor SurvivorElector: LoopActor {
     private var wakeUp: Signal?
 
     package init(
-        nodeID: Int32,
+        nodeID: NodeID,
         shards: [PartitionShard],
         metadata: MetadataService,
         follower: TopologyFollower
@@ -105,7 +105,7 @@ package actor SurvivorElector: LoopActor {
 
 /// The steps that run on a partition's loop.
 private struct ReplicaSteps: Sendable {
-    let nodeID: Int32
+    let nodeID: NodeID
     let metadata: MetadataService
 
     func lead(_ group: UInt64, on shard: isolated PartitionShard) -> SurvivorCommand? {
@@ -130,7 +130,7 @@ private struct ReplicaSteps: Sendable {
             replica.state == .complete || election.stage == .pendingUnclean,
             ForcedLeadership.begin(
                 on: partition.replica,
-                in: Term(UInt64(clamping: election.epoch)),
+                in: Term(UInt64(clamping: election.epoch.rawValue)),
                 // Without a mark it may still lack what the other replicas had cached.
                 announcesLoss: election.stage == .pendingUnclean
                     && partition.configuration.cachesWrites
@@ -158,7 +158,7 @@ private struct ReplicaSteps: Sendable {
             election.stale.contains(nodeID)
         else { return nil }
         let end = LogPosition(
-            term: Term(UInt64(clamping: known.leadership.epoch)),
+            term: Term(UInt64(clamping: known.leadership.epoch.rawValue)),
             index: LogIndex(known.assignment.settledIndex)
         )
         let isDurable: Bool = await withUnsafeContinuation { continuation in

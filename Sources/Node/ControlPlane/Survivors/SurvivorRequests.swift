@@ -29,7 +29,7 @@ package struct SurvivorRequests: Sendable {
     package func electSurvivor(
         topic: String,
         partition index: Int32,
-        node: Int32?,
+        node: NodeID?,
         isUnclean: Bool
     ) async -> LeadershipTransfer {
         do throws(MetadataError) {
@@ -43,7 +43,7 @@ package struct SurvivorRequests: Sendable {
                 if node == nil || node == partition.leadership.leader { return .alreadyLeader }
                 throw MetadataError(.invalidRequest, "it has a majority, which elects its leader")
             }
-            guard cluster.network != nil, let survivor = plan.survivor,
+            guard cluster.network != nil, let survivor = plan.survivor.map(NodeID.init(_:)),
                 isUnclean || plan.verdict == .complete
             else {
                 throw MetadataError(.invalidRequest, plan.message)

@@ -56,10 +56,10 @@ package struct GroupDriver: CoordinatorDriver {
         var generator = generator
         return GroupCoordinatorShard(
             settings: settings,
-            wallMilliseconds: { clock.wallMilliseconds },
+            clusterTime: { clock.now },
             mayExpire: { clock.mayExpire(after: $0) },
             image: { published.current },
-            observer: GroupLog(clock: clock),
+            observer: GroupLog(clock: clock.system),
             memberSuffix: { Self.memberSuffix(&generator) }
         )
     }
@@ -137,7 +137,7 @@ package struct GroupDriver: CoordinatorDriver {
         _ token: ReplyToken,
         key: String,
         in shard: GroupCoordinatorShard,
-        now: Int64
+        now: Uptime
     ) -> GroupEffects {
         shard.clientIsGone(token, group: key, now: now)
     }

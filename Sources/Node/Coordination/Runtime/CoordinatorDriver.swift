@@ -1,5 +1,6 @@
 import ClusterMetadata
 import Coordinators
+import KafkaProtocol
 import NodeCore
 import Partitions
 import Platform
@@ -26,7 +27,7 @@ package protocol CoordinatorDriver: Sendable {
         _ token: ReplyToken,
         key: String,
         in shard: Shard,
-        now: Int64
+        now: Uptime
     ) -> Shard.Effects
 }
 
@@ -35,7 +36,7 @@ extension CoordinatorDriver {
         _ token: ReplyToken,
         key: String,
         in shard: Shard,
-        now: Int64
+        now: Uptime
     ) -> Shard.Effects { Shard.Effects() }
 }
 
@@ -43,7 +44,7 @@ extension CoordinatorDriver {
 package struct CoordinatorLeader<Driver: CoordinatorDriver>: Sendable {
     package let runtime: CoordinatorRuntime<Driver>
     package let partition: Int32
-    let epoch: Int32
+    let epoch: LeaderEpoch
 
     var loop: EventLoop { runtime.loop }
 
@@ -67,7 +68,7 @@ package struct CoordinatorLeader<Driver: CoordinatorDriver>: Sendable {
     }
 
     /// Does nothing once the term's leadership has ended.
-    func run(_ body: @Sendable (Driver.Shard, _ now: Int64) -> Driver.Shard.Effects) async {
+    func run(_ body: @Sendable (Driver.Shard, _ now: Uptime) -> Driver.Shard.Effects) async {
         await runtime.run(partition, in: epoch, body)
     }
 }

@@ -54,7 +54,7 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
     }
 
     /// The term in which this node serves requests.
-    var epoch: Int32? { writer?.epoch }
+    var epoch: LeaderEpoch? { writer?.epoch }
 
     var ledShard: Shard? { writer == nil ? nil : shard }
 
@@ -64,7 +64,7 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
         return partition.replica.info.isLeader
     }
 
-    private var now: Int64 { loop.clock.monotonicNanoseconds / 1_000_000 }
+    private var now: Uptime { loop.clock.uptime }
 
     // MARK: The log
 
@@ -100,7 +100,7 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
         try shard?.replay(batch, isLoading: writer == nil)
     }
 
-    func leadershipChanged(to epoch: Int32?) {
+    func leadershipChanged(to epoch: LeaderEpoch?) {
         if epoch != self.epoch { unload() }
         if replicatedLog.partition?.isRemoved == true { runtime?.onLoop { $0.remove(self) } }
         guard let epoch, writer == nil else { return }
@@ -128,7 +128,7 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
     /// Waits for the shard's reply; `nil` unless this node leads until then.
     func request(
         from client: (connection: any RequestOrigin, key: String)?,
-        _ body: (Shard, ReplyToken, _ now: Int64) -> Shard.Effects
+        _ body: (Shard, ReplyToken, _ now: Uptime) -> Shard.Effects
     ) async -> Shard.Reply? {
         var watch: Int?
         defer { if let watch { client?.connection.forget(watch) } }
@@ -149,7 +149,7 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
     }
 
     /// Calls the shard if this node leads, and carries out the effects.
-    func run(_ body: (Shard, _ now: Int64) -> Shard.Effects) {
+    func run(_ body: (Shard, _ now: Uptime) -> Shard.Effects) {
         guard let shard, let writer else { return }
         let effects = body(shard, now)
         reply(effects)
@@ -199,9 +199,9 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
 
     private func scheduleDeadline() {
         guard let deadline = ledShard?.nextDeadline, deadline < .max else { return }
-        let now = loop.clock.monotonicNanoseconds
-        let due = max(deadline * 1_000_000, now + Self.leastDelay)
-        if let deadlineTimer, deadlineTimer.deadline <= due { return }
+        let now = loop.clock.monotonic
+        let due = max(MonotonicTime(deadline.rawValue * 1_000_000), now + Self.leastDelay)
+        if let deadlineTimer, MonotonicTime(deadlineTimer.deadline) <= due { return }
         deadlineTimer?.cancel()
         deadlineTimer = loop.schedule(after: due - now) { [weak self] in
             self?.deadlineTimer = nil
@@ -221,7 +221,7 @@ extension CoordinatorShard {
             replay(
                 CoordinatorRecord(key: key, value: record.value, headers: record.headers),
                 from: RecordOrigin(
-                    offset: record.offset.rawValue,
+                    offset: record.offset,
                     transaction: batch.isTransactional ? batch.producer : nil
                 ),
                 isLoading: isLoading

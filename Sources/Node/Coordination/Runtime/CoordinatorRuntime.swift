@@ -8,7 +8,7 @@ import Platform
 /// The partitions of one kind of coordinator on one event loop.
 package actor CoordinatorRuntime<Driver: CoordinatorDriver>: LoopActor {
     package typealias Shard = Driver.Shard
-    package typealias Request = @Sendable (Shard, ReplyToken, _ now: Int64) -> Shard.Effects
+    package typealias Request = @Sendable (Shard, ReplyToken, _ now: Uptime) -> Shard.Effects
 
     package nonisolated let loop: EventLoop
     nonisolated let driver: Driver
@@ -95,18 +95,18 @@ package actor CoordinatorRuntime<Driver: CoordinatorDriver>: LoopActor {
         return led.compactMap(\.ledShard).map(body)
     }
 
-    func broadcast(_ body: @Sendable (Shard, _ now: Int64) -> Shard.Effects) {
+    func broadcast(_ body: @Sendable (Shard, _ now: Uptime) -> Shard.Effects) {
         for partition in led { partition.run(body) }
     }
 
-    func leads(_ partition: Int32, in epoch: Int32) -> Bool {
+    func leads(_ partition: Int32, in epoch: LeaderEpoch) -> Bool {
         partitions[partition]?.epoch == epoch
     }
 
     func run(
         _ partition: Int32,
-        in epoch: Int32,
-        _ body: @Sendable (Shard, _ now: Int64) -> Shard.Effects
+        in epoch: LeaderEpoch,
+        _ body: @Sendable (Shard, _ now: Uptime) -> Shard.Effects
     ) {
         if leads(partition, in: epoch) { partitions[partition]?.run(body) }
     }

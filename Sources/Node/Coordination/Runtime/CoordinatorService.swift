@@ -34,7 +34,7 @@ package final class CoordinatorService<Driver: CoordinatorDriver>: Sendable {
     }
 
     /// The broker that coordinates `key`; `nil` while its partition has no leader.
-    package func coordinator(of key: String) -> Int32? {
+    package func coordinator(of key: String) -> NodeID? {
         locate(key).flatMap { leaders.leader(of: $0.partition, in: published.current) }
     }
 
@@ -90,7 +90,7 @@ package final class CoordinatorService<Driver: CoordinatorDriver>: Sendable {
     }
 
     /// Calls every shard that this node leads.
-    func broadcast(_ body: @Sendable (Shard, _ now: Int64) -> Shard.Effects) async {
+    func broadcast(_ body: @Sendable (Shard, _ now: Uptime) -> Shard.Effects) async {
         for runtime in runtimes { await runtime.broadcast(body) }
     }
 

@@ -27,16 +27,16 @@ final class CoordinatorWriter: @unchecked Sendable {
         case closed
     }
 
-    let epoch: Int32
+    let epoch: LeaderEpoch
     private let log: ReplicatedLog
-    private let clock: any Clock
+    private let clock: ClusterClock
     private var mode = Mode.open
     private var inFlight = 0
     private var held: [(write: CoordinatorWrite, proposed: (PendingAppend?) -> Void)] = []
     /// Writes that were reported as failed may still be committed below this offset.
-    private var unsettledEnd: Int64 = 0
+    private var unsettledEnd: Offset = 0
 
-    init(log: ReplicatedLog, epoch: Int32, clock: any Clock) {
+    init(log: ReplicatedLog, epoch: LeaderEpoch, clock: ClusterClock) {
         self.log = log
         self.epoch = epoch
         self.clock = clock
@@ -87,7 +87,7 @@ final class CoordinatorWriter: @unchecked Sendable {
         return log.append(
             write.records.batches(
                 by: transaction?.producer,
-                timestamp: clock.wallMilliseconds,
+                timestamp: clock.now,
                 maxBytes: Self.writeBatchBytes
             ),
             in: transaction?.context,
@@ -98,7 +98,7 @@ final class CoordinatorWriter: @unchecked Sendable {
     // MARK: Snapshots
 
     /// - Returns: The offset from which the log holds the whole state; `nil` if a part failed.
-    func writeSnapshot(of shard: some CoordinatorShard) async -> Int64? {
+    func writeSnapshot(of shard: some CoordinatorShard) async -> Offset? {
         guard await drain() else { return nil }
         // Read after draining, to include a key whose first write was in flight.
         var keys = shard.snapshotKeys[...]
@@ -115,7 +115,7 @@ final class CoordinatorWriter: @unchecked Sendable {
             }
             let part = log.append(
                 records.batches(
-                    timestamp: clock.wallMilliseconds,
+                    timestamp: clock.now,
                     maxBytes: Self.snapshotBatchBytes
                 ),
                 timeoutMilliseconds: Self.timeoutMilliseconds
@@ -158,13 +158,13 @@ extension [CoordinatorRecord] {
     /// Records as batches, each of about `maxBytes` at most unless a single record has more.
     package func batches(
         by producer: ProducerIdentity? = nil,
-        timestamp: Int64,
+        timestamp: ClusterTime,
         maxBytes: Int
     ) -> [RecordBatch] {
         var batches: [RecordBatch] = []
         var rest = self[...]
         while !rest.isEmpty {
-            var builder = RecordBatchBuilder(baseTimestamp: timestamp)
+            var builder = RecordBatchBuilder(baseTimestamp: timestamp.rawValue)
             if let producer {
                 builder.kind = .transactional
                 builder.producerID = producer.id

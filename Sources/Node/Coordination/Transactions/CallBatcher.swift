@@ -26,7 +26,7 @@ actor CallBatcher<Request: PartitionsRequest>: LoopActor {
     private let calls: @Sendable () -> (any NodeCalls)?
     private let timeout: Int64
     private let failure: ErrorCode
-    private var peers: [Int32: Peer] = [:]
+    private var peers: [NodeID: Peer] = [:]
 
     /// A request gets `failure` if its call has no response within `timeout` nanoseconds.
     init(
@@ -42,7 +42,7 @@ actor CallBatcher<Request: PartitionsRequest>: LoopActor {
     }
 
     /// One code per partition of the request.
-    func send(_ request: Request, to node: Int32) async -> [ErrorCode] {
+    func send(_ request: Request, to node: NodeID) async -> [ErrorCode] {
         var errors: [ErrorCode] = []
         while errors.count < request.partitions.count {
             var part = request
@@ -54,14 +54,14 @@ actor CallBatcher<Request: PartitionsRequest>: LoopActor {
         return errors
     }
 
-    private func enqueue(_ request: Request, for node: Int32) async -> [ErrorCode] {
+    private func enqueue(_ request: Request, for node: NodeID) async -> [ErrorCode] {
         await withUnsafeContinuation { caller in
             peers[node, default: Peer()].waiting.append(Waiting(request: request, caller: caller))
             startCall(to: node)
         }
     }
 
-    private func startCall(to node: Int32) {
+    private func startCall(to node: NodeID) {
         guard let batch = takeBatch(for: node) else { return }
         Task.immediate(executorPreference: loop) {
             var errors = await self.call(node, batch.map(\.request))[...]
@@ -76,7 +76,7 @@ actor CallBatcher<Request: PartitionsRequest>: LoopActor {
         }
     }
 
-    private func takeBatch(for node: Int32) -> [Waiting]? {
+    private func takeBatch(for node: NodeID) -> [Waiting]? {
         guard var peer = peers.removeValue(forKey: node) else { return nil }
         defer { peers[node] = peer }
         guard peer.callsInFlight < Self.maxCallsPerNode else { return nil }
@@ -94,7 +94,7 @@ actor CallBatcher<Request: PartitionsRequest>: LoopActor {
         return batch
     }
 
-    private func call(_ node: Int32, _ requests: [Request]) async -> [ErrorCode] {
+    private func call(_ node: NodeID, _ requests: [Request]) async -> [ErrorCode] {
         let count = requests.reduce(0) { $0 + $1.partitions.count }
         guard let calls = calls(), calls.livePeers[node] != nil,
             let errors = try? await calls.send(Request.call, requests, to: node, within: timeout),

@@ -74,7 +74,7 @@ package struct MarkerAppender: NodeCallHandler {
                 {
                     // An uncommitted batch, or one that a newer leader has, may yet open a
                     // transaction.
-                    if kept.nextOffset == kept.log.logEndOffset.rawValue {
+                    if kept.nextOffset == kept.log.logEndOffset {
                         let leads = Task(executorPreference: shard.loop) {
                             await kept.confirmsLead()
                         }

@@ -7,13 +7,13 @@ final class MarkerOutages: Sendable {
     /// How long such a partition may block transactions; an election takes much less.
     private static let timeout = Int64.seconds(20)
 
-    /// The times of the first and last consecutive failure, by the monotonic clock.
-    private let failures = Mutex<[TopicPartition: ClosedRange<Int64>]>([:])
+    /// The times of the first and last consecutive failure.
+    private let failures = Mutex<[TopicPartition: ClosedRange<MonotonicTime>]>([:])
 
     /// Records a failed attempt; returns true if the outage has outlasted the timeout.
-    func failed(at partition: TopicPartition, now: Int64) -> Bool {
+    func failed(at partition: TopicPartition, now: MonotonicTime) -> Bool {
         failures.withLock { failures in
-            func isCurrent(_ run: ClosedRange<Int64>) -> Bool {
+            func isCurrent(_ run: ClosedRange<MonotonicTime>) -> Bool {
                 now - run.upperBound < Self.timeout
             }
             if failures[partition].map(isCurrent) != true {

@@ -14,7 +14,7 @@ import Synchronization
 package final class MarkerWriter: Sendable {
     private static let maxConfirmedProducers = 10_000
 
-    private let nodeID: Int32
+    private let nodeID: NodeID
     private let loop: EventLoop
     private let appender: MarkerAppender
     private let metadata: MetadataService
@@ -23,7 +23,7 @@ package final class MarkerWriter: Sendable {
     private let batcher: CallBatcher<MarkerRequest>
     private let outages = MarkerOutages()
     /// By producer id, the coordinator epoch in which this node's metadata was found to be current.
-    private let confirmedEpochs = Mutex<[Int64: Int32]>([:])
+    private let confirmedEpochs = Mutex<[Int64: LeaderEpoch]>([:])
     private let log: Logger
 
     package init(_ cluster: ClusterState) {
@@ -129,7 +129,7 @@ package final class MarkerWriter: Sendable {
         for id in targets {
             if Self.endsTransaction(errors[id]) {
                 outages.succeeded(at: id)
-            } else if outages.failed(at: id, now: loop.clock.monotonicNanoseconds)
+            } else if outages.failed(at: id, now: loop.clock.monotonic)
                 || deferred.contains(where: { $0.partitions.contains(id.partition) })
             {
                 overdue.append(id.partition)
@@ -181,7 +181,7 @@ package final class MarkerWriter: Sendable {
         in image: MetadataImage
     ) async -> [TopicPartition: ErrorCode] {
         var results: [TopicPartition: ErrorCode] = [:]
-        var byNode: [Int32: [MarkerRequest.Target]] = [:]
+        var byNode: [NodeID: [MarkerRequest.Target]] = [:]
         for id in partitions where results.updateValue(.notLeaderOrFollower, forKey: id) == nil {
             guard let partition = image.storedTopic(id.topic)?.partitions[checked: id.partition],
                 let leader = leader(of: partition, in: image)
@@ -210,7 +210,7 @@ package final class MarkerWriter: Sendable {
     private func leader(
         of partition: MetadataImage.Partition,
         in image: MetadataImage
-    ) -> (node: Int32, epoch: Int32)? {
+    ) -> (node: NodeID, epoch: LeaderEpoch)? {
         let view = image.clientView(of: partition)
         if let known = leaders.leader(of: partition.groupID), let node = known.id,
             known.epoch >= view.leaderEpoch
@@ -222,7 +222,7 @@ package final class MarkerWriter: Sendable {
 
     private func send(
         _ request: MarkerRequest,
-        to node: Int32
+        to node: NodeID
     ) async -> [(TopicPartition, ErrorCode)] {
         let errors =
             if node == nodeID { await appender.append([request]) } else {

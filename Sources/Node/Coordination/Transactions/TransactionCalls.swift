@@ -65,9 +65,9 @@ package struct MarkerRequest: PartitionsRequest, Equatable {
     package struct Target: Sendable, Equatable {
         let partition: PartitionReference
         /// The marker is appended only in this leader epoch.
-        let leaderEpoch: Int32
+        let leaderEpoch: LeaderEpoch
 
-        package init(partition: PartitionReference, leaderEpoch: Int32) {
+        package init(partition: PartitionReference, leaderEpoch: LeaderEpoch) {
             self.partition = partition
             self.leaderEpoch = leaderEpoch
         }

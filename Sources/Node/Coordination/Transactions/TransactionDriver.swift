@@ -43,7 +43,7 @@ package struct TransactionDriver: CoordinatorDriver {
         generator: SeededGenerator
     ) -> TransactionCoordinatorShard {
         TransactionCoordinatorShard(settings: settings, observer: monitor) {
-            clock.wallMilliseconds
+            clock.now
         }
     }
 

@@ -9,7 +9,7 @@ import Synchronization
 /// The transaction coordinators of this node.
 package protocol LocalTransactionCoordinator: AnyObject, Sendable {
     /// The node that coordinates a transactional id; `nil` while there is none.
-    func coordinator(of key: String) -> Int32?
+    func coordinator(of key: String) -> NodeID?
 
     /// `.none` for each partition that is in the ongoing transaction at some time during the call.
     func verify(
@@ -32,13 +32,13 @@ package final class TransactionVerifier: TransactionVerifying, NodeCallHandler {
         weak var coordinator: (any LocalTransactionCoordinator)?
     }
 
-    private let nodeID: Int32
+    private let nodeID: NodeID
     private let published: PublishedImage
     private let batcher: CallBatcher<VerificationRequest>
     private let connection = Mutex(Connection())
 
     package init(
-        nodeID: Int32,
+        nodeID: NodeID,
         published: PublishedImage,
         loop: EventLoop,
         calls: @escaping @Sendable () -> (any NodeCalls)?
@@ -61,18 +61,18 @@ package final class TransactionVerifier: TransactionVerifying, NodeCallHandler {
     private var local: (any LocalTransactionCoordinator)? { connection.withLock { $0.coordinator } }
 
     /// The node that coordinates a transactional id; `nil` while there is none.
-    package func coordinator(of id: String) -> Int32? { local?.coordinator(of: id) }
+    package func coordinator(of id: String) -> NodeID? { local?.coordinator(of: id) }
 
     /// One code per partition; everything that a retry may resolve is `coordinatorNotAvailable` or
     /// `concurrentTransactions`.
     package func verify(_ request: VerificationRequest, on loop: EventLoop) async -> [ErrorCode] {
-        let deadline = loop.clock.monotonicNanoseconds + Self.retryTimeout
+        let deadline = loop.clock.monotonic + Self.retryTimeout
         var backoff = Self.backoffLimits.lowerBound
         while true {
             let errors = await attempt(request)
             // Without an add, waiting would only move a late batch into the next transaction.
             guard request.transaction.addsPartition, errors.contains(.concurrentTransactions),
-                loop.clock.monotonicNanoseconds < deadline
+                loop.clock.monotonic < deadline
             else { return errors.map(Self.appendError) }
             CoverageMark.implicitAddRetried.hit()
             await loop.sleep(nanoseconds: backoff)

@@ -13,7 +13,7 @@ struct ApiVersionsHandler: RequestHandler {
     var published = PublishedImage()
     var supportedLevel = FeatureLevel.newest
     /// Whether a client that expects this cluster id and node id has come to the right place.
-    var isExpected: @Sendable (_ cluster: String, _ node: Int32) -> Bool = { _, _ in true }
+    var isExpected: @Sendable (_ cluster: String, _ node: NodeID) -> Bool = { _, _ in true }
 
     func handle(
         _ request: ApiVersionsRequest,
@@ -27,7 +27,7 @@ struct ApiVersionsHandler: RequestHandler {
             response.errorCode = ErrorCode.invalidRequest.rawValue
             return response
         }
-        if let cluster = request.clusterId, !isExpected(cluster, request.nodeId) {
+        if let cluster = request.clusterId, !isExpected(cluster, NodeID(request.nodeId)) {
             response.errorCode = ErrorCode.rebootstrapRequired.rawValue
             return response
         }

@@ -46,18 +46,19 @@ struct DescribeClusterHandler: RequestHandler {
         response.brokers = brokers.compactMap { known in
             guard let address = addresses.address(of: known.id) else { return nil }
             var node = DescribeClusterResponse.DescribeClusterBroker()
-            node.brokerId = known.id
+            node.brokerId = known.id.rawValue
             node.host = address.host
             node.port = Int32(address.port)
             node.rack = known.rack
             node.isFenced = known.isFenced && request.includeFencedBrokers
             return node
         }
-        response.controllerId = cache.controller(
-            among: response.brokers.map(\.brokerId),
-            leader: metadataLeader,
-            isolation
-        )
+        response.controllerId =
+            cache.controller(
+                among: response.brokers.map { NodeID($0.brokerId) },
+                leader: metadataLeader,
+                isolation
+            ).rawValue
         if request.includeClusterAuthorizedOperations {
             response.clusterAuthorizedOperations = context.access.authorizedOperationsOnCluster
         }

@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import NodeCore
+import Platform
 import RecordAPIs
 
 /// DescribeQuorum: leader, voters and learners of the metadata's Raft group (KIP-595, KIP-836).
@@ -28,15 +29,15 @@ struct DescribeQuorumHandler: RequestHandler {
         let image = cache.image
         let hasDirectories = context.apiVersion >= 2
         var partition = DescribeQuorumResponse.PartitionData()
-        partition.leaderId = quorum.leader
-        partition.leaderEpoch = quorum.epoch
+        partition.leaderId = quorum.leader.rawValue
+        partition.leaderEpoch = quorum.epoch.rawValue
         partition.highWatermark = quorum.commit
         for replica in quorum.replicas {
             var state = DescribeQuorumResponse.ReplicaState()
-            state.replicaId = replica.node
+            state.replicaId = replica.node.rawValue
             state.logEndOffset = replica.logEnd
-            state.lastFetchTimestamp = replica.lastContact
-            state.lastCaughtUpTimestamp = replica.lastCaughtUp
+            state.lastFetchTimestamp = replica.lastContact.rawValue
+            state.lastCaughtUpTimestamp = replica.lastCaughtUp.rawValue
             if hasDirectories, let known = image.broker(replica.node) {
                 state.replicaDirectoryId = known.registration.directoryID
             }
@@ -52,14 +53,16 @@ struct DescribeQuorumHandler: RequestHandler {
         var response = DescribeQuorumResponse()
         response.topics = [topic]
         if hasDirectories {
-            response.nodes = partition.currentVoters.map { Self.node($0.replicaId, in: image) }
+            response.nodes = partition.currentVoters.map {
+                Self.node(NodeID($0.replicaId), in: image)
+            }
         }
         return response
     }
 
-    private static func node(_ id: Int32, in image: MetadataImage) -> DescribeQuorumResponse.Node {
+    private static func node(_ id: NodeID, in image: MetadataImage) -> DescribeQuorumResponse.Node {
         var node = DescribeQuorumResponse.Node()
-        node.nodeId = id
+        node.nodeId = id.rawValue
         // A standalone node has no Raft listener.
         guard let raft = image.broker(id)?.registration.raft, raft.port != 0 else { return node }
         var listener = DescribeQuorumResponse.Listener()

@@ -27,7 +27,7 @@ struct ElectLeadersHandler: RequestHandler {
     private enum Plan {
         case decided(Outcome)
         /// `nil` elects the survivor.
-        case elect(Int32?)
+        case elect(NodeID?)
     }
 
     let cache: MetadataCache
@@ -47,12 +47,12 @@ struct ElectLeadersHandler: RequestHandler {
             response.errorCode = refusal.code.rawValue
             return response
         }
-        let deadline = clock.monotonicNanoseconds + .milliseconds(Int64(request.timeoutMs))
+        let deadline = clock.monotonic + .milliseconds(Int64(request.timeoutMs))
         // A transfer needs no metadata leader.
         let image = (try? await metadata.linearizableImage()) ?? cache.image
         let topics = request.topicPartitions ?? Self.allPartitions(of: image)
         var outcomes: [TopicPartition: Outcome] = [:]
-        var transfers: [(id: TopicPartition, node: Int32?)] = []
+        var transfers: [(id: TopicPartition, node: NodeID?)] = []
         for topic in topics {
             guard let known = image.topic(topic.topic) else { continue }
             for index in topic.partitions {
@@ -103,8 +103,8 @@ struct ElectLeadersHandler: RequestHandler {
 
     /// The outcomes of the transfers that were started before the deadline.
     private func run(
-        _ transfers: [(id: TopicPartition, node: Int32?)],
-        until deadline: Int64,
+        _ transfers: [(id: TopicPartition, node: NodeID?)],
+        until deadline: MonotonicTime,
         on loop: EventLoop
     ) async -> [TopicPartition: Outcome] {
         await withTaskGroup(of: (TopicPartition, Outcome).self) { group in
@@ -113,7 +113,7 @@ struct ElectLeadersHandler: RequestHandler {
                 if number >= Self.concurrentTransfers, let (id, outcome) = await group.next() {
                     outcomes[id] = outcome
                 }
-                guard clock.monotonicNanoseconds < deadline else { break }
+                guard clock.monotonic < deadline else { break }
                 group.addTask {
                     guard let node = wanted.node else {
                         return (wanted.id, await electSurvivor(wanted.id))
@@ -126,8 +126,11 @@ struct ElectLeadersHandler: RequestHandler {
         }
     }
 
-    private func transfer(_ id: TopicPartition, to node: Int32, on loop: EventLoop) async -> Outcome
-    {
+    private func transfer(
+        _ id: TopicPartition,
+        to node: NodeID,
+        on loop: EventLoop
+    ) async -> Outcome {
         switch await moves.transferLeadership(topic: id.topic, partition: id.partition, to: node) {
         case .transferred:
             await cache.published.wait(on: loop, nanoseconds: Self.reportTimeout) {

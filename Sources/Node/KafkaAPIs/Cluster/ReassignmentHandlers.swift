@@ -30,7 +30,7 @@ struct AlterPartitionReassignmentsHandler: RequestHandler {
                 MetadataCommand.PartitionReassignment(
                     topic: topic.name,
                     partition: $0.partitionIndex,
-                    replicas: $0.replicas
+                    replicas: $0.replicas?.map(NodeID.init(_:))
                 )
             }
         }
@@ -172,9 +172,9 @@ struct ListPartitionReassignmentsHandler: RequestHandler {
         response.partitions = moving.map { partition in
             var result = ListPartitionReassignmentsResponse.OngoingPartitionReassignment()
             result.partitionIndex = partition.index
-            result.replicas = partition.assignment.replicas
-            result.addingReplicas = partition.assignment.adding
-            result.removingReplicas = partition.assignment.removing
+            result.replicas = partition.assignment.replicas.map(\.rawValue)
+            result.addingReplicas = partition.assignment.adding.map(\.rawValue)
+            result.removingReplicas = partition.assignment.removing.map(\.rawValue)
             return result
         }
         return response

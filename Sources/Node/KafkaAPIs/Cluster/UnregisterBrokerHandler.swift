@@ -20,14 +20,14 @@ struct UnregisterBrokerHandler: RequestHandler {
         _ request: UnregisterBrokerRequest,
         _ context: RequestContext
     ) async -> UnregisterBrokerResponse? {
-        let outcome = await remove(request.brokerId, context)
+        let outcome = await remove(NodeID(request.brokerId), context)
         var response = UnregisterBrokerResponse()
         (response.errorCode, response.errorMessage) = (outcome.code.rawValue, outcome.message)
         return response
     }
 
     /// REQUEST_TIMED_OUT is the only error that clients retry.
-    private func remove(_ id: Int32, _ context: RequestContext) async -> MetadataResult.Outcome {
+    private func remove(_ id: NodeID, _ context: RequestContext) async -> MetadataResult.Outcome {
         do {
             // A removal first gives the node's directory up, which a stale image must not decide.
             try await metadata.linearizableImage().checkWithoutReplicas(id)

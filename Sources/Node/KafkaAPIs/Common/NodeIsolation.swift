@@ -1,5 +1,6 @@
 import ClusterMetadata
 import ControlPlane
+import KafkaProtocol
 import KafkaServer
 import NodeCore
 import Platform
@@ -19,9 +20,9 @@ final class NodeIsolation: Sendable {
     private static let longestStall = Int64.seconds(5)
 
     private struct Probes {
-        var running: Set<Int32> = []
+        var running: Set<NodeID> = []
         /// When each node's Raft port last refused a connection, unless a port has accepted one since.
-        var refusals: [Int32: Int64] = [:]
+        var refusals: [NodeID: MonotonicTime] = [:]
     }
 
     private enum Attempt {
@@ -30,15 +31,15 @@ final class NodeIsolation: Sendable {
 
     private final class Lookups: ConnectionState {
         /// Since when a connection's lookups have found this node cut off.
-        let isolatedSince = Mutex<Int64?>(nil)
+        let isolatedSince = Mutex<MonotonicTime?>(nil)
     }
 
-    private let nodeID: Int32
+    private let nodeID: NodeID
     private let network: ClusterNetwork
     private let published: PublishedImage
     private let probes = Mutex(Probes())
 
-    init(nodeID: Int32, network: ClusterNetwork, published: PublishedImage) {
+    init(nodeID: NodeID, network: ClusterNetwork, published: PublishedImage) {
         self.nodeID = nodeID
         self.network = network
         self.published = published
@@ -58,7 +59,7 @@ final class NodeIsolation: Sendable {
 
     /// Called for each request that asks for a leader or a coordinator, on its connection's loop.
     func admitLookup(from client: ClientConnection) throws(ConnectionEnd) {
-        let (now, isCutOff) = (client.loop.clock.monotonicNanoseconds, network.isCutOff)
+        let (now, isCutOff) = (client.loop.clock.monotonic, network.isCutOff)
         let since = client.state(Lookups.self).isolatedSince.withLock { since in
             since = isCutOff ? since ?? now : nil
             return since
@@ -75,13 +76,13 @@ final class NodeIsolation: Sendable {
         )
     }
 
-    private func probe(_ node: Int32, on loop: EventLoop) {
+    private func probe(_ node: NodeID, on loop: EventLoop) {
         guard let broker = published.current.broker(node), let kafka = broker.mainAddress,
             probes.withLock({ $0.running.insert(node).inserted })
         else { return }
         Task.immediate(executorPreference: loop) { [self] in
             let refuses = await Self.connect(to: broker.registration.raft, on: loop) == .refused
-            let now = loop.clock.monotonicNanoseconds
+            let now = loop.clock.monotonic
             probes.withLock { $0.refusals[node] = refuses ? now : nil }
             // Only an accepted connection counts here: nodes often have no route to the addresses
             // that clients use.
@@ -116,7 +117,8 @@ extension MetadataCache {
     ///
     /// Every node forwards those requests, and waits for an election. sarama, kafka-go and KafkaJS fail
     /// the call if no controller is named, so that is left to a node that could not serve it.
-    func controller(among listed: [Int32], leader: Int32?, _ isolation: NodeIsolation?) -> Int32 {
+    func controller(among listed: [NodeID], leader: NodeID?, _ isolation: NodeIsolation?) -> NodeID
+    {
         if let leader, listed.contains(leader) { return leader }
         return listed.contains(nodeID) && isolation?.isCutOff != true ? nodeID : -1
     }

@@ -6,7 +6,7 @@ enum ConfigResource {
     case topic(String)
     /// The defaults that all brokers share.
     case allBrokers
-    case broker(Int32)
+    case broker(NodeID)
     /// The log levels of this node.
     case loggers
     case group(String)
@@ -19,17 +19,17 @@ enum ConfigResource {
     }
 
     /// A broker must be registered; any other resource need not exist.
-    init(_ asked: Name, on nodeID: Int32, in image: MetadataImage) throws(MetadataError) {
+    init(_ asked: Name, on nodeID: NodeID, in image: MetadataImage) throws(MetadataError) {
         switch ConfigResourceType(rawValue: asked.type) {
         case .topic?: self = .topic(asked.name)
         case .broker? where asked.name.isEmpty: self = .allBrokers
         case .broker?:
-            guard let id = Int32(asked.name), image.broker(id) != nil else {
+            guard let id = Int32(asked.name).map(NodeID.init(_:)), image.broker(id) != nil else {
                 throw .init(.invalidRequest, "there is no broker \(asked.name.quotedInput)")
             }
             self = .broker(id)
         case .brokerLogger?:
-            guard Int32(asked.name) == nodeID else {
+            guard Int32(asked.name).map(NodeID.init(_:)) == nodeID else {
                 throw .init(
                     .invalidRequest,
                     "this is broker \(nodeID), not \(asked.name.quotedInput); ask each broker for"

@@ -3,6 +3,7 @@ import ControlPlane
 import KafkaMessages
 import KafkaProtocol
 import KafkaServer
+import Platform
 import RecordAPIs
 
 /// ListConfigResources: the resources that DescribeConfigs can describe (KIP-1142).
@@ -40,7 +41,7 @@ struct ListConfigResourcesHandler: RequestHandler {
     private func names(of kind: ConfigResourceType) -> [String] {
         switch kind {
         case .topic: cache.image.sortedTopics.map(\.name)
-        case .broker, .brokerLogger: cache.brokersForClients(isolation).map { String($0.id) }
+        case .broker, .brokerLogger: cache.brokersForClients(isolation).map { $0.id.description }
         case .clientMetrics: cache.image.clientMetricsConfigs.keys.sorted()
         case .group: cache.image.configuredGroups
         }

@@ -15,7 +15,7 @@ struct StoreChanges {
         of resource: ConfigResource,
         otherKeys: ConfigChanges.OtherKeys,
         stores: (any DynamicStores)?,
-        on nodeID: Int32,
+        on nodeID: NodeID,
         at level: FeatureLevel
     ) throws(MetadataError) {
         switch resource {

@@ -7,6 +7,7 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import NodeCore
+import Platform
 import RecordAPIs
 import Security
 import ShareDelivery
@@ -94,9 +95,10 @@ struct DescribeShareGroupOffsetsHandler: RequestHandler {
             partition.errorCode = summary.error.rawValue
             if summary.error == .none {
                 let isEmpty = summary.startOffset == 0 && summary.lag == 0
-                partition.startOffset = isEmpty && hidesEmptyStart ? -1 : summary.startOffset
+                partition.startOffset =
+                    (isEmpty && hidesEmptyStart ? -1 : summary.startOffset).rawValue
                 partition.lag = summary.lag
-                partition.leaderEpoch = summary.leaderEpoch
+                partition.leaderEpoch = summary.leaderEpoch.rawValue
             }
             group.topics[index.topic].partitions[index.partition] = partition
         }

@@ -36,7 +36,9 @@ struct FindCoordinatorHandler: RequestHandler {
                 entry.key = key
                 switch place(of: key, topic, addresses) {
                 case .success(let place):
-                    (entry.nodeId, entry.host, entry.port) = (place.id, place.host, place.port)
+                    (entry.nodeId, entry.host, entry.port) = (
+                        place.id.rawValue, place.host, place.port
+                    )
                 case .failure(let failure):
                     entry.errorCode = failure.code.rawValue
                     entry.errorMessage = failure.message
@@ -48,7 +50,9 @@ struct FindCoordinatorHandler: RequestHandler {
         }
         switch place(of: request.key, topic, addresses) {
         case .success(let place):
-            (response.nodeId, response.host, response.port) = (place.id, place.host, place.port)
+            (response.nodeId, response.host, response.port) = (
+                place.id.rawValue, place.host, place.port
+            )
         case .failure(let failure):
             response.errorCode = failure.code.rawValue
             response.errorMessage = failure.message
@@ -58,7 +62,7 @@ struct FindCoordinatorHandler: RequestHandler {
     }
 
     private struct Place {
-        let id: Int32
+        let id: NodeID
         let host: String
         let port: Int32
     }
@@ -68,7 +72,7 @@ struct FindCoordinatorHandler: RequestHandler {
         _ topic: Result<InternalTopic, MetadataError>,
         _ addresses: ClientAddresses
     ) -> Result<Place, MetadataError> {
-        let coordinator: Int32?
+        let coordinator: NodeID?
         switch topic {
         case .failure(let failure): return .failure(failure)
         case .success(.transactionState):

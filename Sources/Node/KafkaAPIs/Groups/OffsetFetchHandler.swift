@@ -7,6 +7,7 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import NodeCore
+import Platform
 import RecordAPIs
 import Security
 
@@ -26,7 +27,7 @@ struct OffsetFetchHandler: RequestHandler {
     private struct Reader: Sendable {
         let group: String
         var memberID: String?
-        var memberEpoch: Int32 = -1
+        var memberEpoch: GroupEpoch = -1
         let requiresStable: Bool
         var wantsCommitTimes = false
     }
@@ -92,7 +93,7 @@ struct OffsetFetchHandler: RequestHandler {
             let reader = Reader(
                 group: entries[0].groupId,
                 memberID: entries[0].memberId,
-                memberEpoch: entries[0].memberEpoch,
+                memberEpoch: GroupEpoch(entries[0].memberEpoch),
                 requiresStable: request.requireStable,
                 wantsCommitTimes: wantsTimes
             )
@@ -302,12 +303,12 @@ struct OffsetFetchHandler: RequestHandler {
         topic.partitions = offsets.partitions.map { partition in
             var entry = OffsetFetchResponse.OffsetFetchResponsePartitions()
             entry.partitionIndex = partition.index
-            entry.committedOffset = partition.offset?.offset ?? -1
-            entry.committedLeaderEpoch = partition.offset?.leaderEpoch ?? -1
+            entry.committedOffset = partition.offset?.offset.rawValue ?? -1
+            entry.committedLeaderEpoch = partition.offset?.leaderEpoch.rawValue ?? -1
             entry.metadata = partition.offset?.metadata ?? ""
             if withTimes, let time = partition.offset?.commitTimestamp {
                 var writer = ByteWriter(capacity: 8)
-                writer.write(time)
+                writer.write(time.rawValue)
                 entry.unknownTaggedFields = [
                     TaggedField(tag: PrivateTag.commitTime, data: writer.finishContiguous())
                 ]

@@ -13,8 +13,8 @@ final class StreamsTopicCreations: Sendable {
 
     private enum Attempt {
         case running
-        /// Reported, and not repeated, until that time of the monotonic clock.
-        case failed(String, until: Int64)
+        /// Reported, and not repeated, until that time.
+        case failed(String, until: MonotonicTime)
     }
 
     /// Groups with a running or a recently failed attempt; others wait for their turn.
@@ -39,7 +39,7 @@ final class StreamsTopicCreations: Sendable {
         for topic in topics where context.access.denial(ofCreating: topic.name) != nil {
             return "creating \(topic.name) needs Create on that topic or on the cluster"
         }
-        let now = clock.monotonicNanoseconds
+        let now = clock.monotonic
         let (starts, failure) = attempts.withLock { attempts -> (Bool, String?) in
             attempts = attempts.filter {
                 if case .failed(_, let until) = $0.value { until > now } else { true }
@@ -57,7 +57,7 @@ final class StreamsTopicCreations: Sendable {
         guard starts else { return failure }
         Task(executorPreference: context.client.loop) { [self] in
             let failure = await create(topics, for: context)
-            let until = clock.monotonicNanoseconds + Self.retryDelay
+            let until = clock.monotonic + Self.retryDelay
             attempts.withLock { $0[group] = failure.map { .failed($0, until: until) } }
         }
         return nil

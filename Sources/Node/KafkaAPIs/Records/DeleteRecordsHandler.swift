@@ -5,6 +5,7 @@ import KafkaProtocol
 import KafkaServer
 import NodeCore
 import Partitions
+import Platform
 import RecordAPIs
 
 /// DeleteRecords: moves the start of a partition's log, under one act per topic.
@@ -31,7 +32,7 @@ struct DeleteRecordsHandler: RequestHandler {
                 )
                 var entry = DeleteRecordsResponse.DeleteRecordsPartitionResult()
                 entry.partitionIndex = asked.partitionIndex
-                entry.lowWatermark = done.lowWatermark
+                entry.lowWatermark = done.lowWatermark.rawValue
                 entry.errorCode = done.error.rawValue
                 reply.partitions.append(entry)
             }
@@ -46,7 +47,7 @@ struct DeleteRecordsHandler: RequestHandler {
         in topic: MetadataImage.Topic?,
         act known: inout Result<Int64, MetadataError>?,
         _ context: RequestContext
-    ) async -> (lowWatermark: Int64, error: ErrorCode) {
+    ) async -> (lowWatermark: Offset, error: ErrorCode) {
         guard let topic else { return (-1, .unknownTopicOrPartition) }
         guard !topic.isInternal, !topic.holdsSchemas else { return (-1, .invalidTopicException) }
         guard let partition = topic.partitions[checked: asked.partitionIndex] else {
@@ -54,8 +55,8 @@ struct DeleteRecordsHandler: RequestHandler {
         }
         let (shard, group) = (cache.shard(of: partition), partition.groupID)
         let id = TopicPartition(topic: topic.name, partition: asked.partitionIndex)
-        let end: Int64
-        switch await shard.planDeletion(of: id, group: group, before: asked.offset) {
+        let end: Offset
+        switch await shard.planDeletion(of: id, group: group, before: Offset(asked.offset)) {
         case .refused(let error): return (-1, error)
         case .nothing(let start): return (start, .none)
         case .due(let offsets): end = offsets.upperBound

@@ -73,7 +73,7 @@ struct ListOffsetsHandler: RequestHandler {
         let version = context.apiVersion
         let timeout = request.timeoutMs > 0 ? request.timeoutMs : Self.defaultTimeoutMilliseconds
         let deadline =
-            context.client.loop.clock.monotonicNanoseconds + .milliseconds(Int64(timeout))
+            context.client.loop.clock.monotonic + .milliseconds(Int64(timeout))
         @Sendable func result(of lookup: Lookup) async -> (Lookup, OffsetLookup) {
             let found = await look(
                 up: lookup.asked,
@@ -114,7 +114,7 @@ struct ListOffsetsHandler: RequestHandler {
         in topic: MetadataImage.Topic?,
         of request: ListOffsetsRequest,
         version: Int16,
-        until deadline: Int64
+        until deadline: MonotonicTime
     ) async -> OffsetLookup {
         // Kafka's error for an isolation level that it does not know.
         guard (0...1).contains(request.isolationLevel) else {
@@ -130,7 +130,7 @@ struct ListOffsetsHandler: RequestHandler {
             of: TopicPartition(topic: topic.name, partition: partition.index),
             group: partition.groupID,
             query,
-            clientEpoch: asked.currentLeaderEpoch,
+            clientEpoch: LeaderEpoch(asked.currentLeaderEpoch),
             isReadCommitted: request.isolationLevel == 1 && request.replicaId == -1,
             until: deadline
         )
@@ -140,9 +140,9 @@ struct ListOffsetsHandler: RequestHandler {
 extension ListOffsetsResponse.ListOffsetsPartitionResponse {
     fileprivate mutating func take(_ found: OffsetLookup, version: Int16) {
         errorCode = found.error.rawValue
-        offset = found.offset
+        offset = found.offset.rawValue
         timestamp = found.timestamp
-        leaderEpoch = found.leaderEpoch
+        leaderEpoch = found.leaderEpoch.rawValue
         // Version 0 asks for a list, of which there is never more than one.
         if version == 0, offset >= 0 { oldStyleOffsets = [offset] }
     }
@@ -200,12 +200,12 @@ struct OffsetForLeaderEpochHandler: RequestHandler {
         let found = await cache.shard(of: partition).endOffset(
             of: TopicPartition(topic: topic, partition: asked.partition),
             group: partition.groupID,
-            epoch: asked.leaderEpoch,
-            clientEpoch: asked.currentLeaderEpoch
+            epoch: LeaderEpoch(asked.leaderEpoch),
+            clientEpoch: LeaderEpoch(asked.currentLeaderEpoch)
         )
         entry.errorCode = found.error.rawValue
-        entry.leaderEpoch = found.epoch
-        entry.endOffset = found.endOffset
+        entry.leaderEpoch = found.epoch.rawValue
+        entry.endOffset = found.endOffset.rawValue
         return entry
     }
 }

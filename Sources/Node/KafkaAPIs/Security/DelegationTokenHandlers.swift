@@ -2,6 +2,7 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import KafkaServer
+import Platform
 import RecordAPIs
 import Security
 
@@ -35,9 +36,9 @@ struct CreateDelegationTokenHandler: RequestHandler {
                 context
             )
             (response.tokenId, response.hmac) = (token.id.description, secret)
-            response.issueTimestampMs = token.issuedAt
-            response.expiryTimestampMs = token.expiresAt
-            response.maxTimestampMs = token.maxExpiresAt
+            response.issueTimestampMs = token.issuedAt.rawValue
+            response.expiryTimestampMs = token.expiresAt.rawValue
+            response.maxTimestampMs = token.maxExpiresAt.rawValue
         } catch {
             response.errorCode = report(error, to: context)
             (response.issueTimestampMs, response.expiryTimestampMs, response.maxTimestampMs) = (
@@ -64,7 +65,7 @@ struct RenewDelegationTokenHandler: RequestHandler {
                 request.hmac,
                 by: request.renewPeriodMs,
                 context
-            )
+            ).rawValue
         } catch {
             (response.errorCode, response.expiryTimestampMs) = (report(error, to: context), -1)
         }
@@ -88,7 +89,7 @@ struct ExpireDelegationTokenHandler: RequestHandler {
                 request.hmac,
                 after: request.expiryTimePeriodMs,
                 context
-            )
+            ).rawValue
         } catch {
             (response.errorCode, response.expiryTimestampMs) = (report(error, to: context), -1)
         }
@@ -132,8 +133,10 @@ struct DescribeDelegationTokenHandler: RequestHandler {
             entry.tokenRequesterPrincipalType = token.requester.type
             entry.tokenRequesterPrincipalName = token.requester.name
         }
-        (entry.issueTimestamp, entry.expiryTimestamp) = (token.issuedAt, token.expiresAt)
-        entry.maxTimestamp = token.maxExpiresAt
+        (entry.issueTimestamp, entry.expiryTimestamp) = (
+            token.issuedAt.rawValue, token.expiresAt.rawValue
+        )
+        entry.maxTimestamp = token.maxExpiresAt.rawValue
         entry.renewers = token.renewers.map { principal in
             var renewer = Response.DescribedDelegationTokenRenewer()
             (renewer.principalType, renewer.principalName) = (principal.type, principal.name)

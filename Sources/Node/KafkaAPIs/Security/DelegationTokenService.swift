@@ -87,7 +87,7 @@ struct DelegationTokenService {
         _ secret: ByteSlice,
         by period: Int64,
         _ context: RequestContext
-    ) async throws(MetadataError) -> Int64 {
+    ) async throws(MetadataError) -> ClusterTime {
         let token = try await find(secret, context)
         try requireValid(token)
         try requireRenewer(of: token, context)
@@ -104,7 +104,7 @@ struct DelegationTokenService {
         _ secret: ByteSlice,
         after period: Int64,
         _ context: RequestContext
-    ) async throws(MetadataError) -> Int64 {
+    ) async throws(MetadataError) -> ClusterTime {
         let token = try await find(secret, context)
         // Kafka has no way to revoke another's token that has leaked.
         let isSuperUser = store.metadata.authorizer.enforcesAcls && context.access.isUnrestricted
@@ -184,11 +184,11 @@ struct DelegationTokenService {
 
     private func setExpiry(
         of token: DelegationToken,
-        to wanted: Int64,
+        to wanted: ClusterTime,
         _ context: RequestContext
-    ) async throws(MetadataError) -> Int64 {
+    ) async throws(MetadataError) -> ClusterTime {
         let end = min(wanted, token.maxExpiresAt)
-        let change = "set the expiry to \(UTCText.iso8601(milliseconds: end))"
+        let change = "set the expiry to \(UTCText.iso8601(milliseconds: end.rawValue))"
         try await commit(.setExpiry(token.id, end, now: tokens.now), of: token.id, change, context)
         return end
     }
@@ -214,8 +214,14 @@ struct DelegationTokenService {
     }
 
     /// A period that is not positive stands for the limit.
-    private static func time(after period: Int64, atMost limit: Int64, from now: Int64) -> Int64 {
-        let (sum, overflows) = now.addingReportingOverflow(period > 0 ? min(period, limit) : limit)
-        return overflows ? .max : sum
+    private static func time(
+        after period: Int64,
+        atMost limit: Int64,
+        from now: ClusterTime
+    ) -> ClusterTime {
+        let (sum, overflows) = now.rawValue.addingReportingOverflow(
+            period > 0 ? min(period, limit) : limit
+        )
+        return overflows ? .max : ClusterTime(sum)
     }
 }

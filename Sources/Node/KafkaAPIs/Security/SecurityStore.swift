@@ -51,12 +51,12 @@ struct SecurityStore {
 
     /// An image with every acknowledged change; like a write, it outlasts a leader election.
     func currentImage() async throws(MetadataError) -> MetadataImage {
-        let deadline = clock.monotonicNanoseconds + MetadataService.timeout
+        let deadline = clock.monotonic + MetadataService.timeout
         while true {
             do {
                 return try await metadata.linearizableImage()
             } catch {
-                guard clock.monotonicNanoseconds < deadline else {
+                guard clock.monotonic < deadline else {
                     throw .init(.requestTimedOut, error.message)
                 }
                 await metadata.loop.sleep(nanoseconds: MetadataService.pause)

@@ -51,8 +51,8 @@ struct ShareAcknowledgeHandler: RequestHandler {
                 let leader = requests.leader(of: id, after: error)
                 data.partitionIndex = id.partition
                 (data.errorCode, data.errorMessage) = (error?.code.rawValue ?? 0, error?.message)
-                data.currentLeader.leaderId = leader?.id ?? -1
-                data.currentLeader.leaderEpoch = leader?.epoch ?? -1
+                data.currentLeader.leaderId = leader?.id?.rawValue ?? -1
+                data.currentLeader.leaderEpoch = leader?.epoch.rawValue ?? -1
                 leaders.append(leader)
                 topic.partitions.append(data)
             }

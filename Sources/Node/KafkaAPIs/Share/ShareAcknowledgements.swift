@@ -1,5 +1,6 @@
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import ShareDelivery
 
 /// The acknowledgement of a range of offsets in ShareFetch or ShareAcknowledge.
@@ -37,7 +38,8 @@ struct ShareAcknowledgements {
     ) throws(ShareError) -> [Acknowledgement] {
         var all: [Acknowledgement] = []
         for batch in batches {
-            let (first, last, types) = (batch.firstOffset, batch.lastOffset, batch.acknowledgeTypes)
+            let (first, last) = (Offset(batch.firstOffset), Offset(batch.lastOffset))
+            let types = batch.acknowledgeTypes
             guard first >= all.last?.offsets.upperBound ?? 0, first <= last, last < .max else {
                 throw Self.invalid("the acknowledged ranges must ascend and not overlap")
             }

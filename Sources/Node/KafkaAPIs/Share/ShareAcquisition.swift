@@ -55,7 +55,7 @@ struct ShareAcquisition {
     }
 
     /// By their places in the session: the partitions that have records or an error.
-    func run(arrival: Int64) async -> Results {
+    func run(arrival: MonotonicTime) async -> Results {
         let (client, pool, signal) = (context.client, context.budget.responses, Signal())
         let deadline = arrival + .milliseconds(Int64(max(0, request.maxWaitMs)))
         defer {
@@ -85,7 +85,7 @@ struct ShareAcquisition {
             let end =
                 round.expectsRecords || !hasMemory
                 ? max(deadline, arrival + Self.readTimeout) : deadline
-            let left = end - client.loop.clock.monotonicNanoseconds
+            let left = end - client.loop.clock.monotonic
             guard left > 0, !results.contains(where: endsWait), !context.budget.isExhausted else {
                 break
             }

@@ -57,7 +57,7 @@ struct ShareFetchHandler: CallbackHandler {
         _ context: RequestContext,
         acquires: Bool
     ) async throws(ShareError) -> ShareFetchResponse {
-        let arrival = context.client.loop.clock.monotonicNanoseconds
+        let arrival = context.client.loop.clock.monotonic
         let key = try requests.sessionKey(group: request.groupId, member: request.memberId, context)
         try Self.check(request)
         var named: [SharePartitionID] = []
@@ -153,8 +153,8 @@ struct ShareFetchHandler: CallbackHandler {
                 data.acknowledgeErrorCode = outcome.acknowledgeError?.code.rawValue ?? 0
                 data.acknowledgeErrorMessage = outcome.acknowledgeError?.message
                 let leader = requests.leader(of: id, after: fetchError, outcome.acknowledgeError)
-                data.currentLeader.leaderId = leader?.id ?? -1
-                data.currentLeader.leaderEpoch = leader?.epoch ?? -1
+                data.currentLeader.leaderId = leader?.id?.rawValue ?? -1
+                data.currentLeader.leaderEpoch = leader?.epoch.rawValue ?? -1
                 leaders.append(leader)
                 topic.partitions.append(data)
             }
@@ -192,7 +192,7 @@ extension ShareFetchResponse.PartitionData {
         acquiredRecords = delivery.acquired.map {
             var range = ShareFetchResponse.AcquiredRecords()
             (range.firstOffset, range.lastOffset) = (
-                $0.offsets.lowerBound, $0.offsets.upperBound - 1
+                $0.offsets.lowerBound.rawValue, $0.offsets.upperBound.rawValue - 1
             )
             range.deliveryCount = $0.deliveries
             return range

@@ -73,7 +73,7 @@ struct ShareRequests: Sendable {
             let isAdmitted = await gate.admit(
                 bytes: 64 * errors.count,
                 timeoutMs: { Self.commitTimeoutMs },
-                since: client.loop.clock.monotonicNanoseconds,
+                since: client.loop.clock.monotonic,
                 from: client,
                 on: client.loop
             )

@@ -80,7 +80,7 @@ struct CreatePartitionsHandler: RequestHandler {
         validateOnly: Bool,
         for client: ClientIdentity
     ) async throws(MetadataError) {
-        let assignments = topic.assignments.map { $0.map(\.brokerIds) }
+        let assignments = topic.assignments.map { $0.map { $0.brokerIds.map(NodeID.init(_:)) } }
         let growth = MetadataCommand.PartitionGrowth(
             topic: topic.name,
             count: topic.count,

@@ -94,7 +94,7 @@ struct CreateTopicsHandler: RequestHandler {
             name: asked.name,
             partitions: asked.numPartitions,
             replicationFactor: asked.replicationFactor,
-            assignments: assignments.map(\.brokerIds),
+            assignments: assignments.map { $0.brokerIds.map(NodeID.init(_:)) },
             configs: asked.configs.map { ($0.name, $0.value) }
         )
         return try await creator.create(

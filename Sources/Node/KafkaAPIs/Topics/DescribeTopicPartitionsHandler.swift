@@ -113,11 +113,11 @@ struct DescribeTopicPartitionsHandler: RequestHandler {
             let described = PartitionDescription(partition, at: addresses, in: cache)
             var entry = DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponsePartition()
             entry.partitionIndex = partition.index
-            entry.leaderId = described.leader
-            entry.leaderEpoch = described.leaderEpoch
-            entry.replicaNodes = described.replicas
-            entry.isrNodes = described.inSync
-            entry.offlineReplicas = described.offline
+            entry.leaderId = described.leader.rawValue
+            entry.leaderEpoch = described.leaderEpoch.rawValue
+            entry.replicaNodes = described.replicas.map(\.rawValue)
+            entry.isrNodes = described.inSync.map(\.rawValue)
+            entry.offlineReplicas = described.offline.map(\.rawValue)
             // Raft decides who may lead, so no replica is listed as eligible.
             entry.eligibleLeaderReplicas = []
             entry.lastKnownElr = []

@@ -68,11 +68,12 @@ struct MetadataHandler: RequestHandler {
         response.brokers = cache.brokersForClients(isolation).compactMap {
             Self.node($0, at: addresses)
         }
-        response.controllerId = cache.controller(
-            among: response.brokers.map(\.nodeId),
-            leader: leader,
-            isolation
-        )
+        response.controllerId =
+            cache.controller(
+                among: response.brokers.map { NodeID($0.nodeId) },
+                leader: leader,
+                isolation
+            ).rawValue
         response.clusterId = cache.clusterID
         let image = addresses.image
         if asksForAll {
@@ -194,7 +195,7 @@ struct MetadataHandler: RequestHandler {
     ) -> MetadataResponse.MetadataResponseBroker? {
         guard let address = addresses.address(of: known.id) else { return nil }
         var node = MetadataResponse.MetadataResponseBroker()
-        node.nodeId = known.id
+        node.nodeId = known.id.rawValue
         node.host = address.host
         node.port = Int32(address.port)
         node.rack = known.rack
@@ -239,15 +240,15 @@ struct MetadataHandler: RequestHandler {
             let described = PartitionDescription(partition, at: addresses, in: cache)
             var entry = MetadataResponse.MetadataResponsePartition()
             entry.partitionIndex = partition.index
-            entry.leaderId = described.leader
-            entry.leaderEpoch = described.leaderEpoch
-            entry.replicaNodes = described.replicas
-            entry.isrNodes = described.inSync
-            entry.offlineReplicas = described.offline
+            entry.leaderId = described.leader.rawValue
+            entry.leaderEpoch = described.leaderEpoch.rawValue
+            entry.replicaNodes = described.replicas.map(\.rawValue)
+            entry.isrNodes = described.inSync.map(\.rawValue)
+            entry.offlineReplicas = described.offline.map(\.rawValue)
             if version == 0 && !described.offline.isEmpty {
                 // Clients of version 0 expect every replica among the response's brokers.
-                entry.replicaNodes.removeAll { described.offline.contains($0) }
-                entry.isrNodes.removeAll { described.offline.contains($0) }
+                entry.replicaNodes.removeAll { described.offline.contains(NodeID($0)) }
+                entry.isrNodes.removeAll { described.offline.contains(NodeID($0)) }
                 entry.errorCode = ErrorCode.replicaNotAvailable.rawValue
             }
             if described.leader < 0 { entry.errorCode = ErrorCode.leaderNotAvailable.rawValue }

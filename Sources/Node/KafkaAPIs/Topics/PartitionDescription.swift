@@ -1,17 +1,18 @@
 import ClusterMetadata
 import ControlPlane
 import KafkaProtocol
+import Platform
 import RecordAPIs
 
 /// A partition as Metadata and DescribeTopicPartitions describe it.
 struct PartitionDescription {
     /// -1 while there is none.
-    let leader: Int32
+    let leader: NodeID
     /// Without a leader, the epoch of the last one.
-    let leaderEpoch: Int32
-    let replicas: [Int32]
-    let inSync: [Int32]
-    let offline: [Int32]
+    let leaderEpoch: LeaderEpoch
+    let replicas: [NodeID]
+    let inSync: [NodeID]
+    let offline: [NodeID]
     /// Whether there is a leader, but without the client's listener.
     let isLeaderUnreachable: Bool
 

@@ -7,6 +7,7 @@ import KafkaServer
 import LogStorage
 import NodeCore
 import Partitions
+import Platform
 import RecordAPIs
 
 /// DescribeProducers: the producers that this node's replica of a partition knows (KIP-664).
@@ -66,11 +67,11 @@ struct DescribeProducersHandler: RequestHandler {
             state.producerEpoch = Int32(producer.epoch)
             state.lastSequence = producer.recent.last?.lastSequence ?? -1
             state.lastTimestamp = producer.lastTimestamp
-            state.coordinatorEpoch = producer.lastMarker?.coordinatorEpoch ?? -1
+            state.coordinatorEpoch = producer.lastMarker?.coordinatorEpoch.rawValue ?? -1
             state.currentTxnStartOffset = producer.transactionStart?.rawValue ?? -1
             if wantsTimes, producer.transactionStart != nil {
                 var time = ByteWriter(capacity: 8)
-                time.write(producer.lastActive)
+                time.write(producer.lastActive.rawValue)
                 state.unknownTaggedFields = [
                     TaggedField(tag: PrivateTag.writeTime, data: time.finishContiguous())
                 ]

@@ -46,7 +46,7 @@ struct DescribeTransactionsHandler: RequestHandler {
         }
         entry.transactionState = metadata.state.name
         entry.transactionTimeoutMs = metadata.timeoutMilliseconds
-        entry.transactionStartTimeMs = metadata.startTimestamp
+        entry.transactionStartTimeMs = metadata.startTimestamp.rawValue
         (entry.producerId, entry.producerEpoch) = (metadata.producer.id, metadata.producer.epoch)
         entry.topics = metadata.partitionsByTopic.map { name, partitions in
             var topic = DescribeTransactionsResponse.TopicData()
@@ -83,12 +83,14 @@ struct ListTransactionsHandler: RequestHandler {
             }
         }
         let (states, producerIDs) = (Set(request.stateFilters), Set(request.producerIdFilters))
-        let (now, minDuration) = (clock.wallMilliseconds, request.durationFilter)
+        // The starts are in the cluster's time, which differs while this node's clock is wrong.
+        let (now, minDuration) = (clock.wall, request.durationFilter)
         let found = await transactions.readAll { shard in
             shard.transactions.filter { _, metadata in
                 (states.isEmpty || states.contains(metadata.state.name))
                     && (producerIDs.isEmpty || producerIDs.contains(metadata.producer.id))
-                    && (minDuration < 0 || now &- metadata.startTimestamp > minDuration)
+                    && (minDuration < 0
+                        || now.rawValue &- metadata.startTimestamp.rawValue > minDuration)
             }
         }
         guard let found else {

@@ -45,7 +45,7 @@ struct WriteTxnMarkersHandler: RequestHandler {
         let marker = TransactionMarker(
             producer: ProducerIdentity(id: asked.producerId, epoch: asked.producerEpoch),
             outcome: asked.transactionResult ? .commit : .abort,
-            coordinatorEpoch: asked.coordinatorEpoch
+            coordinatorEpoch: LeaderEpoch(asked.coordinatorEpoch)
         )
         var request = MarkerRequest(
             marker: marker,

@@ -5,7 +5,7 @@ final class LoginDeadline {
     private let loop: EventLoop
     private let expire: @Sendable () -> Void
     private var remaining: Int64
-    private var running: (timer: LoopTimer, since: Int64)?
+    private var running: (timer: LoopTimer, since: MonotonicTime)?
 
     init(after nanoseconds: Int64, on loop: EventLoop, _ expire: @escaping @Sendable () -> Void) {
         self.loop = loop
@@ -23,10 +23,10 @@ final class LoginDeadline {
     func stop() {
         guard let (timer, since) = running.take() else { return }
         timer.cancel()
-        remaining -= loop.clock.monotonicNanoseconds - since
+        remaining -= loop.clock.monotonic - since
     }
 
     private func start() {
-        running = (loop.schedule(after: max(1, remaining), expire), loop.clock.monotonicNanoseconds)
+        running = (loop.schedule(after: max(1, remaining), expire), loop.clock.monotonic)
     }
 }

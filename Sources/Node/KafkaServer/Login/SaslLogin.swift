@@ -20,8 +20,8 @@ struct SaslLogin {
     struct Success {
         let mechanism: SaslMechanism
         let principal: Principal
-        /// When the session ends, on the monotonic clock.
-        let expiresAt: Int64?
+        /// When the session ends.
+        let expiresAt: MonotonicTime?
         /// The id of the delegation token, if the client has used one.
         let token: String?
     }
@@ -130,7 +130,7 @@ struct SaslLogin {
         let owner = AwaitedResponse()
         let pending = PendingResponse(
             requestBytes: frame.count,
-            arrived: client.loop.clock.monotonicNanoseconds,
+            arrived: client.loop.clock.monotonic,
             owner: owner
         )
         do {
@@ -159,9 +159,11 @@ struct SaslLogin {
             switch checkRenewal(step, mechanism) {
             case .challenge(let message): try await tokens.write(message, to: request)
             case .authenticated(let user, let message, let expiresAt, let delegationToken):
-                let lifetime = sessionMilliseconds(credentialExpiresAt: expiresAt)
+                let lifetime = sessionMilliseconds(
+                    credentialExpiresAt: expiresAt.map(WallTime.init(_:))
+                )
                 let end = lifetime.map {
-                    client.loop.clock.monotonicNanoseconds + .milliseconds($0)
+                    client.loop.clock.monotonic + .milliseconds($0)
                 }
                 // A client of GSSAPI would take a last bare frame for its first response.
                 if !tokens.isBare || mechanism != .gssapi {
@@ -209,8 +211,8 @@ struct SaslLogin {
 
     /// The session's lifetime, or `nil` if it is unlimited; never 0, which clients read as
     /// unlimited.
-    private func sessionMilliseconds(credentialExpiresAt: Int64?) -> Int64? {
-        let now = client.loop.clock.wallMilliseconds
+    private func sessionMilliseconds(credentialExpiresAt: WallTime?) -> Int64? {
+        let now = client.loop.clock.wall
         let ofCredential = credentialExpiresAt.map { max($0, now) - max(now, 0) }
         let ofListener = Int64(settings.maxSessionMilliseconds)
         let limits = [ofCredential, ofListener > 0 ? ofListener : nil].compactMap { $0 }

@@ -56,7 +56,7 @@ final class SaslSession {
     private let authenticator: Authenticator
     private var login: SaslLogin.Success?
     private var credential = Credential.other
-    private var nextRenewal = Int64.min
+    private var nextRenewal = MonotonicTime.min
 
     /// `nil` on a listener without SASL.
     init?(_ socket: Socket, frames: FrameReader, client: ClientConnection, router: RequestRouter) {
@@ -123,7 +123,7 @@ final class SaslSession {
             return .close
         }
         guard let expiresAt = login.expiresAt else { return .serve }
-        let now = client.loop.clock.monotonicNanoseconds
+        let now = client.loop.clock.monotonic
         if api == APIKey.saslHandshake.rawValue, now >= nextRenewal {
             nextRenewal = now + Self.minRenewalInterval
             return .renew
@@ -142,7 +142,7 @@ final class SaslSession {
         login = new
         let mechanism = new.mechanism.rawValue
         client.authenticate(as: new.principal, mechanism: mechanism, credential: credential.kind)
-        client.touch(at: client.loop.clock.monotonicNanoseconds)
+        client.touch(at: client.loop.clock.monotonic)
         let method = new.token.map { "\(mechanism) with token \($0)" } ?? mechanism
         authenticator.audit.login(client.identity, mechanism: method)
     }

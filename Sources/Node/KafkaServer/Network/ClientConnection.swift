@@ -45,7 +45,7 @@ package final class ClientConnection: RequestOrigin {
         self.loop = loop
         self.log = log
         self.limiter = limiter
-        lastActive = Atomic(loop.clock.monotonicNanoseconds)
+        lastActive = Atomic(loop.clock.monotonic.rawValue)
         currentIdentity = Mutex(
             ClientIdentity(
                 principal: .anonymous,
@@ -95,11 +95,11 @@ package final class ClientConnection: RequestOrigin {
         }
     }
 
-    func touch(at now: Int64) { lastActive.store(now, ordering: .relaxed) }
+    func touch(at now: MonotonicTime) { lastActive.store(now.rawValue, ordering: .relaxed) }
 
-    var lastActiveNanoseconds: Int64 { lastActive.load(ordering: .relaxed) }
+    var lastActiveNanoseconds: MonotonicTime { MonotonicTime(lastActive.load(ordering: .relaxed)) }
 
-    func isIdle(since moment: Int64) -> Bool { lastActiveNanoseconds < moment }
+    func isIdle(since moment: MonotonicTime) -> Bool { lastActiveNanoseconds < moment }
 
     // MARK: Closing
 

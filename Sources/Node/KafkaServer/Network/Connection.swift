@@ -35,7 +35,7 @@ actor Connection: LoopActor, ResponseOwner {
     private var lastOrigin: RequestSummary?
     private var output: OutputQueue
     private var traffic: ConnectionTraffic
-    private let openedMilliseconds: Int64
+    private let openedMilliseconds: WallTime
     private var isEnding = false
     private static let requestsPerTurn = 16
     private var waitingWriter: UnsafeContinuation<Void, Never>?
@@ -78,8 +78,8 @@ actor Connection: LoopActor, ResponseOwner {
         self.limits = limits
         self.client = client
         output = OutputQueue(countedBy: router.budget)
-        traffic = ConnectionTraffic(opened: loop.clock.monotonicNanoseconds)
-        openedMilliseconds = loop.clock.wallMilliseconds
+        traffic = ConnectionTraffic(opened: loop.clock.monotonic)
+        openedMilliseconds = loop.clock.wall
         frames = FrameReader(
             limit: limits.options.maxRequestBytes,
             countedBy: .init(budget: router.budget, loop: loop)
@@ -143,7 +143,7 @@ actor Connection: LoopActor, ResponseOwner {
     }
 
     func report(number: Int) -> ConnectionReport {
-        let now = loop.clock.monotonicNanoseconds
+        let now = loop.clock.monotonic
         return ConnectionReport(
             number: number,
             client: client,
@@ -168,7 +168,7 @@ actor Connection: LoopActor, ResponseOwner {
         isAdmitted: Bool,
         usage: RequestUsage?
     ) -> Bool {
-        let now = loop.clock.monotonicNanoseconds
+        let now = loop.clock.monotonic
         client.touch(at: now)
         let response = makeResponse(requestBytes: frame.count, arrived: now)
         response.isAdmitted = isAdmitted
@@ -204,7 +204,7 @@ actor Connection: LoopActor, ResponseOwner {
         }
     }
 
-    private func makeResponse(requestBytes: Int, arrived: Int64) -> PendingResponse {
+    private func makeResponse(requestBytes: Int, arrived: MonotonicTime) -> PendingResponse {
         guard var spare = spareResponse.take(), isKnownUniquelyReferenced(&spare) else {
             return PendingResponse(requestBytes: requestBytes, arrived: arrived, owner: self)
         }
@@ -236,7 +236,7 @@ actor Connection: LoopActor, ResponseOwner {
 
     private func finish(_ response: PendingResponse) {
         router.budget.add(-response.requestBytes)
-        response.latency?.record(loop.clock.monotonicNanoseconds - response.arrived)
+        response.latency?.record(loop.clock.monotonic - response.arrived)
         if response.errors != nil { router.countErrors(of: response) }
         exhaustedChecks = 0
         admit(response)

@@ -1,3 +1,4 @@
+import Platform
 import Security
 
 /// A snapshot of an open connection.
@@ -14,8 +15,8 @@ package struct ConnectionReport: Sendable {
     /// `nil` before the first request; login requests do not count.
     package let lastRequest: RequestSummary?
     package let requestsInProgress: Int
-    /// When the connection was opened, in milliseconds since 1970.
-    package let openedMilliseconds: Int64
+    /// When the connection was opened.
+    package let openedMilliseconds: WallTime
     package let ageMilliseconds: Int64
     /// The time since the last request arrived.
     package let idleMilliseconds: Int64

@@ -1,3 +1,5 @@
+import Platform
+
 /// Counts one connection's traffic, both since it was opened and in the last 30 to 60 seconds.
 ///
 /// The recent figures cover the current window and the previous one. Only a request advances the
@@ -22,15 +24,14 @@ package struct ConnectionTraffic: Sendable {
     private static let windowNanoseconds: Int64 = 30_000_000_000
 
     package private(set) var total = Counts()
-    let opened: Int64
-    private var windowStart: Int64
+    let opened: MonotonicTime
+    private var windowStart: MonotonicTime
     private var totalAtWindow = Counts()
     private var totalAtPreviousWindow = Counts()
 
-    /// Times are nanoseconds of the monotonic clock.
-    init(opened: Int64) { (self.opened, windowStart) = (opened, opened) }
+    init(opened: MonotonicTime) { (self.opened, windowStart) = (opened, opened) }
 
-    mutating func countRequest(bytes: Int, at now: Int64) {
+    mutating func countRequest(bytes: Int, at now: MonotonicTime) {
         advance(to: now)
         total.requests &+= 1
         total.bytesIn &+= Int64(bytes)
@@ -39,7 +40,7 @@ package struct ConnectionTraffic: Sendable {
     mutating func countSent(bytes: Int) { total.bytesOut &+= Int64(bytes) }
 
     /// The recent rates, per second.
-    func rates(at now: Int64) -> Rates {
+    func rates(at now: MonotonicTime) -> Rates {
         var current = self
         current.advance(to: now)
         let start = max(opened, current.windowStart - Self.windowNanoseconds)
@@ -53,7 +54,7 @@ package struct ConnectionTraffic: Sendable {
         return rates
     }
 
-    private mutating func advance(to now: Int64) {
+    private mutating func advance(to now: MonotonicTime) {
         guard now - windowStart >= Self.windowNanoseconds else { return }
         let windows = (now - windowStart) / Self.windowNanoseconds
         totalAtPreviousWindow = windows == 1 ? totalAtWindow : total

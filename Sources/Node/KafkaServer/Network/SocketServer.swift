@@ -186,7 +186,7 @@ package actor SocketServer: LoopActor {
 
     private func closeIdle() {
         let moment =
-            loop.clock.monotonicNanoseconds - .milliseconds(settings.options.maxIdleMilliseconds)
+            loop.clock.monotonic - .milliseconds(settings.options.maxIdleMilliseconds)
         let idle = connections.filter { $0.value.client.isIdle(since: moment) }
         for (_, entry) in idle.sorted(by: { $0.key < $1.key }) {
             let connection = entry.connection

@@ -45,7 +45,7 @@ package final class ClientQuotas: Sendable {
         let rate = key == .requestPercentage ? limit.value * 1e7 : limit.value
         let credit = key == .controllerMutationRate ? Self.mutationCreditSeconds : 1
         let make = {
-            QuotaAccount(rate: rate, creditSeconds: credit, now: self.clock.monotonicNanoseconds)
+            QuotaAccount(rate: rate, creditSeconds: credit, now: self.clock.monotonic)
         }
         let account = accounts.withLock { accounts in
             limit.group.clientID == .absent
@@ -60,7 +60,7 @@ package final class ClientQuotas: Sendable {
         guard isActive, let rate = published.read({ $0.quotas.connectionRate(of: host) }) else {
             return true
         }
-        let now = clock.monotonicNanoseconds
+        let now = clock.monotonic
         let account = addressAccounts.withLock { accounts in
             accounts.account(for: .connectionCreationRate, of: QuotaEntity(ip: .named(host))) {
                 QuotaAccount(rate: rate, creditSeconds: Self.connectionCreditSeconds, now: now)
@@ -90,7 +90,7 @@ struct QuotaMeter {
     let account: QuotaAccount
 
     /// Returns the debt that has to be paid before the next request, this charge included.
-    func charge(_ amount: Double, to bucket: QuotaAccount.Bucket, now: Int64) -> QuotaDebt {
+    func charge(_ amount: Double, to bucket: QuotaAccount.Bucket, now: MonotonicTime) -> QuotaDebt {
         let end = account.with(bucket, rate: rate, now: now) { bucket in
             bucket.charge(amount)
             return bucket.end
@@ -98,7 +98,7 @@ struct QuotaMeter {
         return QuotaDebt(meter: self, bucket: bucket, position: end)
     }
 
-    func debt(in bucket: QuotaAccount.Bucket, now: Int64) -> QuotaDebt {
+    func debt(in bucket: QuotaAccount.Bucket, now: MonotonicTime) -> QuotaDebt {
         charge(0, to: bucket, now: now)
     }
 
@@ -116,7 +116,7 @@ struct QuotaDebt {
     var position: TokenBucket.Position
 
     /// The nanoseconds until it is paid.
-    func delay(now: Int64) -> Int64 {
+    func delay(now: MonotonicTime) -> Int64 {
         meter.account.with(bucket, rate: meter.rate, now: now) { $0.delay(until: position) }
     }
 

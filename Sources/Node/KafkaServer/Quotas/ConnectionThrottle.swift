@@ -55,7 +55,7 @@ final class ConnectionThrottle {
         self.client = client
     }
 
-    var now: Int64 { client.loop.clock.monotonicNanoseconds }
+    var now: MonotonicTime { client.loop.clock.monotonic }
 
     var isThrottled: Bool { !debts.isEmpty }
 

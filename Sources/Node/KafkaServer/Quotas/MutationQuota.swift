@@ -18,7 +18,7 @@ package struct MutationQuota {
         case refuses
         /// The request's version has no throttling error, so it waits until earlier requests' debt
         /// is paid.
-        case waits(until: Int64)
+        case waits(until: MonotonicTime)
         /// A request that had to wait has started, and all its changes are carried out.
         case passes
     }
@@ -26,7 +26,7 @@ package struct MutationQuota {
     private let quotas: ClientQuotas
     private let context: RequestContext
     private var mode = Mode.refuses
-    private var throttledUntil = Int64.min
+    private var throttledUntil = MonotonicTime.min
 
     /// `strictVersion` is the API's first version that has THROTTLING_QUOTA_EXCEEDED.
     package init(_ quotas: ClientQuotas, for context: RequestContext, strictVersion: Int16) {
@@ -35,7 +35,7 @@ package struct MutationQuota {
         if context.apiVersion < strictVersion { mode = .waits(until: now + Self.maxWait) }
     }
 
-    private var now: Int64 { context.client.loop.clock.monotonicNanoseconds }
+    private var now: MonotonicTime { context.client.loop.clock.monotonic }
 
     /// Runs and charges a change of `partitions` partitions; a change that certainly failed is
     /// free.

@@ -1,4 +1,5 @@
 import ClusterMetadata
+import Platform
 import Synchronization
 
 /// The usage on this node of one quota, by all clients that share it.
@@ -15,7 +16,7 @@ final class QuotaAccount: Sendable {
 
     private let buckets: Mutex<(all: TokenBucket, firstRequests: TokenBucket)>
 
-    init(rate: Double, creditSeconds: Double = 1, now: Int64) {
+    init(rate: Double, creditSeconds: Double = 1, now: MonotonicTime) {
         let full = TokenBucket(rate: rate, creditSeconds: creditSeconds, now: now)
         buckets = Mutex((full, full))
     }
@@ -23,7 +24,7 @@ final class QuotaAccount: Sendable {
     func with<T: Sendable>(
         _ bucket: Bucket,
         rate: Double,
-        now: Int64,
+        now: MonotonicTime,
         _ body: (inout TokenBucket) -> T
     ) -> T {
         buckets.withLock { buckets in

@@ -26,7 +26,7 @@ package final class RequestUsage {
     /// cannot throttle a client for long.
     private var chargeableTime: Double
     /// The start of the work being timed, or of its part that is not charged yet.
-    private var timedSince: Int64?
+    private var timedSince: MonotonicTime?
 
     init(_ throttle: ConnectionThrottle, time: Entry?, fetched: Entry?) {
         self.throttle = throttle

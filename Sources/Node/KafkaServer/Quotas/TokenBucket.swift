@@ -1,3 +1,5 @@
+import Platform
+
 /// Usage against a rate, with some seconds of credit; a charge is never refused, it becomes debt.
 ///
 /// Debt is paid in the order of the charges. It is kept in units, not in time, so that a new rate
@@ -13,10 +15,10 @@ struct TokenBucket {
     private var paid: Position
     /// Units per second.
     private var rate: Double
-    private var updated: Int64
+    private var updated: MonotonicTime
     private let creditSeconds: Double
 
-    init(rate: Double, creditSeconds: Double = 1, now: Int64) {
+    init(rate: Double, creditSeconds: Double = 1, now: MonotonicTime) {
         self.rate = rate
         self.creditSeconds = creditSeconds
         paid = rate * creditSeconds
@@ -25,7 +27,7 @@ struct TokenBucket {
 
     /// Pays off debt for the time since the last call, at the higher rate, since the time of a rate
     /// change is unknown.
-    mutating func advance(to now: Int64, rate newRate: Double) {
+    mutating func advance(to now: MonotonicTime, rate newRate: Double) {
         let seconds = Double(max(0, now - updated)) / 1e9
         paid = min(end + newRate * creditSeconds, paid + max(rate, newRate) * seconds)
         rate = newRate

@@ -36,8 +36,7 @@ package final class PendingResponse: @unchecked Sendable {
     /// The record bytes and partition headers that encoding will copy, so that the frame need not
     /// grow.
     package private(set) var copiedBytes = 0
-    /// The arrival time, in nanoseconds of the loop's monotonic clock.
-    private(set) var arrived: Int64
+    private(set) var arrived: MonotonicTime
     /// The histogram that records the request's latency.
     var latency: LatencyHistogram?
     /// Set before a request with errors ends, and taken when they are counted.
@@ -46,14 +45,14 @@ package final class PendingResponse: @unchecked Sendable {
     /// `nil` once the request has ended.
     private var owner: (any ResponseOwner)?
 
-    package init(requestBytes: Int, arrived: Int64, owner: any ResponseOwner) {
+    package init(requestBytes: Int, arrived: MonotonicTime, owner: any ResponseOwner) {
         self.requestBytes = requestBytes
         self.arrived = arrived
         self.owner = owner
     }
 
     /// Resets the object for the connection's next request; nothing else may refer to it.
-    func reset(requestBytes: Int, arrived: Int64, owner: any ResponseOwner) {
+    func reset(requestBytes: Int, arrived: MonotonicTime, owner: any ResponseOwner) {
         self.requestBytes = requestBytes
         self.arrived = arrived
         self.owner = owner

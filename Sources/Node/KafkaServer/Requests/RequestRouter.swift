@@ -199,7 +199,7 @@ package final class RequestRouter: Sendable {
         return await gate.admit(
             bytes: frame.count,
             timeoutMs: { (try? self.decodeProduce(frame))?.effectiveTimeoutMs ?? 0 },
-            since: client.loop.clock.monotonicNanoseconds,
+            since: client.loop.clock.monotonic,
             from: client,
             on: client.loop
         )

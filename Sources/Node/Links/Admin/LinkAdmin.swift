@@ -189,8 +189,8 @@ struct LinkAdmin {
             return LinkCommand.Rejoin(
                 topicID: own.id,
                 sourceTopicID: theirs,
-                offsets: topic.offsets,
-                promotedAt: topic.promotedAt,
+                offsets: topic.offsets.map(Offset.init(_:)),
+                promotedAt: WallTime(topic.promotedAt),
                 mayMoveAside: mayMoveAside
             )
         }

@@ -66,7 +66,7 @@ struct LinkComparer {
         let known = followed == nil && here.isEmpty ? nil : here + (followed ?? [])
         let promotions = context.image.links.promotions(of: link).map { terms in
             JSONValue.object([
-                "started_ms": .integer(terms.startedAt),
+                "started_ms": .integer(terms.startedAt.rawValue),
                 "accepted": .texts(terms.accepted.filter(audience.mayKnow)),
                 "cancelled_by": terms.cancelledBy.shown(to: audience).json,
             ])
@@ -93,7 +93,7 @@ struct LinkComparer {
         }
         let since =
             reports.followedAt.map {
-                "in the last \(max(0, context.loop.clock.wallMilliseconds - max(0, $0)) / 1_000 + 1) s"
+                "in the last \(max(0, context.loop.clock.wall - max(0, $0)) / 1_000 + 1) s"
             } ?? "since before the metadata got its present leader"
         let cause = error.map { "the source cannot be asked (\(message(of: $0))), so " } ?? ""
         let unknown = Difference(

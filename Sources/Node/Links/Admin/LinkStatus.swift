@@ -20,7 +20,7 @@ struct LinkStatus {
     }
 
     /// When the source last responded for all of these topics' partitions that are still mirrors.
-    private func lastContact(of topics: [MirroredTopic]) -> Int64? {
+    private func lastContact(of topics: [MirroredTopic]) -> WallTime? {
         topics.filter(\.mirror.isReadOnly).flatMap(\.partitions).map {
             reports.partitions[$0]?.lastContact
         }.oldest
@@ -59,8 +59,9 @@ struct LinkStatus {
             "bytes_per_second": .integer(link.bytesPerSecond ?? 0),
             "start_time_ms": .optional(link.startTime), "lag": .optional(lag),
             "copy_bytes_per_second": .integer(fetched.map(\.bytesPerSecond).saturatedSum),
-            "seconds_left": .optional(secondsLeft), "followed_ms": .optional(reports.followedAt),
-            "last_contact_ms": .optional(lastContact(of: shown)),
+            "seconds_left": .optional(secondsLeft),
+            "followed_ms": .optional(reports.followedAt?.rawValue),
+            "last_contact_ms": .optional(lastContact(of: shown)?.rawValue),
             "problems": .texts(issues), "hidden_topics": .integer(topics.count - shown.count),
             "topics": .array(shown.map { json(of: $0, withPartitions: withPartitions) }),
         ])
@@ -82,7 +83,7 @@ struct LinkStatus {
             ("error", .optional(error)),
             ("partition_count", .integer(known.topic.partitions.count)),
             ("lag", .optional(lag(of: [known]))), ("promotion", result?.json ?? .null),
-            ("last_contact_ms", .optional(lastContact(of: [known]))),
+            ("last_contact_ms", .optional(lastContact(of: [known])?.rawValue)),
         ]
         if withPartitions {
             let partitions =
@@ -97,17 +98,17 @@ struct LinkStatus {
     /// `source_end` is as last seen, so the lag is not derived from it.
     private static func json(_ partition: Int32, _ report: MirrorReport?) -> JSONValue {
         .object([
-            "partition": .integer(partition), "end": .optional(report?.mirroredEnd),
+            "partition": .integer(partition), "end": .optional(report?.mirroredEnd.rawValue),
             "source_end": .offset(report?.sourceEnd ?? -1), "lag": .optional(report?.lag),
             "promotion_offset": .null, "gap": report?.gap.map(json) ?? .null,
             "lost_at_source": lostAtSource(by: report),
         ])
     }
 
-    private static func json(_ offsets: Range<Int64>) -> JSONValue {
+    private static func json(_ offsets: Range<Offset>) -> JSONValue {
         .object([
-            "first_offset": .integer(offsets.lowerBound),
-            "last_offset": .integer(offsets.upperBound - 1),
+            "first_offset": .integer(offsets.lowerBound.rawValue),
+            "last_offset": .integer(offsets.upperBound.rawValue - 1),
         ])
     }
 
@@ -121,10 +122,10 @@ struct LinkStatus {
         _ report: MirrorReport?
     ) -> JSONValue {
         .object([
-            "partition": .integer(partition), "end": .integer(promoted.offset),
+            "partition": .integer(partition), "end": .integer(promoted.offset.rawValue),
             "source_end": .offset(max(promoted.sourceEnd, promoted.lastSeenEnd)),
             "lag": .integer(0),
-            "promotion_offset": .integer(promoted.offset), "gap": .null,
+            "promotion_offset": .integer(promoted.offset.rawValue), "gap": .null,
             "lost_at_source": lostAtSource(by: report),
         ])
     }
@@ -154,14 +155,14 @@ extension PromotionResult {
 
     fileprivate var json: JSONValue {
         .object([
-            "time_ms": .integer(time), "forced": .bool(isForced), "lost": .optional(lost),
+            "time_ms": .integer(time.rawValue), "forced": .bool(isForced), "lost": .optional(lost),
             "lost_at_least": .integer(lostAtLeast), "aborted_count": .integer(abortedCount),
             "missing": .integer(missing),
             "aborted": .array(
                 aborted.map {
                     .object([
                         "partition": .integer($0.partition), "producer_id": .integer($0.producerID),
-                        "first_offset": .integer($0.firstOffset),
+                        "first_offset": .integer($0.firstOffset.rawValue),
                     ])
                 }
             ),
@@ -171,8 +172,8 @@ extension PromotionResult {
 
 extension JSONValue {
     /// Null for an offset that is not known.
-    fileprivate static func offset(_ value: Int64) -> JSONValue {
-        value < 0 ? .null : .integer(value)
+    fileprivate static func offset(_ value: Offset) -> JSONValue {
+        value < 0 ? .null : .integer(value.rawValue)
     }
 
     static func texts(_ texts: [String]) -> JSONValue { .array(texts.map { .string($0) }) }

@@ -149,7 +149,7 @@ struct PromotionPlan {
         )
         let rules = RecordDifferences(topics: scope.continuedTopics)
         let before = try await source.ends(of: rules.partitions)
-        let now = context.loop.clock.monotonicNanoseconds
+        let now = context.loop.clock.monotonic
         let quietAt = context.stillness.note(before, of: link.id, at: now)
         var findings = Findings(compared: await comparer.compare(in: scope))
         // The promotion itself waits for the rest, such as the last records and positions.
@@ -162,7 +162,7 @@ struct PromotionPlan {
             from: before,
             to: try await source.ends(of: rules.partitions)
         )
-        if findings.obstacles.isEmpty, context.loop.clock.monotonicNanoseconds < quietAt {
+        if findings.obstacles.isEmpty, context.loop.clock.monotonic < quietAt {
             await context.loop.sleep(until: quietAt)
             let after = try await source.ends(of: rules.partitions)
             findings.obstacles = rules.writes(from: before, to: after)
@@ -183,7 +183,8 @@ struct PromotionPlan {
         }
         guard isForced || !isRunning else { return nil }
         // The time also distinguishes the promotions of a link, whatever the nodes' clocks say.
-        let time = max(context.loop.clock.wallMilliseconds, (current.last?.startedAt ?? 0) &+ 1)
+        let previous = current.last?.startedAt ?? 0
+        let time = max(context.loop.clock.wall, WallTime(previous.rawValue &+ 1))
         let promotion = Promotion(startedAt: time, isForced: isForced)
         let terms = PromotionTerms(
             startedAt: time,
@@ -258,7 +259,7 @@ struct PromotionPlan {
             ("dry_run", .bool(outcome == .planned)), ("outcome", .string("\(outcome)")),
             ("ready", .bool(findings.obstacles.isEmpty && outcome != .cancelled)),
             ("obstacles", .texts(sentences(findings.obstacles))), ("warnings", .texts(warnings)),
-            ("followed_ms", .optional(reports.followedAt)),
+            ("followed_ms", .optional(reports.followedAt?.rawValue)),
             ("steps", .texts((isForced ? Self.forcedSteps : Self.plannedSteps) + Self.lastSteps)),
         ]
         let rows = topics.filter { audience.mayDescribe($0.topic.name) }.map { known in

@@ -64,7 +64,7 @@ struct CutOver: Sendable {
         let limit: Int64 = 1 << 60
         let highest = reports.values.map(\.highestProducerID).filter { $0 < limit }.max() ?? -1
         if highest >= 0 { try await context.write(.link(.raiseProducerIDs(above: highest))) }
-        let time = context.loop.clock.wallMilliseconds
+        let time = context.loop.clock.wall
         try await context.transition(topics) {
             .promoted(
                 CutOverRules.result(
@@ -83,7 +83,7 @@ struct CutOver: Sendable {
             promotion.isForced ? "topics have failed over" : "topics are promoted",
             [
                 "link": link.name, "topics": "\(topics.count)",
-                "milliseconds": "\(time &- promotion.startedAt)",
+                "milliseconds": "\(time.rawValue &- promotion.startedAt.rawValue)",
             ]
         )
         return []
@@ -92,12 +92,12 @@ struct CutOver: Sendable {
     /// Asks again at once, since the partitions learn of the step a moment after the metadata leader.
     private func promotePartitions() async -> ([TopicPartition: MirrorReport], pending: [String]) {
         var (reports, left): ([TopicPartition: MirrorReport], _) = ([:], topics)
-        let deadline = context.loop.clock.monotonicNanoseconds + Self.learningTime
+        let deadline = context.loop.clock.monotonic + Self.learningTime
         while true {
             let found = await context.mirrors.ask(.promote, of: link, topics: left).partitions
             reports.merge(found) { $1 }
             left.removeAll { $0.partitions.allSatisfy { reports[$0]?.outcome == .done } }
-            guard !left.isEmpty, context.loop.clock.monotonicNanoseconds < deadline else {
+            guard !left.isEmpty, context.loop.clock.monotonic < deadline else {
                 return (reports, rules.unfinished(reports).pending)
             }
             await context.loop.sleep(nanoseconds: .milliseconds(5))

@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaProtocol
+import Platform
 
 /// Reads the reports of a step that the partitions of some topics have taken.
 struct CutOverRules {
@@ -31,7 +32,7 @@ struct CutOverRules {
         source: [TopicPartition: SourceEnd],
         missing: Int64 = 0,
         unknownStarts: Set<TopicPartition> = [],
-        time: Int64,
+        time: WallTime,
         isForced: Bool,
         level: FeatureLevel = .level5
     ) -> PromotionResult {

@@ -36,7 +36,7 @@ struct Drain: Sendable {
         let isFenced = await SourceDetails(source: source)
             .hasStoppedWriters(of: rules.topics.map(\.topic.name))
         let before = try await source.ends(of: rules.partitions)
-        let now = context.loop.clock.monotonicNanoseconds
+        let now = context.loop.clock.monotonic
         let quietAt = context.stillness.note(before, of: link.id, at: now)
         let reports = await scope.reports()
         var behind = rules.behind(reports, source: before)

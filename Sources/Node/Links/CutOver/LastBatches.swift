@@ -13,7 +13,7 @@ struct BatchFingerprint: Sendable, Equatable {
     /// The attribute of a batch that compaction has stamped with the time when its tombstones go.
     private static let deleteHorizon: Int16 = 0x40
 
-    let offsets: ClosedRange<Int64>
+    let offsets: ClosedRange<Offset>
     let recordCount: Int32
     let checksum: UInt32
     var byteCount = 0
@@ -41,7 +41,7 @@ extension BatchFingerprint {
         let delta = Int64(records.loadBigEndian(at: 23, as: Int32.self))
         guard delta >= 0, (0...Int64.max - delta).contains(base) else { return nil }
         self.init(
-            offsets: base...base + delta,
+            offsets: Offset(base)...Offset(base + delta),
             recordCount: records.loadBigEndian(at: 57),
             checksum: records.loadBigEndian(at: 17),
             byteCount: Int(records.loadBigEndian(at: 8, as: Int32.self))
@@ -57,7 +57,7 @@ extension BatchFingerprint {
 struct LastBatches: Sendable {
     private struct Tail: Sendable {
         let id: TopicPartition
-        let offset: Int64
+        let offset: Offset
         let batch: BatchFingerprint
         let isCompacted: Bool
     }
@@ -227,7 +227,7 @@ struct LastBatches: Sendable {
                 request.topics[request.topics.count - 1].topic = tail.id.topic
             }
             var partition = FetchRequest.FetchPartition()
-            (partition.partition, partition.fetchOffset) = (tail.id.partition, tail.offset)
+            (partition.partition, partition.fetchOffset) = (tail.id.partition, tail.offset.rawValue)
             partition.partitionMaxBytes = Int32(clamping: tail.batch.byteCount)
             request.topics[request.topics.count - 1].partitions.append(partition)
         }

@@ -10,12 +10,17 @@ final class Stillness: Sendable {
     /// stopped.
     static let quietTime = Int64.seconds(1)
 
-    private let seen = Mutex<[KafkaUUID: [TopicPartition: (end: Int64, since: Int64)]]>([:])
+    private let seen = Mutex<[KafkaUUID: [TopicPartition: (end: Offset, since: MonotonicTime)]]>([:]
+    )
 
     /// Records ends that have just been read, and returns when the quiet period is over.
     ///
-    /// A reading after that time must have the same ends. Both times are of the monotonic clock.
-    func note(_ ends: RecordDifferences.Ends, of link: KafkaUUID, at now: Int64) -> Int64 {
+    /// A reading after that time must have the same ends.
+    func note(
+        _ ends: RecordDifferences.Ends,
+        of link: KafkaUUID,
+        at now: MonotonicTime
+    ) -> MonotonicTime {
         seen.withLock { seen in
             var (own, latest) = (seen.removeValue(forKey: link) ?? [:], now - Self.quietTime)
             for (id, found) in ends {
@@ -33,9 +38,8 @@ final class Stillness: Sendable {
 }
 
 extension EventLoop {
-    /// `time` is of the monotonic clock.
-    func sleep(until time: Int64) async {
-        let left = time - clock.monotonicNanoseconds
+    func sleep(until time: MonotonicTime) async {
+        let left = time - clock.monotonic
         if left > 0 { await sleep(nanoseconds: left) }
     }
 }

@@ -78,7 +78,7 @@ actor LinkFollower: LoopActor {
             found = try await withSource(of: link) { source in
                 try await self.exclusively { try await self.round(of: link, at: source) }
             }
-            board.update(link.id) { $0.followedAt = loop.clock.wallMilliseconds }
+            board.update(link.id) { $0.followedAt = loop.clock.wall }
         } catch {
             found = ["the source cannot be followed: \(message(of: error))"]
         }

@@ -10,7 +10,7 @@ struct ClusterMirrors: Sendable {
     struct Reports: Sendable {
         var partitions: [TopicPartition: MirrorReport] = [:]
         var issues: [String] = []
-        var followedAt: Int64?
+        var followedAt: WallTime?
 
         mutating func add(_ node: NodeMirrorReport) {
             for report in node.partitions {

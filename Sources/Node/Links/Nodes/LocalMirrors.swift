@@ -89,7 +89,7 @@ struct LocalMirrors: NodeCallHandler {
         of link: ClusterLink,
         in image: MetadataImage
     ) async -> [MirrorReport] {
-        @Sendable func goal(of id: TopicPartition) -> (offsets: [Int64], time: Int64)? {
+        @Sendable func goal(of id: TopicPartition) -> (offsets: [Offset], time: WallTime)? {
             guard let topic = image.topic(id.topic),
                 case .rejoining(let offsets, let time, _) = image.links.mirror(of: topic.id)?.state
             else { return nil }

@@ -3,6 +3,7 @@ import ClusterMetadata
 import KafkaProtocol
 import KafkaWire
 import Mirroring
+import Platform
 
 /// Asks a node for a step on the partitions of a link that it leads.
 package struct MirrorCall: Sendable, Equatable, BinaryCodable {
@@ -20,7 +21,7 @@ package struct MirrorCall: Sendable, Equatable, BinaryCodable {
 
     struct Start: Sendable, Equatable, BinaryCodable {
         let id: TopicPartition
-        let offset: Int64
+        let offset: Offset
 
         static let layout = Layout(Self.init, fields: Field(\.id, as: .named), Field(\.offset))
     }
@@ -60,11 +61,11 @@ struct MirrorReport: Sendable, Equatable, BinaryCodable {
     }
 
     let id: TopicPartition
-    var start: Int64 = 0
+    var start: Offset = 0
     /// The log's end, or once promoted, where mirroring ended.
-    var mirroredEnd: Int64 = 0
+    var mirroredEnd: Offset = 0
     /// As last seen; -1 if it is not known.
-    var sourceEnd: Int64 = -1
+    var sourceEnd: Offset = -1
     /// `nil` unless the source's end is current.
     ///
     /// Less than the difference while the copy has yet to begin at the source's log start.
@@ -77,28 +78,28 @@ struct MirrorReport: Sendable, Equatable, BinaryCodable {
     var aborted: [PromotionResult.AbortedTransaction] = []
     var abortedCount: Int32 = 0
     var outcome = Outcome.done
-    /// In milliseconds since 1970; `nil` if this leader has had no contact.
-    var lastContact: Int64?
+    /// `nil` if this leader has had no contact.
+    var lastContact: WallTime?
     /// -1 if it is not known.
-    var sourceStart: Int64 = -1
+    var sourceStart: Offset = -1
     /// The latest offsets that the source deleted before they were copied.
-    var gap: Range<Int64>?
+    var gap: Range<Offset>?
     /// No planned promotion passes until a comparison with the source's records has ended.
     var isBeingVerified = false
     var contents = MirrorContents()
 
     /// The offsets that the copy has passed and lacks, if the source has them from `first` on.
-    func missing(from first: Int64) -> [Range<Int64>] {
+    func missing(from first: Offset) -> [Range<Offset>] {
         let start = max(0, start)
         var ranges = [0..<start]
-        if let gap { ranges.append(gap.clamped(to: start..<Int64.max)) }
-        return ranges.map { $0.clamped(to: first..<Int64.max) }.filter { !$0.isEmpty }
+        if let gap { ranges.append(gap.clamped(to: start..<Offset.max)) }
+        return ranges.map { $0.clamped(to: first..<Offset.max) }.filter { !$0.isEmpty }
     }
 
     /// The fields that release 0.3.0 knows.
     static let layout = Layout({ Self(id: $0) }, fields: Field(\.id, as: .named))
         .then(\.start)
-        .then(\.mirroredEnd, as: Int64.layout.map({ max(0, $0) }, encoding: { $0 }))
+        .then(\.mirroredEnd, as: Offset.layout.map({ max(0, $0) }, encoding: { $0 }))
         .then(\.sourceEnd)
         .then(\.lag, as: Int64.layout.orMinusOne)
         .then(\.bytesPerSecond)
@@ -112,14 +113,14 @@ struct MirrorReport: Sendable, Equatable, BinaryCodable {
     /// The later fields; the decoder adds them to this report.
     fileprivate var additions: Layout<Self> {
         Layout.constant(self)
-            .then(\.lastContact, as: Int64.layout.orMinusOne)
+            .then(\.lastContact, as: Int64.layout.orMinusOne.typed(as: WallTime.self))
             .then(\.sourceStart)
             .then(\.gapBounds, as: .pair(.standard, .standard))
             .then(\.isBeingVerified)
     }
 
     /// The producer id and the first offset of each aborted transaction.
-    private var abortedProducers: [(Int64, Int64)] {
+    private var abortedProducers: [(Int64, Offset)] {
         get { aborted.map { ($0.producerID, $0.firstOffset) } }
         set {
             aborted = newValue.map { [id] in
@@ -128,7 +129,7 @@ struct MirrorReport: Sendable, Equatable, BinaryCodable {
         }
     }
 
-    private var gapBounds: (Int64, Int64) {
+    private var gapBounds: (Offset, Offset) {
         get { (gap?.lowerBound ?? 0, gap?.upperBound ?? 0) }
         set {
             let (first, end) = newValue
@@ -142,13 +143,13 @@ package struct NodeMirrorReport: Sendable, Equatable, BinaryCodable {
     var partitions: [MirrorReport] = []
     var issues: [String] = []
     /// Set by the metadata leader: see ``LinkIssues/Entry/followedAt``.
-    var followedAt: Int64?
+    var followedAt: WallTime?
 
     private static let base = Layout(
         Self.init,
         fields: Field(\.partitions),
         Field(\.issues),
-        Field(\.followedAt, as: Int64.layout.orMinusOne)
+        Field(\.followedAt, as: Int64.layout.orMinusOne.typed(as: WallTime.self))
     )
 
     /// The additions of all partitions come last, where release 0.3.0 neither writes nor reads.

@@ -113,7 +113,7 @@ package struct PositionImporter: NodeCallHandler {
     }
 
     /// Returns an error code per import.
-    private func send(_ imports: [GroupImport], to node: Int32) async -> [ErrorCode] {
+    private func send(_ imports: [GroupImport], to node: NodeID) async -> [ErrorCode] {
         guard node != cluster.nodeID else { return await commitHere(imports) }
         guard node >= 0,
             let codes = try? await cluster.network?.send(
@@ -136,12 +136,12 @@ package struct PositionImporter: NodeCallHandler {
 
     private func commit(_ asked: GroupImport) async -> ErrorCode {
         guard !asked.isShareGroup else { return await deliveries.moveStartOffsets(asked) }
-        let time = cluster.loop.clock.wallMilliseconds
+        let time = ClusterTime(cluster.loop.clock.wall.rawValue)
         let reply = await groups.request(key: asked.group) { shard, token, now in
             shard.importOffsets(
                 asked.offsets,
                 of: asked.group,
-                wallMilliseconds: time,
+                clusterTime: time,
                 token: token,
                 now: now
             )

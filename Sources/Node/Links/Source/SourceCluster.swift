@@ -10,7 +10,7 @@ struct SourceTopic: Sendable, Equatable {
     /// Zero before Kafka 2.8.
     let id: KafkaUUID
     let partitionCount: Int
-    var highestEpoch: Int32 = 0
+    var highestEpoch: LeaderEpoch = 0
 }
 
 /// An effective value of a source's topic.
@@ -23,8 +23,8 @@ struct SourceConfig: Sendable, Equatable {
 
 /// Where a partition of the source ends.
 struct SourceEnd: Sendable, Equatable {
-    let end: Int64
-    let lastStable: Int64
+    let end: Offset
+    let lastStable: Offset
 }
 
 /// A link's read-only requests to its source.
@@ -48,7 +48,7 @@ struct SourceCluster: Sendable {
                 name: name,
                 id: topic.topicId,
                 partitionCount: topic.partitions.count,
-                highestEpoch: topic.partitions.map(\.leaderEpoch).max() ?? 0
+                highestEpoch: LeaderEpoch(topic.partitions.map(\.leaderEpoch).max() ?? 0)
             )
         }
         return (response.clusterId ?? "", topics.sorted { $0.name < $1.name })
@@ -114,7 +114,9 @@ struct SourceCluster: Sendable {
         var found: [TopicPartition: Result<SourceEnd, ClientError>] = [:]
         for (id, result) in ends {
             found[id] = result.flatMap { end in
-                (stable[id] ?? .success(-1)).map { SourceEnd(end: end, lastStable: $0) }
+                (stable[id] ?? .success(-1)).map {
+                    SourceEnd(end: Offset(end), lastStable: Offset($0))
+                }
             }
         }
         return found

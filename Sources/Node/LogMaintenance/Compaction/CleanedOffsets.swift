@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import NodeCore
+import Platform
 
 /// The node call by which a leader asks how far another node's replicas are clean.
 struct CleanedOffsets: NodeCallHandler {
@@ -24,6 +25,6 @@ struct CleanedOffsets: NodeCallHandler {
             let found = await loop.cleaner.cleanedOffsets(of: groups, on: loop.shard)
             offsets.merge(found) { first, _ in first }
         }
-        return groups.map { offsets[$0] ?? Offset(-1) }
+        return groups.map { offsets[$0] ?? -1 }
     }
 }

@@ -1,6 +1,7 @@
 import KafkaProtocol
 import LogStorage
 import Partitions
+import Platform
 
 /// A replica's in-memory compaction state, which a restart may lose.
 struct CleanerProgress {
@@ -8,12 +9,12 @@ struct CleanerProgress {
     var closedThrough = Offset.zero
     /// The value of `cleanedThrough` when the running pass began.
     var cleanBeforePass: Offset?
-    /// The monotonic time at which the replica's lease to serve reads ends.
-    var servesUntil = Int64.min
-    /// From this monotonic time on, a fetch renews that lease.
-    var renewsAt = Int64.max
-    /// The oldest decision that is not carried out, and the monotonic time when it was first seen.
-    var due: (upTo: Offset, since: Int64)?
+    /// When the replica's lease to serve reads ends.
+    var servesUntil = MonotonicTime.min
+    /// From this time on, a fetch renews that lease.
+    var renewsAt = MonotonicTime.max
+    /// The oldest decision that is not carried out, and when it was first seen.
+    var due: (upTo: Offset, since: MonotonicTime)?
     var holds = CompactionHolds()
 }
 
@@ -30,7 +31,7 @@ final class CleanerProgressTable {
     func remove(_ partition: Partition) { byGroup[partition.groupID] = nil }
 
     /// Notes since when the replica's compaction is due; `nil` if it is not.
-    func backlog(of partition: Partition, at now: Int64) -> CompactionBacklog.Replica? {
+    func backlog(of partition: Partition, at now: MonotonicTime) -> CompactionBacklog.Replica? {
         let (clean, upTo) = (reportedClean(partition), partition.log.compactionState.upTo)
         guard clean < upTo, !partition.hasFailed else { return nil }
         let due =
@@ -44,7 +45,7 @@ final class CleanerProgressTable {
     func reportedClean(_ partition: Partition) -> Offset {
         min(
             partition.log.compactionState.cleanedThrough,
-            self[partition].cleanBeforePass ?? Offset(.max)
+            self[partition].cleanBeforePass ?? .max
         )
     }
 }

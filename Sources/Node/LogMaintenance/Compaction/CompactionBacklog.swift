@@ -9,8 +9,7 @@ final class CompactionBacklog: Sendable {
     struct Replica {
         let id: TopicPartition
         let bytes: Int
-        /// By the monotonic clock.
-        let dueSince: Int64
+        let dueSince: MonotonicTime
     }
 
     private static let warningSeconds = 1800
@@ -39,7 +38,7 @@ final class CompactionBacklog: Sendable {
     }
 
     private func age(of replica: Replica) -> Int {
-        Int((clock.monotonicNanoseconds - replica.dueSince) / .seconds(1))
+        Int((clock.monotonic - replica.dueSince) / .seconds(1))
     }
 
     /// Replaces one loop's part of the backlog.

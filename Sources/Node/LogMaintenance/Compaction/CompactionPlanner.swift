@@ -112,7 +112,7 @@ final class CompactionPlanner {
         features.recordHold?.compactionIsDue(in: partition, before: due)
         let needed =
             image.flatMap { features.recordHold?.firstNeeded(in: partition, by: $0) }
-            ?? Offset(.max)
+            ?? .max
         let wanted = needed >= due ? due : upTo(of: partition, policy, atMost: needed)
         let copied = image.map { copiedEnd(of: partition, wanted: wanted, in: $0) } ?? .zero
         command.upTo = copied >= wanted ? wanted : upTo(of: partition, policy, atMost: copied)
@@ -146,11 +146,11 @@ final class CompactionPlanner {
     private func upTo(
         of partition: Partition,
         _ policy: CompactionPolicy,
-        atMost most: Offset = Offset(.max)
+        atMost most: Offset = .max
     ) -> Offset {
         let (log, state) = (partition.log, partition.log.compactionState)
         // Until the last decision is carried out, the segments' sizes say nothing of the next.
-        let bucket = partition.isUploading ? log.remote.cleanedThrough : Offset(.max)
+        let bucket = partition.isUploading ? log.remote.cleanedThrough : .max
         guard min(state.cleanedThrough, bucket) >= state.upTo, !log.lacksPrefix else {
             return state.upTo
         }

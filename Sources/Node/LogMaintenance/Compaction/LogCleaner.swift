@@ -32,7 +32,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
     /// `nil` before the start and after the stop.
     private var timer: LoopTimer?
     private let firstCheck = FirstCheck()
-    private var nextCheck = Int64.max
+    private var nextCheck = MonotonicTime.max
     private var isPlanning = false
     /// The partition whose pass runs.
     private var current: Partition?
@@ -121,7 +121,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
 
     private func scheduleCheck(after delay: Int64) {
         timer?.cancel()
-        nextCheck = loop.clock.monotonicNanoseconds + delay
+        nextCheck = loop.clock.monotonic + delay
         timer = loop.schedule(after: delay) { [weak self] in
             guard let self else { return }
             start()
@@ -132,13 +132,13 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
     private func followUp() { checkWithin(Self.followUpNanoseconds) }
 
     private func checkWithin(_ delay: Int64) {
-        let due = loop.clock.monotonicNanoseconds + delay
+        let due = loop.clock.monotonic + delay
         if timer != nil, due < nextCheck { scheduleCheck(after: delay) }
     }
 
     private func check(_ compacted: [Partition]) {
         let partitions = compacted.sorted { $0.groupID < $1.groupID }
-        let now = loop.clock.monotonicNanoseconds
+        let now = loop.clock.monotonic
         let due = partitions.compactMap { progress.backlog(of: $0, at: now) }
         backlog.update(due, of: loop.index, in: environment.conditions, log: environment.log)
         enqueue(partitions.filter { !$0.hasFailed && $0.log.needsPass })
@@ -292,7 +292,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .staleReplicaServes { return true }
         #endif
-        let now = loop.clock.monotonicNanoseconds
+        let now = loop.clock.monotonic
         if now >= progress[partition].servesUntil {
             guard await renewLease(of: partition) else { return false }
         } else if now >= progress[partition].renewsAt {
@@ -311,7 +311,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
 
     /// Waits until the replica has applied every decision so far, and extends its lease.
     private func renewLease(of partition: Partition) async -> Bool {
-        let asked = loop.clock.monotonicNanoseconds
+        let asked = loop.clock.monotonic
         guard await partition.confirmsLead() else { return false }
         let retention = partition.configuration.compaction?.deleteRetentionMilliseconds ?? .max
         let lease = Int64.milliseconds(min(retention / 10, Self.maxLeaseMilliseconds))

@@ -33,8 +33,7 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
     /// The groups with a proposal to finalize under way.
     private var finalizing: Set<UInt64> = []
     private var timer: LoopTimer?
-    /// By the monotonic clock.
-    private var fullSince: Int64?
+    private var fullSince: MonotonicTime?
 
     init(shard: PartitionShard, configurations: CurrentConfigurations) {
         self.shard = shard
@@ -60,7 +59,7 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
         timer.take()?.cancel()
     }
 
-    func retentionDue(for partition: Partition, now: Int64, expires: Bool) {
+    func retentionDue(for partition: Partition, now: ClusterTime, expires: Bool) {
         let configuration = partition.configuration
         guard configuration.undo.retention != nil, configuration.hasOwnRetention else { return }
         // Records dropped here are still recorded for the act, so that an undo reports them as
@@ -86,7 +85,7 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
                 await acts.savePositions(
                     in: topic.id,
                     partition: partition.id.partition,
-                    below: due.rawValue,
+                    below: due,
                     for: act.id
                 ),
                 partition.leaderEpoch == epoch
@@ -118,7 +117,7 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
         timer = nil
         guard !watched.isEmpty, let shard else { return fullSince = nil }
         let isFull = shard.assumeIsolated { $0.status.isDiskFull }
-        fullSince = isFull ? fullSince ?? loop.clock.monotonicNanoseconds : nil
+        fullSince = isFull ? fullSince ?? loop.clock.monotonic : nil
         let undo = published.current.undo
         for partition in watched.values.sorted(by: { $0.groupID < $1.groupID }) {
             finalize(in: partition, by: undo)
@@ -128,7 +127,7 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
     }
 
     private var staysFull: Bool {
-        fullSince.map { loop.clock.monotonicNanoseconds - $0 >= Self.fullDiskTimeout } ?? false
+        fullSince.map { loop.clock.monotonic - $0 >= Self.fullDiskTimeout } ?? false
     }
 
     /// When an act becomes final, so do the earlier ones, so the oldest entries suffice.
@@ -161,7 +160,7 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
 }
 
 extension EffectiveTopicConfiguration {
-    fileprivate func start(of log: PartitionLog, now: Int64, _ expires: Bool) -> Offset {
+    fileprivate func start(of log: PartitionLog, now: ClusterTime, _ expires: Bool) -> Offset {
         log.visibleStart(
             retainingBytes: retentionBytes,
             milliseconds: expires ? retentionMilliseconds : -1,

@@ -30,7 +30,7 @@ struct RangeDownload: Sendable {
     private let epochs: LeaderEpochs
     private let peers: RepairPeers
     /// The replica that had the last piece comes first.
-    private var nodes: [Int32]
+    private var nodes: [NodeID]
     /// Below this offset the whole log is replaced, by replicas with exactly these marks.
     private var replaced: (below: Offset, marks: CleaningMarks)?
 
@@ -38,7 +38,7 @@ struct RangeDownload: Sendable {
         _ partition: PartitionReference,
         epochs: LeaderEpochs,
         marks: CleaningMarks,
-        from nodes: [Int32],
+        from nodes: [NodeID],
         _ peers: RepairPeers
     ) {
         self.partition = partition
@@ -92,7 +92,7 @@ struct RangeDownload: Sendable {
     }
 
     /// Joins the pieces of a batch that is too large for one response.
-    private func response(of node: Int32, for offsets: Range<Offset>) async -> RangeResponse? {
+    private func response(of node: NodeID, for offsets: Range<Offset>) async -> RangeResponse? {
         let first = await peers.read(RangeRequest(partition, offsets: offsets), from: node)
         guard case .batches(let bytes, let marks) = first, bytes.count == RangeResponse.maxBytes
         else { return first }

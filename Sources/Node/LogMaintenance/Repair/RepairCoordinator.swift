@@ -12,10 +12,10 @@ import RaftRuntime
 /// which bounds memory.
 actor RepairCoordinator: LoopActor, PartitionObserver {
     private enum Schedule {
-        case due(at: Int64)
+        case due(at: MonotonicTime)
         case running
 
-        func isDue(at now: Int64) -> Bool {
+        func isDue(at now: MonotonicTime) -> Bool {
             if case .due(let time) = self { time <= now } else { false }
         }
     }
@@ -53,7 +53,7 @@ actor RepairCoordinator: LoopActor, PartitionObserver {
         self.shard = shard
     }
 
-    private var now: Int64 { loop.clock.monotonicNanoseconds }
+    private var now: MonotonicTime { loop.clock.monotonic }
 
     nonisolated func damageFound(in partition: Partition) { onLoop { $0.attend(to: partition) } }
 
@@ -78,7 +78,7 @@ actor RepairCoordinator: LoopActor, PartitionObserver {
     private func startDueWork() {
         timer = nil
         guard let shard else { return }
-        var next: (group: UInt64, due: Int64)?
+        var next: (group: UInt64, due: MonotonicTime)?
         for (group, entry) in entries.sorted(by: { $0.key < $1.key }) {
             let (partition, isDamaged) = (entry.partition, !entry.partition.log.damage.isEmpty)
             partition.replica.ticker.avoidsLeadership = isDamaged

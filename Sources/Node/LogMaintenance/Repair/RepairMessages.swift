@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import NodeCore
+import Platform
 
 /// Asks a replica for its batches, from the one that holds the first of `offsets`.
 struct RangeRequest: Sendable, Equatable, BinaryCodable {
@@ -16,10 +17,10 @@ struct RangeRequest: Sendable, Equatable, BinaryCodable {
     }
 
     static let layout = Layout(
-        { Self($2, offsets: Offset($0.lowerBound)..<Offset($0.upperBound), skippedBytes: $1) },
+        { Self($2, offsets: $0, skippedBytes: $1) },
         fields: Field(
-            { $0.offsets.lowerBound.rawValue..<$0.offsets.upperBound.rawValue },
-            as: Int64.layout.nonNegative.range
+            { $0.offsets },
+            as: Int64.layout.nonNegative.typed(as: Offset.self).range
         ),
         Field(\.skippedBytes, as: .uint32),
         Field(\.partition)

@@ -1,4 +1,5 @@
 import Bytes
+import KafkaProtocol
 import LogStorage
 import NodeCore
 import Partitions
@@ -17,12 +18,12 @@ struct RepairPeers: Sendable {
     var mayBeCalled: Bool { calls != nil }
 
     /// `nil` without a valid response.
-    func read(_ request: RangeRequest, from node: Int32) async -> RangeResponse? {
+    func read(_ request: RangeRequest, from node: NodeID) async -> RangeResponse? {
         await send(RangeService.readCall, request, to: node, within: Self.readTimeout)
     }
 
     /// `nil` if the node does not send it.
-    func remoteLog(of partition: PartitionReference, on node: Int32) async -> RemoteLog? {
+    func remoteLog(of partition: PartitionReference, on node: NodeID) async -> RemoteLog? {
         await send(RangeService.remoteLogCall, partition, to: node, within: Self.statusTimeout)
             .flatMap { try? RemoteLog(decoding: $0) }
     }
@@ -30,7 +31,7 @@ struct RepairPeers: Sendable {
     private func send<Request, Response>(
         _ call: NodeCall<Request, Response>,
         _ request: Request,
-        to node: Int32,
+        to node: NodeID,
         within timeout: Int64
     ) async -> Response? {
         guard let calls, calls.livePeers[node] != nil else { return nil }

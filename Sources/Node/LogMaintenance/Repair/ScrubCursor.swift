@@ -20,12 +20,12 @@ struct ScrubCursor: Sendable, Equatable {
         var offset = Offset.zero
     }
 
-    /// Milliseconds since 1970 at which the latest pass began.
-    var passStart: Int64
+    /// When the latest pass began.
+    var passStart: WallTime
     /// The next position to scrub; `nil` once the pass is finished.
     var position: Position?
 
-    init(passStart: Int64, position: Position?) {
+    init(passStart: WallTime, position: Position?) {
         self.passStart = passStart
         self.position = position
     }
@@ -46,7 +46,7 @@ struct ScrubCursor: Sendable, Equatable {
     private func encoded() -> ByteSlice {
         var writer = ByteWriter(capacity: Self.byteCount)
         writer.write(UInt8(1))
-        writer.write(passStart)
+        writer.write(passStart.rawValue)
         writer.write(UInt8(position == nil ? 1 : 0))
         writer.write(position?.groupID ?? 0)
         writer.write(position?.offset.rawValue ?? 0)
@@ -60,7 +60,7 @@ struct ScrubCursor: Sendable, Equatable {
         var reader = ByteReader(bytes)
         let version: UInt8 = try reader.read()
         guard version == 1 else { throw .unsupportedVersion(Int16(version)) }
-        passStart = try reader.read()
+        passStart = WallTime(try reader.read())
         let isFinished = try reader.read(UInt8.self) == 1
         let next = Position(groupID: try reader.read(), offset: Offset(try reader.read()))
         position = isFinished ? nil : next

@@ -26,7 +26,7 @@ package actor Scrubber: LoopActor {
     private let metrics: RepairMetrics
     private let limiter: LogLimiter
     private var cursor: ScrubCursor?
-    private var savedAt: Int64 = 0
+    private var savedAt: MonotonicTime = 0
 
     /// An interval of 0 turns it off; `cursorShard` reads and writes the cursor file.
     package init(
@@ -60,9 +60,9 @@ package actor Scrubber: LoopActor {
 
     private func runIfDue() async {
         var current = await loadedCursor()
-        let now = loop.clock.wallMilliseconds
+        let now = loop.clock.wall
         if current.position == nil {
-            let elapsed = now &- current.passStart
+            let elapsed = now.rawValue &- current.passStart.rawValue
             guard elapsed >= intervalMilliseconds || elapsed < 0 else {
                 return wait(milliseconds: intervalMilliseconds - elapsed)
             }
@@ -87,14 +87,14 @@ package actor Scrubber: LoopActor {
             return stored
         }
         let lead = intervalMilliseconds - min(intervalMilliseconds, Self.firstPassMilliseconds)
-        let first = ScrubCursor(passStart: loop.clock.wallMilliseconds - lead, position: nil)
+        let first = ScrubCursor(passStart: loop.clock.wall - lead, position: nil)
         await save(first)
         return first
     }
 
     private func save(_ new: ScrubCursor) async {
         cursor = new
-        savedAt = loop.clock.monotonicNanoseconds
+        savedAt = loop.clock.monotonic
         let (directory, files) = (environment.dataDirectory, environment.files)
         do {
             try await cursorShard.step(.scrubbing) { (try new.write(to: directory, files), 0) }
@@ -122,10 +122,10 @@ package actor Scrubber: LoopActor {
         _ groupID: UInt64,
         on shard: PartitionShard,
         from start: Offset,
-        passStart: Int64
+        passStart: WallTime
     ) async {
         func saveIfDue(_ offset: Offset) async {
-            guard loop.clock.monotonicNanoseconds - savedAt >= Self.saveInterval else { return }
+            guard loop.clock.monotonic - savedAt >= Self.saveInterval else { return }
             let position = ScrubCursor.Position(groupID: groupID, offset: offset)
             await save(ScrubCursor(passStart: passStart, position: position))
         }

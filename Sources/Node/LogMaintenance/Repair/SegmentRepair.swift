@@ -134,7 +134,7 @@ actor SegmentRepair: LoopActor {
     /// Fails before a whole segment is copied in vain, as it would be at every retry.
     private func probe(_ ranges: [Range<Offset>], _ download: RangeDownload) async throws {
         var download = download
-        var offsets = ranges.map { $0.clamped(to: log.logStartOffset..<Offset(.max)) }
+        var offsets = ranges.map { $0.clamped(to: log.logStartOffset..<Offset.max) }
         if let blockedAt, let range = offsets.first(where: { $0.contains(blockedAt) }) {
             offsets.insert(blockedAt..<range.upperBound, at: 0)
         }
@@ -142,7 +142,7 @@ actor SegmentRepair: LoopActor {
             _ = try await piece(
                 of: range.lowerBound..<range.lowerBound + 1,
                 in: range,
-                within: Offset.zero..<Offset(.max),
+                within: Offset.zero..<Offset.max,
                 &download
             )
         }

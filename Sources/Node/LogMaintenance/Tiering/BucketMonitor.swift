@@ -17,7 +17,7 @@ package struct BucketMonitor: Sendable {
     private let conditions: NodeConditions
     private let clock: any Clock
     private var predecessors = PredecessorWatch()
-    private var lastRaise: (generation: BucketGeneration?, seen: Int64) = (nil, 0)
+    private var lastRaise: (generation: BucketGeneration?, seen: MonotonicTime) = (nil, 0)
 
     package init(
         _ bucket: Bucket,
@@ -78,7 +78,7 @@ package struct BucketMonitor: Sendable {
     }
 
     private mutating func isRaiseDue() -> Bool {
-        let (image, now) = (published.current, clock.monotonicNanoseconds)
+        let (image, now) = (published.current, clock.monotonic)
         let written = image.bucketGenerations.written
         if written != lastRaise.generation { lastRaise = (written, now) }
         guard bucket.ownership.hasRaised else { return true }

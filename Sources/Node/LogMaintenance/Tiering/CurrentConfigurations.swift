@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import Platform
 import Synchronization
 
@@ -13,14 +14,14 @@ package actor CurrentConfigurations: LoopActor {
     }
 
     package nonisolated let loop: EventLoop
-    private let nodeID: Int32
+    private let nodeID: NodeID
     private let staticConfigs: [String: String]
     private let connection = Mutex(Connection())
     private var running: Task<MetadataImage?, Never>?
     /// Begins after `running`; all requests until then share it.
     private var next: Task<MetadataImage?, Never>?
 
-    init(nodeID: Int32, staticConfigs: [String: String], loop: EventLoop) {
+    init(nodeID: NodeID, staticConfigs: [String: String], loop: EventLoop) {
         self.nodeID = nodeID
         self.staticConfigs = staticConfigs
         self.loop = loop

@@ -27,7 +27,7 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
     private struct Part: Sendable {
         let partition: Partition
         /// The leader's term when the batches were read.
-        let term: Int32
+        let term: LeaderEpoch
         let replacement: ExtentReplacement
         var isEvacuated = false
     }
@@ -315,7 +315,7 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
         }
     }
 
-    private func uploadingTerm(_ partition: Partition, evacuating: Bool = false) -> Int32? {
+    private func uploadingTerm(_ partition: Partition, evacuating: Bool = false) -> LeaderEpoch? {
         RemoteExtent.isWritable(by: partition, evacuating: evacuating) ? partition.leaderEpoch : nil
     }
 
@@ -327,12 +327,12 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
     private func liveExtents(
         of partition: Partition,
         in repack: Repack
-    ) -> [(partition: Partition, term: Int32, extent: RemoteExtent)] {
+    ) -> [(partition: Partition, term: LeaderEpoch, extent: RemoteExtent)] {
         guard let term = uploadingTerm(partition, evacuating: repack.isEvacuation) else {
             return []
         }
         return partition.log.remote.extents.filter { $0.content?.object == repack.object }
-            .compactMap { $0.clamped(to: partition.log.logStartOffset..<Offset(.max)) }
+            .compactMap { $0.clamped(to: partition.log.logStartOffset..<Offset.max) }
             .map { (partition, term, $0) }
     }
 }

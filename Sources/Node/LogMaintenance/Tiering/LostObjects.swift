@@ -26,7 +26,7 @@ package final class LostObjects: @unchecked Sendable {
         /// The uses that remain after replacements and deletions.
         var liveUses: [Use] {
             uses.filter { !$0.partition.isRemoved }.flatMap { partition, reported -> [Use] in
-                let live = reported.offsets.clamped(to: partition.log.logStartOffset..<Offset(.max))
+                let live = reported.offsets.clamped(to: partition.log.logStartOffset..<Offset.max)
                 return partition.log.remote.extents(from: live.lowerBound)
                     .prefix { $0.offsets.lowerBound < live.upperBound }
                     .filter { $0.content == reported.content }

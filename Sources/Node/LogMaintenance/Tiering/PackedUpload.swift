@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import LogStorage
+import Platform
 
 /// The batches of one or more partitions that go into one object; built on a worker.
 struct PackedUpload: Sendable {
@@ -23,8 +24,7 @@ struct PackedUpload: Sendable {
     /// The object ends with the batch that takes it to this size.
     let maxBytes: Int
     let blockBytes: Int
-    /// Milliseconds since 1970.
-    let now: Int64
+    let now: ClusterTime
     var parts: [Part] = []
 
     /// One outcome per part, and no body unless one of them has an extent; blocks.

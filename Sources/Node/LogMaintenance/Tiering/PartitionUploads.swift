@@ -3,6 +3,7 @@ import KafkaProtocol
 import LogStorage
 import NodeCore
 import Partitions
+import Platform
 import RaftRuntime
 
 /// The uploads of one partition in one term of its leader; confined to the partition's loop.
@@ -35,7 +36,7 @@ final class PartitionUploads: @unchecked Sendable {
     }
 
     let partition: Partition
-    let term: Int32
+    let term: LeaderEpoch
     var scheduling = Scheduling.idle
     /// Records below this offset are uploaded, however few they are.
     var wanted = Offset.zero
@@ -48,7 +49,7 @@ final class PartitionUploads: @unchecked Sendable {
     private var inFlight: [(object: ObjectName, stage: Stage)] = []
     private var waiters: [(through: Offset, wait: UploadWait)] = []
 
-    init(_ partition: Partition, term: Int32) {
+    init(_ partition: Partition, term: LeaderEpoch) {
         self.partition = partition
         self.term = term
     }
@@ -69,7 +70,7 @@ final class PartitionUploads: @unchecked Sendable {
     }
 
     /// Raises ``wanted`` over the records that have waited for the topic's lag, if it has one.
-    func applyCopyLag(now: Int64) {
+    func applyCopyLag(now: ClusterTime) {
         guard let copyLag else { return }
         let end = log.endOfDueRecords(
             from: nextOffset,
@@ -82,7 +83,7 @@ final class PartitionUploads: @unchecked Sendable {
 
     // MARK: Stages
 
-    func begin(_ object: ObjectName, absorbing maxBytes: Int, now: Int64) -> UploadPlan {
+    func begin(_ object: ObjectName, absorbing maxBytes: Int, now: ClusterTime) -> UploadPlan {
         var plan = UploadPlan(log, from: nextOffset)
         if inFlight.isEmpty { plan.absorbExtents(of: log, maxBytes: maxBytes, now: now) }
         inFlight.append((object, .reading))

@@ -22,14 +22,14 @@ final class RemoteRetention: PartitionObserver {
 
     func configurationChanged(of partition: Partition) { proposeEndOfTiering(of: partition) }
 
-    func retentionDue(for partition: Partition, now: Int64, expires: Bool) {
+    func retentionDue(for partition: Partition, now: ClusterTime, expires: Bool) {
         guard partition.leaderEpoch != nil, let current = partition.log.remote.start else { return }
         proposeEndOfTiering(of: partition)
         let start = partition.log.tieredStart(now: now, expires: expires)
         guard start > current else { return }
         propose(to: partition) {
             CoverageMark.remoteRetentionApplied.hit()
-            return .deleteRecords(before: start.rawValue)
+            return .deleteRecords(before: start)
         }
     }
 
@@ -39,7 +39,7 @@ final class RemoteRetention: PartitionObserver {
             partition.configuration.tiering.mode == .deletingRemote
         else { return }
         propose(to: partition) {
-            log.remote.isTiered ? .endTiering(logStart: log.localStartOffset.rawValue) : nil
+            log.remote.isTiered ? .endTiering(logStart: log.localStartOffset) : nil
         }
     }
 

@@ -23,7 +23,7 @@ struct ReplicaCopy {
 
     private func readLocal(on shard: isolated PartitionShard) async -> ExtentReplacement? {
         let (log, maxBytes) = (partition.log, storage.settings.uploadBytes)
-        guard let part = extent.clamped(to: log.localStartOffset..<Offset(.max)),
+        guard let part = extent.clamped(to: log.localStartOffset..<Offset.max),
             let clean = log.cleanedThrough(ofUploadFrom: part.offsets.lowerBound)
         else { return nil }
         let batches = log.localBatches(from: part.offsets.lowerBound, maxBytes: maxBytes)
@@ -81,7 +81,7 @@ struct ReplicaCopy {
         if await isKept(low) { return low }
         guard await isKept(high) else { return extent.offsets.upperBound }
         while low + 1 < high {
-            let middle = low + (high.rawValue - low.rawValue) / 2
+            let middle = low + (high - low) / 2
             if await isKept(middle) { high = middle } else { low = middle }
         }
         return high

@@ -14,13 +14,13 @@ extension RemoteExtent {
     /// - Returns: False, without calling `completion`, if this replica no longer uploads in that term.
     func propose(
         to partition: Partition,
-        in term: Int32,
+        in term: LeaderEpoch,
         isEvacuated: Bool = false,
         completion: @escaping (Result<ByteSlice, RaftError>) -> Void
     ) -> Bool {
         let (log, replica) = (partition.log, partition.replica)
         guard Self.isWritable(by: partition, evacuating: isEvacuated),
-            replica.takesProposals(in: Term(UInt64(term)))
+            replica.takesProposals(in: term.term)
         else {
             return false
         }
@@ -31,7 +31,7 @@ extension RemoteExtent {
         let hasDropped = log.hidden.droppedBefore >= log.logStartOffset
         let tieredStart = hasDropped ? log.remote.start ?? .zero : log.logStartOffset
         let command = UploadCommand(
-            term: LeaderEpoch(term),
+            term: term,
             logStart: log.remote.isTiered ? tieredStart : log.localStartOffset,
             extents: [self]
         )

@@ -107,7 +107,7 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
 
     // MARK: Events
 
-    package func leadershipChanged(of partition: Partition, to epoch: Int32?) {
+    package func leadershipChanged(of partition: Partition, to epoch: LeaderEpoch?) {
         if let old = led.removeValue(forKey: partition.groupID) {
             if !old.objects.isEmpty { CoverageMark.uploadOutlivedTerm.hit() }
             old.scheduling = .ended

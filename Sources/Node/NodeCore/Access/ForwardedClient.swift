@@ -1,5 +1,6 @@
 import Bytes
 import ClusterMetadata
+import KafkaProtocol
 import Security
 
 /// The client on whose behalf a node forwards a metadata command or a produce.
@@ -10,7 +11,7 @@ package struct ForwardedClient: Equatable, Sendable, BinaryCodable {
     private static let marker = UInt8.max
 
     /// The node that the client is connected to.
-    let node: Int32
+    let node: NodeID
     let identity: ClientIdentity
 
     package static let layout = Layout(
@@ -42,7 +43,7 @@ package struct ForwardedClient: Equatable, Sendable, BinaryCodable {
 
 extension PublishedImage {
     /// `nil` while other nodes may be unable to read it.
-    package func forwarded(_ identity: ClientIdentity, by node: Int32) -> ForwardedClient? {
+    package func forwarded(_ identity: ClientIdentity, by node: NodeID) -> ForwardedClient? {
         read { $0.featureLevel } >= .level3 ? ForwardedClient(node: node, identity: identity) : nil
     }
 }

@@ -25,10 +25,12 @@ package struct StoredTokens: DelegationTokenSource {
     }
 
     /// The time that lifetimes begin at, which one node's wrong clock does not move.
-    package var issueTime: Int64 { clock.present }
+    package var issueTime: ClusterTime { clock.present }
 
     /// The time that expiries are compared with: the later one if the clocks disagree.
-    package var now: Int64 { max(clock.present, clock.system.wallMilliseconds) }
+    package var now: ClusterTime { max(clock.present, systemTime) }
+
+    private var systemTime: ClusterTime { ClusterTime(clock.system.wall.rawValue) }
 
     package func login(
         withToken text: String,
@@ -45,15 +47,15 @@ package struct StoredTokens: DelegationTokenSource {
         else { return failure("the delegation token is unknown, or has been removed") }
         let time = now
         guard !token.hasExpired(at: time) else {
-            let expiry = UTCText.iso8601(milliseconds: token.expiresAt)
+            let expiry = UTCText.iso8601(milliseconds: token.expiresAt.rawValue)
             return failure("the delegation token expired at \(expiry)")
         }
         guard key.hasMade(token) else {
             return failure("the delegation token was made with another delegation.token.secret.key")
         }
-        let end = token.expiresAt - max(0, time - clock.system.wallMilliseconds)
+        let end = token.expiresAt - max(0, time - systemTime)
         return .success(
-            DelegatedLogin(owner: token.owner.name, credential: credential, expiresAt: end)
+            DelegatedLogin(owner: token.owner.name, credential: credential, expiresAt: end.rawValue)
         )
     }
 
@@ -76,7 +78,7 @@ package struct StoredTokens: DelegationTokenSource {
 package struct SessionToken {
     private let tokens: StoredTokens
     private let id: KafkaUUID?
-    private var expiresAt = Int64.min
+    private var expiresAt = ClusterTime.min
     private var checkedVersion: UInt64?
 
     package init(_ id: String, in tokens: StoredTokens) {

@@ -4,8 +4,8 @@ import Synchronization
 /// A node's estimate of its cluster's time, and whether anything may expire by it.
 ///
 /// It runs on the monotonic clock, so a jump of the system clock never affects it; only the
-/// ``ClockKeeper`` sets it. As a `Clock`, its wall time is ``now``.
-package final class ClusterClock: Clock {
+/// ``ClockKeeper`` sets it.
+package final class ClusterClock: Sendable {
     /// Milliseconds by which a node's system clock may differ from the majority's.
     package static let maxSkew: Int64 = 300_000
     /// A system clock within this many milliseconds of the trusted time is used directly.
@@ -25,43 +25,41 @@ package final class ClusterClock: Clock {
     private let lag = Atomic<Int64>(0)
     private let firstAge = Atomic(Int64.min)
     private let state = Mutex(State.starting)
-    private let restoredTime = Mutex<Int64?>(nil)
+    private let restoredTime = Mutex<ClusterTime?>(nil)
 
     /// Nothing expires before the first ``set(to:systemClock:)``.
     package init(_ system: any Clock) {
         self.system = system
-        offset = Atomic(system.wallMilliseconds - system.monotonicNanoseconds / 1_000_000)
+        offset = Atomic(system.wall.rawValue - system.uptime.rawValue)
     }
 
     /// Trusts the current time of the system clock, for partitions that run without a node.
     package convenience init(trusting system: any Clock) {
         self.init(system)
-        set(to: TrustedTime(reference: system.wallMilliseconds), systemClock: .isReference)
+        set(to: TrustedTime(reference: system.wall), systemClock: .isReference)
     }
 
-    package var monotonicNanoseconds: Int64 { system.monotonicNanoseconds }
-    package var wallMilliseconds: Int64 { now }
-    private var uptime: Int64 { system.monotonicNanoseconds / 1_000_000 }
+    private var uptime: Int64 { system.uptime.rawValue }
 
     /// Milliseconds since 1970; takes no lock.
-    package var now: Int64 {
-        let (wall, trusted) = (system.wallMilliseconds, uptime + offset.load(ordering: .relaxed))
+    package var now: ClusterTime {
+        let (wall, trusted) = (system.wall.rawValue, uptime + offset.load(ordering: .relaxed))
         #if CHRONIK_PLANT
-        if PlantedMistake.inForce == .wrongClockExpires { return wall }
+        if PlantedMistake.inForce == .wrongClockExpires { return ClusterTime(wall) }
         #endif
-        return abs(wall - trusted) <= Self.precision ? wall : trusted
+        return ClusterTime(abs(wall - trusted) <= Self.precision ? wall : trusted)
     }
 
     /// The time for due times: ``now`` without the slow catching up, which only protects against
     /// deletions.
-    package var present: Int64 {
-        let wall = system.wallMilliseconds
+    package var present: ClusterTime {
+        let wall = system.wall.rawValue
         let reference = uptime + offset.load(ordering: .relaxed) + lag.load(ordering: .relaxed)
-        return abs(wall - reference) <= Self.precision ? wall : reference
+        return ClusterTime(abs(wall - reference) <= Self.precision ? wall : reference)
     }
 
     /// The time for record timestamps: the system clock's, unless that is behind.
-    package var timestamp: Int64 { max(system.wallMilliseconds, now) }
+    package var timestamp: Int64 { max(system.wall.rawValue, now.rawValue) }
 
     /// True until the keeper has first compared the clocks; a check should then be repeated soon.
     package var isStarting: Bool {
@@ -74,7 +72,7 @@ package final class ClusterClock: Clock {
         if PlantedMistake.inForce == .wrongClockExpires { return true }
         #endif
         guard case .expiring(let offsets) = state.withLock({ $0 }) else { return false }
-        return offsets.contains(system.wallMilliseconds - uptime)
+        return offsets.contains(system.wall.rawValue - uptime)
     }
 
     /// Whether data older than `age` may expire; call it before reading ``now``.
@@ -82,11 +80,12 @@ package final class ClusterClock: Clock {
 
     /// Whether a timestamp that seems `age` old cannot come from a clock that was far behind.
     package func measures(_ age: Int64) -> Bool {
-        now - min(max(0, age), TrustedTime.range.upperBound) >= firstAge.load(ordering: .relaxed)
+        now.rawValue - min(max(0, age), TrustedTime.range.upperBound)
+            >= firstAge.load(ordering: .relaxed)
     }
 
     /// The time of the recovery point that this process has restored.
-    package var restoredPointTime: Int64? {
+    package var restoredPointTime: ClusterTime? {
         get { restoredTime.withLock { $0 } }
         set { restoredTime.withLock { $0 = newValue } }
     }
@@ -104,14 +103,18 @@ package final class ClusterClock: Clock {
 
     package func set(to trusted: TrustedTime, systemClock: SystemClock) {
         let uptime = uptime
-        firstAge.store(trusted.agesFrom, ordering: .relaxed)
+        firstAge.store(trusted.agesFrom.rawValue, ordering: .relaxed)
         let (expected, limit) =
             systemClock == .isReference
-            ? (trusted.time, TrustedTime.tolerance) : (trusted.reference, Self.maxSkew)
+            ? (trusted.time.rawValue, TrustedTime.tolerance)
+            : (trusted.reference.rawValue, Self.maxSkew)
         let offsets = expected - uptime - limit...expected - uptime + limit
         state.withLock { state in
-            offset.store(trusted.time - uptime, ordering: .relaxed)
-            lag.store(trusted.hasJumped ? 0 : trusted.reference - trusted.time, ordering: .relaxed)
+            offset.store(trusted.time.rawValue - uptime, ordering: .relaxed)
+            lag.store(
+                trusted.hasJumped ? 0 : trusted.reference.rawValue - trusted.time.rawValue,
+                ordering: .relaxed
+            )
             guard systemClock != .isUncompared else { return }
             state = trusted.isSettled ? .expiring(offsets) : .paused
         }

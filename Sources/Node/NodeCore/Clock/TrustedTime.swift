@@ -1,4 +1,5 @@
 import Bytes
+import Platform
 
 /// The time that a node trusts, and how it follows a reference clock that may be set wrong.
 ///
@@ -21,17 +22,17 @@ package struct TrustedTime: Sendable, Equatable {
     /// The range of valid times, within which no sum overflows.
     package static let range: ClosedRange<Int64> = -(1 << 56)...(1 << 56)
 
-    package private(set) var time: Int64
+    package private(set) var time: ClusterTime
     /// The reference's reading at `time`.
-    package private(set) var reference: Int64
+    package private(set) var reference: WallTime
     /// The last step of `time` that the monotonic clock has not confirmed.
     package private(set) var step: Int64 = 0
     /// The running time for which expiry still waits after that step.
     package private(set) var wait: Int64 = 0
     /// Earlier timestamps may be from a clock that was far behind, so all ages count from here.
-    package private(set) var agesFrom = range.lowerBound
+    package private(set) var agesFrom = ClusterTime(range.lowerBound)
     /// The time that the operator last accepted; each acceptance is applied once.
-    package private(set) var acceptance: Int64 = 0
+    package private(set) var acceptance: WallTime = 0
     /// Whether `time` lacks a downtime that the reference could not measure.
     private var lacksDowntime = false
 
@@ -39,19 +40,25 @@ package struct TrustedTime: Sendable, Equatable {
     /// if known.
     ///
     /// That time is never trusted: it can only delay expiry.
-    package init(reference: Int64, lastUse: Int64? = nil) {
-        (time, self.reference) = (reference, reference)
-        guard let lastUse, lastUse >= 0, lastUse < reference - Self.day else { return }
-        (step, wait) = (reference - lastUse, Self.tolerance)
+    package init(reference: WallTime, lastUse: ClusterTime? = nil) {
+        (time, self.reference) = (Self.trusting(reference), reference)
+        guard let lastUse, lastUse >= 0, lastUse < time - Self.day else { return }
+        (step, wait) = (time - lastUse, Self.tolerance)
     }
 
-    package var hasJumped: Bool { abs(reference - time) > Self.tolerance }
+    package var hasJumped: Bool { abs(referenceTime - time) > Self.tolerance }
     package var isSettled: Bool { !hasJumped && wait == 0 }
-    private var isReferenceBehind: Bool { reference < time - Self.tolerance }
+    private var isReferenceBehind: Bool { referenceTime < time - Self.tolerance }
+    private var referenceTime: ClusterTime { Self.trusting(reference) }
+
+    /// The trusted time if a reading of the reference is right.
+    private static func trusting(_ reading: WallTime) -> ClusterTime {
+        ClusterTime(reading.rawValue)
+    }
 
     /// Applies the first reading after startup.
-    package mutating func resume(at reading: Int64) {
-        let downtime = reading - reference
+    package mutating func resume(at newReference: WallTime) {
+        let (reading, downtime) = (Self.trusting(newReference), newReference - reference)
         if hasJumped, isCorrection(reading) {
             endJump(at: reading)
         } else if hasJumped, (0...Self.day).contains(downtime) {
@@ -61,17 +68,18 @@ package struct TrustedTime: Sendable, Equatable {
         } else {
             skip(max(0, downtime))
         }
-        follow(reading, byAtMost: 0)
+        follow(newReference, byAtMost: 0)
     }
 
     /// Applies a reading after `elapsed` of running time.
-    package mutating func advance(by elapsed: Int64, to reading: Int64) {
+    package mutating func advance(by elapsed: Int64, to newReference: WallTime) {
+        let reading = Self.trusting(newReference)
         time += elapsed
         reference += elapsed
         if hasJumped, isCorrection(reading), lacksDowntime || reading <= time + Self.tolerance {
             endJump(at: reading)
         }
-        follow(reading, byAtMost: elapsed / 10)
+        follow(newReference, byAtMost: elapsed / 10)
         guard wait > 0, !hasJumped else { return }
         if wait > elapsed { wait -= elapsed } else { endWait() }
     }
@@ -79,15 +87,15 @@ package struct TrustedTime: Sendable, Equatable {
     /// Accepts the reference as correct if `stated`, the operator's time, agrees with it.
     ///
     /// - Returns: False if it is a new acceptance that does not agree.
-    package mutating func accept(_ stated: Int64) -> Bool {
+    package mutating func accept(_ stated: WallTime) -> Bool {
         guard stated != acceptance else { return true }
         acceptance = stated
         guard abs(stated - reference) <= Self.tolerance else { return false }
         if wait > 0 { endWait() }
         guard hasJumped else { return true }
-        step = max(0, reference - time)
-        agesFrom = step > 0 ? reference : min(agesFrom, reference)
-        (time, lacksDowntime) = (reference, false)
+        step = max(0, referenceTime - time)
+        agesFrom = step > 0 ? referenceTime : min(agesFrom, referenceTime)
+        (time, lacksDowntime) = (referenceTime, false)
         return true
     }
 
@@ -99,12 +107,12 @@ package struct TrustedTime: Sendable, Equatable {
     }
 
     /// Whether a reference that had jumped has moved towards the trusted time, and is not behind it.
-    private func isCorrection(_ reading: Int64) -> Bool {
+    private func isCorrection(_ reading: ClusterTime) -> Bool {
         reading >= time - Self.tolerance
-            && (isReferenceBehind || reading < reference - Self.tolerance)
+            && (isReferenceBehind || reading < referenceTime - Self.tolerance)
     }
 
-    private mutating func endJump(at reading: Int64) {
+    private mutating func endJump(at reading: ClusterTime) {
         // Clients on this machine have stamped their records with the same clock.
         if isReferenceBehind { agesFrom = time }
         skip(max(0, reading - time))
@@ -116,8 +124,9 @@ package struct TrustedTime: Sendable, Equatable {
         if downtime > Self.day { wait = Self.day }
     }
 
-    private mutating func follow(_ reading: Int64, byAtMost limit: Int64) {
-        reference = reading
+    private mutating func follow(_ newReference: WallTime, byAtMost limit: Int64) {
+        reference = newReference
+        let reading = referenceTime
         if isReferenceBehind, time - reading <= step + Self.tolerance {
             step = max(0, step - (time - reading))
             time = reading
@@ -137,12 +146,12 @@ package struct TrustedTime: Sendable, Equatable {
 
 extension TrustedTime: BinaryCodable {
     package static let layout = Layout.constant(Self(reference: 0))
-        .then(\.time, as: timeLayout)
-        .then(\.reference, as: timeLayout)
+        .then(\.time, as: timeLayout.typed(as: ClusterTime.self))
+        .then(\.reference, as: timeLayout.typed(as: WallTime.self))
         .then(\.step, as: timeLayout)
         .then(\.wait, as: timeLayout)
-        .then(\.agesFrom, as: timeLayout)
-        .then(\.acceptance, as: timeLayout)
+        .then(\.agesFrom, as: timeLayout.typed(as: ClusterTime.self))
+        .then(\.acceptance, as: timeLayout.typed(as: WallTime.self))
         .then(\.lacksDowntime, as: UInt8.layout.map({ $0 == 1 }, encoding: { $0 ? 1 : 0 }))
         .version(1)
         .require({ $0.step >= 0 && (0...day).contains($0.wait) }, else: { .invalidLength($0.wait) })

@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import Platform
 
 /// The node's directory on disk, and the file that identifies its owner.
@@ -28,7 +29,7 @@ package struct DataDirectory {
     /// Locks and opens the directory, and creates it if it does not exist.
     package static func open(
         _ path: String,
-        nodeID: Int32,
+        nodeID: NodeID,
         clusterID wanted: String? = nil,
         files: FileSystem,
         newID: () -> KafkaUUID
@@ -65,7 +66,7 @@ package struct DataDirectory {
     /// Makes the checks of a start on a directory that may be in use, and changes nothing.
     package static func check(
         _ path: String,
-        nodeID: Int32,
+        nodeID: NodeID,
         clusterID: String?,
         supporting level: FeatureLevel,
         files: FileSystem
@@ -82,7 +83,7 @@ package struct DataDirectory {
     private static func checkOwner(
         of path: String,
         _ known: DirectoryProperties,
-        nodeID: Int32,
+        nodeID: NodeID,
         clusterID wanted: String?
     ) throws {
         guard wanted == nil || wanted == known.clusterID else {

@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import Platform
 
 /// The content of `meta.properties`.
@@ -19,9 +20,9 @@ package struct DirectoryProperties: Sendable, Equatable {
     package struct Recovery: Sendable, Equatable {
         package let plan: String
         /// The node that begins as the metadata's only voter.
-        package let metadataSource: Int32
+        package let metadataSource: NodeID
 
-        package init(plan: String, metadataSource: Int32) {
+        package init(plan: String, metadataSource: NodeID) {
             self.plan = plan
             self.metadataSource = metadataSource
         }
@@ -35,7 +36,7 @@ package struct DirectoryProperties: Sendable, Equatable {
     let path: String
     package let clusterID: String
     package var clusterUUID: KafkaUUID?
-    package let nodeID: Int32
+    package let nodeID: NodeID
     package var directoryID: KafkaUUID
     /// The directory id when `topics` was marked; `recover` may have changed that id since.
     package var topicsID: KafkaUUID?
@@ -50,7 +51,7 @@ package struct DirectoryProperties: Sendable, Equatable {
     package init(
         path: String,
         clusterID: String,
-        nodeID: Int32,
+        nodeID: NodeID,
         directoryID: KafkaUUID,
         isRegistered: Bool = false,
         featureLevel: FeatureLevel = .initial,
@@ -120,7 +121,7 @@ package struct DirectoryProperties: Sendable, Equatable {
         var properties = DirectoryProperties(
             path: path,
             clusterID: try value("cluster.id") { $0 },
-            nodeID: try value("node.id") { Int32($0) },
+            nodeID: try value("node.id") { Int32($0).map(NodeID.init(_:)) },
             directoryID: try value("directory.id", default: KafkaUUID.zero) { KafkaUUID($0) },
             isRegistered: try value("registered", default: false) { Bool($0) },
             featureLevel: try value("feature.level", default: FeatureLevel.initial) {
@@ -136,7 +137,7 @@ package struct DirectoryProperties: Sendable, Equatable {
         properties.clusterUUID = try optionalID("cluster.uuid")
         properties.topicsID = try optionalID("topics.id")
         if let plan = entries["recovery.plan"] {
-            let source = try value("recovery.source") { Int32($0) }
+            let source = try value("recovery.source") { Int32($0).map(NodeID.init(_:)) }
             properties.recovery = Recovery(plan: plan, metadataSource: source)
         }
         return properties

@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaProtocol
 import LogStorage
 import Platform
 import Security
@@ -25,7 +26,7 @@ package struct BrokerSettings: Sendable {
     /// Whether `chronik-server try` runs it, with an admin port that has no login.
     package var isTrial = false
     package var dataDirectory = Defaults.dataDirectory
-    package var nodeID = Int32(Defaults.nodeID)
+    package var nodeID = NodeID(Int32(Defaults.nodeID))
     /// The highest feature level that this node accepts; a value below the newest holds the cluster
     /// back.
     package var maxFeatureLevel = FeatureLevel.newest

@@ -5,6 +5,7 @@ import KafkaProtocol
 import LogStorage
 import NodeCore
 import Partitions
+import Platform
 import RaftRuntime
 import WriteCaching
 
@@ -44,8 +45,8 @@ struct CachedWritesReport: Sendable {
             guard let last = section.loss else { continue }
             report.losses[partition.groupID] = CachedWrites.Losses(
                 count: section.lossCount,
-                time: last.time,
-                offsets: last.offsets
+                time: last.time.rawValue,
+                offsets: last.offsets.lowerBound.rawValue..<last.offsets.upperBound.rawValue
             )
         }
         return report
@@ -97,9 +98,11 @@ extension ClusterView {
 }
 
 extension CachedWrites {
-    /// `nil` unless a loss was recorded lately; `now` is in milliseconds since 1970.
-    func warning(at now: Int64) -> ClusterHealth.Issue? {
-        guard let losses, losses.time > now - Self.warningMilliseconds else { return nil }
+    /// `nil` unless a loss was recorded lately.
+    func warning(at now: ClusterTime) -> ClusterHealth.Issue? {
+        guard let losses, ClusterTime(losses.time) > now - Self.warningMilliseconds else {
+            return nil
+        }
         return .cachedWriteLoss(topic: topic, partition: partition, losses)
     }
 }

@@ -34,7 +34,7 @@ final class ClusterSamples: Sendable {
         Double(values.withLock { value($0) })
     }
 
-    func register(in registry: MetricsRegistry, nodeID: Int32) {
+    func register(in registry: MetricsRegistry, nodeID: NodeID) {
         let node = "\(nodeID)"
         func gauge(_ name: String, _ help: String, _ value: @escaping @Sendable (Values) -> Int) {
             registry.sampled(name, help, kind: .gauge) { [self] in read(value) }

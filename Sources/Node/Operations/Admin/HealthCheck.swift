@@ -77,17 +77,17 @@ final class HealthCheck: NodeCallHandler {
         if view.metadataLeader == nil && cluster.network != nil { issues.append(noLeader) }
         for id in cluster.nodeIDs
         where id != cluster.nodeID && (found[id] == nil || !view.up.contains(id)) {
-            issues.append(.nodeDown(id))
+            issues.append(.nodeDown(id.rawValue))
         }
         for id in cluster.nodeIDs
         where id == cluster.nodeID ? isDiskFull : found[id]?.isDiskFull == true {
-            issues.append(.diskFull(node: id))
+            issues.append(.diskFull(node: id.rawValue))
         }
         for id in cluster.nodeIDs where found[id]?.hasOffline == true {
-            issues.append(.hasOffline(node: id))
+            issues.append(.hasOffline(node: id.rawValue))
         }
         for (id, report) in view.reports.sorted(by: { $0.key < $1.key }) {
-            issues += report.objectStore.map { .objectStore(node: id, $0) }
+            issues += report.objectStore.map { .objectStore(node: id.rawValue, $0) }
         }
         issues += await ofPoints.map { .objectStore(node: nil, $0) }
         issues += await worker.run { [view] in
@@ -95,7 +95,7 @@ final class HealthCheck: NodeCallHandler {
             return view.replicaIssues + ofPartitions + view.awaitingReplicas(among: ofPartitions)
         }
         issues += view.conditions(.error)
-        let now = cluster.loop.clock.wallMilliseconds
+        let now = ClusterTime(cluster.loop.clock.wall.rawValue)
         let (warnings, cachedWrites, dependencies) = await worker.run { [view, issues] in
             let cached = view.cachedWrites
             let others = view.conditions(.warning) + view.oneReplica + view.twoReplicas
@@ -106,8 +106,8 @@ final class HealthCheck: NodeCallHandler {
         let unlisted = view.reports.values.reduce(0) { $0 + $1.unlistedDamage }
         var health = ClusterHealth(issues, warnings: warnings, unlistedDamage: unlisted)
         health.cachedWrites = cachedWrites
-        health.dependencies = dependencies
-        health.dependencies[noLeader] = cluster.nodeIDs
+        health.dependencies = dependencies.mapValues { $0.map(\.rawValue) }
+        health.dependencies[noLeader] = cluster.nodeIDs.map(\.rawValue)
         return health
     }
 
@@ -123,8 +123,8 @@ final class HealthCheck: NodeCallHandler {
     private var ownLogIssues: [ClusterHealth.Issue] {
         let isAtLimit = wal.pressure.admission(of: .produce) == .wait
         let failed: [ClusterHealth.Issue] =
-            wal.isPoisoned ? [.logFailed(node: cluster.nodeID)] : []
-        return failed + (isAtLimit ? [.logFull(node: cluster.nodeID)] : [])
+            wal.isPoisoned ? [.logFailed(node: cluster.nodeID.rawValue)] : []
+        return failed + (isAtLimit ? [.logFull(node: cluster.nodeID.rawValue)] : [])
     }
 
     private func replicaReport() async -> ReplicaReport {

@@ -3,6 +3,7 @@ import Bytes
 import ClusterMetadata
 import ControlPlane
 import KafkaMessages
+import KafkaProtocol
 import NodeCore
 import Platform
 import RaftRuntime
@@ -33,13 +34,13 @@ struct MemberListing: NodeCallHandler {
         return ClusterMembers(
             clusterID: image.clusterID(named: clusterName),
             clusterUUID: image.clusterUUID.map { "\($0)" },
-            nodeID: cluster.nodeID,
-            metadataLeader: await cluster.metadataLeader(),
+            nodeID: cluster.nodeID.rawValue,
+            metadataLeader: await cluster.metadataLeader()?.rawValue,
             featureLevel: image.featureLevel.rawValue,
             members: cluster.nodeIDs.map { id in
                 let broker = image.broker(id)
                 return ClusterMembers.Member(
-                    id: id,
+                    id: id.rawValue,
                     kafkaAddress: broker?.mainAddress.map(Self.text),
                     listeners: (broker?.listeners ?? []).map {
                         .init(
@@ -67,7 +68,7 @@ struct MemberListing: NodeCallHandler {
         "\(SocketAddress(host: address.host, port: address.port))"
     }
 
-    private func raftAddress(of id: Int32, _ broker: MetadataImage.Broker?) -> String? {
+    private func raftAddress(of id: NodeID, _ broker: MetadataImage.Broker?) -> String? {
         guard let network = cluster.network else { return nil }
         if let raft = broker?.registration.raft { return Self.text(raft) }
         return network.settings.nodes.first { $0.id == id }.map { "\($0.raft)" }

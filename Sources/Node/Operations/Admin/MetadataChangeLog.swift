@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaProtocol
 import Platform
 import Synchronization
 
@@ -15,7 +16,7 @@ package final class MetadataChangeLog: Sendable {
     private let clock: any Clock
     private let log = Logger("metadata")
     /// `nil` while the node replays what happened before it started.
-    private let members = Mutex<[Int32: Member]?>(nil)
+    private let members = Mutex<[NodeID: Member]?>(nil)
 
     private let lastImage = Mutex(MetadataImage())
     private let settings: SettingChangeLog
@@ -27,7 +28,7 @@ package final class MetadataChangeLog: Sendable {
 
     /// Starts logging the changes that follow `image`.
     package func start(at image: MetadataImage) {
-        var known: [Int32: Member] = [:]
+        var known: [NodeID: Member] = [:]
         for broker in image.brokers {
             let fencing = LastingCondition(clock: clock)
             if broker.isFenced { reportFenced(broker, fencing) }

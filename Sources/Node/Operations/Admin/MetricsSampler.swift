@@ -44,9 +44,9 @@ final class MetricsSampler: Sendable {
         async let health = healthCheck.healthForMetrics()
         let hasAllGroups = topicsAndGroups.isEnabled ? await statistics.hasLoadedGroups() : false
         async let lags = topicsAndGroups.isEnabled ? scrapeGroups() : []
-        let began = cluster.loop.clock.monotonicNanoseconds
+        let began = cluster.loop.clock.monotonic
         let readings = await cluster.readings()
-        let now = cluster.loop.clock.monotonicNanoseconds
+        let now = cluster.loop.clock.monotonic
         let view = await cluster.view()
         let damage = await DamagedRecords.all(on: cluster.shards)
         let losses = await CachedWritesReport(of: cluster.shards).losses
@@ -88,7 +88,9 @@ final class MetricsSampler: Sendable {
     private func scrapeGroups() async -> [ScrapedGroup] {
         let local = await statistics.localGroups(.all).groups
         let counters = await statistics.localCounters()
-        let (now, limit) = (cluster.loop.clock.wallMilliseconds, topicsAndGroups.maxSeries)
+        let (now, limit) = (
+            ClusterTime(cluster.loop.clock.wall.rawValue), topicsAndGroups.maxSeries
+        )
         var groups = await worker.run {
             ScrapedGroup.ranked(local, counters: counters, now: now, maxSeries: limit)
         }
@@ -102,7 +104,7 @@ final class MetricsSampler: Sendable {
         _ view: ClusterView,
         _ statuses: [PartitionStatus],
         _ sorted: [(key: TopicPartition, value: PartitionReading)],
-        at now: Int64
+        at now: MonotonicTime
     ) -> ClusterSamples.Values {
         var values = ClusterSamples.Values()
         values.leadsMetadata = view.metadataLeader == cluster.nodeID
@@ -115,10 +117,10 @@ final class MetricsSampler: Sendable {
         values.active = sorted.count { $0.value.isActive }
         values.proposals = sorted.map { ($0.key, $0.value.proposals) }
         values.lags = look(at: sorted, now)
-        let wall = Double(cluster.loop.clock.wallMilliseconds)
+        let wall = Double(cluster.loop.clock.wall.rawValue)
         for (id, reading) in sorted {
             if let since = reading.oldestTransaction {
-                values.transactionAges.append((id, max(0, wall - Double(since)) / 1_000))
+                values.transactionAges.append((id, max(0, wall - Double(since.rawValue)) / 1_000))
             }
             if reading.abortedTransactions > 0 {
                 values.aborted.append((id, reading.abortedTransactions))
@@ -129,7 +131,7 @@ final class MetricsSampler: Sendable {
 
     private func look(
         at readings: [(key: TopicPartition, value: PartitionReading)],
-        _ now: Int64
+        _ now: MonotonicTime
     ) -> [(id: TopicPartition, nanoseconds: Int64)] {
         lags.withLock { known in
             var next: [TopicPartition: ReplicationLag] = [:]

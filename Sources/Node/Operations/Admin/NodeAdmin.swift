@@ -93,15 +93,19 @@ package final class NodeAdmin: AdminView {
     package func readiness() async -> Readiness { await healthCheck.readiness() }
     package func health() async -> ClusterHealth { await healthCheck.health() }
     package func members() async -> ClusterMembers { await listing.members() }
-    package func startChecks() async -> [Int32: StartCheck] { await starts.all() }
+    package func startChecks() async -> [Int32: StartCheck] {
+        Dictionary(uniqueKeysWithValues: await starts.all().map { ($0.rawValue, $1) })
+    }
     package func survivorPlans() async -> [SurvivorPlan] { await survivors.survivorPlans() }
     package func replaceNode(_ id: Int32) async -> NodeChangeResult {
-        await removal.replaceNode(id)
+        await removal.replaceNode(NodeID(id))
     }
-    package func removeNode(_ id: Int32) async -> NodeChangeResult { await removal.removeNode(id) }
+    package func removeNode(_ id: Int32) async -> NodeChangeResult {
+        await removal.removeNode(NodeID(id))
+    }
 
     package func setDraining(_ isDraining: Bool, of id: Int32) async -> NodeChangeResult {
-        await removal.setDraining(isDraining, of: id)
+        await removal.setDraining(isDraining, of: NodeID(id))
     }
 
     package func replicaReadiness() async -> Readiness {
@@ -126,7 +130,7 @@ package final class NodeAdmin: AdminView {
         to node: Int32
     ) async -> LeadershipTransfer {
         await LeadershipMoves(cluster: cluster)
-            .transferLeadership(topic: topic, partition: partition, to: node)
+            .transferLeadership(topic: topic, partition: partition, to: NodeID(node))
     }
 
     package func electSurvivor(
@@ -136,7 +140,12 @@ package final class NodeAdmin: AdminView {
         isUnclean: Bool
     ) async -> LeadershipTransfer {
         await survivors
-            .electSurvivor(topic: topic, partition: partition, node: node, isUnclean: isUnclean)
+            .electSurvivor(
+                topic: topic,
+                partition: partition,
+                node: node.map(NodeID.init(_:)),
+                isUnclean: isUnclean
+            )
     }
 
     package func takeOverBucket() async -> BucketTakeover {

@@ -54,9 +54,9 @@ final class ReplicaReadiness: Sendable {
 
     /// Whether the partition needs the node's vote, and can have a leader to catch up with.
     private static func needs(
-        _ node: Int32,
+        _ node: NodeID,
         _ partition: MetadataImage.Partition,
-        up: Set<Int32>
+        up: Set<NodeID>
     ) -> Bool {
         let voters = partition.replicas.filter { !partition.assignment.adding.contains($0) }
         return voters.count > 1 && voters.contains(node) && partition.leadership.leader >= 0

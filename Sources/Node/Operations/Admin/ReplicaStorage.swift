@@ -9,7 +9,7 @@ package struct ReplicaStorage: Sendable {
     package let localStart: Offset
     package let remote: RemoteLog
     /// `nil` unless the replica serves as the leader.
-    package let leaderEpoch: Int32?
+    package let leaderEpoch: LeaderEpoch?
 
     fileprivate init(_ partition: Partition) {
         start = partition.log.logStartOffset

@@ -1,3 +1,6 @@
+import KafkaProtocol
+import Platform
+
 /// Estimates from periodic samples how long a partition's slowest voter has been behind its leader.
 ///
 /// Each sample marks where the leader's log ends. The slowest voter has been behind since the
@@ -5,23 +8,23 @@
 /// nothing is known between two samples, and a voter has at least that interval to catch up.
 struct ReplicationLag: Sendable {
     private struct Mark {
-        let nanoseconds: Int64
+        let nanoseconds: MonotonicTime
         let end: UInt64
     }
     private static let limit = 128
 
     /// The leader's term.
-    let term: Int32
+    let term: LeaderEpoch
     /// Ascending in both time and log end.
     private var marks: [Mark] = []
 
-    init(term: Int32) { self.term = term }
+    init(term: LeaderEpoch) { self.term = term }
 
     /// Takes a sample at `now`, when the leader's log ends at `end` and the slowest voter is known
     /// to have everything through `slowest`.
     ///
     /// - Returns: The lag in nanoseconds.
-    mutating func sample(at now: Int64, end: UInt64, slowest: UInt64) -> Int64 {
+    mutating func sample(at now: MonotonicTime, end: UInt64, slowest: UInt64) -> Int64 {
         marks.removeAll { $0.end <= slowest }
         if end > slowest, end > marks.last?.end ?? 0 {
             if marks.count == Self.limit { thin() }

@@ -1,5 +1,6 @@
 import Coordinators
 import NodeCore
+import Platform
 
 /// A group that this node coordinates, with its claim to the limited series of a scrape.
 struct ScrapedGroup: Sendable {
@@ -26,7 +27,7 @@ struct ScrapedGroup: Sendable {
     static func ranked(
         _ groups: [GroupOffsets],
         counters parts: [[String: GroupCounters]],
-        now: Int64,
+        now: ClusterTime,
         maxSeries: Int
     ) -> [Self] {
         let counters = Dictionary(parts.joined().map { ($0.key, $0.value) }) { first, _ in first }

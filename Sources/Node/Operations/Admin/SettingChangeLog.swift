@@ -97,7 +97,7 @@ struct SettingChangeLog: Sendable {
     }
 
     private func reportMove(of id: String, from old: ReplicaAssignment, to new: ReplicaAssignment) {
-        func list(_ nodes: [Int32]) -> String { nodes.map(String.init).joined(separator: ",") }
+        func list(_ nodes: [NodeID]) -> String { nodes.map(String.init).joined(separator: ",") }
         if new.original.isEmpty, !old.original.isEmpty || old.replicas != new.replicas {
             moves.info("a reassignment ended", ["partition": id, "replicas": list(new.replicas)])
         } else if !new.original.isEmpty, old.original.isEmpty || old.target != new.target {

@@ -2,6 +2,7 @@ import Admin
 import Bytes
 import ClusterMetadata
 import ControlPlane
+import KafkaProtocol
 import NodeCore
 import Platform
 
@@ -26,7 +27,7 @@ struct StartChecks: NodeCallHandler {
 
     var routes: [any NodeCallRoute] { [Self.call.route { _, _ in await ownReport() }] }
 
-    func all() async -> [Int32: StartCheck] {
+    func all() async -> [NodeID: StartCheck] {
         let reports = await cluster.loop.mapInTasks(cluster.nodeIDs) { [self] id in
             (id: id, report: await report(of: id))
         }
@@ -35,9 +36,9 @@ struct StartChecks: NodeCallHandler {
 
     /// Fails the checks of the nodes that could not connect to a peer.
     private static func compare(
-        _ reports: [(id: Int32, report: StartReport)],
+        _ reports: [(id: NodeID, report: StartReport)],
         _ checker: (any StartChecker)?
-    ) -> [Int32: StartCheck] {
+    ) -> [NodeID: StartCheck] {
         // Most nodes have the same authorities, so each chain is verified about once.
         var verdicts: [[[UInt8]]: Bool] = [:]
         func trusts(_ node: StartReport.Certificates?, _ other: StartReport.Certificates?) -> Bool {
@@ -47,7 +48,7 @@ struct StartChecks: NodeCallHandler {
             verdicts[key] = verdict
             return verdict
         }
-        func obstacle(for own: StartReport, at id: Int32, _ peer: StartReport) -> String? {
+        func obstacle(for own: StartReport, at id: NodeID, _ peer: StartReport) -> String? {
             let remedy = "let all nodes trust both authorities until each has its new certificate"
             return if let obstacle = peer.obstacleForPeers {
                 "on node \(id), \(obstacle)"
@@ -59,7 +60,7 @@ struct StartChecks: NodeCallHandler {
                 nil
             }
         }
-        var checks: [Int32: StartCheck] = [:]
+        var checks: [NodeID: StartCheck] = [:]
         for (id, report) in reports {
             checks[id] = report.check
             if case .failed = report.check { continue }
@@ -72,7 +73,7 @@ struct StartChecks: NodeCallHandler {
         return checks
     }
 
-    private func report(of id: Int32) async -> StartReport {
+    private func report(of id: NodeID) async -> StartReport {
         guard id != cluster.nodeID, let network = cluster.network else { return await ownReport() }
         guard cluster.isLive(id) else { return StartReport(.unknown(reason: "it is down")) }
         guard cluster.image.featureLevel >= .level5 else {

@@ -25,8 +25,8 @@ final class TopicAndGroupMetrics: Sendable {
         let statuses: [PartitionStatus]
         /// This node's replicas, sorted.
         let replicas: [(id: TopicPartition, statistics: ReplicaStatistics)]
-        /// The monotonic time from before the first replica was read until after the last.
-        let readDuring: ClosedRange<Int64>
+        /// From before the first replica was read until after the last.
+        let readDuring: ClosedRange<MonotonicTime>
         let groups: [ScrapedGroup]
         /// False while a coordinator is loading.
         let hasAllGroups: Bool
@@ -149,11 +149,11 @@ struct SeriesSet: Sendable {
             series.append((.groupMembers, .init([label], Double(summary.members))))
         }
         if group.counters.epoch > 0 {
-            series.append((.groupRebalances, .init([label], Double(group.counters.epoch))))
+            series.append((.groupRebalances, .init([label], Double(group.counters.epoch.rawValue))))
         }
         for (topic, partitions) in group.partitions.runs(by: { $0.id.topic }) {
             let labels = [label, topic]
-            let committed = partitions.reduce(0) { $0 + Double($1.committedOffset) }
+            let committed = partitions.reduce(0) { $0 + Double($1.committedOffset.rawValue) }
             series.append((.groupOffsetSum, .init(labels, committed)))
             if let offsets = partitions.total(of: \.offsets), let records = partitions.totalRecords
             {
@@ -177,7 +177,7 @@ struct SeriesSet: Sendable {
         var series: [Series] = []
         for lag in partitions {
             let labels = [label, lag.id.topic, String(lag.id.partition)]
-            series.append((.groupOffset, .init(labels, Double(lag.committedOffset))))
+            series.append((.groupOffset, .init(labels, Double(lag.committedOffset.rawValue))))
             if let offsets = lag.offsets {
                 series.append((.groupLag, .init(labels, Double(offsets))))
             }
@@ -210,8 +210,8 @@ struct SeriesSet: Sendable {
         var series: [Series] = []
         for (id, replica) in replicas where replica.leaderEpoch != nil {
             let labels = [id.topic, String(id.partition)]
-            series.append((.partitionEnd, .init(labels, Double(replica.endOffset))))
-            series.append((.partitionStart, .init(labels, Double(replica.startOffset))))
+            series.append((.partitionEnd, .init(labels, Double(replica.endOffset.rawValue))))
+            series.append((.partitionStart, .init(labels, Double(replica.startOffset.rawValue))))
             series.append((.partitionSize, .init(labels, Double(replica.localBytes))))
         }
         add(series)
@@ -229,7 +229,8 @@ struct SeriesSet: Sendable {
                 series.append((.partitionLeader, .init(labels, Double(leader))))
             }
             let partition = image.topic(status.topic)?.partitions[checked: status.partition]
-            let preferred = partition.flatMap(image.preferredLeader) ?? status.replicas.first
+            let preferred =
+                partition.flatMap(image.preferredLeader)?.rawValue ?? status.replicas.first
             let isPreferred = status.leader == preferred
             series.append((.partitionLeaderIsPreferred, .init(labels, isPreferred ? 1 : 0)))
             series.append((.partitionReplicas, .init(labels, Double(replicas))))
@@ -245,12 +246,12 @@ struct SeriesSet: Sendable {
 struct TopicTraffic: Sendable {
     private var totals: [String: Traffic] = [:]
     private var last: [TopicPartition: Traffic] = [:]
-    private var lastRead = Int64.min
+    private var lastRead = MonotonicTime.min
 
     /// Adds the growth since the last call, and returns the totals.
     mutating func add(
         _ replicas: [(id: TopicPartition, statistics: ReplicaStatistics)],
-        readDuring time: ClosedRange<Int64>
+        readDuring time: ClosedRange<MonotonicTime>
     ) -> [String: Traffic] {
         // The older readings of a concurrent scrape would look like counters that have restarted.
         guard time.lowerBound >= lastRead else { return totals }

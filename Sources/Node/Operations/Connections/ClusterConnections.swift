@@ -2,6 +2,7 @@ import Admin
 import Bytes
 import ClusterMetadata
 import ControlPlane
+import KafkaProtocol
 import KafkaServer
 import NodeCore
 import Platform
@@ -19,7 +20,7 @@ package struct ClusterConnections: NodeCallHandler {
             "the cluster is below feature level 4; ask that node itself, or finish the upgrade"
     }
 
-    private typealias Response = (node: Int32, result: Result<ConnectionSelection, Absence>)
+    private typealias Response = (node: NodeID, result: Result<ConnectionSelection, Absence>)
 
     /// Workers encode and decode the response, a ``ConnectionSelection``.
     private static let call = NodeCall(
@@ -68,7 +69,7 @@ package struct ClusterConnections: NodeCallHandler {
     }
 
     private func ask(
-        _ node: Int32,
+        _ node: NodeID,
         _ query: ConnectionQuery
     ) async -> Result<ConnectionSelection, Absence> {
         if node == cluster.nodeID { return .success(await select(query)) }
@@ -93,7 +94,7 @@ package struct ClusterConnections: NodeCallHandler {
             "total": known.isEmpty ? .null : .integer(total),
             "truncated": .bool(rows.count < total), "rates": known.isEmpty ? .null : rates.json,
             "hidden": known.isEmpty ? .null : .integer(hidden),
-            "missing_nodes": .integers(missing), "nodes": .array(responses.map(json)),
+            "missing_nodes": .nodes(missing), "nodes": .array(responses.map(json)),
             "connections": .array(rows.map(\.json)),
         ])
     }
@@ -105,7 +106,7 @@ package struct ClusterConnections: NodeCallHandler {
             case .failure(let absence): (nil, absence.rawValue)
             }
         return .object([
-            "id": .integer(response.node), "open": .optional(open), "error": .optional(error),
+            "id": .node(response.node), "open": .optional(open), "error": .optional(error),
         ])
     }
 }

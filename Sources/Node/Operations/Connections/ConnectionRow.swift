@@ -1,4 +1,5 @@
 import Bytes
+import KafkaProtocol
 import KafkaServer
 import KafkaWire
 import NodeCore
@@ -18,7 +19,7 @@ struct ConnectionRow: Sendable, BinaryCodable {
 
     static let maxTextBytes = 255
 
-    let node: Int32
+    let node: NodeID
     let id: Int64
     let login: Login
     let listener: String
@@ -31,7 +32,7 @@ struct ConnectionRow: Sendable, BinaryCodable {
     let softwareVersion: String
     let lastAPI: String
     let port: UInt16
-    let openedMilliseconds: Int64
+    let openedMilliseconds: WallTime
     let ageMilliseconds: Int64
     let idleMilliseconds: Int64
     let requestsInProgress: Int32
@@ -75,7 +76,7 @@ extension ConnectionRow {
     /// Without `showsLogins`, only an anonymous client's row has a principal and an address.
     ///
     /// Those of other clients never enter the row, so no filter can probe for them.
-    init(_ report: ConnectionReport, node: Int32, showsLogins: Bool) {
+    init(_ report: ConnectionReport, node: NodeID, showsLogins: Bool) {
         let settings = report.client.listener
         (self.node, id) = (node, Int64(report.number))
         login =
@@ -114,13 +115,13 @@ extension ConnectionRow {
     var json: JSONValue {
         func text(_ text: String) -> JSONValue { text.isEmpty ? .null : .string(text) }
         return .object([
-            "node": .integer(node), "id": .integer(id), "listener": .string(listener),
+            "node": .node(node), "id": .integer(id), "listener": .string(listener),
             "security_protocol": .string(securityProtocol),
             "tls": .bool(SecurityProtocol(rawValue: securityProtocol)?.usesTLS ?? false),
             "login": .string("\(login)"), "mechanism": text(mechanism),
             "principal": text(principal), "address": text(address), "client_id": text(clientID),
             "software_name": text(softwareName), "software_version": text(softwareVersion),
-            "opened_ms": .integer(openedMilliseconds), "age_ms": .integer(ageMilliseconds),
+            "opened_ms": .integer(openedMilliseconds.rawValue), "age_ms": .integer(ageMilliseconds),
             "idle_ms": .integer(idleMilliseconds),
             "last_api": text(lastAPI), "requests_in_progress": .integer(requestsInProgress),
             "requests": .integer(total.requests), "bytes_in": .integer(total.bytesIn),

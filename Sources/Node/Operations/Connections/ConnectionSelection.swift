@@ -1,4 +1,5 @@
 import Bytes
+import KafkaProtocol
 import KafkaServer
 
 /// One node's response to a ``ConnectionQuery``.
@@ -22,7 +23,7 @@ struct ConnectionSelection: Sendable, BinaryCodable {
 }
 
 extension ConnectionSelection {
-    init(_ reports: [ConnectionReport], of node: Int32, for query: ConnectionQuery) {
+    init(_ reports: [ConnectionReport], of node: NodeID, for query: ConnectionQuery) {
         let all = reports.map { ConnectionRow($0, node: node, showsLogins: query.showsLogins) }
         let found = query.matching(all)
         (open, hidden, matching) = (all.count, all.count(where: \.isHidden), found.count)

@@ -10,7 +10,7 @@ import Synchronization
 /// Its ticks also end the intervals of the ``ClusterHistory``.
 package final class ActivityRecorder: Sendable {
     private struct Totals {
-        let nanoseconds: Int64
+        let nanoseconds: MonotonicTime
         let bytesIn: UInt64
         let bytesOut: UInt64
         let records: UInt64
@@ -25,7 +25,7 @@ package final class ActivityRecorder: Sendable {
     private let statistics: ClusterStatistics
     private let history: ClusterHistory
     private let metrics: MetricsRegistry
-    private let began: Int64
+    private let began: MonotonicTime
     private let activity = Mutex(NodeActivity())
     private let errors = Mutex<[ErrorSample]>([])
     private let traffic = Mutex<[BilledTraffic.Reading]>([])
@@ -45,7 +45,7 @@ package final class ActivityRecorder: Sendable {
         self.statistics = statistics
         self.history = history
         self.metrics = metrics
-        began = loop.clock.monotonicNanoseconds
+        began = loop.clock.monotonic
     }
 
     /// Takes samples until the recorder is deallocated.
@@ -57,15 +57,15 @@ package final class ActivityRecorder: Sendable {
             self?.readTraffic()
             await self?.history.begin()
             while let before = earlier {
-                let now = loop.clock.wallMilliseconds
-                await loop.sleep(nanoseconds: .milliseconds(interval - now % interval))
+                let now = loop.clock.wall
+                await loop.sleep(nanoseconds: .milliseconds(interval - now.rawValue % interval))
                 earlier = await self?.sample(since: before)
             }
         }
     }
 
     func current() async -> NodeActivity {
-        let now = loop.clock.monotonicNanoseconds
+        let now = loop.clock.monotonic
         var current = activity.withLock { $0 }
         if let space = await statistics.diskSpace() {
             (current.freeBytes, current.totalBytes) = (Int64(space.free), Int64(space.size))
@@ -80,14 +80,14 @@ package final class ActivityRecorder: Sendable {
     var trafficRates: BilledTraffic { BilledTraffic(over: traffic.withLock { $0 }) }
 
     private func readTraffic() {
-        let reading = BilledTraffic.Reading(of: metrics, at: loop.clock.monotonicNanoseconds)
+        let reading = BilledTraffic.Reading(of: metrics, at: loop.clock.monotonic)
         let intervals = Int(BilledTraffic.windowMilliseconds / NodeActivity.intervalMilliseconds)
         traffic.withLock { $0 = Array($0.suffix(intervals)) + [reading] }
     }
 
     private var totals: Totals {
         Totals(
-            nanoseconds: loop.clock.monotonicNanoseconds,
+            nanoseconds: loop.clock.monotonic,
             bytesIn: router.traffic.received.current,
             bytesOut: router.traffic.sent.current,
             records: records.current,
@@ -98,7 +98,7 @@ package final class ActivityRecorder: Sendable {
 
     private func sample(since before: Totals) async -> Totals {
         let interval = NodeActivity.intervalMilliseconds
-        let time = (loop.clock.wallMilliseconds + interval / 2) / interval * interval
+        let time = WallTime((loop.clock.wall.rawValue + interval / 2) / interval * interval)
         // A timer that fires early must not end the same interval twice.
         guard activity.withLock({ $0.samples.last?.time }) != time else { return before }
         let now = totals

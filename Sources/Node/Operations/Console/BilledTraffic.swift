@@ -15,10 +15,10 @@ struct BilledTraffic: Sendable {
 
     /// The values of a node's counters at one moment.
     struct Reading: Sendable {
-        fileprivate let nanoseconds: Int64
+        fileprivate let nanoseconds: MonotonicTime
         fileprivate var totals: [String: Double] = [:]
 
-        init(of registry: MetricsRegistry, at nanoseconds: Int64) {
+        init(of registry: MetricsRegistry, at nanoseconds: MonotonicTime) {
             self.nanoseconds = nanoseconds
             for family in BilledTraffic.families {
                 for value in family.values {

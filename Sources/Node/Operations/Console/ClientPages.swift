@@ -11,7 +11,7 @@ import Security
 
 /// The console's list of the clients that push metrics, and the values of one.
 struct ClientPages {
-    private typealias Found = (node: Int32, report: ClientReport)
+    private typealias Found = (node: NodeID, report: ClientReport)
 
     let client: ConsoleClient
 
@@ -26,7 +26,7 @@ struct ClientPages {
             return .object([
                 "subscriptions": .integer(client.image.clientMetricsConfigs.count),
                 "total": .integer(matching.count), "clients": .array(rows.map(json)),
-                "missing_nodes": .integers(missing),
+                "missing_nodes": .nodes(missing),
             ])
         }
     }
@@ -49,13 +49,13 @@ struct ClientPages {
             }
             return .object([
                 "client": json(instance), "metrics": .array(values.map(Self.json)),
-                "missing_nodes": .integers(missing),
+                "missing_nodes": .nodes(missing),
             ])
         }
     }
 
     /// Collects one report per client instance, from the node that it pushed to last.
-    private func gather(_ id: KafkaUUID?) async -> (found: [Found], missing: [Int32]) {
+    private func gather(_ id: KafkaUUID?) async -> (found: [Found], missing: [NodeID]) {
         guard client.image.featureLevel >= .level3 else { return ([], []) }
         let responses = await client.concurrently(client.cluster.nodeIDs) { [client] node in
             node == client.cluster.nodeID
@@ -63,7 +63,7 @@ struct ClientPages {
                 : try await client.send(ClientMetricsCall.call, id, to: node)
         }
         return await client.worker.run {
-            var (found, missing) = ([Found](), [Int32]())
+            var (found, missing) = ([Found](), [NodeID]())
             for (node, response) in responses {
                 guard let reports = try? ClientReport.listLayout.decode(response.get()) else {
                     missing.append(node)
@@ -95,7 +95,7 @@ struct ClientPages {
             "software_name": .string(origin.softwareName),
             "software_version": .string(origin.softwareVersion),
             "principal": .optional(isShown ? origin.principal : nil),
-            "address": .optional(isShown ? "\(address)" : nil), "node": .integer(found.node),
+            "address": .optional(isShown ? "\(address)" : nil), "node": .node(found.node),
             "state": .string("\(report.state)"),
             "error": .optional(report.error == .none ? nil : report.error.name),
             "last_push_age_ms": .integer(report.ageMilliseconds),

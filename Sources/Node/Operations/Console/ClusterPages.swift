@@ -46,17 +46,17 @@ struct ClusterPages {
                     Self.history(of: Array(activities.values), errors, among: nodes.count)
                 ),
                 "errors": .array(errors.mostFrequent), "errors_complete": .bool(errors.isComplete),
-                "missing_nodes": .integers(nodes.filter { activities[$0] == nil }),
+                "missing_nodes": .nodes(nodes.filter { activities[$0] == nil }),
             ])
         }
     }
 
     /// Below feature level 5, only this node's errors and traffic rates are known.
-    private func othersAtLevel5(among nodes: [Int32]) -> [Int32] {
+    private func othersAtLevel5(among nodes: [NodeID]) -> [NodeID] {
         client.image.featureLevel >= .level5 ? nodes.filter { $0 != client.cluster.nodeID } : []
     }
 
-    private func recentErrors(on nodes: [Int32]) async -> [[ErrorSample]] {
+    private func recentErrors(on nodes: [NodeID]) async -> [[ErrorSample]] {
         let results = await client.concurrently(othersAtLevel5(among: nodes)) { [client] in
             try await client.send(ConsoleService.errorsCall, (), to: $0)
         }
@@ -83,7 +83,7 @@ struct ClusterPages {
                 return .rounded(milliseconds)
             }
             return .object([
-                "time_ms": .integer(time), "bytes_in_per_second": rate(samples, \.bytesIn),
+                "time_ms": .integer(time.rawValue), "bytes_in_per_second": rate(samples, \.bytesIn),
                 "bytes_out_per_second": rate(samples, \.bytesOut),
                 "records_in_per_second": rate(samples, \.recordsIn),
                 "produce_p50_ms": slowest(\.median), "produce_p99_ms": slowest(\.p99),
@@ -120,18 +120,18 @@ struct ClusterPages {
                     "metadata_leader": .bool(member.id == cluster.metadataLeader),
                     "replicas": .integer(replicas[member.id] ?? 0),
                     "leaders": .integer(leaders[member.id] ?? 0),
-                    "status": activities[member.id].map(Self.status) ?? .null,
-                    "traffic": (traffic[member.id] ?? BilledTraffic()).json,
+                    "status": activities[NodeID(member.id)].map(Self.status) ?? .null,
+                    "traffic": (traffic[NodeID(member.id)] ?? BilledTraffic()).json,
                 ])
             }
             let sum = BilledTraffic(
-                sumOf: cluster.members.map { traffic[$0.id] ?? BilledTraffic() }
+                sumOf: cluster.members.map { traffic[NodeID($0.id)] ?? BilledTraffic() }
             )
             return .object(["nodes": .array(nodes), "traffic": sum.json])
         }
     }
 
-    private func trafficRates(on nodes: [Int32]) async -> [Int32: BilledTraffic] {
+    private func trafficRates(on nodes: [NodeID]) async -> [NodeID: BilledTraffic] {
         let results = await client.concurrently(othersAtLevel5(among: nodes)) { [client] in
             try await client.send(ConsoleService.trafficCall, (), to: $0)
         }

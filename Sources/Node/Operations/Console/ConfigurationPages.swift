@@ -47,7 +47,7 @@ struct ConfigurationPages {
     /// A node's settings, requested from that node because no other knows them.
     func node(_ parameters: ConsoleParameters) async throws(ConsoleError) -> JSONValue {
         try client.require(.describeConfigs, on: .cluster, for: .describeConfigs)
-        let id = Int32(try parameters.integer("id", in: 0...Int(Int32.max)))
+        let id = NodeID(Int32(try parameters.integer("id", in: 0...Int(Int32.max))))
         guard client.image.broker(id) != nil else {
             throw ConsoleError(404, "there is no node \(id)")
         }
@@ -64,7 +64,7 @@ struct ConfigurationPages {
     private func entries(
         of name: String,
         type: ConfigResourceType,
-        on node: Int32?
+        on node: NodeID?
     ) async throws(ConsoleError) -> [Entry] {
         var request = DescribeConfigsRequest(type, [name])
         request.includeDocumentation = type != .topic

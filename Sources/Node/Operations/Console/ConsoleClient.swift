@@ -139,9 +139,9 @@ struct ConsoleClient: Sendable {
     // MARK: Nodes
 
     /// The registered nodes that cannot be asked.
-    var missingNodes: [Int32] { image.brokers.map(\.id).filter { !canAsk($0) }.sorted() }
+    var missingNodes: [NodeID] { image.brokers.map(\.id).filter { !canAsk($0) }.sorted() }
 
-    private func canAsk(_ node: Int32) -> Bool {
+    private func canAsk(_ node: NodeID) -> Bool {
         node == cluster.nodeID || image.featureLevel >= .level2 && cluster.isLive(node)
     }
 
@@ -164,7 +164,7 @@ struct ConsoleClient: Sendable {
     }
 
     /// The activity of each node that responds.
-    func activities() async -> [Int32: NodeActivity] {
+    func activities() async -> [NodeID: NodeActivity] {
         let results = await concurrently(cluster.nodeIDs) { node in
             node == cluster.nodeID
                 ? await sources.service.activity.current()
@@ -176,7 +176,7 @@ struct ConsoleClient: Sendable {
     func send<Request, Response>(
         _ call: NodeCall<Request, Response>,
         _ request: Request,
-        to node: Int32,
+        to node: NodeID,
         within timeout: Int64 = callTimeout
     ) async throws(ConsoleError) -> Response {
         guard image.featureLevel >= .level2 else {
@@ -202,7 +202,7 @@ struct ConsoleClient: Sendable {
     // MARK: Kafka's requests
 
     /// Throws if the request cannot be forwarded to the node at the cluster's feature level.
-    func requireLevel(for api: APIKey, _ node: Int32) throws(ConsoleError) {
+    func requireLevel(for api: APIKey, _ node: NodeID) throws(ConsoleError) {
         let level: FeatureLevel? =
             switch api {
             case .deleteRecords: .level5
@@ -218,7 +218,7 @@ struct ConsoleClient: Sendable {
     func send<Request: KafkaRequest>(
         _ request: Request,
         version: Int16,
-        to node: Int32? = nil
+        to node: NodeID? = nil
     ) async throws(ConsoleError) -> Request.Response {
         guard maySendRequests else { throw needsUser }
         let api = Request.apiKey
@@ -271,7 +271,7 @@ struct ConsoleClient: Sendable {
         _ batch: ByteSlice,
         to partition: Int32,
         of topic: MetadataImage.Topic
-    ) async throws(ConsoleError) -> (errorCode: Int16, reason: String?, baseOffset: Int64) {
+    ) async throws(ConsoleError) -> (errorCode: Int16, reason: String?, baseOffset: Offset) {
         guard let id = topic.partitions[checked: partition],
             let leader = sources.metadata.leadership(of: id, in: image)?.leader
         else {
@@ -287,7 +287,7 @@ struct ConsoleClient: Sendable {
         let result = try await send(request, version: 13, to: leader)
             .responses.flatMap(\.partitionResponses).only()
         let reason = result.recordErrors.first?.batchIndexErrorMessage ?? result.errorMessage
-        return (result.errorCode, reason, result.baseOffset)
+        return (result.errorCode, reason, Offset(result.baseOffset))
     }
 
     func commit(_ request: OffsetCommitRequest) async throws(ConsoleError) {
@@ -303,12 +303,12 @@ struct ConsoleClient: Sendable {
         of partitions: [Int32],
         in topic: MetadataImage.Topic,
         _ ask:
-            @escaping @Sendable (_ leader: Int32, [Int32]) async throws -> [(
+            @escaping @Sendable (_ leader: NodeID, [Int32]) async throws -> [(
                 partition: Int32, code: Int16, value: Value
             )]
     ) async -> [Int32: Result<Value, ConsoleError>] {
         var results: [Int32: Result<Value, ConsoleError>] = [:]
-        var byLeader: [Int32: [Int32]] = [:]
+        var byLeader: [NodeID: [Int32]] = [:]
         for index in partitions {
             results[index] = .failure(ConsoleError(503, "the partition has no leader; retry"))
             if let partition = topic.partitions[checked: index],
@@ -349,7 +349,7 @@ struct ConsoleClient: Sendable {
     func openTransactions(
         in partitions: [Int32],
         of topic: MetadataImage.Topic
-    ) async -> [(partition: Int32, offsets: Range<Int64>)] {
+    ) async -> [(partition: Int32, offsets: Range<Offset>)] {
         // The ends are read first, so that a record that arrives in between does not count as
         // hidden.
         let ends = await offsets(at: .latest, of: partitions, in: topic, isReadCommitted: false)
@@ -358,7 +358,7 @@ struct ConsoleClient: Sendable {
             guard let end = try? ends[index]?.get(), let first = try? stable[index]?.get(),
                 first >= 0, first < end
             else { return nil }
-            return (index, first..<end)
+            return (index, Offset(first)..<Offset(end))
         }
     }
 

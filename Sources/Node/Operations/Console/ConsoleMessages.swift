@@ -1,6 +1,7 @@
 import Bytes
 import KafkaMessages
 import NodeCore
+import Platform
 import Security
 
 /// A Kafka request that the console sends on behalf of its user, to this node or another.
@@ -68,9 +69,8 @@ struct ForwardedRequest: Sendable, Equatable, BinaryCodable {
 struct NodeActivity: Sendable, Equatable, BinaryCodable {
     /// The traffic and latency of one interval.
     struct Sample: Sendable, Equatable, BinaryCodable {
-        /// The interval's end in milliseconds since 1970: a multiple of its length, so that nodes
-        /// agree.
-        var time: Int64
+        /// The interval's end: a multiple of its length, so that nodes agree.
+        var time: WallTime
         var bytesIn: Int64
         var bytesOut: Int64
         var recordsIn: Int64

@@ -1,5 +1,6 @@
 import Admin
 import KafkaMessages
+import KafkaProtocol
 import Platform
 
 /// The part of a list that a request asks for.
@@ -35,7 +36,11 @@ extension JSONValue {
     static func wire(_ text: String?) -> JSONValue { .optional(text?.wireText) }
 
     /// An offset as a string, which JavaScript does not round.
-    static func offset(_ offset: Int64?) -> JSONValue { .optional(offset.map { "\($0)" }) }
+    static func offset(_ offset: Offset?) -> JSONValue { .optional(offset.map { "\($0)" }) }
+
+    static func node(_ id: NodeID?) -> JSONValue { .optional(id?.rawValue) }
+
+    static func nodes(_ ids: [NodeID]) -> JSONValue { .array(ids.map(node)) }
 
     static func integers(_ numbers: [Int32]) -> JSONValue { .array(numbers.map { .integer($0) }) }
 

@@ -76,7 +76,7 @@ struct DeadLettersPage {
         let source = letter.origin.map {
             JSONValue.object([
                 "topic": text($0.topic), "partition": .integer($0.partition),
-                "offset": .offset(letter.originOffset.flatMap { $0 < 0 ? nil : $0 }),
+                "offset": .offset(letter.originOffset.flatMap { $0 < 0 ? nil : Offset($0) }),
             ])
         }
         let failure: String? = if case .unusable(let why) = letter.content { why } else { nil }

@@ -11,7 +11,7 @@ struct ErrorSample: Sendable, Equatable {
 
     static let maxKinds = 16
 
-    var time: Int64 = 0
+    var time: WallTime = 0
     var refused: Int64 = 0
     var failed: Int64 = 0
     /// The most frequent kinds.
@@ -32,7 +32,7 @@ struct ErrorSample: Sendable, Equatable {
     static func growth(
         from before: [RequestErrors.Kind: Int64],
         to now: [RequestErrors.Kind: Int64],
-        at time: Int64,
+        at time: WallTime,
         intervals: Int64
     ) -> Self {
         let counts = ranked(now.merging(before, uniquingKeysWith: -))
@@ -57,7 +57,7 @@ struct ErrorSample: Sendable, Equatable {
 
 /// The recent errors of all nodes, for the console's overview.
 struct ErrorHistory: Sendable {
-    private let byTime: [Int64: [ErrorSample]]
+    private let byTime: [WallTime: [ErrorSample]]
     private let nodeCount: Int
     /// Whether every node has responded.
     let isComplete: Bool
@@ -69,7 +69,7 @@ struct ErrorHistory: Sendable {
     }
 
     /// Errors per second; null if none is known while a node's sample is missing.
-    func rate(at time: Int64, _ part: (ErrorSample) -> Int64) -> JSONValue {
+    func rate(at time: WallTime, _ part: (ErrorSample) -> Int64) -> JSONValue {
         let samples = byTime[time] ?? []
         let sum = samples.reduce(0.0) { $0 + Double(part($1)) }
         guard sum > 0 || samples.count >= nodeCount else { return .null }
@@ -78,7 +78,7 @@ struct ErrorHistory: Sendable {
 
     var mostFrequent: [JSONValue] {
         var counts: [RequestErrors.Kind: Int64] = [:]
-        var last: [RequestErrors.Kind: Int64] = [:]
+        var last: [RequestErrors.Kind: WallTime] = [:]
         for sample in byTime.values.joined() {
             for count in sample.kinds {
                 counts[count.kind, default: 0] &+= count.errors
@@ -89,7 +89,7 @@ struct ErrorHistory: Sendable {
             .object([
                 "api": .string(count.kind.apiName), "error": .string(count.kind.errorName),
                 "class": .string(count.kind.errorClass.rawValue), "count": .integer(count.errors),
-                "last_time_ms": .optional(last[count.kind]),
+                "last_time_ms": .optional(last[count.kind]?.rawValue),
             ])
         }
     }

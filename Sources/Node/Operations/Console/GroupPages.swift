@@ -68,7 +68,7 @@ struct GroupPages {
             : ConsoleError(503, "the group's coordinator did not respond; retry")
     }
 
-    func coordinator(of id: String) throws(ConsoleError) -> Int32 {
+    func coordinator(of id: String) throws(ConsoleError) -> NodeID {
         guard let node = client.sources.groups.coordinator(of: id) else {
             throw ConsoleError(503, "the group has no coordinator; retry")
         }
@@ -89,7 +89,7 @@ struct GroupPages {
                 }
             return .object([
                 "total": .integer(groups.count), "groups": .array(selected.map(json)),
-                "complete": .bool(isComplete), "missing_nodes": .integers(client.missingNodes),
+                "complete": .bool(isComplete), "missing_nodes": .nodes(client.missingNodes),
             ])
         }
     }
@@ -99,7 +99,7 @@ struct GroupPages {
         return .object([
             "id": .wire(group.summary.id), "type": .string(group.summary.type.rawValue),
             "state": .string(group.summary.state.rawValue),
-            "coordinator": .integer(client.sources.groups.coordinator(of: group.summary.id) ?? -1),
+            "coordinator": .node(client.sources.groups.coordinator(of: group.summary.id) ?? -1),
             "members": .integer(group.summary.members), "topic_count": .integer(topics.count),
             "topics": .array(topics.prefix(5).map { .string($0) }),
             "lag": .optional(group.partitions.totalRecords),
@@ -161,7 +161,7 @@ struct GroupPages {
                 "warnings": warnings.map { .array($0.map(JSONValue.string)) } ?? .null,
                 "may_reset": .bool(mayReset),
                 "may_delete": .bool(client.may(.delete, on: .group(summary.id))),
-                "missing_nodes": .integers(client.missingNodes),
+                "missing_nodes": .nodes(client.missingNodes),
             ])
         }
     }

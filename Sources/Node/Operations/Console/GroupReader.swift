@@ -8,7 +8,7 @@ import Platform
 /// Asks a group's coordinator to describe the group to the console's caller.
 struct GroupReader {
     let id: String
-    let node: Int32
+    let node: NodeID
     let client: ConsoleClient
 
     /// `nil` for a share or streams group with a topic that the caller may not describe.

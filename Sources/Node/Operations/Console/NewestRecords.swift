@@ -1,3 +1,4 @@
+import KafkaProtocol
 import Platform
 
 /// Finds the newest matching records of several partitions, by reading each backwards.
@@ -13,10 +14,10 @@ struct NewestRecords: Sendable {
 
     private struct Partition {
         let index: Int32
-        let start: Int64
-        let end: Int64
+        let start: Offset
+        let end: Offset
         /// All offsets from here to `end` have been scanned.
-        var floor: Int64
+        var floor: Offset
         /// The time of the lowest record scanned, whether it matches or not.
         var floorTime = Int64.max
         var window: Int64 = 1
@@ -27,7 +28,7 @@ struct NewestRecords: Sendable {
         var matches: [RecordScan.Match] = []
 
         var hasMore: Bool { isReadable && floor > start }
-        var windowStart: Int64 { floor - min(window, floor - start) }
+        var windowStart: Offset { floor - min(window, floor - start) }
 
         /// The most records that the window may have; `nil` if it cannot have more.
         var countLimit: Int? {
@@ -61,7 +62,7 @@ struct NewestRecords: Sendable {
         /// Oldest first.
         let records: [JSONValue]
         /// Where each partition's next page ends; `nil` if nothing older exists.
-        let older: [(index: Int32, position: Int64)]?
+        let older: [(index: Int32, position: Offset)]?
         /// The partitions from which nothing was read before a limit was reached.
         let unreached: [Int32]
     }

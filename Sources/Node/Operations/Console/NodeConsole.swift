@@ -3,6 +3,7 @@ import Authentication
 import ControlPlane
 import Cryptography
 import KafkaMessages
+import KafkaProtocol
 import NodeCore
 import Platform
 import Registry
@@ -37,7 +38,7 @@ package final class NodeConsole: ConsoleBackend {
     }
 
     package var clusterID: String { sources.metadata.clusterID }
-    package var nodeID: Int32 { sources.metadata.nodeID }
+    package var nodeID: Int32 { sources.metadata.nodeID.rawValue }
 
     package func credentialFingerprint(of user: String) -> [UInt8] {
         let users = StoredUsers(sources.metadata.published)

@@ -16,13 +16,13 @@ struct RecordFetcher {
     let topic: MetadataImage.Topic
     let isReadCommitted: Bool
 
-    private var now: Int64 { client.cluster.loop.clock.monotonicNanoseconds }
+    private var now: MonotonicTime { client.cluster.loop.clock.monotonic }
 
     /// Fetches until the scan's ranges are read, or it reaches a limit.
-    func complete(_ begun: RecordScan, until deadline: Int64) async -> RecordScan {
+    func complete(_ begun: RecordScan, until deadline: MonotonicTime) async -> RecordScan {
         var scan = begun
         scan.deadline = (client.cluster.loop.clock, deadline)
-        var previous: [Int64] = []
+        var previous: [Offset] = []
         while !scan.unfinished.isEmpty, now < deadline {
             // A fetch in a gap at the log's end would wait for records, so only a retry waits.
             let positions = scan.partitions.map(\.position)
@@ -48,7 +48,9 @@ struct RecordFetcher {
             asked.topic = topic.name
             asked.partitions = indexes.map { index in
                 var partition = FetchRequest.FetchPartition()
-                (partition.partition, partition.fetchOffset) = (index, positions[index] ?? 0)
+                (partition.partition, partition.fetchOffset) = (
+                    index, positions[index]?.rawValue ?? 0
+                )
                 partition.partitionMaxBytes = Int32(share)
                 return partition
             }

@@ -21,7 +21,7 @@ struct RecordScan: Sendable {
     typealias Annotation = [(name: String, value: JSONValue)]
 
     struct Match: Sendable {
-        let offset: Int64
+        let offset: Offset
         let timestamp: Int64
         let json: JSONValue
         let byteCount: Int
@@ -30,9 +30,9 @@ struct RecordScan: Sendable {
     struct Partition: Sendable {
         let index: Int32
         /// The next offset to scan.
-        var position: Int64
+        var position: Offset
         /// `nil` once the partition cannot be read.
-        var end: Int64?
+        var end: Offset?
         fileprivate(set) var matches: [Match] = []
         fileprivate(set) var scanned = 0
         /// The timestamp of the first scanned record.
@@ -42,19 +42,23 @@ struct RecordScan: Sendable {
         var countLimit: Int?
 
         /// Unless empty, the only offsets that are wanted; ascending.
-        private var stops: [Int64] = []
+        private var stops: [Offset] = []
 
-        init(_ index: Int32, from position: Int64, to end: Int64?) {
+        init(_ index: Int32, from position: Offset, to end: Offset?) {
             (self.index, self.position, self.end) = (index, position, end)
         }
 
-        init(_ index: Int32, at offsets: [Int64]) {
+        init(_ index: Int32, at offsets: [Offset]) {
             let stops = offsets.sorted()
-            self.init(index, from: stops.first ?? 0, to: stops.last.map { $0 &+ 1 })
+            self.init(
+                index,
+                from: stops.first ?? 0,
+                to: stops.last.map { Offset($0.rawValue &+ 1) }
+            )
             self.stops = stops
         }
 
-        fileprivate mutating func advance(to offset: Int64) {
+        fileprivate mutating func advance(to offset: Offset) {
             position = max(position, stops.first { $0 >= offset } ?? offset)
         }
     }
@@ -67,7 +71,7 @@ struct RecordScan: Sendable {
     private(set) var scanned = 0
     var payloads = PayloadDecoder()
     /// Ends the scan by the clock, because bytes do not measure the cost of decoding.
-    var deadline: (clock: any Clock, nanoseconds: Int64)?
+    var deadline: (clock: any Clock, nanoseconds: MonotonicTime)?
     private var isLate = false
     /// Selects dead letters, and returns JSON members to add to each; the record then goes under
     /// `record`.
@@ -103,18 +107,18 @@ struct RecordScan: Sendable {
         var abortedProducers: Set<Int64> = []
         while wantsMore(partitions[index]), let batch = try? RecordBatch.framed(rest) {
             rest = rest.dropFirst(batch.bytes.count)
-            if let end = partitions[index].end, batch.baseOffset.rawValue >= end {
+            if let end = partitions[index].end, batch.baseOffset >= end {
                 partitions[index].position = end
                 return
             }
-            while let next = aborted.last, next.firstOffset <= batch.lastOffset.rawValue {
+            while let next = aborted.last, Offset(next.firstOffset) <= batch.lastOffset {
                 abortedProducers.insert(aborted.removeLast().producerId)
             }
             if batch.isControl {
                 if TransactionMarker(batch)?.outcome == .abort {
                     abortedProducers.remove(batch.producerID)
                 }
-            } else if batch.lastOffset.rawValue >= partitions[index].position,
+            } else if batch.lastOffset >= partitions[index].position,
                 !batch.isTransactional || !abortedProducers.contains(batch.producerID)
             {
                 do {
@@ -124,12 +128,12 @@ struct RecordScan: Sendable {
                         return
                     }
                 } catch {
-                    let offset = batch.baseOffset.rawValue
+                    let offset = batch.baseOffset
                     report("the batch at offset \(offset) is skipped: \(error)", at: index)
                     scannedBytes += Self.maxScannedBytes / 8
                 }
             }
-            partitions[index].advance(to: batch.nextOffset.rawValue)
+            partitions[index].advance(to: batch.nextOffset)
         }
     }
 
@@ -171,7 +175,7 @@ struct RecordScan: Sendable {
                     isMatch =
                         isMatch || filter.occurs(in: raw, key) || filter.occurs(in: raw, value)
                 }
-                let offset = batch.offset(of: entry).rawValue
+                let offset = batch.offset(of: entry)
                 guard offset >= partitions[index].position else { continue }
                 let (key, value) = (entry.key.map { bytes[$0] }, entry.value.map { bytes[$0] })
                 if offset < partitions[index].end ?? .min {
@@ -192,11 +196,11 @@ struct RecordScan: Sendable {
                 if partitions[index].scanned == 1 {
                     partitions[index].firstTimestamp = batch.timestamp(of: entry)
                 }
-                partitions[index].advance(to: offset &+ 1)
+                partitions[index].advance(to: Offset(offset.rawValue &+ 1))
                 let annotation = annotate?(
                     partitions[index].index,
                     DeadLetter(
-                        offset: offset,
+                        offset: offset.rawValue,
                         timestamp: batch.timestamp(of: entry),
                         key: key,
                         value: value,
@@ -301,7 +305,7 @@ struct RecordScan: Sendable {
     }
 
     private mutating func checkDeadline() {
-        if let deadline, deadline.clock.monotonicNanoseconds >= deadline.nanoseconds {
+        if let deadline, deadline.clock.monotonic >= deadline.nanoseconds {
             isLate = true
         }
     }

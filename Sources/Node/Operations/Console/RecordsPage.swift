@@ -26,7 +26,7 @@ struct RecordsPage {
     let topic: MetadataImage.Topic
     private let partitions: [Int32]
     private let start: Start
-    private var offsets: [Int32: Int64] = [:]
+    private var offsets: [Int32: Offset] = [:]
     private var time: Int64 = 0
     private let limit: Int
     private let isReadCommitted: Bool
@@ -62,7 +62,7 @@ struct RecordsPage {
                 : topic.partitions.map(\.index)
             if start == .time { time = try parameters.time("time_ms") }
             if start == .offset {
-                let offset = Int64(try parameters.integer("offset"))
+                let offset = Offset(Int64(try parameters.integer("offset")))
                 for index in partitions { offsets[index] = offset }
             }
         }
@@ -88,8 +88,8 @@ struct RecordsPage {
     static func offsets(
         in cursor: String,
         name: String
-    ) throws(ConsoleError) -> [Int32: Int64] {
-        var offsets: [Int32: Int64] = [:]
+    ) throws(ConsoleError) -> [Int32: Offset] {
+        var offsets: [Int32: Offset] = [:]
         for entry in cursor.split(separator: ",", omittingEmptySubsequences: false) {
             let parts = entry.split(separator: ":")
             guard parts.count == 2, let index = Int32(parts[0]), let offset = Int64(parts[1]),
@@ -97,12 +97,12 @@ struct RecordsPage {
             else {
                 throw ConsoleError(400, "\(name) is not valid; expected that of the last response")
             }
-            offsets[index] = offset
+            offsets[index] = Offset(offset)
         }
         return offsets
     }
 
-    private var now: Int64 { client.cluster.loop.clock.monotonicNanoseconds }
+    private var now: MonotonicTime { client.cluster.loop.clock.monotonic }
 
     func read() async throws(ConsoleError) -> JSONValue {
         var scan = try await begin()
@@ -153,10 +153,10 @@ struct RecordsPage {
         _ records: [JSONValue],
         of scan: RecordScan,
         isAtEnd: Bool,
-        older: [(index: Int32, position: Int64)]?,
-        hidden: [(partition: Int32, offsets: Range<Int64>)]
+        older: [(index: Int32, position: Offset)]?,
+        hidden: [(partition: Int32, offsets: Range<Offset>)]
     ) -> JSONValue {
-        func cursor(_ positions: [(index: Int32, position: Int64)]) -> String {
+        func cursor(_ positions: [(index: Int32, position: Offset)]) -> String {
             positions.sorted { $0.index < $1.index }.map { "\($0):\($1)" }.joined(separator: ",")
         }
         let errors = scan.errors.map {
@@ -197,10 +197,11 @@ struct RecordsPage {
         for index in partitions {
             do throws(ConsoleError) {
                 guard let found = try bounds[index]?.get() else { continue }
-                let (first, end) = (found.start, found.end)
-                let wanted =
+                let (first, end) = (Offset(found.start), Offset(found.end))
+                let atTime = found.atTime.map(Offset.init(_:))
+                let wanted: Offset =
                     start == .start
-                    ? first : start == .time ? found.atTime ?? end : offsets[index] ?? -1
+                    ? first : start == .time ? atTime ?? end : offsets[index] ?? -1
                 if start == .offset, (0..<first).contains(wanted) {
                     scan.errors.append((index, "the records before offset \(first) are deleted"))
                 }
@@ -220,7 +221,7 @@ struct RecordsPage {
         }
         // A scan that ends at a limit must not always leave out the same partitions.
         let turn = Int(
-            client.cluster.loop.clock.wallMilliseconds.magnitude
+            client.cluster.loop.clock.wall.rawValue.magnitude
                 % UInt64(max(1, scan.partitions.count))
         )
         scan.partitions = Array(scan.partitions[turn...] + scan.partitions[..<turn])

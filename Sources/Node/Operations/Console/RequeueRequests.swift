@@ -19,8 +19,7 @@ final class RequeueRequests: RequeueTransport, @unchecked Sendable {
     struct Budget {
         var records = Int.max
         var bytes = Int.max
-        /// On the monotonic clock.
-        var deadline = Int64.max
+        var deadline = MonotonicTime.max
     }
 
     private static let recordsPerRead = 1_000
@@ -47,7 +46,7 @@ final class RequeueRequests: RequeueTransport, @unchecked Sendable {
 
     var shouldStop: Bool {
         budget.records <= 0 || budget.bytes <= 0
-            || client.cluster.loop.clock.monotonicNanoseconds >= budget.deadline
+            || client.cluster.loop.clock.monotonic >= budget.deadline
     }
 
     func bounds(of partitions: [TopicPartition]) async throws -> [TopicPartition: Range<Int64>] {
@@ -85,7 +84,13 @@ final class RequeueRequests: RequeueTransport, @unchecked Sendable {
         of partition: TopicPartition
     ) async throws -> (records: [Record], next: Int64) {
         let fetched = await RecordFetcher(client: client, topic: topic, isReadCommitted: true)
-            .fetch([.init(partition.partition, from: range.lowerBound, to: range.upperBound)])
+            .fetch([
+                .init(
+                    partition.partition,
+                    from: Offset(range.lowerBound),
+                    to: Offset(range.upperBound)
+                )
+            ])
         let data = try Array(fetched.values).only().get()
         let limit = min(Self.recordsPerRead, max(1, budget.records))
         let (records, next, bytes) = try await client.worker.run {
@@ -128,7 +133,7 @@ final class RequeueRequests: RequeueTransport, @unchecked Sendable {
         to partition: TopicPartition,
         compressedBy compressor: Compressor
     ) async -> (acknowledged: Int, error: (any Error)?) {
-        let now = client.cluster.loop.clock.wallMilliseconds
+        let now = client.cluster.loop.clock.wall.rawValue
         let batch = await client.worker.run {
             var builder = RecordBatchBuilder(baseTimestamp: now)
             for message in messages {

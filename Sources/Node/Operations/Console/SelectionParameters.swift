@@ -1,5 +1,6 @@
 import Admin
 import ClusterMetadata
+import KafkaProtocol
 import NodeCore
 
 extension ConsoleParameters {
@@ -14,9 +15,9 @@ extension ConsoleParameters {
     }
 
     /// The one `node`; all by default.
-    func nodes(among all: [Int32]) throws(ConsoleError) -> [Int32] {
+    func nodes(among all: [NodeID]) throws(ConsoleError) -> [NodeID] {
         guard has("node") else { return all }
-        let node = Int32(try integer("node", in: 0...Int(Int32.max)))
+        let node = NodeID(Int32(try integer("node", in: 0...Int(Int32.max))))
         guard all.contains(node) else {
             let known = all.map { "\($0)" }.joined(separator: ", ")
             throw ConsoleError(404, "there is no node \(node); expected one of \(known)")

@@ -13,7 +13,7 @@ struct StoredRecord: Sendable {
     static let maxHeaders = 10_000
 
     let partition: Int32
-    let offset: Int64
+    let offset: Offset
     let key: ByteSlice?
     let value: ByteSlice?
     /// `nil` if the record has more than ``maxHeaders``.
@@ -21,7 +21,7 @@ struct StoredRecord: Sendable {
 
     /// Needs Read on the topic, and also finds records that are not committed.
     static func read(
-        offset: Int64,
+        offset: Offset,
         of partition: Int32,
         in topic: MetadataImage.Topic,
         client: ConsoleClient
@@ -33,7 +33,9 @@ struct StoredRecord: Sendable {
         )
         let bounds = try await client.bounds(of: [partition], in: topic, time: nil)[partition]?
             .get()
-        guard let bounds, bounds.start <= offset, offset < bounds.end else { throw missing }
+        guard let bounds, Offset(bounds.start) <= offset, offset < Offset(bounds.end) else {
+            throw missing
+        }
         let fetched = await RecordFetcher(client: client, topic: topic, isReadCommitted: false)
             .fetch([.init(partition, from: offset, to: offset + 1)])
         guard let data = try fetched[partition]?.get() else { throw missing }
@@ -50,7 +52,7 @@ struct StoredRecord: Sendable {
 
     /// A fetch begins with the batch that holds the offset, if one does.
     private static func find(
-        _ offset: Int64,
+        _ offset: Offset,
         of partition: Int32,
         in fetched: ByteSlice
     ) throws -> StoredRecord? {
@@ -65,7 +67,7 @@ struct StoredRecord: Sendable {
                     guard headers.count <= Self.maxHeaders else { return }
                     headers.append((bytes[key], value.map { bytes[$0] }))
                 }
-                guard batch.offset(of: entry).rawValue == offset else { continue }
+                guard batch.offset(of: entry) == offset else { continue }
                 return StoredRecord(
                     partition: partition,
                     offset: offset,

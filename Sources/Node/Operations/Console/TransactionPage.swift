@@ -1,12 +1,13 @@
 import Admin
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import NodeCore
 import Platform
 
 /// The console's list of transactional ids, from ListTransactions and DescribeTransactions.
 struct TransactionPage {
-    private typealias Listed = (node: Int32, id: String, state: String)
+    private typealias Listed = (node: NodeID, id: String, state: String)
 
     let client: ConsoleClient
 
@@ -16,7 +17,7 @@ struct TransactionPage {
             try ConsoleError.check(response.errorCode)
             return response.transactionStates
         }
-        var missing: Set<Int32> = []
+        var missing: Set<NodeID> = []
         for case (let node, .failure(let error)) in lists {
             if error.status == 403 { throw error }
             missing.insert(node)
@@ -47,7 +48,7 @@ struct TransactionPage {
             }
             return .object([
                 "total": .integer(total), "transactions": .array(rows),
-                "missing_nodes": .integers(missing.sorted()),
+                "missing_nodes": .nodes(missing.sorted()),
             ])
         }
     }
@@ -58,12 +59,12 @@ struct TransactionPage {
 
     private static func json(
         _ entry: DescribeTransactionsResponse.TransactionState,
-        on node: Int32
+        on node: NodeID
     ) -> JSONValue {
         let start = entry.transactionStartTimeMs
         return .object([
             "id": .wire(entry.transactionalId), "state": .wire(entry.transactionState),
-            "coordinator": .integer(node), "producer_id": .offset(entry.producerId),
+            "coordinator": .node(node), "producer_id": .string("\(entry.producerId)"),
             "producer_epoch": .integer(entry.producerEpoch),
             "timeout_ms": .integer(entry.transactionTimeoutMs),
             "start_time_ms": .optional(start < 0 ? nil : start),

@@ -15,7 +15,7 @@ struct WaitingJobsPage {
     private struct Found: Sendable {
         let id: TopicPartition
         var jobs: [WaitingJob] = []
-        var keys: [Int64: JSONValue] = [:]
+        var keys: [Offset: JSONValue] = [:]
         var errors: [String] = []
     }
 
@@ -117,7 +117,7 @@ struct WaitingJobsPage {
     /// Reads the jobs' keys, one topic after another, within the timeout of one scan.
     private func addKeys(to found: inout [Found]) async {
         guard client.mayTouchData else { return }
-        let deadline = client.cluster.loop.clock.monotonicNanoseconds + RecordsPage.timeout
+        let deadline = client.cluster.loop.clock.monotonic + RecordsPage.timeout
         let listed = found.indices.filter { !found[$0].jobs.isEmpty }
         let byTopic = Dictionary(grouping: listed) { found[$0].id.topic }
         for (name, indices) in byTopic.sorted(by: { $0.key < $1.key }) {
@@ -153,7 +153,7 @@ struct WaitingJobsPage {
             var members = members(found.id)
             members += [
                 ("offset", .offset(job.offset)), ("reason", .string(reason)),
-                ("due_ms", .optional(job.due)), ("deliveries", .integer(job.deliveries)),
+                ("due_ms", .optional(job.due?.rawValue)), ("deliveries", .integer(job.deliveries)),
             ]
             if let key = found.keys[job.offset] { members.append(("key", key)) }
             return .object(members)

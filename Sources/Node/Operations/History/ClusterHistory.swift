@@ -4,6 +4,7 @@ import ControlPlane
 import Coordination
 import Coordinators
 import KafkaMessages
+import KafkaProtocol
 import NodeCore
 import Partitions
 import Platform
@@ -41,7 +42,7 @@ package final class ClusterHistory: NodeCallHandler {
     private let traffic: TrafficHistory
     private let groups: GroupHistory
     /// The nodes that reported changed topics in the last interval.
-    private let reporters = Mutex<Set<Int32>>([])
+    private let reporters = Mutex<Set<NodeID>>([])
 
     package init(
         _ cluster: ClusterState,
@@ -77,7 +78,7 @@ package final class ClusterHistory: NodeCallHandler {
     func begin() async { await traffic.begin() }
 
     /// Ends the interval at `time`.
-    func record(at time: Int64) async {
+    func record(at time: WallTime) async {
         let interval = await traffic.record(at: time, nodes: nodeCount)
         await groups.record(interval) { await changedTopics() }
     }
@@ -85,7 +86,7 @@ package final class ClusterHistory: NodeCallHandler {
     /// The topics that changed on any node; `nil` if a node did not respond, or has joined or left.
     private func changedTopics() async -> Set<KafkaUUID>? {
         if nodeCount > 1 { await cluster.loop.sleep(nanoseconds: Self.peerDelay) }
-        let found: [Int32: TopicIDs] = await ask(.changedTopics)
+        let found: [NodeID: TopicIDs] = await ask(.changedTopics)
         let nodes = Set(found.keys)
         let earlier = reporters.withLock { reporters in
             defer { reporters = nodes }
@@ -101,20 +102,20 @@ package final class ClusterHistory: NodeCallHandler {
 
     /// The traffic of the last seconds on the nodes that responded.
     func currentTraffic() async -> [CurrentTraffic] {
-        let found: [Int32: CurrentTraffic] = await ask(.current)
+        let found: [NodeID: CurrentTraffic] = await ask(.current)
         return Array(found.values)
     }
 
     /// The fallback for ``currentTraffic()``; `nil` unless a node of an earlier release is up.
     func counterWindow() async -> CounterRates.Window? {
-        let livePeers: [Int32: UInt64] = cluster.network?.livePeers ?? [:]
+        let livePeers: [NodeID: UInt64] = cluster.network?.livePeers ?? [:]
         let isMixed = livePeers.values.contains { NodeIncarnation.supportedLevel(of: $0) < .level4 }
         guard isMixed else { return nil }
         return await counters.window(of: statistics, in: cluster)
     }
 
     func json(of topic: MetadataImage.Topic) async -> JSONValue {
-        let found: [Int32: NodeHistory<TrafficFigures>] = await ask(
+        let found: [NodeID: NodeHistory<TrafficFigures>] = await ask(
             .history(TopicIDs(ids: [topic.id]))
         )
         return await worker.run {
@@ -127,7 +128,7 @@ package final class ClusterHistory: NodeCallHandler {
             topics: TopicIDs(ids: Set(topics.map(\.id))),
             group: group.id
         )
-        let found: [Int32: NodeHistory<GroupFigures>] =
+        let found: [NodeID: NodeHistory<GroupFigures>] =
             topics.isEmpty ? [:] : await ask(request)
         return await worker.run {
             let partitions = topics.reduce(0) { $0 + $1.partitions.count }
@@ -140,7 +141,7 @@ package final class ClusterHistory: NodeCallHandler {
 
     private func ask<Response: BinaryCodable & Sendable>(
         _ request: TrafficRequest
-    ) async -> [Int32: Response] {
+    ) async -> [NodeID: Response] {
         let nodes = cluster.nodeIDs
         let responses = await cluster.loop.mapInTasks(nodes) { [self] node in
             node == cluster.nodeID
@@ -149,7 +150,7 @@ package final class ClusterHistory: NodeCallHandler {
         return await decode(responses, of: nodes)
     }
 
-    private func ask(_ request: GroupHistoryRequest) async -> [Int32: NodeHistory<GroupFigures>] {
+    private func ask(_ request: GroupHistoryRequest) async -> [NodeID: NodeHistory<GroupFigures>] {
         let nodes = cluster.nodeIDs
         let responses = await cluster.loop.mapInTasks(nodes) { [self] node in
             node == cluster.nodeID
@@ -160,10 +161,10 @@ package final class ClusterHistory: NodeCallHandler {
 
     private func decode<Response: BinaryCodable & Sendable>(
         _ responses: [ByteSlice?],
-        of nodes: [Int32]
-    ) async -> [Int32: Response] {
+        of nodes: [NodeID]
+    ) async -> [NodeID: Response] {
         await worker.run {
-            zip(nodes, responses).reduce(into: [Int32: Response]()) { found, response in
+            zip(nodes, responses).reduce(into: [NodeID: Response]()) { found, response in
                 found[response.0] = response.1.flatMap { try? Response(decoding: $0) }
             }
         }
@@ -172,7 +173,7 @@ package final class ClusterHistory: NodeCallHandler {
     private func send<Request>(
         _ call: NodeCall<Request, ByteSlice>,
         _ request: Request,
-        to node: Int32
+        to node: NodeID
     ) async -> ByteSlice? {
         guard let network = cluster.network, let incarnation = network.livePeers[node],
             NodeIncarnation.supportedLevel(of: incarnation) >= .level4

@@ -10,7 +10,7 @@ import Synchronization
 /// It is for clusters with a node before feature level 4, which records no traffic of its own.
 final class CounterRates: Sendable {
     struct Reading: Sendable {
-        let time: Int64
+        let time: MonotonicTime
         let image: MetadataImage
         let partitions: [TopicPartition: PartitionStatistics]
     }
@@ -46,7 +46,7 @@ final class CounterRates: Sendable {
 
     func window(of statistics: ClusterStatistics, in cluster: ClusterState) async -> Window {
         let now = Reading(
-            time: cluster.loop.clock.monotonicNanoseconds,
+            time: cluster.loop.clock.monotonic,
             image: cluster.image,
             partitions: await statistics.partitions()
         )

@@ -28,7 +28,7 @@ final class GroupHistory: Sendable {
         var led: Set<Int32> = []
         /// The groups that the last interval had no time for; they come first in the next.
         var deferred: [String] = []
-        var lastDeferral = Int64.min
+        var lastDeferral = WallTime.min
     }
 
     /// The limit on group partitions whose lag is read in one interval; the last batch may exceed
@@ -131,11 +131,10 @@ final class GroupHistory: Sendable {
     private func readLags(
         of ids: [String]
     ) async -> (lags: [(key: String, value: [TopicCount]?)], deferred: [String]) {
-        let deadline = clock.monotonicNanoseconds + Self.readTimeout
+        let deadline = clock.monotonic + Self.readTimeout
         var (rest, partitions) = (ids[...], 0)
         var all: [(key: String, value: [TopicCount]?)] = []
-        while !rest.isEmpty, partitions < Self.maxPartitions, clock.monotonicNanoseconds < deadline
-        {
+        while !rest.isEmpty, partitions < Self.maxPartitions, clock.monotonic < deadline {
             let batch = Array(rest.prefix(Self.groupsPerBatch))
             rest = rest.dropFirst(batch.count)
             let image = published.current
@@ -180,10 +179,10 @@ final class GroupHistory: Sendable {
             counts.reduce(0) { total, count in total.flatMap { total in count.map { total &+ $0 } }
             }
         }
-        let consumed = counts(state.consumed).reduce(into: [Int64: Int64]()) {
+        let consumed = counts(state.consumed).reduce(into: [WallTime: Int64]()) {
             $0[$1.interval.time] = sum($1.counts)
         }
-        let led = traffic.samples.reduce(into: [Int64: Int64]()) {
+        let led = traffic.samples.reduce(into: [WallTime: Int64]()) {
             $0[$1.interval.time] = $1.figures.ledPartitions
         }
         let samples = counts(state.lags).map { interval, lags in

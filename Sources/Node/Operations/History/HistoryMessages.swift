@@ -1,5 +1,6 @@
 import Bytes
 import KafkaMessages
+import Platform
 
 /// A request to another node's ``TrafficHistory``; since feature level 4.
 enum TrafficRequest: Sendable, Equatable, BinaryCodable {
@@ -83,7 +84,7 @@ struct GroupFigures: Sendable, Equatable, BinaryCodable {
 extension SampleInterval: BinaryCodable {
     static let layout = Layout(
         Self.init,
-        fields: Field(\.time, as: count),
+        fields: Field(\.time, as: count.typed(as: WallTime.self)),
         Field(\.milliseconds, as: count),
         Field(\.nodes)
     )

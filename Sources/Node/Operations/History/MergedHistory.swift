@@ -37,7 +37,7 @@ extension [SampleInterval] {
 
 /// The samples of all nodes that responded, by interval.
 struct MergedHistory<Figures: BinaryCodable & Sendable>: Sendable {
-    typealias Step = (time: Int64, parts: [NodeHistory<Figures>.Sample])
+    typealias Step = (time: WallTime, parts: [NodeHistory<Figures>.Sample])
 
     private let isLimited: Bool
     /// Oldest first, including the intervals for which no node has a sample.
@@ -48,7 +48,7 @@ struct MergedHistory<Figures: BinaryCodable & Sendable>: Sendable {
         let end = NodeActivity.commonEnd(of: nodes.compactMap { $0.samples.last?.interval.time })
         let byTime = Dictionary(grouping: nodes.flatMap(\.samples), by: \.interval.time)
         steps = (0..<Int64(NodeActivity.maxSamples)).reversed().map {
-            let time = end &- $0 * SampleInterval.step
+            let time = WallTime(end.rawValue &- $0 * SampleInterval.step)
             return (time, byTime[time] ?? [])
         }
     }
@@ -69,7 +69,7 @@ extension MergedHistory<TrafficFigures> {
             steps.map { time, parts in
                 let rates = TrafficRates(parts, partitions: partitions)
                 return .object([
-                    "time_ms": .integer(time),
+                    "time_ms": .integer(time.rawValue),
                     "records_in_per_second": .rounded(rates?.recordsIn),
                     "bytes_in_per_second": .rounded(rates?.bytesIn),
                     "bytes_out_per_second": .rounded(rates?.bytesOut),
@@ -98,7 +98,7 @@ extension MergedHistory<GroupFigures> {
                     rate = Self.rate(of: counted.filter(\.figures.isCoordinator))
                 }
                 return .object([
-                    "time_ms": .integer(time), "records_per_second": .rounded(rate),
+                    "time_ms": .integer(time.rawValue), "records_per_second": .rounded(rate),
                     "lag": .optional(parts.compactMap(\.figures.lag).max()),
                 ])
             }
@@ -115,8 +115,8 @@ extension NodeActivity {
     /// The newest time up to which all nodes have samples, given the last time of each.
     ///
     /// Nodes end an interval at slightly different moments, and a partial sum would be a dip.
-    static func commonEnd(of latest: [Int64]) -> Int64 {
+    static func commonEnd(of latest: [WallTime]) -> WallTime {
         let newest = latest.max() ?? 0
-        return latest.filter { newest &- $0 <= intervalMilliseconds }.min() ?? 0
+        return latest.filter { newest.rawValue &- $0.rawValue <= intervalMilliseconds }.min() ?? 0
     }
 }

@@ -1,10 +1,12 @@
+import Platform
+
 /// The time that a node's sample covers.
 struct SampleInterval: Sendable, Equatable {
     static let step = NodeActivity.intervalMilliseconds
     static let span = step * Int64(NodeActivity.maxSamples)
 
-    /// The interval's end in milliseconds since 1970: a multiple of ``step``, so that nodes agree.
-    var time: Int64
+    /// The interval's end: a multiple of ``step``, so that nodes agree.
+    var time: WallTime
     /// The interval's actual length; 0 if the node started within it, and so may have lost counts.
     var milliseconds: Int64
     /// How many nodes the cluster had.
@@ -33,7 +35,7 @@ struct RecentValues<Key: Hashable & Sendable, Value: Equatable & Sendable>: Send
     private var steps: [Step] = []
     private(set) var bytes = 0
     /// The time of the last interval that was dropped for the limit.
-    private var droppedUpTo = Int64.min
+    private var droppedUpTo = WallTime.min
     private let limit: Int
     private let heapBytes: @Sendable (Key, Value?) -> Int
 

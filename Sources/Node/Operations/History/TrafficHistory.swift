@@ -12,13 +12,13 @@ final class TrafficHistory: Sendable {
     private struct Replica: Equatable {
         let topic: KafkaUUID
         let traffic: Traffic
-        let leaderEpoch: Int32?
+        let leaderEpoch: LeaderEpoch?
         let appliedIndex: UInt64
-        let startOffset: Int64
+        let startOffset: Offset
     }
 
     private struct Reading {
-        let nanoseconds: Int64
+        let nanoseconds: MonotonicTime
         /// By Raft group.
         let replicas: [UInt64: Replica]
 
@@ -80,7 +80,7 @@ final class TrafficHistory: Sendable {
     }
 
     /// Ends an interval, and returns it.
-    func record(at time: Int64, nodes: Int32) async -> SampleInterval {
+    func record(at time: WallTime, nodes: Int32) async -> SampleInterval {
         let now = await read()
         return await worker.run { [self] in
             let earlier = state.withLock { $0.readings }
@@ -131,7 +131,7 @@ final class TrafficHistory: Sendable {
     }
 
     private func read() async -> Reading {
-        let nanoseconds = clock.monotonicNanoseconds
+        let nanoseconds = clock.monotonic
         var parts: [[(UInt64, Replica)]] = []
         for shard in shards { parts.append(await Self.replicas(on: shard)) }
         return await worker.run { [parts] in
@@ -149,7 +149,7 @@ final class TrafficHistory: Sendable {
                 traffic: partition.traffic.current,
                 leaderEpoch: partition.hasFailed ? nil : partition.leaderEpoch,
                 appliedIndex: partition.log.appliedRaftIndex,
-                startOffset: partition.log.visibleStartOffset.rawValue
+                startOffset: partition.log.visibleStartOffset
             )
             return (group, replica)
         }

@@ -37,7 +37,7 @@ final class BacklogReader: Sendable {
             }
         }
         await readSegments(offsets.compactMap { found[$0] })
-        let now = clock.wallMilliseconds
+        let now = clock.wall
         let cached = cache.withLock { $0 }
         return offsets.map { offset in
             guard let reading = found[offset] else { return nil }
@@ -45,7 +45,7 @@ final class BacklogReader: Sendable {
             let age: Int64? =
                 switch next {
                 case .noRecord: 0
-                case .at(let time) where time >= 0: max(0, now - time)
+                case .at(let time) where time >= 0: max(0, now.rawValue - time)
                 case .at, .unknown: nil
                 }
             return Backlog(
@@ -62,10 +62,10 @@ final class BacklogReader: Sendable {
             readings.filter { $0.lookup.needsDisk(given: cache[$0.start]) }
         }
         guard !missing.isEmpty else { return }
-        let deadline = clock.monotonicNanoseconds + Self.diskTimeout
+        let deadline = clock.monotonic + Self.diskTimeout
         _ = await disk.run(timeout: Self.diskTimeout) { [self] in
             cache.withLock { if $0.count + missing.count > Self.maxCached { $0 = [:] } }
-            for reading in missing where clock.monotonicNanoseconds < deadline {
+            for reading in missing where clock.monotonic < deadline {
                 // Errors are ignored here, because consumers' reads and the scrubber report damage.
                 guard let outcome = try? reading.lookup.perform() else { continue }
                 cache.withLock { $0[reading.start] = outcome }
@@ -76,7 +76,7 @@ final class BacklogReader: Sendable {
 
 private struct LeaderReading: Sendable {
     let start: OffsetReference
-    let endOffset: Int64
+    let endOffset: Offset
     let lookup: NextRecordLookup
 
     static func read(
@@ -88,10 +88,10 @@ private struct LeaderReading: Sendable {
             guard let partition = shard.partition(ofGroup: asked.raftGroupID),
                 partition.checkLeadership(clientEpoch: -1) == nil
             else { continue }
-            let lookup = partition.log.lookUpNextRecord(from: Offset(asked.offset))
+            let lookup = partition.log.lookUpNextRecord(from: asked.offset)
             readings[asked] = LeaderReading(
-                start: .init(raftGroupID: asked.raftGroupID, offset: lookup.start.rawValue),
-                endOffset: partition.log.logEndOffset.rawValue,
+                start: .init(raftGroupID: asked.raftGroupID, offset: lookup.start),
+                endOffset: partition.log.logEndOffset,
                 lookup: lookup
             )
         }

@@ -30,7 +30,7 @@ package final class ClusterStatistics: NodeCallHandler {
     /// The longer timeout for a single group, which has no partial result without its coordinator.
     private static let coordinatorTimeout = Int64.seconds(2)
 
-    private let nodeID: Int32
+    private let nodeID: NodeID
     private let environment: ShardEnvironment
     private let shards: [PartitionShard]
     private let coordinators: GroupService
@@ -80,7 +80,7 @@ package final class ClusterStatistics: NodeCallHandler {
     func partitions(of topics: [String]? = nil) async -> [TopicPartition: PartitionStatistics] {
         let image = published.current
         let wanted = await worker.run {
-            var wanted: [Int32: [UInt64]] = [:]
+            var wanted: [NodeID: [UInt64]] = [:]
             for topic in topics?.compactMap({ image.topic($0) }) ?? image.sortedTopics {
                 for partition in topic.partitions {
                     for node in partition.replicas {
@@ -145,8 +145,8 @@ package final class ClusterStatistics: NodeCallHandler {
             nodes = coordinators.coordinator(of: id).map { [$0] } ?? []
             (expected, timeout) = (min(expected, 1), Self.coordinatorTimeout)
         }
-        let deadline = clock.monotonicNanoseconds + timeout
-        let pages = await withTaskGroup(of: (Int32, GroupPage?).self) { tasks in
+        let deadline = clock.monotonic + timeout
+        let pages = await withTaskGroup(of: (NodeID, GroupPage?).self) { tasks in
             for node in nodes {
                 tasks.addTask { (node, await self.groups(selection, of: node, until: deadline)) }
             }
@@ -164,8 +164,8 @@ package final class ClusterStatistics: NodeCallHandler {
 
     private func groups(
         _ selection: GroupSelection,
-        of node: Int32,
-        until deadline: Int64
+        of node: NodeID,
+        until deadline: MonotonicTime
     ) async -> GroupPage? {
         if node == nodeID { return await localGroups(selection) }
         var all = GroupPage(coordinatorPartitions: 0, isLast: false, groups: [])
@@ -219,7 +219,7 @@ package final class ClusterStatistics: NodeCallHandler {
         let leaders = environment.leaders
         async let asked = shares.lags(of: groups.filter { $0.summary.type == .share }, in: image)
         let wanted = await worker.run {
-            var wanted: [Int32: [OffsetReference]] = [:]
+            var wanted: [NodeID: [OffsetReference]] = [:]
             var seen: Set<OffsetReference> = []
             let committed = groups.lazy.filter { $0.summary.type != .share }.flatMap(\.offsets)
             for offset in committed where seen.insert(offset).inserted {
@@ -264,12 +264,12 @@ package final class ClusterStatistics: NodeCallHandler {
 
     /// Asks each node about its items, and returns the items that the nodes know.
     private func ask<Item: Sendable, Value: StatisticsItem>(
-        _ wanted: [Int32: [Item]],
+        _ wanted: [NodeID: [Item]],
         _ request: @escaping @Sendable ([Item]) -> StatisticsRequest,
         here: @escaping @Sendable ([Item]) async -> [Value?]
-    ) async -> [(node: Int32, item: Item, value: Value)] {
-        let deadline = clock.monotonicNanoseconds + Self.timeout
-        return await withTaskGroup(of: [(node: Int32, item: Item, value: Value)].self) { tasks in
+    ) async -> [(node: NodeID, item: Item, value: Value)] {
+        let deadline = clock.monotonic + Self.timeout
+        return await withTaskGroup(of: [(node: NodeID, item: Item, value: Value)].self) { tasks in
             for (node, all) in wanted.sorted(by: { $0.key < $1.key }) {
                 for start in stride(from: 0, to: all.count, by: StatisticsRequest.maxItems) {
                     let items = Array(all[start...].prefix(StatisticsRequest.maxItems))
@@ -290,11 +290,11 @@ package final class ClusterStatistics: NodeCallHandler {
     }
 
     private func call(
-        _ node: Int32,
+        _ node: NodeID,
         _ request: StatisticsRequest,
-        until deadline: Int64
+        until deadline: MonotonicTime
     ) async -> ByteSlice? {
-        let left = deadline - clock.monotonicNanoseconds
+        let left = deadline - clock.monotonic
         guard let calls, calls.livePeers[node] != nil, left > 0,
             published.current.featureLevel >= .level2
         else { return nil }
@@ -325,7 +325,7 @@ extension PartitionLog {
     fileprivate var isDense: Bool {
         let start = visibleStartOffset
         return !producers.transactions.isUsed && CompactionState(sections).upTo <= start
-            && mirror == nil && writeCaching.loss?.offsets.upperBound ?? 0 <= start.rawValue
+            && mirror == nil && writeCaching.loss?.offsets.upperBound ?? 0 <= start
     }
 }
 
@@ -334,7 +334,7 @@ extension Sequence<ReplicaStatistics> {
     /// upper bound.
     var records: (count: Int64, isExact: Bool) {
         (
-            reduce(0) { $0 &+ $1.endOffset &- $1.startOffset },
+            reduce(0) { $0 &+ $1.endOffset.rawValue &- $1.startOffset.rawValue },
             allSatisfy { $0.isDense || $0.startOffset == $0.endOffset }
         )
     }

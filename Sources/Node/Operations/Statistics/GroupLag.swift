@@ -1,21 +1,22 @@
 import Coordinators
 import KafkaProtocol
+import Platform
 import ShareDelivery
 
 /// An offset in the partition that a Raft group holds.
 struct OffsetReference: Sendable, Hashable {
     let raftGroupID: UInt64
-    let offset: Int64
+    let offset: Offset
 }
 
 /// The records of a partition from some offset on, as its leader sees them.
 struct Backlog: Sendable, Equatable {
-    var endOffset: Int64
+    var endOffset: Offset
     /// The age of the first record, 0 if there is none; `nil` if it could not be read in time.
     var milliseconds: Int64?
     /// The offset that was asked for, or the log's start if that is later; 0 from other nodes below
     /// feature level 3.
-    var firstOffset: Int64 = 0
+    var firstOffset: Offset = 0
     /// Whether only transaction markers, aborted records and gaps are left.
     var isExhausted = false
 }
@@ -34,13 +35,13 @@ struct GroupOffsets: Sendable, Equatable {
 struct PartitionLag: Sendable, Equatable {
     let id: TopicPartition
     /// For a share group, its start offset; -1 if that is unknown.
-    let committedOffset: Int64
+    let committedOffset: Offset
     /// `nil` if the partition has no leader, or the leader did not respond in time.
     let backlog: Backlog?
     /// In place of ``backlog``, for a share group.
     var share: ShareBacklog?
 
-    var endOffset: Int64? { backlog?.endOffset }
+    var endOffset: Offset? { backlog?.endOffset }
     /// The number of offsets in the log from the commit on, whatever they hold.
     var offsets: Int64? {
         share?.summary.lag

@@ -1,8 +1,10 @@
+import KafkaProtocol
 import Partitions
+import Platform
 
 /// A partition's replicas on the nodes that responded.
 struct PartitionStatistics: Sendable, Equatable {
-    var replicas: [Int32: ReplicaStatistics] = [:]
+    var replicas: [NodeID: ReplicaStatistics] = [:]
 
     /// `nil` if none of them leads.
     var leader: ReplicaStatistics? {

@@ -25,14 +25,14 @@ struct ShareBacklogs: Sendable {
     /// The lags by group id; the offsets of `groups` only name their partitions.
     func lags(of groups: [GroupOffsets], in image: MetadataImage) async -> [String: [PartitionLag]]
     {
-        let deadline = loop.clock.monotonicNanoseconds + Self.timeout
+        let deadline = loop.clock.monotonic + Self.timeout
         return await withTaskGroup(of: (String, [PartitionLag]).self) { tasks in
             var found: [String: [PartitionLag]] = [:]
             for (index, group) in groups.enumerated() {
                 if index >= Self.concurrentGroups, let (id, lags) = await tasks.next() {
                     found[id] = lags
                 }
-                let isLate = loop.clock.monotonicNanoseconds > deadline
+                let isLate = loop.clock.monotonic > deadline
                 tasks.addTask {
                     (group.summary.id, await lags(of: group, in: image, asking: !isLate))
                 }
@@ -51,7 +51,7 @@ struct ShareBacklogs: Sendable {
             SharePartitionID(topicID: image.topic($0.topic)?.id ?? .zero, partition: $0.partition)
         }
         let summaries = asking ? await client.describe(group: group.summary.id, ids, on: loop) : []
-        let now = loop.clock.wallMilliseconds
+        let now = loop.clock.wall.rawValue
         return names.enumerated().map { index, name in
             guard index < summaries.count, case let summary = summaries[index],
                 summary.error == .none, summary.startOffset >= 0

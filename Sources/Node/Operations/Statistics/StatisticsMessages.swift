@@ -1,7 +1,9 @@
 import Bytes
 import Coordinators
 import KafkaMessages
+import KafkaProtocol
 import Partitions
+import Platform
 
 /// A request for another node's ``ClusterStatistics``; since feature level 2.
 enum StatisticsRequest: Sendable, Equatable, BinaryCodable {
@@ -76,9 +78,9 @@ extension StatisticsItem {
 extension ReplicaStatistics: StatisticsItem {
     package static let layout = Layout(
         Self.init(leaderEpoch:startOffset:endOffset:localBytes:remoteBytes:pendingBytes:traffic:),
-        fields: Field(\.leaderEpoch, as: Int32.layout.orNegative),
-        Field(\.startOffset, as: amount),
-        Field(\.endOffset, as: amount),
+        fields: Field(\.leaderEpoch, as: Int32.layout.orNegative.typed(as: LeaderEpoch.self)),
+        Field(\.startOffset, as: position),
+        Field(\.endOffset, as: position),
         Field(\.localBytes, as: amount),
         Field(\.remoteBytes, as: amount),
         Field(\.pendingBytes, as: amount),
@@ -106,7 +108,7 @@ struct FullReplica: StatisticsItem, Equatable {
 extension Backlog: StatisticsItem {
     static let layout = Layout(
         { Self(endOffset: $0, milliseconds: $1) },
-        fields: Field(\.endOffset, as: amount),
+        fields: Field(\.endOffset, as: position),
         Field(\.milliseconds, as: Int64.layout.orNegative)
     )
 }
@@ -117,7 +119,7 @@ struct FullBacklog: StatisticsItem, Equatable {
 
     init(_ backlog: Backlog) { self.backlog = backlog }
 
-    static let layout = Layout(Self.init(_:), \.backlog).then(\.backlog.firstOffset, as: amount)
+    static let layout = Layout(Self.init(_:), \.backlog).then(\.backlog.firstOffset, as: position)
         .then(\.backlog.isExhausted, as: .nonZero)
 }
 
@@ -179,10 +181,15 @@ struct GroupPage: Sendable, Equatable, BinaryCodable {
 }
 
 extension OffsetReference: BinaryCodable {
-    static let layout = Layout(Self.init, fields: Field(\.raftGroupID), Field(\.offset, as: amount))
+    static let layout = Layout(
+        Self.init,
+        fields: Field(\.raftGroupID),
+        Field(\.offset, as: position)
+    )
 }
 
 private let amount = Int64.layout.nonNegative
+private let position = amount.typed(as: Offset.self)
 
 /// A u32 length and the bytes that a client has sent, which need not be UTF-8.
 private let wireText = ByteSlice.layout.map(

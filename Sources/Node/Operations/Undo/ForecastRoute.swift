@@ -1,5 +1,6 @@
 import Admin
 import ClusterMetadata
+import KafkaProtocol
 import NodeCore
 import Platform
 import Security
@@ -29,7 +30,7 @@ extension PlannedAct {
         for name in names where change == .configureTopic {
             try rights.require(.describeConfigs, on: .topic(name))
         }
-        let node = names.first.flatMap { Int32($0) }
+        let node = names.first.flatMap { Int32($0) }.map(NodeID.init(_:))
         switch (change, names.count) {
         case (.deleteTopics, 1...): self = .deleteTopics(names)
         case (.changeGroups, 1...): self = .changeGroups(names)
@@ -63,7 +64,7 @@ extension UndoForecast {
             case .final: "final"
             }
         return .object([
-            "outcome": .string(outcome), "until_ms": .optional(until),
+            "outcome": .string(outcome), "until_ms": .optional(until?.rawValue),
             "sentence": .string(sentence { rights.may(.describe, on: $0.resource) }),
         ])
     }

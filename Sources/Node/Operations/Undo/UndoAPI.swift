@@ -129,7 +129,7 @@ extension ActSummary {
             "id": .string(id), "kind": .string(kind.rawValue),
             "topic": .wire(isTopic ? resource.name : nil),
             "group": .wire(isTopic ? nil : resource.name), "principal": .wire(principal),
-            "time_ms": .integer(time), "expires_ms": .integer(expiry),
+            "time_ms": .integer(time.rawValue), "expires_ms": .integer(expiry.rawValue),
             "state": .string(state.rawValue), "records": .optional(records),
             "bytes": .optional(bytes), "positions": .optional(positions),
             "command": .string(command), "may_undo": .bool(mayUndo), "may_purge": .bool(mayPurge),

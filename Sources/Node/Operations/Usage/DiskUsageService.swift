@@ -2,6 +2,7 @@ import Admin
 import Bytes
 import ClusterMetadata
 import ControlPlane
+import KafkaProtocol
 import NodeCore
 import Partitions
 import Platform
@@ -30,7 +31,7 @@ package final class DiskUsageService: NodeCallHandler {
     private let cluster: ClusterState
     private let scanner: TimedWorkers
     private let worker: Worker
-    private let latest = Mutex<(reading: Reading, expiry: Int64)?>(nil)
+    private let latest = Mutex<(reading: Reading, expiry: MonotonicTime)?>(nil)
 
     package init(_ cluster: ClusterState, scanner: Worker, worker: Worker) {
         self.cluster = cluster
@@ -54,16 +55,16 @@ package final class DiskUsageService: NodeCallHandler {
                 switch reading {
                 case .measured(let usage):
                     let json = usage.json(limit: limit, isVisible: caller.mayDescribe(topic:))
-                    return .object(["id": .integer(node), "usage": json, "error": .null])
+                    return .object(["id": .node(node), "usage": json, "error": .null])
                 case .unknown(let reason):
-                    return .object(["id": .integer(node), "usage": .null, "error": .string(reason)])
+                    return .object(["id": .node(node), "usage": .null, "error": .string(reason)])
                 }
             }
             return .object(["nodes": .array(rows)])
         }
     }
 
-    private func ask(_ node: Int32) async -> Reading {
+    private func ask(_ node: NodeID) async -> Reading {
         if node == cluster.nodeID { return await measure() }
         guard cluster.isLive(node), let network = cluster.network else {
             return .unknown(reason: "it is down")
@@ -77,7 +78,7 @@ package final class DiskUsageService: NodeCallHandler {
     }
 
     private var reusable: Reading? {
-        let now = cluster.loop.clock.monotonicNanoseconds
+        let now = cluster.loop.clock.monotonic
         return latest.withLock { $0.flatMap { now < $0.expiry ? $0.reading : nil } }
     }
 
@@ -92,17 +93,17 @@ package final class DiskUsageService: NodeCallHandler {
 
     private func scan(_ logs: LogSizes, in image: MetadataImage) -> Reading {
         let (environment, clock) = (cluster.environment, cluster.loop.clock)
-        let began = clock.monotonicNanoseconds
+        let began = clock.monotonic
         var scan = UsageScan(of: environment.dataDirectory, files: environment.files)
         let reading: Reading
         do {
-            reading = .measured(try scan.run(logs, in: image, at: clock.wallMilliseconds))
+            reading = .measured(try scan.run(logs, in: image, at: clock.wall))
         } catch {
             // The path may name a topic that the caller must not see.
             environment.log.warning("the data directory cannot be measured", ["error": "\(error)"])
             reading = .unknown(reason: "it cannot read all of its data directory; see its log")
         }
-        let now = clock.monotonicNanoseconds
+        let now = clock.monotonic
         let lifetime = min((now - began) * Self.reuseFactor, .seconds(300))
         latest.withLock { $0 = (reading, now + lifetime) }
         return reading

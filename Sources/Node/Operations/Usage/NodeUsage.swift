@@ -84,8 +84,7 @@ struct NodeUsage: Sendable, BinaryCodable {
 
     static let maxTopics = 1_000
 
-    /// In milliseconds since 1970.
-    var time: Int64 = 0
+    var time: WallTime = 0
     /// The first has the topics.
     var disks: [Disk] = []
     /// The largest ``maxTopics``, largest first.
@@ -101,7 +100,7 @@ struct NodeUsage: Sendable, BinaryCodable {
         let listed = topics.filter { isVisible($0.name) }.prefix(limit)
         let unlisted = listed.reduce(disks.first?.topics.total ?? 0) { max(0, $0 - $1.bytes.total) }
         return .object([
-            "measured_ms": .integer(time), "disks": .array(disks.map(\.json)),
+            "measured_ms": .integer(time.rawValue), "disks": .array(disks.map(\.json)),
             "topics": .array(listed.map(\.json)), "unlisted_bytes": .integer(unlisted),
         ])
     }

@@ -68,7 +68,7 @@ struct UsageScan {
     mutating func run(
         _ logs: LogSizes,
         in image: MetadataImage,
-        at time: Int64
+        at time: WallTime
     ) throws(FileError) -> NodeUsage {
         let topics = try topics(logs, in: image)
         var usage = NodeUsage(time: time, topics: Array(topics.prefix(NodeUsage.maxTopics)))

@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaProtocol
 import LogStorage
 import NodeCore
 import Platform
@@ -15,7 +16,7 @@ final class ReplicaAdmission: @unchecked Sendable {
         /// The snapshot of this entry was refused; the leader backs off and offers it again.
         case refused(LogIndex)
         /// A write failed after `received` bytes although the disk seemed to have space, as under a quota.
-        case failed(LogIndex, received: UInt64, retryAt: Int64)
+        case failed(LogIndex, received: UInt64, retryAt: MonotonicTime)
     }
 
     /// The refusal of a snapshot whose last attempt has failed too recently.
@@ -27,7 +28,7 @@ final class ReplicaAdmission: @unchecked Sendable {
     private let environment: ShardEnvironment
     private let limiter: LogLimiter
     private var waits: [UInt64: (partition: Partition, wait: Wait)] = [:]
-    private var nextCheck = Int64.min
+    private var nextCheck = MonotonicTime.min
 
     init(loop: EventLoop, environment: ShardEnvironment) {
         self.loop = loop
@@ -35,7 +36,7 @@ final class ReplicaAdmission: @unchecked Sendable {
         limiter = LogLimiter(every: .seconds(60), clock: loop.clock)
     }
 
-    private var nodeID: Int32 { environment.leaders.nodeID }
+    private var nodeID: NodeID { environment.leaders.nodeID }
 
     private func assignment(of groupID: UInt64) -> ReplicaAssignment? {
         environment.published.read { $0.partition(ofGroup: groupID)?.assignment }
@@ -88,7 +89,7 @@ final class ReplicaAdmission: @unchecked Sendable {
     }
 
     /// Ends the waits whose cause is gone; measures at most once a second.
-    func check(at now: Int64) {
+    func check(at now: MonotonicTime) {
         guard !waits.isEmpty, now >= nextCheck else { return }
         nextCheck = .max
         Task(executorPreference: loop) { [self] in
@@ -109,7 +110,7 @@ final class ReplicaAdmission: @unchecked Sendable {
 
     func isBackingOff(_ groupID: UInt64) -> Bool {
         guard case .failed(_, _, let retryAt) = waits[groupID]?.wait else { return false }
-        return loop.clock.monotonicNanoseconds < retryAt
+        return loop.clock.monotonic < retryAt
     }
 
     /// Claims the space for the rest of a snapshot; blocks.
@@ -131,7 +132,7 @@ final class ReplicaAdmission: @unchecked Sendable {
     func snapshotFailed(
         of partition: Partition,
         at index: LogIndex,
-        began: Int64,
+        began: MonotonicTime,
         received: UInt64,
         _ error: any Error
     ) {
@@ -140,7 +141,7 @@ final class ReplicaAdmission: @unchecked Sendable {
             begin(.refused(index), of: partition, because: "\(shortage)")
         case let error as FileError where error.reason == .noSpace:
             // Only another attempt shows a change, so the pause is proportional to its cost.
-            let now = loop.clock.monotonicNanoseconds
+            let now = loop.clock.monotonic
             let retryAt = now + min(10 * (now - began), Self.maxBackoff)
             let wait = Wait.failed(index, received: received, retryAt: retryAt)
             begin(wait, of: partition, because: "\(error)")

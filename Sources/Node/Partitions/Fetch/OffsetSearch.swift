@@ -6,15 +6,15 @@ import Platform
 /// The result of an offset lookup by timestamp.
 package struct OffsetLookup: Sendable {
     package var error: ErrorCode
-    package var offset: Int64 = -1
+    package var offset: Offset = -1
     package var timestamp: Int64 = -1
-    package var leaderEpoch: Int32 = -1
+    package var leaderEpoch: LeaderEpoch = -1
 
     package init(
         error: ErrorCode,
-        offset: Int64 = -1,
+        offset: Offset = -1,
         timestamp: Int64 = -1,
-        leaderEpoch: Int32 = -1
+        leaderEpoch: LeaderEpoch = -1
     ) {
         self.error = error
         self.offset = offset
@@ -66,7 +66,7 @@ struct OffsetSearch {
     let coldReader: Worker
     let clock: any Clock
     /// Bounds the wait for the object store.
-    let deadline: Int64
+    let deadline: MonotonicTime
 
     private var log: PartitionLog { partition.log }
 
@@ -75,10 +75,10 @@ struct OffsetSearch {
         func result(_ offset: Offset, timestamp: Int64 = -1) -> OffsetLookup {
             let epoch =
                 offset < log.logEndOffset
-                ? log.epochs.epoch(at: offset).rawValue : partition.leaderEpoch ?? -1
+                ? log.epochs.epoch(at: offset) : partition.leaderEpoch ?? -1
             return OffsetLookup(
                 error: .none,
-                offset: offset.rawValue,
+                offset: offset,
                 timestamp: timestamp,
                 leaderEpoch: epoch
             )
@@ -115,7 +115,7 @@ struct OffsetSearch {
                     return result(found.offset, timestamp: found.timestamp)
                 }
             } catch let error as ObjectStoreError {
-                guard clock.monotonicNanoseconds < deadline else {
+                guard clock.monotonic < deadline else {
                     return OffsetLookup(error: .requestTimedOut)
                 }
                 // Only the deletion or replacement of an extent explains a missing object.

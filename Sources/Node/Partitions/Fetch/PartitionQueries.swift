@@ -4,15 +4,15 @@ import Platform
 import RaftRuntime
 
 extension PartitionShard {
-    /// Looks up an offset; `deadline`, on the monotonic clock, bounds the wait for the object
+    /// Looks up an offset; `deadline` bounds the wait for the object
     /// store.
     package func offset(
         of id: TopicPartition,
         group: UInt64,
         _ query: OffsetQuery,
-        clientEpoch: Int32,
+        clientEpoch: LeaderEpoch,
         isReadCommitted: Bool = false,
-        until deadline: Int64 = .max
+        until deadline: MonotonicTime = .max
     ) async -> OffsetLookup {
         guard let partition = partition(id, of: group) else {
             return OffsetLookup(error: .notLeaderOrFollower)
@@ -44,9 +44,9 @@ extension PartitionShard {
     package func endOffset(
         of id: TopicPartition,
         group: UInt64,
-        epoch: Int32,
-        clientEpoch: Int32
-    ) async -> (error: ErrorCode, epoch: Int32, endOffset: Int64) {
+        epoch: LeaderEpoch,
+        clientEpoch: LeaderEpoch
+    ) async -> (error: ErrorCode, epoch: LeaderEpoch, endOffset: Offset) {
         guard let partition = partition(id, of: group) else {
             return (.notLeaderOrFollower, -1, -1)
         }
@@ -60,8 +60,8 @@ extension PartitionShard {
         }
         let epochs = partition.log.visibleEpochs
         let found = epochs.endOffset(
-            of: LeaderEpoch(epoch),
-            current: LeaderEpoch(partition.leaderEpoch ?? -1),
+            of: epoch,
+            current: partition.leaderEpoch ?? -1,
             logEnd: partition.log.logEndOffset
         )
         // An epoch before all of this log's epochs belongs to a mirror's source, and may have
@@ -69,13 +69,13 @@ extension PartitionShard {
         // offsets with it. If it ended at the log start, the next consumer would see a truncation
         // and read everything again.
         let foreignEnd = partition.rules.endOfForeignEpoch
-        if foreignEnd != nil || epoch == 0, found.epoch.rawValue == epoch, epoch >= 0,
-            LeaderEpoch(epoch) < epochs.entries.first?.epoch ?? .none
+        if foreignEnd != nil || epoch == 0, found.epoch == epoch, epoch >= 0,
+            epoch < epochs.entries.first?.epoch ?? .none
         {
-            let end = foreignEnd?(epoch) ?? partition.log.logEndOffset.rawValue
-            return (.none, epoch, max(end, found.end.rawValue))
+            let end = foreignEnd?(epoch) ?? partition.log.logEndOffset
+            return (.none, epoch, max(end, found.end))
         }
-        return (.none, found.epoch.rawValue, found.end.rawValue)
+        return (.none, found.epoch, found.end)
     }
 
     /// The committed state of a partition's producers; `nil` without a working replica.

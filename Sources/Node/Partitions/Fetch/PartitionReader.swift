@@ -53,12 +53,12 @@ final class PartitionReader {
         if outcome.preferredReplica == nil, item.lastFetchedEpoch >= 0,
             item.offset >= outcome.logStartOffset,
             let diverging = partition.log.divergence(
-                offset: Offset(item.offset),
-                epoch: LeaderEpoch(item.lastFetchedEpoch),
-                current: LeaderEpoch(partition.leaderEpoch ?? -1)
+                offset: item.offset,
+                epoch: item.lastFetchedEpoch,
+                current: partition.leaderEpoch ?? -1
             )
         {
-            outcome.diverging = (diverging.epoch.rawValue, diverging.endOffset.rawValue)
+            outcome.diverging = (diverging.epoch, diverging.endOffset)
         }
     }
 
@@ -78,7 +78,7 @@ final class PartitionReader {
         }
         let (log, end) = (partition.log, outcome.readableEnd(for: item))
         var cursor = start
-        guard cursor.offset.rawValue < end else { return nil }
+        guard cursor.offset < end else { return nil }
         while log.isOnlyRemote(cursor.offset) {
             guard let space = item.mode.space else {
                 outcome.omission = .deferred(bytes: item.maxBytes)
@@ -169,7 +169,7 @@ final class PartitionReader {
         into outcome: inout ReadOutcome
     ) -> ColdRead? {
         let log = partition.log
-        let end = item.isReadCommitted ? Offset(outcome.lastStableOffset) : nil
+        let end = item.isReadCommitted ? outcome.lastStableOffset : nil
         let inMemory = log.bytesInMemory(from: offset, before: end)
         var limit = min(item.maxBytes, charge?.pool.share ?? .max)
         var mustReturnOne = false
@@ -230,7 +230,7 @@ final class PartitionReader {
     /// Chooses a follower on one of `nodes` as the preferred read replica, if it is caught up.
     private func preferReplica(
         of partition: Partition,
-        on nodes: [Int32],
+        on nodes: [NodeID],
         into outcome: inout ReadOutcome
     ) {
         guard partition.leaderEpoch != nil, !partition.replica.isAlone else { return }

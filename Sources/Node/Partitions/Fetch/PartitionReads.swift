@@ -3,19 +3,20 @@ import KafkaProtocol
 import LogStorage
 import NodeCore
 import ObjectStorage
+import Platform
 
 /// A partition to read, and from where.
 package struct ReadItem: Sendable {
     package let groupID: UInt64
-    let offset: Int64
+    let offset: Offset
     package let maxBytes: Int
     package let mode: ReadMode
-    var currentLeaderEpoch: Int32 = -1
-    var lastFetchedEpoch: Int32 = -1
+    var currentLeaderEpoch: LeaderEpoch = -1
+    var lastFetchedEpoch: LeaderEpoch = -1
     /// Whether the consumer supports fetching from a follower (KIP-392).
     var mayFollow = false
     /// The nodes that are nearer to the consumer than this one.
-    var nearNodes: [Int32] = []
+    var nearNodes: [NodeID] = []
     /// Reads end at the last stable offset, and name the aborted transactions.
     var isReadCommitted = false
     /// Whether the fetch will wait if this read finds too little.
@@ -29,13 +30,13 @@ package struct ReadItem: Sendable {
 
     package init(
         groupID: UInt64,
-        offset: Int64,
+        offset: Offset,
         maxBytes: Int,
         mode: ReadMode,
-        currentLeaderEpoch: Int32 = -1,
-        lastFetchedEpoch: Int32 = -1,
+        currentLeaderEpoch: LeaderEpoch = -1,
+        lastFetchedEpoch: LeaderEpoch = -1,
         mayFollow: Bool = false,
-        nearNodes: [Int32] = [],
+        nearNodes: [NodeID] = [],
         isReadCommitted: Bool = false,
         waits: Bool = false
     ) {
@@ -55,10 +56,10 @@ package struct ReadItem: Sendable {
 /// The result of reading one partition.
 package struct ReadOutcome: Sendable {
     package var error: ErrorCode
-    package var highWatermark: Int64 = -1
-    package var lastStableOffset: Int64 = -1
-    package var logStartOffset: Int64 = -1
-    package var diverging: (epoch: Int32, endOffset: Int64)?
+    package var highWatermark: Offset = -1
+    package var lastStableOffset: Offset = -1
+    package var logStartOffset: Offset = -1
+    package var diverging: (epoch: LeaderEpoch, endOffset: Offset)?
     package var records = ByteRope()
     /// The aborted transactions that overlap the records of a `read_committed` read.
     package var aborted: [AbortedTransaction] = []
@@ -73,7 +74,7 @@ package struct ReadOutcome: Sendable {
     /// The current leader, if the client asked the wrong node.
     package var leader: KnownLeader?
     /// The replica from which the client should read instead; then there are no records.
-    package var preferredReplica: Int32?
+    package var preferredReplica: NodeID?
     /// Whether a nearer replica lags; once it catches up, the client is redirected although the
     /// partition has not changed.
     package var awaitsNearReplica = false
@@ -104,21 +105,21 @@ package struct ReadOutcome: Sendable {
         isFinal: Bool
     ) {
         (records, isGap) = (found.records, found.isGap)
-        let isLast = isGap || found.end.rawValue >= readableEnd(for: item)
+        let isLast = isGap || found.end >= readableEnd(for: item)
         thinnedTailBytes = isLast ? found.thinnedTailBytes : 0
         self.isFinal = isFinal && !isGap
-        source = (partition.traffic, records.isEmpty ? 0 : found.end.rawValue - item.offset)
+        source = (partition.traffic, records.isEmpty ? 0 : found.end - item.offset)
     }
 
-    func readableEnd(for item: ReadItem) -> Int64 {
+    func readableEnd(for item: ReadItem) -> Offset {
         item.isReadCommitted ? lastStableOffset : highWatermark
     }
 
     fileprivate mutating func setOffsets(of log: PartitionLog, for item: ReadItem) {
-        highWatermark = log.logEndOffset.rawValue
-        lastStableOffset = log.lastStableOffset.rawValue
+        highWatermark = log.logEndOffset
+        lastStableOffset = log.lastStableOffset
         logStartOffset =
-            log.reportedStartOffset(includesHidden: item.includesHidden).rawValue
+            log.reportedStartOffset(includesHidden: item.includesHidden)
     }
 
     /// Whether there is an error, a divergence or a redirect to report.
@@ -220,9 +221,9 @@ extension PartitionShard {
                 outcomes[index] = reader.beginRead(item, of: partition)
             }
             guard let partition, outcomes[index].error == .none else { continue }
-            if partition.usesCompaction, item.offset < partition.log.logEndOffset.rawValue,
+            if partition.usesCompaction, item.offset < partition.log.logEndOffset,
                 let gate = features.readGate,
-                !(await gate.mayServe(partition, from: Offset(item.offset)))
+                !(await gate.mayServe(partition, from: item.offset))
             {
                 outcomes[index] = ReadOutcome(error: .notLeaderOrFollower)
                 continue

@@ -1,5 +1,6 @@
 import KafkaProtocol
 import LogStorage
+import Platform
 
 /// The position of a read in its search for the first record at or after a consumer's offset.
 ///
@@ -16,14 +17,14 @@ struct ReadCursor {
     private(set) var offset: Offset
     private var cost = 0
 
-    init(at offset: Int64) { self.offset = Offset(offset) }
+    init(at offset: Offset) { self.offset = offset }
 
     /// Advances past `found` if it is a gap and more may follow before `end`.
     ///
     /// - Returns: False if the search ends with `found`.
-    mutating func skip(_ found: ReadBatches, in segment: Segment? = nil, before end: Int64) -> Bool
+    mutating func skip(_ found: ReadBatches, in segment: Segment? = nil, before end: Offset) -> Bool
     {
-        guard found.isGap, found.end.rawValue < end else { return false }
+        guard found.isGap, found.end < end else { return false }
         if let segment {
             cost += Self.segmentCost + (offset <= segment.baseOffset ? segment.size : 0)
         }

@@ -67,7 +67,7 @@ package struct RemoteLogReader: Sendable {
     func lookup(
         in log: PartitionLog,
         from offset: Offset,
-        until deadline: Int64
+        until deadline: MonotonicTime
     ) throws(ObjectStoreError) -> (lookup: RemoteTimeLookup, end: Offset) {
         let reader = try remoteReader(for: log, from: offset)
         let offsets = offset..<min(log.localStartOffset, log.remote.end)

@@ -5,9 +5,9 @@ import Platform
 
 /// The offsets that a fetch response reports for a partition.
 package struct ReportedOffsets: Sendable, Equatable {
-    package let highWatermark: Int64
-    package let lastStableOffset: Int64
-    package let logStartOffset: Int64
+    package let highWatermark: Offset
+    package let lastStableOffset: Offset
+    package let logStartOffset: Offset
 
     package init(_ outcome: borrowing ReadOutcome) {
         highWatermark = outcome.highWatermark
@@ -53,7 +53,7 @@ package struct SkippedRead: Sendable {
         // Behind an open transaction, the read would request a lease for records that it cannot
         // return.
         if partition.usesCompaction, let sent, item.offset < sent.highWatermark,
-            sent.lastStableOffset == partition.log.lastStableOffset.rawValue
+            sent.lastStableOffset == partition.log.lastStableOffset
         {
             return false
         }

@@ -163,7 +163,7 @@ struct PartitionRecovery: Sendable {
         do {
             try storage.finishRecovery(
                 applied: LogIndex(log.appliedRaftIndex),
-                term: Term(UInt64(log.appliedTerm.rawValue)),
+                term: log.appliedTerm.term,
                 membership: membership
             )
             return true
@@ -194,7 +194,7 @@ struct PartitionRecovery: Sendable {
             }
         case .addedReplica(let epoch, let index):
             if log.appliedRaftIndex == 0 {
-                let end = LogPosition(term: Term(UInt64(epoch)), index: LogIndex(index))
+                let end = LogPosition(term: epoch.term, index: LogIndex(index))
                 return .joining(group: group, after: end)
             }
         }

@@ -21,7 +21,7 @@ package struct PartitionStart: Sendable {
     /// topic of the same name.
     package var votedUpTo = Term.zero
     /// The highest leader epoch that an earlier topic of the same name can have had.
-    package var epochFloor: Int32 = 0
+    package var epochFloor: LeaderEpoch = 0
     /// The group's state as recovered from the WAL.
     var recovered: RecoveredGroup?
     /// Set if the data directory is an old copy.

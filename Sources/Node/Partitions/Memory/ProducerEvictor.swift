@@ -18,7 +18,7 @@ struct ProducerEvictor {
 
     private let environment: ShardEnvironment
     private var idleMilliseconds: Int64
-    private var nextRound = Int64.min
+    private var nextRound = MonotonicTime.min
 
     init(_ environment: ShardEnvironment) {
         self.environment = environment
@@ -28,7 +28,7 @@ struct ProducerEvictor {
     private var clock: ClusterClock { environment.clusterClock }
     private var memory: StateMemory { environment.stateMemory }
 
-    mutating func check(_ partitions: some Sequence<Partition>, at now: Int64) {
+    mutating func check(_ partitions: some Sequence<Partition>, at now: MonotonicTime) {
         guard now >= nextRound else { return }
         guard memory.producers.bytes > memory.producers.limit / 2 else {
             idleMilliseconds = environment.producerMilliseconds

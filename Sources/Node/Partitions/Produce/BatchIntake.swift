@@ -161,7 +161,7 @@ final class BatchIntake: @unchecked Sendable {
                 batches: backlog.entries.prefix(Self.batchesPerJob).map {
                     ($0.item.batch, $0.wait.allowance)
                 },
-                rules: RecordRules(of: backlog.partition, now: loop.clock.wallMilliseconds),
+                rules: RecordRules(of: backlog.partition, now: loop.clock.wall),
                 schemas: schemaCheck(of: backlog.partition)
             )
         }
@@ -205,13 +205,12 @@ extension RecordRules {
     /// other replicas.
     package static let longestBatch = 64 << 20
 
-    /// `now` is in milliseconds since 1970.
-    fileprivate init(of partition: Partition, now: Int64) {
+    fileprivate init(of partition: Partition, now: WallTime) {
         // Field by field: a copy of the whole configuration costs more than checking a small batch.
         let maxBefore = max(0, partition.configuration.timestampBeforeMaxMilliseconds)
         let maxAfter = max(0, partition.configuration.timestampAfterMaxMilliseconds)
-        let before = now.subtractingReportingOverflow(maxBefore)
-        let after = now.addingReportingOverflow(maxAfter)
+        let before = now.rawValue.subtractingReportingOverflow(maxBefore)
+        let after = now.rawValue.addingReportingOverflow(maxAfter)
         let earliest = before.overflow ? .min : before.partialValue
         let latest = after.overflow ? .max : after.partialValue
         self.init(

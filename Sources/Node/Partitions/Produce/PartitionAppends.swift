@@ -26,7 +26,7 @@ package struct AppendItem: Sendable {
     /// offset.
     ///
     /// Otherwise the result is `offsetOutOfRange`.
-    var expectedEnd: Int64?
+    var expectedEnd: Offset?
 
     package init(
         partition: TopicPartition,
@@ -68,7 +68,7 @@ extension PartitionShard {
     /// Appends a call's batches; others may overtake a batch that waits for its transaction's
     /// verification.
     func append(_ call: AppendCall) {
-        call.arrival = (loop.clock.wallMilliseconds, environment.clusterClock.now)
+        call.arrival = (loop.clock.wall, environment.clusterClock.now)
         var inlineBatches = BatchIntake.inlineBatchesPerRequest
         var unverified: [VerificationQueue.Backlog] = []
         for slot in call.items.indices {
@@ -132,7 +132,7 @@ extension PartitionShard {
             return refuseForNow(Self.registryUnavailable)
         case .failure(.invalid(let invalid)), .failure(.unknownSchema(let invalid)):
             var result = AppendResult(invalid)
-            result.logStartOffset = partition.log.visibleStartOffset.rawValue
+            result.logStartOffset = partition.log.visibleStartOffset
             return entry.wait.settle(entry.slot, result)
         }
         if partition.configuration.holdsSchemas, !entry.item.isFromRegistry, !batch.isControl {

@@ -55,10 +55,10 @@ package final class ProduceGate: ProduceAdmitting {
         return admission != .pace && admission != .wait && heldUntil.load(ordering: .relaxed) == 0
     }
 
-    /// Holds produces for free space, at most until `deadline` on the monotonic clock; `nil` ends
+    /// Holds produces for free space, at most until `deadline`; `nil` ends
     /// the hold.
-    package func hold(until deadline: Int64?) {
-        heldUntil.store(deadline ?? 0, ordering: .relaxed)
+    package func hold(until deadline: MonotonicTime?) {
+        heldUntil.store(deadline?.rawValue ?? 0, ordering: .relaxed)
     }
 
     private var admission: WriteAdmission { wal.pressure.admission(of: .produce) }
@@ -66,12 +66,12 @@ package final class ProduceGate: ProduceAdmitting {
     package func admit(
         bytes: Int,
         timeoutMs: @Sendable () -> Int32,
-        since arrival: Int64,
+        since arrival: MonotonicTime,
         from client: (any RequestOrigin)?,
         on loop: EventLoop
     ) async -> Bool {
-        defer { waits.record(loop.clock.monotonicNanoseconds - arrival) }
-        while loop.clock.monotonicNanoseconds < heldUntil.load(ordering: .relaxed) {
+        defer { waits.record(loop.clock.monotonic - arrival) }
+        while loop.clock.monotonic < MonotonicTime(heldUntil.load(ordering: .relaxed)) {
             await loop.sleep(nanoseconds: Self.holdInterval)
         }
         if admission == .pace { await pace(bytes, on: loop) }
@@ -82,7 +82,7 @@ package final class ProduceGate: ProduceAdmitting {
             // In this order, or a release between the two reads would be missed.
             let status = reclaimer.status
             guard admission == .wait else { return true }
-            let left = deadline - loop.clock.monotonicNanoseconds
+            let left = deadline - loop.clock.monotonic
             let isHopeless = status.stalledFor >= stallTimeout || budget.isStuck
             guard left > 0, !isHopeless, client?.hasEnded != true else { return false }
             let interval = min(left, Self.checkInterval)
@@ -91,7 +91,7 @@ package final class ProduceGate: ProduceAdmitting {
     }
 
     private func pace(_ bytes: Int, on loop: EventLoop) async {
-        let (status, now) = (reclaimer.status, loop.clock.monotonicNanoseconds)
+        let (status, now) = (reclaimer.status, loop.clock.monotonic)
         let cost = ProducePacer.cost(
             ofBytes: bytes,
             in: (wal.totalBytes, wal.liveBytes, wal.fileBytes),
@@ -109,7 +109,7 @@ struct ProducePacer {
     /// Shorter delays are not worth a timer; they add up until they are.
     static let minDelay = Int64.milliseconds(2)
 
-    private var nextStart = Int64.min
+    private var nextStart = MonotonicTime.min
     private var oldestFile: UInt64 = 0
 
     /// The nanoseconds that a produce takes at the higher of two rates, which both fall with the
@@ -136,7 +136,7 @@ struct ProducePacer {
     }
 
     /// Reserves the next `cost` nanoseconds, and returns the delay until they begin.
-    mutating func reserve(_ cost: Int64, oldestFile: UInt64, at now: Int64) -> Int64 {
+    mutating func reserve(_ cost: Int64, oldestFile: UInt64, at now: MonotonicTime) -> Int64 {
         // The release of a WAL file has woken every produce that held a reservation.
         if oldestFile > self.oldestFile { (self.oldestFile, nextStart) = (oldestFile, now) }
         let delay = min(max(nextStart, now) - now, Self.maxDelay)

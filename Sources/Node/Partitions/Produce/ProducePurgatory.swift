@@ -13,8 +13,8 @@ final class ProducePurgatory {
         let wait: ProduceWait
         let slot: Int
         /// -1 for a retry of a batch that is committed already.
-        let lastOffset: Int64
-        let deadline: Int64
+        let lastOffset: Offset
+        let deadline: MonotonicTime
     }
 
     private struct Indexed {
@@ -30,7 +30,7 @@ final class ProducePurgatory {
     /// The produces that wait for more voters than a majority, in index order.
     private var replicating = Queue<Indexed>()
     /// No produce expires before this time.
-    private var earliestDeadline = Int64.max
+    private var earliestDeadline = MonotonicTime.max
 
     var isEmpty: Bool { committing.isEmpty && persisting.isEmpty && replicating.isEmpty }
 
@@ -63,7 +63,7 @@ final class ProducePurgatory {
 
     // MARK: Acknowledging
 
-    func committed(below end: Int64) {
+    func committed(below end: Offset) {
         while let first = committing.first, first.lastOffset < end {
             committing.popFirst()
             first.wait.finish(first.slot)
@@ -82,7 +82,7 @@ final class ProducePurgatory {
     }
 
     /// Enough voters have the entries through `index`, and the offsets below `end` are committed.
-    func replicated(through index: LogIndex, committedBelow end: Int64) {
+    func replicated(through index: LogIndex, committedBelow end: Offset) {
         while let first = replicating.first, first.index <= index, first.produce.lastOffset < end {
             replicating.popFirst()
             first.produce.wait.finish(first.produce.slot)
@@ -92,9 +92,9 @@ final class ProducePurgatory {
     // MARK: Failing
 
     /// Fails the produces whose deadline has passed; their batches may still be committed.
-    func expire(at now: Int64) {
+    func expire(at now: MonotonicTime) {
         guard earliestDeadline <= now else { return }
-        var earliest = Int64.max
+        var earliest = MonotonicTime.max
         let expired = takeAll { produce in
             if produce.deadline > now { earliest = min(earliest, produce.deadline) }
             return produce.deadline <= now

@@ -13,14 +13,14 @@ package class ProduceWait {
 
     package private(set) var results: [AppendResult] = []
     private var remaining = 1
-    private(set) var deadline: Int64 = 0
+    private(set) var deadline: MonotonicTime = 0
     /// The arrival time at the shard, on the system clock and the cluster clock; all its batches
     /// use this time.
-    var arrival: (system: Int64, cluster: Int64) = (0, 0)
+    var arrival: (system: WallTime, cluster: ClusterTime) = (0, 0)
     private var codecAllowance: CodecWorker.Allowance?
     private var charged: (bytes: Int, budget: MemoryBudget)?
 
-    init(count: Int, deadline: Int64) { reset(count: count, deadline: deadline) }
+    init(count: Int, deadline: MonotonicTime) { reset(count: count, deadline: deadline) }
 
     /// The request's decompression allowance, created on first use.
     final var allowance: CodecWorker.Allowance {
@@ -30,7 +30,7 @@ package class ProduceWait {
     }
 
     /// Resets the wait for another request, again with one hold.
-    final func reset(count: Int, deadline: Int64) {
+    final func reset(count: Int, deadline: MonotonicTime) {
         remaining = 1
         codecAllowance = nil
         results.removeAll(keepingCapacity: true)
@@ -96,10 +96,10 @@ package struct AppendResult: Sendable {
     }
 
     package var error: ErrorCode
-    package var baseOffset: Int64 = -1
+    package var baseOffset: Offset = -1
     /// The broker's timestamp, where the topic uses it.
     package var logAppendTime: Int64 = -1
-    package var logStartOffset: Int64 = -1
+    package var logStartOffset: Offset = -1
     /// The current leader, if the client asked the wrong node.
     package var leader: KnownLeader?
     private var details: Details?
@@ -120,7 +120,7 @@ package struct AppendResult: Sendable {
         self.init(error: invalid.errorCode, message: "\(invalid)", rejectedRecords: records)
     }
 
-    init(baseOffset: Int64, logAppendTime: Int64, logStartOffset: Int64) {
+    init(baseOffset: Offset, logAppendTime: Int64, logStartOffset: Offset) {
         error = .none
         self.baseOffset = baseOffset
         self.logAppendTime = logAppendTime

@@ -52,7 +52,7 @@ extension PartitionShard {
     package func appendSchemas(
         _ batch: RecordBatch,
         to partition: Partition,
-        at end: Int64,
+        at end: Offset,
         timeoutMilliseconds: Int32
     ) async -> AppendResult? {
         var item = AppendItem(partition: partition.id, groupID: partition.groupID, batch: batch)

@@ -12,14 +12,14 @@ final class DeletionLog: @unchecked Sendable {
     private let requests: EventLog
     private let retention: EventLog
     /// The log start per Raft group, as of the last log line or check.
-    private var starts: [UInt64: (epoch: Int32, offset: Int64)] = [:]
+    private var starts: [UInt64: (epoch: LeaderEpoch, offset: Offset)] = [:]
 
     init(_ log: Logger, clock: any Clock) {
         requests = EventLog(log, clock: clock)
         retention = EventLog(log, clock: clock)
     }
 
-    func requested(of partition: Partition, _ offsets: Range<Int64>) {
+    func requested(of partition: Partition, _ offsets: Range<Offset>) {
         requests.info("records were deleted on request", Self.fields(partition, offsets))
         starts[partition.groupID]?.offset = offsets.upperBound
     }
@@ -28,14 +28,14 @@ final class DeletionLog: @unchecked Sendable {
 
     /// Runs a check of retention on these partitions.
     func observe(_ partitions: [Partition], during check: () -> Void) {
-        let led = partitions.compactMap { partition -> (Partition, Int32, Int64)? in
+        let led = partitions.compactMap { partition -> (Partition, LeaderEpoch, Offset)? in
             guard !partition.isInternal, let epoch = partition.leaderEpoch else { return nil }
             let known = starts[partition.groupID].flatMap { $0.epoch == epoch ? $0.offset : nil }
-            return (partition, epoch, known ?? partition.log.visibleStartOffset.rawValue)
+            return (partition, epoch, known ?? partition.log.visibleStartOffset)
         }
         check()
         for (partition, epoch, old) in led {
-            let new = partition.log.visibleStartOffset.rawValue
+            let new = partition.log.visibleStartOffset
             starts[partition.groupID] = (epoch, new)
             guard new > old else { continue }
             retention.info("retention deleted records", Self.fields(partition, old..<new))
@@ -44,7 +44,7 @@ final class DeletionLog: @unchecked Sendable {
 
     private static func fields(
         _ partition: Partition,
-        _ offsets: Range<Int64>
+        _ offsets: Range<Offset>
     ) -> KeyValuePairs<String, String> {
         [
             "partition": "\(partition.id)", "first": "\(offsets.lowerBound)",

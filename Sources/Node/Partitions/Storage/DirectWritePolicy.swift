@@ -24,7 +24,7 @@ struct DirectWritePolicy {
     let limits: DirectWriteLimits
     private let loops: Int
     private var load = (period: Int64(0), bytes: 0)
-    private var busyUntil = Int64.min
+    private var busyUntil = MonotonicTime.min
     private var currentWindow: Int64 = 0
     private var currentWriters = 0
     private var previousWriters = 0
@@ -35,8 +35,8 @@ struct DirectWritePolicy {
     }
 
     /// Counts an offer towards the load; a loop has an equal share of the disk.
-    mutating func count(_ offer: EntryOffer, costs: DiskCosts, now: Int64) {
-        let period = now / Self.loadPeriod
+    mutating func count(_ offer: EntryOffer, costs: DiskCosts, now: MonotonicTime) {
+        let period = now.rawValue / Self.loadPeriod
         load = (period, offer.bytes + (period == load.period ? load.bytes : 0))
         let share = costs.bytesPerSecond / Int(Int64.seconds(1) / Self.loadPeriod) / loops
         if load.bytes >= share / 8 || offer.bytes >= threshold(for: costs) {
@@ -44,7 +44,7 @@ struct DirectWritePolicy {
         }
     }
 
-    func takes(_ offer: EntryOffer, costs: DiskCosts, now: Int64) -> Bool {
+    func takes(_ offer: EntryOffer, costs: DiskCosts, now: MonotonicTime) -> Bool {
         offer.bytes >= threshold(for: costs)
             || (offer.largestEntryBytes >= limits.largeEntryBytes
                 && (now < busyUntil || !limits.prefersWALWhileIdle)
@@ -59,17 +59,17 @@ struct DirectWritePolicy {
     }
 
     /// Counts a partition that begins a direct write; `previous` is when its last one began.
-    mutating func countWrite(now: Int64, previous: Int64?) {
-        let window = now / Self.window
+    mutating func countWrite(now: MonotonicTime, previous: MonotonicTime?) {
+        let window = now.rawValue / Self.window
         if window != currentWindow {
             previousWriters = window == currentWindow + 1 ? currentWriters : 0
             (currentWindow, currentWriters) = (window, 0)
         }
-        if previous.map({ $0 / Self.window }) != window { currentWriters += 1 }
+        if previous.map({ $0.rawValue / Self.window }) != window { currentWriters += 1 }
     }
 
-    private func recentWriters(now: Int64) -> Int {
-        switch now / Self.window - currentWindow {
+    private func recentWriters(now: MonotonicTime) -> Int {
+        switch now.rawValue / Self.window - currentWindow {
         case 0: max(currentWriters, previousWriters)
         case 1: currentWriters
         default: 0

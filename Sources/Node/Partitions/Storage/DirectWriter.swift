@@ -57,7 +57,7 @@ final class DirectWriter: @unchecked Sendable {
     private var holders: [PartitionEntryStore] = []
     private var areWritesPlanned = false
     private var queueTimer: LoopTimer?
-    private var lowOnSpaceUntil = Int64.min
+    private var lowOnSpaceUntil = MonotonicTime.min
     private var isStopped = false
 
     init(
@@ -76,7 +76,7 @@ final class DirectWriter: @unchecked Sendable {
         flusher.directWriter = self
     }
 
-    private var now: Int64 { loop.clock.monotonicNanoseconds }
+    private var now: MonotonicTime { loop.clock.monotonic }
 
     /// Internal topics never write directly: they are loaded from checkpointed segments alone.
     func follow(_ partition: Partition) {
@@ -130,13 +130,13 @@ final class DirectWriter: @unchecked Sendable {
         if rounds.followSwitch(now: now) { release(queue) }
     }
 
-    private func isAvailable(at now: Int64) -> Bool {
+    private func isAvailable(at now: MonotonicTime) -> Bool {
         !isStopped && now >= lowOnSpaceUntil && !flusher.isDiskFull
             && environment.wal.pressure < .diskLow && !isWorkerStalled(at: now)
     }
 
     /// On a saturated disk every flush and round takes long, and the WAL would be no quicker.
-    private func isWorkerStalled(at now: Int64) -> Bool {
+    private func isWorkerStalled(at now: MonotonicTime) -> Bool {
         rounds.state == .off ? scheduler.isStalled(at: now) : scheduler.areWritesStalled(at: now)
     }
 
@@ -222,7 +222,7 @@ final class DirectWriter: @unchecked Sendable {
     /// partition's write costs the same with them.
     ///
     /// Queued replicas make no further offers, so their waiting bytes are polled.
-    private func gatherRound(since: Int64) {
+    private func gatherRound(since: MonotonicTime) {
         // At the worker, a round would wait for an exclusive job however long that takes.
         let (waited, isHeldBack) = (now - since, scheduler.holdsBackWrites)
         if isHeldBack, waited > StorageScheduler.stallTimeout { cancelQueued { _ in true } }
@@ -361,7 +361,7 @@ final class DirectWriter: @unchecked Sendable {
     ///
     /// A disk that is low on space allows no delay. Once it is full, a flush cannot write the batches
     /// that came through the WAL meanwhile, and retention cannot drop a segment that is still held.
-    func flushOverdue(at now: Int64) {
+    func flushOverdue(at now: MonotonicTime) {
         let timeout = now < lowOnSpaceUntil ? 0 : Self.holdTimeout
         for store in holders {
             let log = store.partition.log

@@ -26,7 +26,7 @@ package final class DiskMonitor {
     private var fullChecks = 0
     private var oldestFile: UInt64 = 0
     /// When the WAL last had space, or was seen to release a file.
-    private var lastProgress: Int64 = 0
+    private var lastProgress: MonotonicTime = 0
     private var isWALStuck = false
     private var stepDown = DiskFullStepDown()
 
@@ -43,7 +43,7 @@ package final class DiskMonitor {
         )
     }
 
-    func check(_ shard: isolated PartitionShard, at now: Int64) {
+    func check(_ shard: isolated PartitionShard, at now: MonotonicTime) {
         checks += 1
         checkFreeSpace(shard)
         checkWALProgress(at: now)
@@ -71,7 +71,7 @@ package final class DiskMonitor {
         environment.leaders.diskIsFull()
     }
 
-    private func checkWALProgress(at now: Int64) {
+    private func checkWALProgress(at now: MonotonicTime) {
         let wal = environment.wal
         let oldest = wal.oldestFile
         if wal.pressure.admission(of: .produce) != .wait || oldest != oldestFile {

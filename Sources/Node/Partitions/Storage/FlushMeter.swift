@@ -10,21 +10,23 @@ package final class FlushMeter: Sendable {
 
     private struct Average {
         var bytesPerSecond = 0.0
-        var updatedAt: Int64 = 0
+        var updatedAt: MonotonicTime = 0
 
-        func decayed(until now: Int64) -> Double {
+        func decayed(until now: MonotonicTime) -> Double {
             bytesPerSecond / (1 + Double(max(0, now - updatedAt)) / 1e9 / windowSeconds)
         }
     }
 
     private let average = Mutex(Average())
 
-    func record(bytes: Int, at now: Int64) {
+    func record(bytes: Int, at now: MonotonicTime) {
         average.withLock {
             let rate = $0.decayed(until: now) + Double(bytes) / Self.windowSeconds
             $0 = Average(bytesPerSecond: rate, updatedAt: now)
         }
     }
 
-    func bytesPerSecond(at now: Int64) -> Double { average.withLock { $0.decayed(until: now) } }
+    func bytesPerSecond(at now: MonotonicTime) -> Double {
+        average.withLock { $0.decayed(until: now) }
+    }
 }

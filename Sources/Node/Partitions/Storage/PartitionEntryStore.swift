@@ -2,6 +2,7 @@ import Bytes
 import KafkaProtocol
 import LogStorage
 import NodeCore
+import Platform
 import Raft
 import RaftRuntime
 
@@ -12,7 +13,7 @@ final class PartitionEntryStore: EntryStore, @unchecked Sendable {
     // Unchecked: confined to the partition's loop.
     enum State: Equatable {
         case idle
-        case queued(since: Int64)
+        case queued(since: MonotonicTime)
         case writing
     }
 
@@ -27,10 +28,10 @@ final class PartitionEntryStore: EntryStore, @unchecked Sendable {
     let leastEntryBytes: Int
     var state = State.idle
     /// When its last direct write began.
-    var lastWrite: Int64?
+    var lastWrite: MonotonicTime?
     /// The time since which the partition has had bytes beyond the checkpoint without a flush;
     /// `nil` if it has none.
-    var heldSince: Int64?
+    var heldSince: MonotonicTime?
     private unowned let writer: DirectWriter
 
     init(_ partition: Partition, writer: DirectWriter, leastEntryBytes: Int) {
@@ -81,6 +82,8 @@ final class PartitionEntryStore: EntryStore, @unchecked Sendable {
 extension LeaderEpoch {
     /// A partition's leader epoch is its Raft term.
     package init(_ term: Term) { self.init(Int32(truncatingIfNeeded: term.rawValue)) }
+
+    package var term: Term { Term(UInt64(rawValue)) }
 }
 
 extension ByteSlice {

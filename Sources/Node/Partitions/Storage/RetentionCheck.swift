@@ -44,7 +44,7 @@ struct RetentionCheck {
 
     private func apply(
         to partition: Partition,
-        now: Int64,
+        now: ClusterTime,
         expires: Bool,
         _ flusher: SegmentFlusher
     ) {

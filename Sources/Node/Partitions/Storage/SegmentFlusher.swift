@@ -381,7 +381,7 @@ package final class SegmentFlusher: @unchecked Sendable {
             pause(for: pace.pause(afterDelayingCommitsBy: step.commitDelay))
             for (entry, result) in zip(members, results) { finish(entry, result, duration) }
             let written = zip(sizes, results).reduce(0) { $0 + ($1.1.error == nil ? $1.0 : 0) }
-            environment.flushMeter.record(bytes: written, at: loop.clock.monotonicNanoseconds)
+            environment.flushMeter.record(bytes: written, at: loop.clock.monotonic)
             reportMemory()
             // Check here, because there may be no later commit to notice that the cache is over
             // budget.
@@ -393,7 +393,7 @@ package final class SegmentFlusher: @unchecked Sendable {
     private func begin(
         _ scope: Scope,
         of entry: Entry,
-        now: Int64,
+        now: ClusterTime,
         _ format: LogFormat
     ) -> FlushWork? {
         let (partition, log) = (entry.partition, entry.partition.log)

@@ -5,13 +5,13 @@ import Platform
 struct SpareSweep {
     private static let interval = Int64.milliseconds(500)
 
-    private var due = Int64.min
+    private var due = MonotonicTime.min
 
     mutating func run(
         on partitions: some Sequence<Partition>,
         in environment: ShardEnvironment,
         isDiskFull: Bool,
-        at now: Int64
+        at now: MonotonicTime
     ) {
         guard now >= due, let budget = environment.segmentDisk?.spareBudget,
             budget.reservedBytes > 0

@@ -39,7 +39,7 @@ package final class StorageScheduler: @unchecked Sendable {
     private(set) var flushRounds = 0
     private var directWrites = 0
     /// When the worker last completed a flush round or a direct write, or received one while idle.
-    private var lastProgress: Int64 = 0
+    private var lastProgress: MonotonicTime = 0
     private var steps = Priority.allCases.map { _ in Queue<Step>() }
     private var state = State.idle
 
@@ -58,12 +58,12 @@ package final class StorageScheduler: @unchecked Sendable {
     var holdsBackWrites: Bool { worker.holdsBackWrites }
 
     /// Whether something slow holds up the worker, such as the removal of a large file.
-    func isStalled(at now: Int64) -> Bool {
+    func isStalled(at now: MonotonicTime) -> Bool {
         flushRounds + directWrites > 0 && now - lastProgress > Self.stallTimeout
     }
 
     /// The same, but a slow flush does not count, since direct writes run beside it.
-    func areWritesStalled(at now: Int64) -> Bool { isStalled(at: now) && holdsBackWrites }
+    func areWritesStalled(at now: MonotonicTime) -> Bool { isStalled(at: now) && holdsBackWrites }
 
     /// Hands a round to the worker at once; `completion` is called on the loop.
     func flush(
@@ -97,11 +97,11 @@ package final class StorageScheduler: @unchecked Sendable {
         _ work: @escaping @Sendable () -> Result,
         completion: @escaping @Sendable (Result) -> Void
     ) -> @Sendable () -> Void {
-        if flushRounds + directWrites == 0 { lastProgress = loop.clock.monotonicNanoseconds }
+        if flushRounds + directWrites == 0 { lastProgress = loop.clock.monotonic }
         return { [self] in
             let result = work()
             loop.execute { [self] in
-                lastProgress = loop.clock.monotonicNanoseconds
+                lastProgress = loop.clock.monotonic
                 completion(result)
             }
         }
@@ -131,7 +131,7 @@ package final class StorageScheduler: @unchecked Sendable {
         guard state == .idle, steps.contains(where: { !$0.isEmpty }) else { return }
         state = .waiting
         let delay = max(
-            budget.delay(now: loop.clock.monotonicNanoseconds),
+            budget.delay(now: loop.clock.monotonic),
             flushRounds < FlushPace.full.mostRounds && takesDirectWrite ? 0 : Self.flushPrecedence
         )
         _ = loop.schedule(after: delay) { [weak self] in self?.runNextStep() }
@@ -166,15 +166,15 @@ package final class DiskBudget: Sendable {
     static let yieldFactor: Int64 = 3
 
     private let bytesPerSecond: Int
-    /// The time until which past steps have used up the budget, on the monotonic clock.
-    private let paidUntil = Mutex(Int64(0))
+    /// The time until which past steps have used up the budget.
+    private let paidUntil = Mutex(MonotonicTime(0))
 
     package init(bytesPerSecond: Int) {
         precondition(bytesPerSecond > 0, "a budget of \(bytesPerSecond) bytes per second")
         self.bytesPerSecond = bytesPerSecond
     }
 
-    func delay(now: Int64) -> Int64 { max(0, paidUntil.withLock { $0 } - now) }
+    func delay(now: MonotonicTime) -> Int64 { max(0, paidUntil.withLock { $0 } - now) }
 
     /// Charges a step for its bytes, for the commits that it has delayed, and for at least twice its
     /// duration, because decompression moves few bytes.
@@ -182,6 +182,6 @@ package final class DiskBudget: Sendable {
         let transfer = Int64(Double(bytes) / Double(bytesPerSecond) * 1e9)
         let duration = step.duration
         let cost = max(transfer, duration + max(duration, Self.yieldFactor * step.commitDelay))
-        paidUntil.withLock { $0 = max($0, step.began) + cost }
+        paidUntil.withLock { $0 = max($0, MonotonicTime(step.began)) + cost }
     }
 }

@@ -12,7 +12,7 @@ import WriteAheadLog
 package final class WriteRoundSwitch: Sendable {
     /// Sums over the rounds that have ended since `began`.
     private struct Period {
-        let began: Int64
+        let began: MonotonicTime
         var bytes = 0
         var gatherTime: Int64 = 0
         var writeTime: Int64 = 0
@@ -23,14 +23,14 @@ package final class WriteRoundSwitch: Sendable {
         var peakBytesPerSecond: Int
         var period: Period
         /// The end of the last period in which the disk had no time to write the bytes twice.
-        var busyAt: Int64
+        var busyAt: MonotonicTime
         var hasOutrunWAL = false
         /// Whether the last period carried less than the WAL could.
         var wasSlow = false
     }
 
     private enum Position {
-        case off(until: Int64)
+        case off(until: MonotonicTime)
         case on(Rounds)
     }
 
@@ -42,7 +42,7 @@ package final class WriteRoundSwitch: Sendable {
         ///
         /// It grows if they are needed again soon: burst credit makes a volume seem idle.
         var idleTimeout = WriteRoundSwitch.shortestIdleTimeout
-        var idleTimeoutEndedAt = Int64.min / 2
+        var idleTimeoutEndedAt = MonotonicTime(Int64.min / 2)
         var roundsUnderWay = 0
     }
 
@@ -73,13 +73,17 @@ package final class WriteRoundSwitch: Sendable {
     }
 
     /// Turns rounds on or off, and returns whether they are on.
-    func update(_ backlog: WALBacklog?, pressure: WritePressure = .normal, now: Int64) -> Bool {
+    func update(
+        _ backlog: WALBacklog?,
+        pressure: WritePressure = .normal,
+        now: MonotonicTime
+    ) -> Bool {
         change { state in
             switch state.position {
             case .off(let until):
                 guard let backlog, isSaturated(backlog, pressure: pressure),
-                    backlog.measuredAt > until,
-                    now - backlog.measuredAt < 2 * BacklogMeter.period
+                    case let measuredAt = MonotonicTime(backlog.measuredAt), measuredAt > until,
+                    now - measuredAt < 2 * BacklogMeter.period
                 else { return }
                 state.idleTimeout =
                     now - state.idleTimeoutEndedAt < Self.walTrial
@@ -98,7 +102,7 @@ package final class WriteRoundSwitch: Sendable {
         }
     }
 
-    private static func judge(_ rounds: Rounds, _ state: inout State, now: Int64) {
+    private static func judge(_ rounds: Rounds, _ state: inout State, now: MonotonicTime) {
         let length = now - rounds.period.began
         // On a very slow disk, one round can outlast a period.
         guard length >= period, rounds.period.bytes > 0 || state.roundsUnderWay == 0 else { return }
@@ -148,7 +152,7 @@ package final class WriteRoundSwitch: Sendable {
     }
 
     /// Turns rounds off for a minute, because the file system has no sync that they could share.
-    func giveUp(now: Int64) { change { $0.position = .off(until: now + .seconds(60)) } }
+    func giveUp(now: MonotonicTime) { change { $0.position = .off(until: now + .seconds(60)) } }
 
     @discardableResult
     private func change(_ body: (inout State) -> Void) -> Bool {

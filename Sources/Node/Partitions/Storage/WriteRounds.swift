@@ -8,7 +8,7 @@ struct WriteRounds {
         /// The bytes that waited for the round, including those that it left to the WAL.
         let gatheredBytes: Int
         let gatherTime: Int64
-        let began: Int64
+        let began: MonotonicTime
     }
 
     enum State: Equatable {
@@ -29,7 +29,7 @@ struct WriteRounds {
     }
 
     /// Follows the node's switch, unless a round is under way; true if that has turned rounds off.
-    mutating func followSwitch(now: Int64) -> Bool {
+    mutating func followSwitch(now: MonotonicTime) -> Bool {
         guard state == .off || state == .idle else { return false }
         let (wal, node) = (environment.wal, environment.writeRounds)
         let isOn =
@@ -62,7 +62,7 @@ struct WriteRounds {
     }
 
     /// Ends the round that is being written, behind which `waitingBytes` have queued.
-    mutating func end(writtenBytes: Int, waitingBytes: Int, now: Int64) {
+    mutating func end(writtenBytes: Int, waitingBytes: Int, now: MonotonicTime) {
         guard case .writing(let round) = state else { preconditionFailure("no round is under way") }
         environment.writeRounds.endRound(
             bytes: writtenBytes,

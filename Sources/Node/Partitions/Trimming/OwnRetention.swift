@@ -2,6 +2,7 @@ import ClusterMetadata
 import KafkaProtocol
 import LogStorage
 import NodeCore
+import Platform
 import Raft
 import RaftRuntime
 

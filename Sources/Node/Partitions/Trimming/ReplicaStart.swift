@@ -46,7 +46,7 @@ extension PartitionShard {
     }
 
     /// The log start of another node's replica; `nil` without a response.
-    func start(of group: UInt64, on node: Int32) async -> ReplicaStart? {
+    func start(of group: UInt64, on node: NodeID) async -> ReplicaStart? {
         guard environment.featureLevel() >= .level4, let calls = environment.calls(),
             calls.livePeers[node] != nil
         else { return nil }
@@ -54,7 +54,7 @@ extension PartitionShard {
     }
 
     /// Whether the node's replica has trimmed records that this one has, and so would not keep leading.
-    package func isMoreTrimmed(_ node: Int32, of group: UInt64) async -> Bool {
+    package func isMoreTrimmed(_ node: NodeID, of group: UInt64) async -> Bool {
         guard let other = await start(of: group, on: node), other.isTrimmed,
             let own = start(of: group)
         else { return false }

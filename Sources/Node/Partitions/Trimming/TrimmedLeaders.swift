@@ -49,7 +49,7 @@ final class TrimmedLeaders: PartitionObserver {
         let shard = partition.events.shard
         Task(executorPreference: loop) { [loop] in
             var pause = Int64.milliseconds(100)
-            var since = loop.clock.monotonicNanoseconds
+            var since = loop.clock.monotonic
             while await shard.compareStarts(of: partition, in: term, allRespondSince: &since) {
                 await loop.sleep(nanoseconds: pause)
                 pause = min(2 * pause, .seconds(2))
@@ -91,7 +91,7 @@ extension PartitionShard {
     fileprivate func compareStarts(
         of partition: Partition,
         in term: Term,
-        allRespondSince since: inout Int64
+        allRespondSince since: inout MonotonicTime
     ) async -> Bool {
         var isDue: Bool { partition.electedTerm == term && partition.log.trimmed != nil }
         guard isDue else { return false }
@@ -116,7 +116,7 @@ extension PartitionShard {
             requestFlush(partition)
             return false
         }
-        let now = loop.clock.monotonicNanoseconds
+        let now = loop.clock.monotonic
         if starts.count < peers.count { since = now }
         // If no peer has responded, a returning replica would get the snapshot before it is asked
         // for its log start.

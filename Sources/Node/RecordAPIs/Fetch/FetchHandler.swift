@@ -142,7 +142,7 @@ package struct FetchHandler: CallbackHandler {
     }
 
     /// The reachable, unfenced brokers in the rack; none if this node is in it.
-    private func nodes(in rack: String, for client: ClientConnection) -> [Int32] {
+    private func nodes(in rack: String, for client: ClientConnection) -> [NodeID] {
         let addresses = ClientAddresses(for: client, in: cache)
         let ids = addresses.image.brokers.filter { !$0.isFenced && $0.rack == rack }.map(\.id)
         return ids.contains(cache.nodeID) ? [] : ids.filter { !addresses.unreachable.contains($0) }

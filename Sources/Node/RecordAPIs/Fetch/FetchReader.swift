@@ -64,7 +64,7 @@ struct FetchReader {
     private var session: FetchSession
     private var maxBytes = 0
     private var minBytes = 0
-    private var deadline: Int64 = 0
+    private var deadline: MonotonicTime = 0
     var results = FetchResults()
     /// The number of results for partitions that cannot be read.
     private var refusedCount = 0
@@ -103,7 +103,7 @@ struct FetchReader {
         maxBytes = min(max(0, Int(request.maxBytes)), fetchMaxBytes)
         minBytes = min(Int(request.minBytes), maxBytes)
         deadline =
-            client.loop.clock.monotonicNanoseconds + .milliseconds(Int64(max(0, request.maxWaitMs)))
+            client.loop.clock.monotonic + .milliseconds(Int64(max(0, request.maxWaitMs)))
         waits = false
         refusedCount = 0
     }
@@ -124,7 +124,7 @@ struct FetchReader {
         guard results.found.count < session.due.count else { return }
         countResults(session.due.count)
         results.found.reserveCapacity(session.due.count)
-        let now = session.terms.nearNodes.isEmpty ? nil : client.loop.clock.monotonicNanoseconds
+        let now = session.terms.nearNodes.isEmpty ? nil : client.loop.clock.monotonic
         for slot in session.due[results.found.count...] {
             let entry = session[slot]
             let index = results.found.count
@@ -177,7 +177,7 @@ struct FetchReader {
                 GapMarker.ending(
                     records,
                     tailBytes: outcome.thinnedTailBytes,
-                    of: Offset(start)..<Offset(end)
+                    of: start..<end
                 )
             }
             results.found[index].outcome.records = outcome.isGap ? mark() : await worker.run(mark)
@@ -199,7 +199,7 @@ struct FetchReader {
 
     mutating func rememberReferrals() {
         guard round.mustBeReported, !session.terms.nearNodes.isEmpty else { return }
-        let now = client.loop.clock.monotonicNanoseconds
+        let now = client.loop.clock.monotonic
         for index in reading {
             let result = results.found[index]
             let (outcome, offset) = (result.outcome, session[result.slot].fetchOffset)
@@ -238,9 +238,9 @@ struct FetchReader {
     /// client disconnects.
     mutating func read() async {
         await readOnce(watching)
-        var memoryDeadline: Int64?
+        var memoryDeadline: MonotonicTime?
         while !isEnough && !client.hasEnded {
-            let now = client.loop.clock.monotonicNanoseconds
+            let now = client.loop.clock.monotonic
             if round.lacksMemory {
                 let end = memoryDeadline ?? now + Self.memoryTimeout
                 memoryDeadline = end
@@ -292,7 +292,7 @@ struct FetchReader {
 
     /// Waits for a change, after dropping the records found so far, which are read again
     /// afterwards.
-    private mutating func waitForRecords(until end: Int64) async {
+    private mutating func waitForRecords(until end: MonotonicTime) async {
         waits = true
         dropRecords()
         // A download continues into the cache if the fetch ends first.
@@ -339,7 +339,7 @@ struct FetchReader {
     /// When to set watches; a session also watches between its fetches.
     private var watching: ShardFetch.Watching {
         if session.isKept { return .always }
-        let mayWait = minBytes > 0 && client.loop.clock.monotonicNanoseconds < deadline
+        let mayWait = minBytes > 0 && client.loop.clock.monotonic < deadline
         return mayWait ? .unlessEnough(minBytes: minBytes) : .never
     }
 

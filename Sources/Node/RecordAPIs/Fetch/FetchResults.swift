@@ -113,9 +113,9 @@ extension FetchResponse.PartitionData {
     ) {
         partitionIndex = index
         errorCode = outcome.error.rawValue
-        highWatermark = outcome.highWatermark
-        lastStableOffset = outcome.lastStableOffset
-        logStartOffset = outcome.logStartOffset
+        highWatermark = outcome.highWatermark.rawValue
+        lastStableOffset = outcome.lastStableOffset.rawValue
+        logStartOffset = outcome.logStartOffset.rawValue
         // Null where Kafka does not look for aborted transactions.
         let hasList =
             outcome.error.isOfUnknownPartition || isReadCommitted && !outcome.mustBeReported
@@ -131,14 +131,14 @@ extension FetchResponse.PartitionData {
         }
         records = exchange(&outcome.records, with: ByteRope())
         if let diverging = outcome.diverging {
-            divergingEpoch.epoch = diverging.epoch
-            divergingEpoch.endOffset = diverging.endOffset
+            divergingEpoch.epoch = diverging.epoch.rawValue
+            divergingEpoch.endOffset = diverging.endOffset.rawValue
         }
         if let leader = outcome.leader, let id = leader.id {
-            currentLeader.leaderId = id
-            currentLeader.leaderEpoch = leader.epoch
+            currentLeader.leaderId = id.rawValue
+            currentLeader.leaderEpoch = leader.epoch.rawValue
         }
-        if let replica = outcome.preferredReplica { preferredReadReplica = replica }
+        if let replica = outcome.preferredReplica { preferredReadReplica = replica.rawValue }
     }
 }
 

@@ -3,6 +3,7 @@ import KafkaMessages
 import KafkaProtocol
 import NodeCore
 import Partitions
+import Platform
 
 /// The partitions of a fetch session, or of one fetch without a session, and which of them are due.
 ///
@@ -34,22 +35,22 @@ final class FetchSession: @unchecked Sendable {
     }
 
     struct Entry {
-        fileprivate(set) var fetchOffset: Int64 = 0
+        fileprivate(set) var fetchOffset: Offset = 0
         /// Partitions are served in the order of their turns.
         fileprivate(set) var turn: Int
         /// The serial of its watch; 0 without one.
         fileprivate(set) var watch = 0
         /// The fetch offsets at which a read would find no records, and the same log offsets as the
         /// last read.
-        fileprivate var quietOffsets: Range<Int64> = 0..<0
+        fileprivate var quietOffsets: Range<Offset> = 0..<0
         /// The offsets in the last response; `nil` before the first response, and after an error.
         fileprivate(set) var sent: ReportedOffsets?
         fileprivate(set) var source = FetchAuthorization.Source.refused(.unknownTopicOrPartition)
         fileprivate var isListedAsDue = false
         fileprivate var isForgotten = false
         fileprivate(set) var maxBytes: Int32 = 0
-        fileprivate(set) var currentLeaderEpoch: Int32 = -1
-        fileprivate(set) var lastFetchedEpoch: Int32 = -1
+        fileprivate(set) var currentLeaderEpoch: LeaderEpoch = -1
+        fileprivate(set) var lastFetchedEpoch: LeaderEpoch = -1
 
         var isQuiet: Bool { quietOffsets.contains(fetchOffset) }
     }
@@ -60,7 +61,7 @@ final class FetchSession: @unchecked Sendable {
         /// Whether the consumer supports fetching from followers (KIP-392).
         var mayFollow = false
         /// The reachable nodes in the consumer's rack; empty if this node is one of them.
-        var nearNodes: [Int32] = []
+        var nearNodes: [NodeID] = []
         /// TLS needs the records in memory, and would otherwise read a file region again without
         /// checking it.
         var isEncrypted = false
@@ -69,7 +70,7 @@ final class FetchSession: @unchecked Sendable {
     var usesTopicIDs = false
     /// The epoch that the next request must have.
     private(set) var epoch: Int32 = 1
-    private(set) var lastUsed: Int64
+    private(set) var lastUsed: MonotonicTime
     private(set) var terms = Terms()
     private var basis: FetchAuthorization.Basis?
     /// Whether the session continues after its fetch.
@@ -95,7 +96,7 @@ final class FetchSession: @unchecked Sendable {
     /// The number of entry accesses since the last fetch ended, which measures a fetch's work.
     private var steps = 0
 
-    init(on shards: [PartitionShard], at now: Int64 = 0) {
+    init(on shards: [PartitionShard], at now: MonotonicTime = 0) {
         self.shards = shards
         lastUsed = now
     }
@@ -125,7 +126,7 @@ final class FetchSession: @unchecked Sendable {
 
     func keep() { isKept = true }
 
-    func advance(at now: Int64) {
+    func advance(at now: MonotonicTime) {
         epoch = epoch == Int32.max ? 1 : epoch + 1
         lastUsed = now
     }
@@ -337,15 +338,15 @@ final class FetchSession: @unchecked Sendable {
 
 extension FetchSession.Entry {
     fileprivate mutating func ask(_ partition: FetchRequest.FetchPartition) {
-        if currentLeaderEpoch != partition.currentLeaderEpoch
-            || lastFetchedEpoch != partition.lastFetchedEpoch
+        if currentLeaderEpoch != LeaderEpoch(partition.currentLeaderEpoch)
+            || lastFetchedEpoch != LeaderEpoch(partition.lastFetchedEpoch)
         {
             quietOffsets = 0..<0
         }
-        fetchOffset = partition.fetchOffset
+        fetchOffset = Offset(partition.fetchOffset)
         maxBytes = max(0, partition.partitionMaxBytes)
-        currentLeaderEpoch = partition.currentLeaderEpoch
-        lastFetchedEpoch = partition.lastFetchedEpoch
+        currentLeaderEpoch = LeaderEpoch(partition.currentLeaderEpoch)
+        lastFetchedEpoch = LeaderEpoch(partition.lastFetchedEpoch)
     }
 
     func readItem(

@@ -64,7 +64,7 @@ package actor FetchSessions: LoopActor {
 
     /// Plans a fetch; one without a session uses `spare`, which must be empty.
     func open(_ request: FetchRequest, usesTopicIDs: Bool, spare: FetchSession) -> Opening {
-        let now = loop.clock.monotonicNanoseconds
+        let now = loop.clock.monotonic
         func planInFull(in session: FetchSession) -> FetchPlan {
             session.usesTopicIDs = usesTopicIDs
             session.put(request.topics)

@@ -8,20 +8,20 @@ import Platform
 final class FetchTimeout {
     private let loop: EventLoop
     private let signal: Signal
-    /// The deadline of the current wait, in nanoseconds of the loop's monotonic clock.
-    private var deadline: Int64?
-    private var scheduled: (timer: LoopTimer, due: Int64)?
+    /// The deadline of the current wait.
+    private var deadline: MonotonicTime?
+    private var scheduled: (timer: LoopTimer, due: MonotonicTime)?
 
     init(firing signal: Signal, on loop: EventLoop) {
         self.loop = loop
         self.signal = signal
     }
 
-    func start(until deadline: Int64) {
+    func start(until deadline: MonotonicTime) {
         self.deadline = deadline
         if let scheduled, scheduled.due <= deadline { return }
         scheduled?.timer.cancel()
-        let delay = max(0, deadline - loop.clock.monotonicNanoseconds)
+        let delay = max(0, deadline - loop.clock.monotonic)
         scheduled = (loop.schedule(after: delay) { [weak self] in self?.check() }, deadline)
     }
 

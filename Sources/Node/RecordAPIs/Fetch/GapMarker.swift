@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import KafkaProtocol
+import Platform
 
 /// A control record that a fetch response has in place of its last offset's missing record.
 ///

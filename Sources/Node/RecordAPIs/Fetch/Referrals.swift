@@ -1,3 +1,4 @@
+import KafkaProtocol
 import Platform
 
 /// The followers to which the consumers of one connection were referred (KIP-392).
@@ -7,9 +8,9 @@ import Platform
 /// follower, so the leader serves it for a while.
 struct Referrals {
     private struct Referral {
-        let offset: Int64
-        let at: Int64
-        var staysUntil = Int64.min
+        let offset: Offset
+        let at: MonotonicTime
+        var staysUntil = MonotonicTime.min
     }
     /// The time within which a repeated offset means that the referral failed.
     ///
@@ -22,7 +23,7 @@ struct Referrals {
     private var referrals: [UInt64: Referral] = [:]
 
     /// Whether a consumer that asks for an offset may be sent to a follower.
-    mutating func mayRefer(_ groupID: UInt64, at offset: Int64, now: Int64) -> Bool {
+    mutating func mayRefer(_ groupID: UInt64, at offset: Offset, now: MonotonicTime) -> Bool {
         guard var known = referrals[groupID] else { return true }
         if now < known.staysUntil { return false }
         guard known.offset == offset, now - known.at < Self.memory else { return true }
@@ -32,7 +33,7 @@ struct Referrals {
     }
 
     /// Records that a consumer was referred to a follower for an offset.
-    mutating func refer(_ groupID: UInt64, at offset: Int64, now: Int64) {
+    mutating func refer(_ groupID: UInt64, at offset: Offset, now: MonotonicTime) {
         if referrals.count >= Self.most { referrals = [:] }
         referrals[groupID] = Referral(offset: offset, at: now)
     }

@@ -1,5 +1,6 @@
 import ClusterMetadata
 import ControlPlane
+import KafkaProtocol
 import KafkaServer
 import Platform
 import Security
@@ -12,8 +13,8 @@ package struct ClientAddresses: Sendable {
     package let image: MetadataImage
     /// The registered brokers that lack the listener; empty unless a listener is being added or
     /// removed.
-    package let unreachable: [Int32]
-    private let nodeID: Int32
+    package let unreachable: [NodeID]
+    private let nodeID: NodeID
     private let listener: ListenerSettings
 
     package init(for client: ClientConnection, in cache: MetadataCache) {
@@ -28,7 +29,7 @@ package struct ClientAddresses: Sendable {
 
     /// A broker's address; this node knows its own even at feature level 1, where the metadata
     /// lacks it.
-    package func address(of id: Int32) -> BrokerEndpoint? {
+    package func address(of id: NodeID) -> BrokerEndpoint? {
         id == nodeID
             ? BrokerEndpoint(listener.advertisedAddress)
             : image.broker(id)?.address(ofListener: listener.name)

@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import NodeCore
 
 /// The leader information for a client that asked the wrong node, which saves it a metadata request
@@ -11,7 +12,7 @@ package enum LeaderHints {
         among outcomes: some Sequence<Outcome>,
         leader: (Outcome) -> KnownLeader?
     ) -> [Endpoint] {
-        var ids: [Int32] = []
+        var ids: [NodeID] = []
         for outcome in outcomes {
             if let id = leader(outcome)?.id, !ids.contains(id) { ids.append(id) }
         }
@@ -20,7 +21,7 @@ package enum LeaderHints {
             guard let broker = addresses.image.broker(id), let address = addresses.address(of: id)
             else { return nil }
             var endpoint = Endpoint()
-            endpoint.nodeId = broker.id
+            endpoint.nodeId = broker.id.rawValue
             endpoint.host = address.host
             endpoint.port = Int32(address.port)
             endpoint.rack = broker.rack

@@ -18,7 +18,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
     // Unchecked: confined to its loop.
     private enum Destination: Equatable {
         case loop(Int)
-        case node(Int32)
+        case node(NodeID)
     }
 
     /// The batches that go to one destination together.
@@ -249,7 +249,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
     }
 
     /// Picks a call to another node; a node may get several calls, and small batches share one.
-    private func call(to node: Int32, adding bytes: Int, upTo limit: Int) -> Int {
+    private func call(to node: NodeID, adding bytes: Int, upTo limit: Int) -> Int {
         if let last = lastCall(to: .node(node)), bytes == 0 || calls[last].bytes + bytes <= limit {
             calls[last].bytes += bytes
             return last
@@ -292,7 +292,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         settle(call.tag, call.results)
     }
 
-    private func forward(_ callID: Int, to node: Int32, _ proxy: ProduceProxy) {
+    private func forward(_ callID: Int, to node: NodeID, _ proxy: ProduceProxy) {
         let passed = forwardedRequest(callID)
         // The version determines how the leader verifies, and which errors the client knows.
         let version =
@@ -435,14 +435,14 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
 extension ProduceResponse.PartitionProduceResponse {
     fileprivate mutating func describe(_ result: AppendResult, _ errors: inout RecordErrors) {
         errorCode = result.error.rawValue
-        baseOffset = result.baseOffset
+        baseOffset = result.baseOffset.rawValue
         logAppendTimeMs = result.logAppendTime
-        logStartOffset = result.logStartOffset
+        logStartOffset = result.logStartOffset.rawValue
         if let message = result.message { errorMessage = message }
         if result.rejectedRecords != nil { recordErrors = errors.take(of: result) }
         if let leader = result.leader, let id = leader.id {
-            currentLeader.leaderId = id
-            currentLeader.leaderEpoch = leader.epoch
+            currentLeader.leaderId = id.rawValue
+            currentLeader.leaderEpoch = leader.epoch.rawValue
         }
     }
 }
@@ -491,13 +491,13 @@ extension AppendResult {
             message: response.errorMessage,
             rejectedRecords: RecordErrors.rejectedRecords(in: response)
         )
-        baseOffset = response.baseOffset
+        baseOffset = Offset(response.baseOffset)
         logAppendTime = response.logAppendTimeMs
-        logStartOffset = response.logStartOffset
+        logStartOffset = Offset(response.logStartOffset)
         if response.currentLeader.leaderId >= 0 {
             leader = KnownLeader(
-                id: response.currentLeader.leaderId,
-                epoch: response.currentLeader.leaderEpoch
+                id: NodeID(response.currentLeader.leaderId),
+                epoch: LeaderEpoch(response.currentLeader.leaderEpoch)
             )
         }
     }

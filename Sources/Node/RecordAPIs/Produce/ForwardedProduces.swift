@@ -28,7 +28,7 @@ package actor ForwardedProduces: LoopActor, NodeCallHandler {
     private let gate: ProduceGate
     private let budget: MemoryBudget
     /// The produces that wait for the gate, in order; the first is being admitted.
-    private var line = Queue<(entry: Entry, arrival: Int64)>()
+    private var line = Queue<(entry: Entry, arrival: MonotonicTime)>()
 
     package init(
         _ handler: ProduceHandler,
@@ -93,7 +93,7 @@ package actor ForwardedProduces: LoopActor, NodeCallHandler {
     private func submit(_ entry: Entry) {
         if line.isEmpty, gate.isOpen { return append(entry, isAdmitted: true) }
         let isFirst = line.isEmpty
-        line.append((entry, loop.clock.monotonicNanoseconds))
+        line.append((entry, loop.clock.monotonic))
         if isFirst { Task(executorPreference: loop) { await self.admitLine() } }
     }
 

@@ -51,7 +51,7 @@ package final class ProduceHandler: CallbackHandler {
     ) {
         let loop = context.client.loop
         if context.access.isAudited, context.access.isUnrestricted {
-            barrier.produces[loop.index].superUserAt = loop.clock.monotonicNanoseconds
+            barrier.produces[loop.index].superUserAt = loop.clock.monotonic
         }
         plan(on: loop).start(
             request,

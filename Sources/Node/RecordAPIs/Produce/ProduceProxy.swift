@@ -41,9 +41,9 @@ package actor ProduceProxy: LoopActor {
     package nonisolated let loop: EventLoop
 
     private let calls: any NodeCalls
-    private let isLive: @Sendable (Int32) -> Bool
+    private let isLive: @Sendable (NodeID) -> Bool
     private let metrics: ProxyMetrics
-    private var lanes: [Int32: Lane] = [:]
+    private var lanes: [NodeID: Lane] = [:]
 
     /// Calls are made on `loop`; the closure returns whether a node is sending heartbeats.
     package init(
@@ -51,7 +51,7 @@ package actor ProduceProxy: LoopActor {
         calls: any NodeCalls,
         metrics: ProxyMetrics,
         limits: Limits = Limits(),
-        isLive: @escaping @Sendable (Int32) -> Bool
+        isLive: @escaping @Sendable (NodeID) -> Bool
     ) {
         self.loop = loop
         self.calls = calls
@@ -67,7 +67,7 @@ package actor ProduceProxy: LoopActor {
         _ request: ProduceRequest,
         version: Int16 = ForwardedProduce.version,
         of client: ForwardedClient? = nil,
-        to node: Int32
+        to node: NodeID
     ) async -> Outcome {
         let payload: ByteRope
         do {
@@ -83,14 +83,14 @@ package actor ProduceProxy: LoopActor {
             )
         }
         let timeout = Int64.milliseconds(Int64(max(0, request.timeoutMs)))
-        let deadline = loop.clock.monotonicNanoseconds + timeout
+        let deadline = loop.clock.monotonic + timeout
         return await forward(payload, to: node, until: deadline)
     }
 
     private func forward(
         _ payload: ByteRope,
-        to node: Int32,
-        until deadline: Int64
+        to node: NodeID,
+        until deadline: MonotonicTime
     ) async -> Outcome {
         let lane = lanes[node] ?? Lane()
         lanes[node] = lane
@@ -99,7 +99,7 @@ package actor ProduceProxy: LoopActor {
             lane.waiting.append(entry)
             send(in: lane, to: node)
             guard entry.state == .waiting else { return }
-            entry.timer = loop.schedule(after: deadline - loop.clock.monotonicNanoseconds) {
+            entry.timer = loop.schedule(after: deadline - loop.clock.monotonic) {
                 entry.end(
                     .failed(.requestTimedOut, "timed out in the queue for node \(node), the leader")
                 )
@@ -108,7 +108,7 @@ package actor ProduceProxy: LoopActor {
     }
 
     /// Sends waiting produces, as far as the limits allow.
-    private func send(in lane: Lane, to node: Int32) {
+    private func send(in lane: Lane, to node: NodeID) {
         while let entry = lane.takeNext(within: limits) {
             // Calls keep their order because a loop runs jobs in order, and each passes the same
             // awaits until it is sent: add no conditional `await` before that.
@@ -121,14 +121,14 @@ package actor ProduceProxy: LoopActor {
         }
     }
 
-    private func ask(_ node: Int32, _ entry: Lane.Entry) async -> Outcome {
+    private func ask(_ node: NodeID, _ entry: Lane.Entry) async -> Outcome {
         guard isLive(node) else {
             metrics.failures.increment()
             return .failed(.notLeaderOrFollower, "node \(node), the leader, is unreachable")
         }
         metrics.requests.increment()
         metrics.bytes.increment(by: entry.payload.count)
-        let left = max(0, entry.deadline - loop.clock.monotonicNanoseconds)
+        let left = max(0, entry.deadline - loop.clock.monotonic)
         do {
             let response = try await calls.call(
                 node,
@@ -146,7 +146,7 @@ package actor ProduceProxy: LoopActor {
         }
     }
 
-    private static func outcome(of error: PeerCallError, _ node: Int32) -> Outcome {
+    private static func outcome(of error: PeerCallError, _ node: NodeID) -> Outcome {
         let leader = "node \(node), the leader,"
         return switch error {
         case .timedOut: .failed(.requestTimedOut, "\(leader) did not respond in time")
@@ -174,7 +174,7 @@ private final class Lane {
         }
 
         let payload: ByteRope
-        let deadline: Int64
+        let deadline: MonotonicTime
         /// Fails the entry if it waits for too long.
         var timer: LoopTimer?
         private(set) var state = State.waiting
@@ -182,7 +182,7 @@ private final class Lane {
 
         init(
             _ payload: ByteRope,
-            until deadline: Int64,
+            until deadline: MonotonicTime,
             _ asking: UnsafeContinuation<ProduceProxy.Outcome, Never>
         ) {
             self.payload = payload

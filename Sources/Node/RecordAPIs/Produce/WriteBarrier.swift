@@ -44,7 +44,7 @@ package final class WriteBarrier: Sendable {
         _ open: OpenProduces,
         on shard: isolated PartitionShard
     ) async -> Bool {
-        let since = shard.loop.clock.monotonicNanoseconds - Self.superUserTime
+        let since = shard.loop.clock.monotonic - Self.superUserTime
         guard open.superUserAt < since else { return false }
         open.beginGeneration()
         return await wait(on: shard) { open.earlier == 0 } && open.superUserAt < since
@@ -54,16 +54,16 @@ package final class WriteBarrier: Sendable {
         let fenced = shard.partitions.values.filter { topics.contains($0.id.topic) }
         return await wait(on: shard) {
             fenced.allSatisfy {
-                $0.leaderEpoch == nil || $0.nextOffset <= $0.log.logEndOffset.rawValue
+                $0.leaderEpoch == nil || $0.nextOffset <= $0.log.logEndOffset
             }
         }
     }
 
     /// Polls, so that no produce has to check for a waiter.
     private func wait(on shard: isolated PartitionShard, until holds: () -> Bool) async -> Bool {
-        let deadline = shard.loop.clock.monotonicNanoseconds + Self.timeout
+        let deadline = shard.loop.clock.monotonic + Self.timeout
         while !holds() {
-            guard shard.loop.clock.monotonicNanoseconds < deadline else { return false }
+            guard shard.loop.clock.monotonic < deadline else { return false }
             await shard.loop.sleep(nanoseconds: .milliseconds(2))
         }
         return true
@@ -77,8 +77,8 @@ final class OpenProduces: @unchecked Sendable {
     private var current = 0
     /// The number of open produces from earlier generations.
     private(set) var earlier = 0
-    /// When a super user last began a produce, on the monotonic clock.
-    var superUserAt = Int64.min
+    /// When a super user last began a produce.
+    var superUserAt = MonotonicTime.min
 
     /// Counts a produce, and returns the generation to pass to ``end(_:)``.
     func begin() -> Int {

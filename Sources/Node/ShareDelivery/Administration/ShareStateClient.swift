@@ -111,10 +111,10 @@ package final class ShareStateClient: Sendable {
     private func callLeaders<Value: Sendable>(
         of partitions: [SharePartitionID],
         failure: (ErrorCode) -> Value,
-        start: (_ leader: Int32, ArraySlice<ShareTarget>) -> Task<[Value]?, Never>
+        start: (_ leader: NodeID, ArraySlice<ShareTarget>) -> Task<[Value]?, Never>
     ) async -> [Value] {
         var results = partitions.map { _ in failure(.requestTimedOut) }
-        var byNode: [Int32: [ShareTarget]] = [:]
+        var byNode: [NodeID: [ShareTarget]] = [:]
         let image = environment.published.current
         for (index, id) in partitions.enumerated() {
             do throws(ShareError) {
@@ -147,7 +147,7 @@ package final class ShareStateClient: Sendable {
     private func send<Request, Response>(
         _ call: NodeCall<Request, Response>,
         _ request: Request,
-        to node: Int32
+        to node: NodeID
     ) async -> Response? {
         try? await environment.calls()?.send(call, request, to: node, within: Self.timeout)
     }

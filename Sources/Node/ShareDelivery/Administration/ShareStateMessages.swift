@@ -3,6 +3,7 @@ import ClusterMetadata
 import KafkaProtocol
 import KafkaWire
 import NodeCore
+import Platform
 
 /// A request from a group's coordinator to a partition's leader.
 package struct ShareStateChange: Sendable, Equatable {
@@ -16,10 +17,11 @@ package struct ShareStateChange: Sendable, Equatable {
     package let topicID: KafkaUUID
     package let partition: Int32
     /// Repeating an epoch changes nothing, a higher one replaces the state, and a lower one is fenced.
-    package let stateEpoch: Int64
+    package let stateEpoch: ShareStateEpoch
     package let action: Action
 
-    package init(topicID: KafkaUUID, partition: Int32, stateEpoch: Int64, action: Action) {
+    package init(topicID: KafkaUUID, partition: Int32, stateEpoch: ShareStateEpoch, action: Action)
+    {
         self.topicID = topicID
         self.partition = partition
         self.stateEpoch = stateEpoch
@@ -59,9 +61,9 @@ extension ShareStateChange.Action: BinaryCodable {
 /// A share group's progress in one partition.
 package struct SharePartitionSummary: Sendable, Equatable, BinaryCodable {
     package var error: ErrorCode
-    package var leaderEpoch: Int32 = -1
+    package var leaderEpoch: LeaderEpoch = -1
     /// -1 where the group has not started.
-    package var startOffset: Int64 = -1
+    package var startOffset: Offset = -1
     /// Unsettled offsets, including those in flight; markers count until the group has passed them.
     package var lag: Int64 = -1
     package var inFlight: Int64 = 0

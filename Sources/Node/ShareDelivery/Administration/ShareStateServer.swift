@@ -31,7 +31,7 @@ struct ShareStateServer: NodeCallHandler {
 
     struct Change: Sendable, BinaryCodable {
         let groupID: UInt64
-        let stateEpoch: Int64
+        let stateEpoch: ShareStateEpoch
         let action: ShareStateChange.Action
 
         static let layout = Layout(Self.init, \.groupID, \.stateEpoch, \.action)
@@ -161,11 +161,11 @@ struct ShareStateServer: NodeCallHandler {
                     guard let saved = try? ShareProgress(decoding: bytes) else {
                         throw ShareError(.corruptMessage)
                     }
-                    let end = partition.log.logEndOffset.rawValue
+                    let end = partition.log.logEndOffset
                     decided = .restore(saved.restarted(in: stateEpoch, end: end))
                 }
                 if keepsJobs(of: group, before: action, in: partition, shard.context) {
-                    let compacted = CompactionState(partition.log.sections).upTo.rawValue
+                    let compacted = CompactionState(partition.log.sections).upTo
                     try await commit(
                         ShareCommand(
                             group: group,
@@ -229,9 +229,9 @@ struct ShareStateServer: NodeCallHandler {
         for start: ShareStart,
         in partition: Partition,
         _ context: ShareContext
-    ) async throws(ShareError) -> Int64 {
+    ) async throws(ShareError) -> Offset {
         let (first, end) = (
-            partition.log.visibleStartOffset.rawValue, partition.log.logEndOffset.rawValue
+            partition.log.visibleStartOffset, partition.log.logEndOffset
         )
         switch start {
         case .latest: return end
@@ -242,9 +242,9 @@ struct ShareStateServer: NodeCallHandler {
             let found = await context.shard?.offset(
                 of: partition.id,
                 group: partition.groupID,
-                .time(max(clock.wallMilliseconds, milliseconds) - milliseconds),
+                .time(max(clock.wall.rawValue, milliseconds) - milliseconds),
                 clientEpoch: -1,
-                until: clock.monotonicNanoseconds + searchTimeout
+                until: clock.monotonic + searchTimeout
             )
             guard let found, found.error == .none else {
                 throw ShareError(found?.error ?? .notLeaderOrFollower)

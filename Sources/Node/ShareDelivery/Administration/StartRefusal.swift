@@ -12,15 +12,15 @@ struct StartRefusal {
     private static let lifetime = Int64.seconds(10)
 
     private let message: String
-    private let expiry: Int64
+    private let expiry: MonotonicTime
 
-    /// `nil` if the group may start; times are nanoseconds of the monotonic clock.
+    /// `nil` if the group may start.
     init?(
         of group: String,
         in partition: TopicPartition,
         _ table: ShareTable,
         memory: MemoryShare,
-        now: Int64
+        now: MonotonicTime
     ) {
         // Each partition may always have one group, so that some backlogs cannot keep all other
         // groups out.
@@ -41,5 +41,5 @@ struct StartRefusal {
     }
 
     /// `nil` once the coordinator has stopped asking.
-    func failure(at now: Int64) -> String? { now < expiry ? message : nil }
+    func failure(at now: MonotonicTime) -> String? { now < expiry ? message : nil }
 }

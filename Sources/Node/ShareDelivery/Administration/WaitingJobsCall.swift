@@ -77,7 +77,7 @@ extension WaitingJob: BinaryCodable {
     package static let layout = Layout(
         Self.init(offset:due:deliveries:reason:),
         fields: Field(\.offset),
-        Field(\.due, as: Int64.layout.orNegative),
+        Field(\.due, as: Int64.layout.orNegative.typed(as: ClusterTime.self)),
         Field(\.deliveries),
         Field(\.reason)
     )

@@ -7,17 +7,17 @@ import Synchronization
 package final class ArchiveHold: Sendable {
     private let clock: any Clock
     /// When each hold ends by itself, by its id.
-    private let expiries = Mutex<[UInt64: Int64]>([:])
+    private let expiries = Mutex<[UInt64: MonotonicTime]>([:])
 
     init(clock: any Clock) { self.clock = clock }
 
     var isHeld: Bool {
-        let now = clock.monotonicNanoseconds
+        let now = clock.monotonic
         return expiries.withLock { $0.values.contains { $0 > now } }
     }
 
     package func begin(_ id: UInt64, milliseconds: Int64) {
-        let now = clock.monotonicNanoseconds
+        let now = clock.monotonic
         expiries.withLock {
             $0 = $0.filter { $0.value > now }
             $0[id] = now + .milliseconds(milliseconds)
@@ -27,6 +27,6 @@ package final class ArchiveHold: Sendable {
     /// - Returns: Whether the hold has lasted until now.
     @discardableResult
     package func end(_ id: UInt64) -> Bool {
-        expiries.withLock { $0.removeValue(forKey: id) ?? .min } > clock.monotonicNanoseconds
+        expiries.withLock { $0.removeValue(forKey: id) ?? .min } > clock.monotonic
     }
 }

@@ -3,6 +3,7 @@ import Compression
 import KafkaProtocol
 import KafkaWire
 import Partitions
+import Platform
 
 /// The letter for one record (KIP-1191), before it is part of a batch.
 struct DeadLetter {
@@ -60,11 +61,11 @@ struct DeadLetter {
     /// Follows the reason in the message.
     var note = ""
     var omission: Omission?
-    let offset: Int64
+    let offset: Offset
     let cause: ArchiveCause
     private let deliveries: Int16
 
-    init(offset: Int64, deliveries: Int16, cause: ArchiveCause) {
+    init(offset: Offset, deliveries: Int16, cause: ArchiveCause) {
         (self.offset, self.deliveries, self.cause) = (offset, deliveries, cause)
     }
 
@@ -91,7 +92,7 @@ struct DeadLetter {
         }
         add("topic", ByteSlice(format.source.topic))
         add("partition", ByteSlice(String(format.source.partition)))
-        add("offset", ByteSlice(String(offset)))
+        add("offset", ByteSlice(offset.description))
         add("group", ByteSlice(format.group.wireBytes))
         add("delivery.count", ByteSlice(String(deliveries)))
         add("message", ByteSlice(reason + note))

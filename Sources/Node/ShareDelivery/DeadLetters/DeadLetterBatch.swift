@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Platform
 
 /// One append to a dead-letter topic, and its effects once it is committed.
 struct DeadLetterBatch: Sendable {
@@ -9,16 +10,16 @@ struct DeadLetterBatch: Sendable {
     private(set) var settled: [ShareUpdate] = []
     /// By the first offset of an unreadable batch, the note with which later letters point to its
     /// bytes.
-    var preserved: [Int64: String] = [:]
-    private(set) var incidents: [DeadLetterIncident: (firstOffset: Int64, count: Int)] = [:]
+    var preserved: [Offset: String] = [:]
+    private(set) var incidents: [DeadLetterIncident: (firstOffset: Offset, count: Int)] = [:]
 
-    mutating func settle(_ offset: Int64, as outcome: ShareUpdate.Outcome) {
+    mutating func settle(_ offset: Offset, as outcome: ShareUpdate.Outcome) {
         guard let last = settled.last, last.offsets.upperBound == offset, last.outcome == outcome
         else { return settled.append(ShareUpdate(offset..<offset + 1, outcome)) }
         settled[settled.count - 1].offsets = last.offsets.lowerBound..<offset + 1
     }
 
-    mutating func count(_ incident: DeadLetterIncident, at offset: Int64) {
+    mutating func count(_ incident: DeadLetterIncident, at offset: Offset) {
         incidents[incident, default: (offset, 0)].count += 1
     }
 }

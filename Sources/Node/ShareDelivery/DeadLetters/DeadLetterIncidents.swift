@@ -23,7 +23,7 @@ final class DeadLetterIncidents: Sendable {
     private let incomplete: Counter
     private let circles: Counter
     /// When each warning ends; a warning has a timer exactly while it has an entry.
-    private let ends = Mutex<[DeadLetterIncident: Int64]>([:])
+    private let ends = Mutex<[DeadLetterIncident: MonotonicTime]>([:])
 
     init(_ environment: ShardEnvironment, clock: any Clock, metrics: MetricsRegistry) {
         (conditions, log) = (environment.conditions, environment.log)
@@ -50,7 +50,7 @@ final class DeadLetterIncidents: Sendable {
             limiter.limited { _ in
                 log.warning("a record has no whole dead letter", ["detail": condition.message])
             }
-            let end = loop.clock.monotonicNanoseconds + Self.shownFor
+            let end = loop.clock.monotonic + Self.shownFor
             let hasTimer = ends.withLock {
                 conditions.set("dead_letter.\(incident)", to: condition)
                 return $0.updateValue(end, forKey: incident) != nil
@@ -60,7 +60,7 @@ final class DeadLetterIncidents: Sendable {
     }
 
     private func expire(_ incident: DeadLetterIncident, on loop: EventLoop) {
-        let now = loop.clock.monotonicNanoseconds
+        let now = loop.clock.monotonic
         let remaining: Int64? = ends.withLock {
             if let end = $0[incident], end > now { return end - now }
             $0[incident] = nil
@@ -75,7 +75,7 @@ final class DeadLetterIncidents: Sendable {
 
     private static func condition(
         of incident: DeadLetterIncident,
-        at offset: Int64,
+        at offset: Offset,
         _ format: DeadLetter.Format
     ) -> NodeCondition {
         let record =

@@ -19,7 +19,7 @@ struct DeadLetterRound: ~Copyable {
 
     private let format: DeadLetter.Format
     private var owed: ArraySlice<ShareUpdate>
-    private var preserved: [Int64: String]
+    private var preserved: [Offset: String]
     private var finished: [DeadLetterBatch] = []
     private var current = DeadLetterBatch()
     private var builder: RecordBatchBuilder
@@ -28,7 +28,8 @@ struct DeadLetterRound: ~Copyable {
     private var codec = Codec.none
     private var letterBytes = 0
 
-    private init(_ owed: [ShareUpdate], _ format: DeadLetter.Format, _ preserved: [Int64: String]) {
+    private init(_ owed: [ShareUpdate], _ format: DeadLetter.Format, _ preserved: [Offset: String])
+    {
         self.format = format
         self.owed = owed[...]
         self.preserved = preserved
@@ -43,11 +44,11 @@ struct DeadLetterRound: ~Copyable {
         for ranges: [ShareUpdate],
         from batches: [DataBatch],
         _ format: DeadLetter.Format,
-        preserved: [Int64: String] = [:],
+        preserved: [Offset: String] = [:],
         decoder: RecordDecoder
     ) -> [DeadLetterBatch] {
         var round = Self(ranges, format, preserved)
-        var (decoded, end) = (0, Int64.max)
+        var (decoded, end) = (0, Offset.max)
         for data in batches {
             round.addMissing(before: data.offsets.lowerBound)
             guard decoded < CodecWorker.bytesPerJob else {
@@ -64,7 +65,7 @@ struct DeadLetterRound: ~Copyable {
     }
 
     /// The first record that is owed, unless the round is full.
-    private func next(before end: Int64) -> DeadLetter? {
+    private func next(before end: Offset) -> DeadLetter? {
         guard letterBytes < Self.maxLetterBytes, finished.count < Self.maxBatches,
             let range = owed.first, range.offsets.lowerBound < end,
             case .archiving(let deliveries, let cause) = range.outcome
@@ -117,7 +118,7 @@ struct DeadLetterRound: ~Copyable {
             for _ in 0..<count {
                 let start = walker
                 guard let record = try? walker.next() else { return }
-                let offset = data.batch.offset(of: record).rawValue
+                let offset = data.batch.offset(of: record)
                 guard let first = owed.first else { return }
                 if first.offsets.lowerBound > offset { continue }
                 addAbsent(from: data, before: offset, failure: failure)
@@ -168,7 +169,7 @@ struct DeadLetterRound: ~Copyable {
         }
     }
 
-    private mutating func addMissing(before end: Int64) {
+    private mutating func addMissing(before end: Offset) {
         while var letter = next(before: end) {
             letter.note = "; the topic no longer has the record"
             add(letter, from: nil)
@@ -176,7 +177,7 @@ struct DeadLetterRound: ~Copyable {
     }
 
     /// For offsets of the batch without a record; with a `failure`, it may hold them nevertheless.
-    private mutating func addAbsent(from data: DataBatch, before end: Int64, failure: String?) {
+    private mutating func addAbsent(from data: DataBatch, before end: Offset, failure: String?) {
         guard let failure else { return addMissing(before: end) }
         while var letter = next(before: end) {
             (letter.note, letter.omission) = (
@@ -243,8 +244,8 @@ struct DeadLetterRound: ~Copyable {
             isReduced
             ? DeadLetter.batchTooLarge
             : ", and is the value of the letter for offset \(letter.offset)"
-        preserved[origin.baseOffset.rawValue] = whereabouts
-        current.preserved[origin.baseOffset.rawValue] = whereabouts
+        preserved[origin.baseOffset] = whereabouts
+        current.preserved[origin.baseOffset] = whereabouts
     }
 
     private mutating func finishBatch() {

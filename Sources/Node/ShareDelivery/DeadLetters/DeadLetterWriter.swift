@@ -27,8 +27,8 @@ final class DeadLetterWriter: @unchecked Sendable {
     private let context: ShareContext
     private(set) var isWriting = false
     /// The unreadable batches whose bytes this topic has been given.
-    private var preserved: (topic: String, batches: [Int64: String]) = ("", [:])
-    private var failure: (since: Int64, error: ShareError)?
+    private var preserved: (topic: String, batches: [Offset: String]) = ("", [:])
+    private var failure: (since: MonotonicTime, error: ShareError)?
 
     init(of owner: SharePartition) {
         self.owner = owner
@@ -38,7 +38,7 @@ final class DeadLetterWriter: @unchecked Sendable {
     /// Why letters have not been written for a while.
     var stallReason: String? {
         guard let failure,
-            context.loop.clock.monotonicNanoseconds - failure.since > Self.reportedAfter
+            context.loop.clock.monotonic - failure.since > Self.reportedAfter
         else { return nil }
         return
             "the dead letters of share group \(owner.group.wireText.prefix(255).debugDescription)"
@@ -66,7 +66,7 @@ final class DeadLetterWriter: @unchecked Sendable {
                 failure = nil
             } catch {
                 CoverageMark.deadLettersRetried.hit()
-                failure = (failure?.since ?? context.loop.clock.monotonicNanoseconds, error)
+                failure = (failure?.since ?? context.loop.clock.monotonic, error)
                 // Each attempt may read and build a whole round.
                 await context.loop.sleep(
                     nanoseconds: (stallReason == nil ? 1 : 5) * Self.retryInterval
@@ -171,7 +171,7 @@ final class DeadLetterWriter: @unchecked Sendable {
         _ format: DeadLetter.Format
     ) async throws(ShareError) -> [DeadLetterBatch] {
         let first = ranges[0].offsets.lowerBound
-        var (end, batches) = (owner.partition.log.visibleStartOffset.rawValue, [DataBatch]())
+        var (end, batches) = (owner.partition.log.visibleStartOffset, [DataBatch]())
         if first >= end {
             let excerpt = try await context.read(
                 owner.partition,

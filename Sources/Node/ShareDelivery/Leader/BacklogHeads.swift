@@ -12,7 +12,7 @@ final class BacklogHeads {
     }
 
     private struct Key: Hashable {
-        let offset: Int64
+        let offset: Offset
         let readsCommitted: Bool
     }
 
@@ -26,7 +26,7 @@ final class BacklogHeads {
     }
 
     /// `nil` if the log cannot be read there now.
-    func head(at offset: Int64, readsCommitted: Bool) async -> Head? {
+    func head(at offset: Offset, readsCommitted: Bool) async -> Head? {
         let key = Key(offset: offset, readsCommitted: readsCommitted)
         if let head = known[key] { return head }
         let excerpt = try? await context.read(
@@ -45,5 +45,7 @@ final class BacklogHeads {
         return known[key]
     }
 
-    func keep(only offsets: Set<Int64>) { known = known.filter { offsets.contains($0.key.offset) } }
+    func keep(only offsets: Set<Offset>) {
+        known = known.filter { offsets.contains($0.key.offset) }
+    }
 }

@@ -9,16 +9,15 @@ struct LeadershipCheck {
     /// process.
     private static let validity = Int64.milliseconds(100)
 
-    private var began = Int64.min
-    private var validUntil = Int64.min
+    private var began = MonotonicTime.min
+    private var validUntil = MonotonicTime.min
 
-    /// All times are nanoseconds of the monotonic clock.
-    mutating func confirmed(byRoundFrom start: Int64, now: Int64) {
+    mutating func confirmed(byRoundFrom start: MonotonicTime, now: MonotonicTime) {
         began = max(began, start)
         validUntil = now + Self.validity
     }
 
-    func covers(fetchFrom arrival: Int64, now: Int64) -> Bool {
+    func covers(fetchFrom arrival: MonotonicTime, now: MonotonicTime) -> Bool {
         began >= arrival && now <= validUntil
     }
 }

@@ -8,7 +8,7 @@ import Platform
 final class LedPartition: @unchecked Sendable {
     // Unchecked: confined to the partition's loop.
     let partition: Partition
-    private let leaderEpoch: Int32
+    private let leaderEpoch: LeaderEpoch
     private let context: ShareContext
     /// The groups in use, in the order of their first use.
     private(set) var active: [SharePartition] = []
@@ -17,7 +17,7 @@ final class LedPartition: @unchecked Sendable {
     /// The latest refusal to start a group.
     private(set) var refusal: StartRefusal?
 
-    init(_ partition: Partition, leaderEpoch: Int32, _ context: ShareContext) {
+    init(_ partition: Partition, leaderEpoch: LeaderEpoch, _ context: ShareContext) {
         self.partition = partition
         self.leaderEpoch = leaderEpoch
         self.context = context
@@ -50,7 +50,7 @@ final class LedPartition: @unchecked Sendable {
             in: partition.id,
             partition.log.shares,
             memory: context.memory,
-            now: context.loop.clock.monotonicNanoseconds
+            now: context.loop.clock.monotonic
         )
         guard let found else { return }
         refusal = found
@@ -74,7 +74,7 @@ final class LedPartition: @unchecked Sendable {
     }
 
     private func mayWait(_ group: String, _ progress: ShareProgress) -> Bool {
-        start(of: progress) < partition.log.logEndOffset.rawValue
+        start(of: progress) < partition.log.logEndOffset
             && context.configurations[group].hasWaits
     }
 
@@ -83,8 +83,8 @@ final class LedPartition: @unchecked Sendable {
         active.removeAll { $0.isRetired }
     }
 
-    private func start(of progress: ShareProgress) -> Int64 {
-        progress.firstUnsettled(from: partition.log.visibleStartOffset.rawValue)
+    private func start(of progress: ShareProgress) -> Offset {
+        progress.firstUnsettled(from: partition.log.visibleStartOffset)
     }
 
     /// The start offset is -1 for a group that has not started here.
@@ -99,13 +99,13 @@ final class LedPartition: @unchecked Sendable {
         summary.leaderEpoch = leaderEpoch
         let log = partition.log
         let isCommitted = context.configurations[group].readsCommitted
-        let logEnd = (isCommitted ? log.lastStableOffset : log.logEndOffset).rawValue
+        let logEnd = isCommitted ? log.lastStableOffset : log.logEndOffset
         let isMirror = partition.configuration.mirror.isUnpromoted
         if !isMirror, await needsRead(group, before: logEnd) {
             await (try? activate(group))?.readAhead(to: logEnd)
         }
         guard let progress = log.shares.groups[group] else { return (summary, nil) }
-        let (logStart, start) = (log.visibleStartOffset.rawValue, start(of: progress))
+        let (logStart, start) = (log.visibleStartOffset, start(of: progress))
         let end = max(start, logEnd)
         summary.startOffset = start
         summary.lag = progress.unsettledCount(in: start..<end)
@@ -133,7 +133,7 @@ final class LedPartition: @unchecked Sendable {
     }
 
     /// Whether unread offsets would count as ready, though they wait or hold no job.
-    private func needsRead(_ group: String, before end: Int64) async -> Bool {
+    private func needsRead(_ group: String, before end: Offset) async -> Bool {
         guard let progress = partition.log.shares.groups[group] else { return false }
         if mayWait(group, progress) { return true }
         guard start(of: progress) < end else { return false }

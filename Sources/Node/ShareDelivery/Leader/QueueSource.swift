@@ -4,6 +4,7 @@ import KafkaProtocol
 import LogStorage
 import NodeCore
 import Partitions
+import Platform
 
 /// Supplies a ``ShareQueue`` with excerpts of its partition's log, and with its limits.
 struct QueueSource {
@@ -26,11 +27,11 @@ struct QueueSource {
 
     /// Compaction may have removed records below this offset; 0 while a group's start does not
     /// record that.
-    var compactedEnd: Int64 { isLevel4 ? CompactionState(partition.log.sections).upTo.rawValue : 0 }
+    var compactedEnd: Offset { isLevel4 ? CompactionState(partition.log.sections).upTo : 0 }
 
-    func end(for configuration: ShareGroupConfiguration) -> Int64 {
+    func end(for configuration: ShareGroupConfiguration) -> Offset {
         let log = partition.log
-        return (configuration.readsCommitted ? log.lastStableOffset : log.logEndOffset).rawValue
+        return configuration.readsCommitted ? log.lastStableOffset : log.logEndOffset
     }
 
     /// `stateBytes` and `keyBytes` are the sizes of the group's committed ranges and of its
@@ -62,14 +63,13 @@ struct QueueSource {
 
     /// The first of `offsets`, indexed for the group; `nil` if nothing can be read now.
     func read(
-        _ offsets: Range<Int64>,
+        _ offsets: Range<Offset>,
         for configuration: ShareGroupConfiguration
     ) async throws(ShareError) -> LogExcerpt? {
         var maxBytes = isShortOfMemory ? Self.leastBytes : Self.readBytes
         let isBounded = offsets.upperBound < end(for: configuration)
-        if isBounded, offsets.lowerBound >= partition.log.logStartOffset.rawValue {
-            let wanted = Offset(offsets.lowerBound)..<Offset(offsets.upperBound)
-            maxBytes = min(maxBytes, Self.leastBytes + partition.log.estimatedBytes(of: wanted))
+        if isBounded, offsets.lowerBound >= partition.log.logStartOffset {
+            maxBytes = min(maxBytes, Self.leastBytes + partition.log.estimatedBytes(of: offsets))
         }
         let found = try await context.read(
             partition,

@@ -36,8 +36,8 @@ final class ShareContext: @unchecked Sendable {
 
     var now: ClockReading {
         ClockReading(
-            wall: environment.clusterClock.present,
-            monotonic: loop.clock.monotonicNanoseconds / .milliseconds(1)
+            clusterTime: environment.clusterClock.present,
+            monotonic: loop.clock.uptime
         )
     }
 
@@ -51,7 +51,7 @@ final class ShareContext: @unchecked Sendable {
     ///   only just ended, or goes on because `awaitsDownload` is false.
     func read(
         _ partition: Partition,
-        from offset: Int64,
+        from offset: Offset,
         maxBytes: Int,
         committed: Bool,
         awaitsDownload: Bool = true

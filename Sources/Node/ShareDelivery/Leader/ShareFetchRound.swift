@@ -1,4 +1,5 @@
 import NodeCore
+import Platform
 
 /// A partition of a request: its Raft group, and its place in the request's own list.
 package struct ShareTarget: Sendable {
@@ -14,8 +15,8 @@ package struct ShareTarget: Sendable {
 /// One pass of a fetch over its partitions; it is handed from shard to shard.
 package struct ShareFetchRound: Sendable {
     let member: ShareMember
-    /// When the request arrived, by the monotonic clock.
-    let arrival: Int64
+    /// When the request arrived.
+    let arrival: MonotonicTime
     /// Fired when another round may find something.
     let signal: Signal
     package internal(set) var limits: DeliveryLimits
@@ -23,7 +24,12 @@ package struct ShareFetchRound: Sendable {
     /// There are records, and a read or a check of the leadership is under way for them.
     package internal(set) var expectsRecords = false
 
-    package init(member: ShareMember, limits: DeliveryLimits, arrival: Int64, signal: Signal) {
+    package init(
+        member: ShareMember,
+        limits: DeliveryLimits,
+        arrival: MonotonicTime,
+        signal: Signal
+    ) {
         self.member = member
         self.limits = limits
         self.arrival = arrival

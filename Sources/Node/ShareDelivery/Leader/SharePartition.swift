@@ -35,8 +35,8 @@ final class SharePartition: @unchecked Sendable {
     let group: String
     let partition: Partition
     let context: ShareContext
-    private let stateEpoch: Int64
-    private let leaderEpoch: Int32
+    private let stateEpoch: ShareStateEpoch
+    private let leaderEpoch: LeaderEpoch
     private var state = State.serving
     private let source: QueueSource
     private var queue: ShareQueue
@@ -50,18 +50,18 @@ final class SharePartition: @unchecked Sendable {
     /// The acknowledgements whose updates are not proposed yet.
     private var acknowledgements: [AcknowledgementWait.Slot] = []
     private var proposalCount = 0
-    private var timer: (timer: LoopTimer, due: Int64)?
+    private var timer: (timer: LoopTimer, due: Uptime)?
     private var readError: ShareError?
     private var (isReading, isConfirming, isProposalDue) = (false, false, false)
-    /// By the monotonic clock: its start, and the last acquisition or acknowledgement.
-    private let startTime: Int64
-    private var lastUse: Int64?
+    /// Its start, and the last acquisition or acknowledgement.
+    private let startTime: MonotonicTime
+    private var lastUse: MonotonicTime?
 
     init(
         _ group: String,
         _ progress: ShareProgress,
         in partition: Partition,
-        leaderEpoch: Int32,
+        leaderEpoch: LeaderEpoch,
         _ context: ShareContext
     ) {
         self.group = group
@@ -74,7 +74,7 @@ final class SharePartition: @unchecked Sendable {
         source = QueueSource(partition: partition, context: context)
         queue = ShareQueue(progress, configuration, source.limits(for: configuration))
         charge = MemoryCharge(to: context.memory)
-        startTime = context.loop.clock.monotonicNanoseconds
+        startTime = context.loop.clock.monotonic
         if !progress.ranges.isEmpty { CoverageMark.shareRangesResumed.hit() }
         deadLetters.start()
     }
@@ -93,7 +93,7 @@ final class SharePartition: @unchecked Sendable {
         partition.log.shares.groups[group].flatMap { $0.stateEpoch == stateEpoch ? $0 : nil }
     }
 
-    private var clock: Int64 { context.loop.clock.monotonicNanoseconds }
+    private var clock: MonotonicTime { context.loop.clock.monotonic }
 
     /// Whether a member has used it; without members it retires after a minute.
     var isInUse: Bool { lastUse != nil || !fetches.isEmpty }
@@ -125,9 +125,9 @@ final class SharePartition: @unchecked Sendable {
             queue.limits = source.limits(for: configuration)
         }
         // After an undo, the successor finds the withheld records in the committed state.
-        let visibleStart = partition.log.visibleStartOffset.rawValue
+        let visibleStart = partition.log.visibleStartOffset
         guard visibleStart >= queue.visibleStart else { return retire() }
-        queue.expire(before: partition.log.logStartOffset.rawValue, progress)
+        queue.expire(before: partition.log.logStartOffset, progress)
         queue.withhold(before: visibleStart, progress)
     }
 
@@ -192,7 +192,7 @@ final class SharePartition: @unchecked Sendable {
     }
 
     /// Has the unsettled records below `offset` become dead letters; needs feature level 4.
-    func archiveOverdue(before offset: Int64) {
+    func archiveOverdue(before offset: Offset) {
         guard state == .serving else { return }
         queue.archiveOverdue(before: offset)
         proceed()
@@ -222,7 +222,7 @@ final class SharePartition: @unchecked Sendable {
     // MARK: Waiting records
 
     /// Reads up to `end` without a fetch, as far as the window has space; waits for a tenth of a second at most.
-    func readAhead(to end: Int64) async {
+    func readAhead(to end: Offset) async {
         read()
         for _ in 0..<20 where isReading && queue.reader.cursor < end {
             await context.loop.sleep(nanoseconds: .milliseconds(5))
@@ -230,19 +230,19 @@ final class SharePartition: @unchecked Sendable {
     }
 
     /// Whether it is still reading towards `end`, and has found nothing for a member so far.
-    func isSearching(before end: Int64) -> Bool {
+    func isSearching(before end: Offset) -> Bool {
         isReading && queue.reader.cursor < end && window.deliverableCount + window.lockedCount == 0
     }
 
     /// Counts the waiting records among those that have been read.
-    func waitingCount(before end: Int64) -> Int64 {
+    func waitingCount(before end: Offset) -> Int64 {
         progress.map { queue.waiting($0, now: context.now).count(before: end) } ?? 0
     }
 
     /// Returns the oldest waiting jobs; possibly not all of them if they lie far apart.
     func waitingJobs(limit: Int) async -> [WaitingJob] {
         await readAhead(to: source.end(for: queue.configuration))
-        var (jobs, next) = ([WaitingJob](), Int64(0))
+        var (jobs, next) = ([WaitingJob](), Offset(0))
         for _ in 0..<64 where jobs.count < limit {
             guard let before = progress,
                 let first = queue.waiting(before, now: context.now).firstOffset(from: next),
@@ -300,7 +300,7 @@ final class SharePartition: @unchecked Sendable {
 
     /// Calls `completion` on the loop, with `nil` once the updates are committed and have applied.
     func propose(_ updates: [ShareUpdate], _ completion: @escaping (ShareError?) -> Void) {
-        guard progress != nil, partition.replica.takesProposals(in: Term(UInt64(leaderEpoch)))
+        guard progress != nil, partition.replica.takesProposals(in: leaderEpoch.term)
         else {
             retire()
             return completion(ShareError(.notLeaderOrFollower))
@@ -324,7 +324,7 @@ final class SharePartition: @unchecked Sendable {
         }
     }
 
-    private func committed(_ updates: [ShareUpdate], proposedAt start: Int64) {
+    private func committed(_ updates: [ShareUpdate], proposedAt start: MonotonicTime) {
         guard progress != nil else { return retire() }
         leadership.confirmed(byRoundFrom: start, now: clock)
         queue.committed(updates, now: context.now)
@@ -411,7 +411,7 @@ final class SharePartition: @unchecked Sendable {
     }
 
     /// - Returns: False if nothing could be read.
-    private func admitRecords(at offsets: Range<Int64>) async -> Bool {
+    private func admitRecords(at offsets: Range<Offset>) async -> Bool {
         let excerpt: LogExcerpt
         do {
             guard let found = try await source.read(offsets, for: queue.configuration) else {

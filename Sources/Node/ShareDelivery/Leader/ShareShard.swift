@@ -148,7 +148,7 @@ package actor ShareShard: LoopActor {
     }
 
     private func reportIssues() {
-        let (partitions, now) = (sorted, loop.clock.monotonicNanoseconds)
+        let (partitions, now) = (sorted, loop.clock.monotonic)
         report("dead_letters", partitions.flatMap(\.active).compactMap(\.deadLetterFailure))
         report("share_state_full", partitions.flatMap(\.active).compactMap(\.stall))
         let refusals = partitions.compactMap { $0.refusal?.failure(at: now) }
@@ -187,7 +187,7 @@ package actor ShareShard: LoopActor {
             JobLosses.record(expired, in: led.partition, context.environment)
         }
         metrics.set(samples, of: loop.index)
-        monitor.update(readings, of: loop.index, now: loop.clock.monotonicNanoseconds)
+        monitor.update(readings, of: loop.index, now: loop.clock.monotonic)
     }
 
     private func leadershipChanged(of partition: Partition, leads: Bool) {
@@ -205,7 +205,7 @@ package actor ShareShard: LoopActor {
 }
 
 extension ShareShard: CommitObserver {
-    package nonisolated func leadershipChanged(of partition: Partition, to epoch: Int32?) {
+    package nonisolated func leadershipChanged(of partition: Partition, to epoch: LeaderEpoch?) {
         onLoop { $0.leadershipChanged(of: partition, leads: epoch != nil) }
     }
 

@@ -10,12 +10,12 @@ struct BatchCache {
     private var batches: [DataBatch] = []
     private(set) var byteCount = 0
 
-    func index(of offset: Int64) -> Int? {
+    func index(of offset: Offset) -> Int? {
         let index = batches.firstPosition { $0.offsets.upperBound > offset }
         return index < batches.count && batches[index].offsets.lowerBound <= offset ? index : nil
     }
 
-    func offsets(at index: Int) -> Range<Int64> { batches[index].offsets }
+    func offsets(at index: Int) -> Range<Offset> { batches[index].offsets }
 
     /// Keeps the new batches regardless of the limit, and drops all earlier ones if it is exceeded.
     mutating func insert(_ new: [DataBatch], bufferBytes: Int, limit: Int) {
@@ -31,7 +31,7 @@ struct BatchCache {
     }
 
     /// Drops the batches within `offsets` of which the window has no record left.
-    mutating func removeSettled(in offsets: Range<Int64>, of window: RecordWindow) {
+    mutating func removeSettled(in offsets: Range<Offset>, of window: RecordWindow) {
         let indices = indices(of: offsets)
         let kept = batches[indices].filter { window.hasRecord(in: $0.offsets) }
         guard kept.count < indices.count else { return }
@@ -46,7 +46,7 @@ struct BatchCache {
 
     /// Returns the bytes to send for some records of a batch: the whole batch, unless it is cheap
     /// to send less.
-    mutating func bytes(at index: Int, for offsets: [Range<Int64>]) -> ByteSlice {
+    mutating func bytes(at index: Int, for offsets: [Range<Offset>]) -> ByteSlice {
         let batch = batches[index].batch
         let count = offsets.reduce(0) { $0 + $1.length }
         guard 2 * count <= batch.recordCount else { return batch.bytes }
@@ -60,7 +60,7 @@ struct BatchCache {
         return batches[index].index?.thin(batch, to: offsets) ?? batch.bytes
     }
 
-    private func indices(of offsets: Range<Int64>) -> Range<Int> {
+    private func indices(of offsets: Range<Offset>) -> Range<Int> {
         let first = batches.firstPosition { $0.offsets.upperBound > offsets.lowerBound }
         return
             first..<batches[first...].firstPosition { $0.offsets.lowerBound >= offsets.upperBound }

@@ -1,3 +1,4 @@
+import KafkaProtocol
 import Platform
 
 /// Keeps the order of keys while some of their records are deferred. Invariants:
@@ -17,7 +18,7 @@ struct DeferredKeys {
 
     private struct Search {
         /// The key has no deferred record below this offset.
-        var from: Int64
+        var from: Offset
         /// The window has no record of the key, so its next one is wanted.
         var isActive: Bool
         /// The read that has passed over a record of the key, and cannot continue the search.
@@ -28,25 +29,25 @@ struct DeferredKeys {
     private(set) var activeCount = 0
     private var counts = KeyCounts()
     /// Records from this offset on were deferred without being counted, for lack of memory.
-    private var uncountedFrom = Int64.max
+    private var uncountedFrom = Offset.max
     /// The present read: its number, and from which offset on it sees every deferred record.
-    private var read = (number: 0, floor: Int64(0))
+    private var read = (number: 0, floor: Offset(0))
     /// Where the last search ended; the next continues from there, so all share their reads.
-    private var position: Int64 = 0
+    private var position: Offset = 0
 
     var byteCount: Int { counts.byteCount + 2 * searches.count * 32 }
 
     // MARK: Counting
 
     /// `offset` is above those of all deferred records.
-    mutating func stopCounting(from offset: Int64) { uncountedFrom = min(uncountedFrom, offset) }
+    mutating func stopCounting(from offset: Offset) { uncountedFrom = min(uncountedFrom, offset) }
 
-    mutating func add(_ key: KeyHash, at offset: Int64) {
+    mutating func add(_ key: KeyHash, at offset: Offset) {
         if offset < uncountedFrom { counts.add(key) }
     }
 
     /// A deferred record has entered the window.
-    mutating func remove(_ key: KeyHash, at offset: Int64) {
+    mutating func remove(_ key: KeyHash, at offset: Offset) {
         if offset < uncountedFrom { counts.remove(key) }
         if !searches.isEmpty, uncountedFrom == .max, counts.count(of: key) == 0 {
             set(key, to: nil)
@@ -54,7 +55,7 @@ struct DeferredKeys {
     }
 
     /// From which offset on the key may have deferred records, apart from the one at `own`.
-    func firstCandidate(for key: KeyHash, besides own: Int64?) -> Int64? {
+    func firstCandidate(for key: KeyHash, besides own: Offset?) -> Offset? {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .deferredKeyIgnored { return nil }
         #endif
@@ -71,7 +72,7 @@ struct DeferredKeys {
     }
 
     /// Starts the key's search, or takes it back to a record that stays deferred.
-    mutating func search(for key: KeyHash, from offset: Int64, isActive: Bool) {
+    mutating func search(for key: KeyHash, from offset: Offset, isActive: Bool) {
         set(key, to: Search(from: offset, isActive: isActive, spoiledIn: read.number))
     }
 
@@ -85,7 +86,7 @@ struct DeferredKeys {
     mutating func endSearch(for key: KeyHash) { set(key, to: nil) }
 
     /// Where an active search goes on, below `bound`.
-    func nextOffset(before bound: Int64) -> Int64? {
+    func nextOffset(before bound: Offset) -> Offset? {
         guard activeCount > 0 else { return nil }
         var (ahead, lowest) = (bound, bound)
         for search in searches.values where search.isActive {
@@ -96,9 +97,9 @@ struct DeferredKeys {
         return ahead < bound && bound == .max ? ahead : lowest < bound ? lowest : nil
     }
 
-    mutating func beginRead(floor: Int64) { read = (read.number + 1, floor) }
+    mutating func beginRead(floor: Offset) { read = (read.number + 1, floor) }
 
-    mutating func endRead(at end: Int64) {
+    mutating func endRead(at end: Offset) {
         var index = searches.startIndex
         while index != searches.endIndex {
             let search = searches.values[index]
@@ -111,7 +112,7 @@ struct DeferredKeys {
     }
 
     /// No record is deferred from `end` on.
-    mutating func endSearches(from end: Int64) {
+    mutating func endSearches(from end: Offset) {
         if end <= uncountedFrom { uncountedFrom = .max }
         if end == 0 { counts = KeyCounts() }
         for key in searches.compactMap({ $1.from >= end ? $0 : nil }) { set(key, to: nil) }

@@ -4,7 +4,7 @@ import KafkaProtocol
 /// The records that one fetch has acquired in one partition.
 package struct Delivery: Sendable {
     package struct Acquired: Sendable, Equatable {
-        package var offsets: Range<Int64>
+        package var offsets: Range<Offset>
         /// The delivery count, including this delivery.
         package let deliveries: Int16
     }
@@ -72,10 +72,10 @@ package struct Acknowledgement: Sendable, Equatable {
         case renew = 4
     }
 
-    package var offsets: Range<Int64>
+    package var offsets: Range<Offset>
     package let kind: Kind
 
-    package init(_ offsets: Range<Int64>, _ kind: Kind) {
+    package init(_ offsets: Range<Offset>, _ kind: Kind) {
         self.offsets = offsets
         self.kind = kind
     }

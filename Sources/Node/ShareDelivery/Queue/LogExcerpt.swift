@@ -1,11 +1,12 @@
 import Bytes
 import KafkaProtocol
 import LogStorage
+import Platform
 
 /// A batch with records for a share group.
 struct DataBatch: Sendable {
     let batch: RecordBatch
-    let offsets: Range<Int64>
+    let offsets: Range<Offset>
     /// Without one, the batch is taken to have a record at each of its offsets.
     var index: RecordIndex?
 
@@ -28,7 +29,7 @@ struct DataBatch: Sendable {
         return copy
     }
 
-    func hasRecord(at offset: Int64) -> Bool {
+    func hasRecord(at offset: Offset) -> Bool {
         guard let index, index.covered.contains(offset) else { return offsets.contains(offset) }
         return !index.entries(in: offset..<offset + 1).isEmpty
     }
@@ -38,27 +39,27 @@ struct DataBatch: Sendable {
 struct LogExcerpt: Sendable {
     /// The fields that a record's delivery depends on.
     struct Record {
-        let offset: Int64
+        let offset: Offset
         let key: KeyHash
         /// The largest timestamp of its batch.
         let timestamp: Int64
         /// 0 without the time header.
-        let header: Int64
+        let header: ClusterTime
     }
 
     /// Uncompressed bytes after which indexing ends, so that other partitions get their turn.
     private static let maxIndexedBytes = 4 << 20
 
     /// The offsets covered; those without a record in any batch have nothing to deliver.
-    private(set) var offsets: Range<Int64>
+    private(set) var offsets: Range<Offset>
     private(set) var batches: [DataBatch] = []
     /// The offsets of markers and aborted batches, ascending.
-    private(set) var controlled: [Range<Int64>] = []
+    private(set) var controlled: [Range<Offset>] = []
     /// The size of the buffer that the batches share.
     let byteCount: Int
 
     /// `bytes` are the checked batches of a read; markers, gaps and `aborted` batches are left out.
-    init(_ bytes: ByteSlice, offsets: Range<Int64>, aborted: [AbortedTransaction]) {
+    init(_ bytes: ByteSlice, offsets: Range<Offset>, aborted: [AbortedTransaction]) {
         self.offsets = offsets
         byteCount = bytes.count
         let byProducer = Dictionary(grouping: aborted, by: \.producerID)
@@ -81,7 +82,7 @@ struct LogExcerpt: Sendable {
         }
     }
 
-    func batches(in offsets: Range<Int64>) -> ArraySlice<DataBatch> {
+    func batches(in offsets: Range<Offset>) -> ArraySlice<DataBatch> {
         let first = batches.firstPosition { $0.offsets.upperBound > offsets.lowerBound }
         return batches[first...].prefix { $0.offsets.lowerBound < offsets.upperBound }
     }
@@ -90,7 +91,7 @@ struct LogExcerpt: Sendable {
     ///
     /// - Returns: The offset of the record for which `visit` returned false.
     @inline(__always)
-    func forEachRecord(in offsets: Range<Int64>, _ visit: (Record) -> Bool) -> Int64? {
+    func forEachRecord(in offsets: Range<Offset>, _ visit: (Record) -> Bool) -> Offset? {
         var rest = offsets
         for data in batches(in: offsets) {
             let (timestamp, own) = (data.batch.maxTimestamp, data.offsets.clamped(to: rest))
@@ -119,9 +120,9 @@ struct LogExcerpt: Sendable {
 
     /// Divides offsets without a record: those within `compacted` are lost, unless they are `controlled`.
     func parts(
-        of gap: Range<Int64>,
-        lostWithin compacted: Range<Int64>
-    ) -> [(offsets: Range<Int64>, isLost: Bool)] {
+        of gap: Range<Offset>,
+        lostWithin compacted: Range<Offset>
+    ) -> [(offsets: Range<Offset>, isLost: Bool)] {
         var rest = compacted.clamped(to: gap)
         var parts = [(offsets: gap.lowerBound..<rest.lowerBound, isLost: false)]
         let first = controlled.firstPosition { $0.upperBound > rest.lowerBound }
@@ -135,7 +136,7 @@ struct LogExcerpt: Sendable {
     }
 
     /// Leaves out the batches from `end` on.
-    mutating func end(at end: Int64) {
+    mutating func end(at end: Offset) {
         batches.removeSubrange(batches.firstPosition { $0.offsets.lowerBound >= end }...)
         offsets = offsets.clamped(to: .min..<end)
     }

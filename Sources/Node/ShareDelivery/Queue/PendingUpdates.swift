@@ -1,10 +1,13 @@
+import KafkaProtocol
+import Platform
+
 /// The updates of one turn, until they are proposed.
 struct PendingUpdates {
     private var updates: [ShareUpdate] = []
 
     var isEmpty: Bool { updates.isEmpty }
 
-    mutating func add(_ offsets: Range<Int64>, _ outcome: ShareUpdate.Outcome) {
+    mutating func add(_ offsets: Range<Offset>, _ outcome: ShareUpdate.Outcome) {
         guard let last = updates.last, last.offsets.upperBound == offsets.lowerBound,
             last.outcome == outcome
         else { return updates.append(ShareUpdate(offsets, outcome)) }
@@ -25,7 +28,7 @@ struct PendingUpdates {
                     last.outcome.isSettled && update.outcome.isSettled,
                     "\(last) overlaps \(update)"
                 )
-                update.offsets = update.offsets.clamped(to: last.offsets.upperBound..<Int64.max)
+                update.offsets = update.offsets.clamped(to: last.offsets.upperBound..<Offset.max)
             }
             if !update.offsets.isEmpty { taken.append(update) }
         }

@@ -1,3 +1,4 @@
+import KafkaProtocol
 import LogStorage
 import Platform
 
@@ -13,9 +14,9 @@ struct QueueReader {
         let rules: WaitRules
         let limits: QueueLimits
         /// Records that are missing here were lost to compaction.
-        let compacted: Range<Int64>
+        let compacted: Range<Offset>
         let ordersByKey: Bool
-        let now: Int64
+        let now: ClusterTime
     }
 
     private enum Source: CaseIterable { case dueSpan, search, cursor }
@@ -23,7 +24,7 @@ struct QueueReader {
     private enum Decision {
         case admit
         /// Its span is to be read again at this time.
-        case deferUntil(Int64)
+        case deferUntil(ClusterTime)
 
         static let deferForKey = deferUntil(.max)
     }
@@ -33,15 +34,15 @@ struct QueueReader {
     /// Bounds a turn, whatever a batch that cannot be decoded claims.
     private static let maxRecordsPerRead = 2 * RecordIndex.maxEntries
 
-    private(set) var cursor: Int64
+    private(set) var cursor: Offset
     private(set) var deferred = DeferredRanges()
     private var keys = DeferredKeys()
     /// Records below it are archived instead of delivered.
-    private(set) var overdueBefore: Int64 = 0
+    private(set) var overdueBefore: Offset = 0
     /// The sources take turns, so that none starves another.
     private var turn = 0
 
-    init(start: Int64) { cursor = start }
+    init(start: Offset) { cursor = start }
 
     var byteCount: Int { deferred.byteCount + keys.byteCount }
     var keyBytes: Int { keys.byteCount }
@@ -54,13 +55,13 @@ struct QueueReader {
         _ progress: ShareProgress,
         _ window: RecordWindow,
         _ limits: QueueLimits,
-        end: Int64,
-        now: Int64
-    ) -> Range<Int64>? {
+        end: Offset,
+        now: ClusterTime
+    ) -> Range<Offset>? {
         let almost = limits.records - limits.records / 16
         let wantsMore = window.count < almost && window.deliverableCount < limits.deliverable
         guard wantsMore || window.count < 2 * almost && hasUnreadOverdue else { return nil }
-        let bound = wantsMore ? Int64.max : overdueBefore
+        let bound = wantsMore ? Offset.max : overdueBefore
         for _ in Source.allCases {
             turn = (turn + 1) % Source.allCases.count
             switch Source.allCases[turn] {
@@ -100,7 +101,7 @@ struct QueueReader {
     }
 
     /// - Returns: Whether the spans covered settled offsets from `offset` on, and no longer do.
-    private mutating func dropSettled(from offset: Int64, _ progress: ShareProgress) -> Bool {
+    private mutating func dropSettled(from offset: Offset, _ progress: ShareProgress) -> Bool {
         let first = progress.firstUnsettled(from: offset)
         guard first > offset else { return false }
         deferred.remove(offset..<first)
@@ -113,14 +114,14 @@ struct QueueReader {
     /// `offsets` are those of the excerpt that the log still shows.
     mutating func admit(
         _ excerpt: LogExcerpt,
-        in offsets: Range<Int64>,
+        in offsets: Range<Offset>,
         _ input: Input,
         to window: inout RecordWindow,
         _ updates: inout PendingUpdates
     ) {
         keys.beginRead(floor: deferred.end(before: offsets.lowerBound))
         var parts = deferred.spans(in: offsets)
-        let unread = offsets.clamped(to: cursor..<Int64.max)
+        let unread = offsets.clamped(to: cursor..<Offset.max)
         if !unread.isEmpty { parts.append(.init(offsets: unread, due: .min)) }
         var pass = Pass(index: window.indices(of: offsets).lowerBound)
         var end = offsets.upperBound
@@ -137,7 +138,7 @@ struct QueueReader {
         deferred.remove(offsets.lowerBound..<end)
         deferred.add(pass.spans)
         // A record that has gone may have been the first of its key.
-        if input.ordersByKey, let gone = pass.firstGone { deferred.markDue(gone..<Int64.max) }
+        if input.ordersByKey, let gone = pass.firstGone { deferred.markDue(gone..<Offset.max) }
         if !unread.isEmpty { cursor = max(cursor, end) }
         keys.endRead(at: end)
         keys.endSearches(from: deferred.end)
@@ -153,7 +154,7 @@ struct QueueReader {
         var recordCount = 0
         var spans: [DeferredRanges.Span] = []
         /// The first deferred offset that no longer has a record.
-        var firstGone: Int64?
+        var firstGone: Offset?
     }
 
     /// - Returns: The offset at which the read had to stop.
@@ -164,7 +165,7 @@ struct QueueReader {
         _ pass: inout Pass,
         _ window: inout RecordWindow,
         _ updates: inout PendingUpdates
-    ) -> Int64? {
+    ) -> Offset? {
         let isNew = range.offsets.lowerBound >= cursor
         guard case .released(let deliveries, let committed) = range.outcome else {
             guard isNew, input.ordersByKey || !input.limits.defers else { return nil }
@@ -210,7 +211,7 @@ struct QueueReader {
 
     /// An unsettled record that is not in the window.
     private struct Job {
-        let offset: Int64
+        let offset: Offset
         var key: KeyHash
         let deliveries: Int16
         var wait: WaitRules.Wait
@@ -222,10 +223,10 @@ struct QueueReader {
         init(
             _ record: LogExcerpt.Record,
             _ deliveries: Int16,
-            _ committed: Int64,
+            _ committed: ClusterTime,
             isNew: Bool,
             _ input: Input,
-            _ overdueBefore: Int64
+            _ overdueBefore: Offset
         ) {
             (offset, key, self.deliveries, self.isNew) = (
                 record.offset, record.key, deliveries, isNew
@@ -245,16 +246,19 @@ struct QueueReader {
         }
 
         /// When the job needs to be in the window: to be delivered, or for an update.
-        var wanted: Int64 { isOverdue || wait.corrected != nil ? 0 : wait.due }
+        var wanted: ClusterTime { isOverdue || wait.corrected != nil ? 0 : wait.due }
     }
 
-    private func capacity(at offset: Int64, _ limits: QueueLimits) -> Int {
+    private func capacity(at offset: Offset, _ limits: QueueLimits) -> Int {
         offset < overdueBefore ? 2 * limits.records : limits.records
     }
 
     /// The cursor defers no record while members have enough to do.
-    private func mayAdvance(to offset: Int64, _ window: RecordWindow, _ limits: QueueLimits) -> Bool
-    {
+    private func mayAdvance(
+        to offset: Offset,
+        _ window: RecordWindow,
+        _ limits: QueueLimits
+    ) -> Bool {
         guard window.count < capacity(at: offset, limits) else { return false }
         return window.deliverableCount < limits.deliverable || offset < overdueBefore
             || !limits.isIdle && window.waitingCount < limits.waiting / 2
@@ -305,7 +309,7 @@ struct QueueReader {
 
     private mutating func admit(
         _ job: Job,
-        now: Int64,
+        now: ClusterTime,
         _ window: inout RecordWindow,
         _ updates: inout PendingUpdates
     ) {
@@ -325,11 +329,11 @@ struct QueueReader {
 
     /// Records whose dead letters are owed hold up their keys, unless an earlier record does.
     private func holdKeys(
-        of offsets: Range<Int64>,
+        of offsets: Range<Offset>,
         in excerpt: LogExcerpt,
         _ limits: QueueLimits,
         _ window: inout RecordWindow
-    ) -> Int64? {
+    ) -> Offset? {
         excerpt.forEachRecord(in: offsets) { record in
             guard window.count < capacity(at: record.offset, limits) else { return false }
             if !limits.defers
@@ -344,7 +348,7 @@ struct QueueReader {
 
     /// Settles offsets that have no record to deliver.
     private func giveUp(
-        _ offsets: Range<Int64>,
+        _ offsets: Range<Offset>,
         in excerpt: LogExcerpt,
         _ input: Input,
         _ pass: inout Pass,
@@ -367,11 +371,11 @@ struct QueueReader {
 
     /// Defers the newest waiting records, until at most `limit` are left or none can be.
     mutating func evict(from window: inout RecordWindow, downTo limit: Int) {
-        var evicted: [(offset: Int64, due: Int64)] = []
+        var evicted: [(offset: Offset, due: ClusterTime)] = []
         for index in window.indices.reversed() where window.waitingCount > limit {
             let record = window[index]
             guard record.isWaiting, record.isLastOfKey else { continue }
-            var due = if case .delayed(let due) = record.phase { due } else { Int64(0) }
+            var due = if case .delayed(let due) = record.phase { due } else { ClusterTime(0) }
             if window.remove(index) {
                 keys.endSearch(for: record.key)
             } else if record.key != .unordered {
@@ -388,15 +392,15 @@ struct QueueReader {
     }
 
     /// Has all deferred records read again, as their due times may be wrong.
-    mutating func review() { deferred.markDue(0..<Int64.max) }
+    mutating func review() { deferred.markDue(0..<Offset.max) }
 
-    mutating func setOverdue(before offset: Int64) {
+    mutating func setOverdue(before offset: Offset) {
         deferred.markDue(min(overdueBefore, offset)..<offset)
         overdueBefore = offset
     }
 
     /// The log no longer shows the records below `start`.
-    mutating func pass(to start: Int64, _ progress: ShareProgress, ordersByKey: Bool) {
+    mutating func pass(to start: Offset, _ progress: ShareProgress, ordersByKey: Bool) {
         cursor = max(cursor, start)
         deferred.remove(0..<progress.start)
         // One of them may have been the first of its key.

@@ -17,9 +17,9 @@ struct RecordIndex: Sendable {
     }
 
     struct Entry: Sendable {
-        let offset: Int64
-        /// In milliseconds since 1970; 0 without the header.
-        let due: Int64
+        let offset: Offset
+        /// 0 without the header.
+        let due: ClusterTime
         let key: KeyHash
         /// The record's position in the uncompressed records of the batch.
         let bytes: Range<UInt32>
@@ -32,7 +32,7 @@ struct RecordIndex: Sendable {
     /// Ascending; those of a batch with over ``maxEntries`` records begin at the wanted offset.
     private(set) var entries: [Entry] = []
     /// Every record of the batch within these offsets has an entry.
-    private(set) var covered: Range<Int64>
+    private(set) var covered: Range<Offset>
     private var records: ByteSlice?
     let uncompressedBytes: Int
 
@@ -42,10 +42,10 @@ struct RecordIndex: Sendable {
     /// `records` are the batch's, uncompressed; `nil` if they are malformed.
     ///
     /// Release 0.1.0 stored records unchecked.
-    init?(_ batch: RecordBatch, records: ByteSlice, from wanted: Int64, _ fields: Fields) {
+    init?(_ batch: RecordBatch, records: ByteSlice, from wanted: Offset, _ fields: Fields) {
         let offsets = batch.offsets
         let first = batch.recordCount > Self.maxEntries ? wanted : offsets.lowerBound
-        covered = (first..<Int64.max).clamped(to: offsets)
+        covered = (first..<Offset.max).clamped(to: offsets)
         uncompressedBytes = records.count
         entries.reserveCapacity(min(Int(max(0, batch.recordCount)), Self.maxEntries))
         var (start, previous) = (0, offsets.lowerBound - 1)
@@ -77,17 +77,17 @@ struct RecordIndex: Sendable {
     private static func entry(
         at index: Range<Int>,
         in all: UnsafeRawBufferPointer,
-        _ baseOffset: Int64,
+        _ baseOffset: Offset,
         _ fields: Fields
     ) -> Entry? {
         let bytes = UnsafeRawBufferPointer(rebasing: all[index])
         var walker = RecordWalker(bytes)
-        var due: Int64 = 0
+        var due: ClusterTime = 0
         let record = try? walker.next { name, value in
             guard let header = fields.dueHeader, let value, bytes[name].elementsEqual(header) else {
                 return
             }
-            due = time(in: UnsafeRawBufferPointer(rebasing: bytes[value]))
+            due = ClusterTime(time(in: UnsafeRawBufferPointer(rebasing: bytes[value])))
         }
         guard let record else { return nil }
         let key = fields.key ? record.key : nil
@@ -109,7 +109,7 @@ struct RecordIndex: Sendable {
         return value.reduce(0) { $0 << 8 | Int64($1) }
     }
 
-    func entries(in offsets: Range<Int64>) -> ArraySlice<Entry> {
+    func entries(in offsets: Range<Offset>) -> ArraySlice<Entry> {
         let first = entries.firstPosition { $0.offset >= offsets.lowerBound }
         return entries[first..<entries[first...].firstPosition { $0.offset >= offsets.upperBound }]
     }
@@ -117,7 +117,7 @@ struct RecordIndex: Sendable {
     /// The batch with only the records at `offsets`, uncompressed; `nil` unless that is shorter.
     ///
     /// As after compaction, its header and the records' bytes stay as they are.
-    func thin(_ batch: RecordBatch, to offsets: [Range<Int64>]) -> ByteSlice? {
+    func thin(_ batch: RecordBatch, to offsets: [Range<Offset>]) -> ByteSlice? {
         guard let records, let first = offsets.first, let last = offsets.last,
             first.lowerBound >= covered.lowerBound, last.upperBound <= covered.upperBound
         else { return nil }
@@ -156,9 +156,9 @@ extension RecordIndex.Fields {
 
 extension RecordBatch {
     /// The offsets of a batch in a log.
-    var offsets: Range<Int64> { baseOffset.rawValue..<nextOffset.rawValue }
+    var offsets: Range<Offset> { baseOffset..<nextOffset }
 }
 
-extension Range<Int64> {
+extension Range<Offset> {
     var length: Int64 { upperBound - lowerBound }
 }

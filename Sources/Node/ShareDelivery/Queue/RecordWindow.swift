@@ -1,4 +1,6 @@
+import KafkaProtocol
 import LogStorage
+import Platform
 
 /// The unsettled records that the leader has in memory for one share group, by ascending offset.
 ///
@@ -13,10 +15,8 @@ import LogStorage
 struct RecordWindow {
     enum Phase: Equatable {
         case available
-        /// Until this time, in milliseconds since 1970.
-        case delayed(until: Int64)
-        /// Until this time of the monotonic clock, in milliseconds.
-        case locked(owner: UInt32, until: Int64)
+        case delayed(until: ClusterTime)
+        case locked(owner: UInt32, until: Uptime)
         /// Its next phase is proposed, and not yet committed.
         case committing
         /// It holds its key until its dead letter is written.
@@ -24,13 +24,13 @@ struct RecordWindow {
         /// Settled or deferred; it keeps its place until the window is tidied.
         case gone
 
-        init(due: Int64, now: Int64) {
+        init(due: ClusterTime, now: ClusterTime) {
             self = due > max(0, now) ? .delayed(until: due) : .available
         }
     }
 
     struct Record {
-        let offset: Int64
+        let offset: Offset
         let key: KeyHash
         fileprivate(set) var phase: Phase
         fileprivate(set) var deliveries: Int16
@@ -68,9 +68,9 @@ struct RecordWindow {
     private var sortedCount = 0
     private var chains = KeyChains()
     /// No deliverable record has a lower offset.
-    private var deliverableFrom = Int64.max
+    private var deliverableFrom = Offset.max
     /// No lock ends, and no delay, before these times.
-    private(set) var earliest = ClockReading(wall: .max, monotonic: .max)
+    private(set) var earliest = ClockReading(clusterTime: .max, monotonic: .max)
     private(set) var count = 0
     private(set) var deliverableCount = 0
     private(set) var lockedCount = 0
@@ -81,13 +81,13 @@ struct RecordWindow {
 
     var indices: Range<Int> { 0..<sortedCount }
 
-    func indices(of offsets: Range<Int64>) -> Range<Int> {
+    func indices(of offsets: Range<Offset>) -> Range<Int> {
         let first = records[..<sortedCount].firstPosition { $0.offset >= offsets.lowerBound }
         return first..<index(of: offsets.upperBound, from: first)
     }
 
     /// The places of each of some ascending ranges.
-    func indices(of ranges: some Sequence<Range<Int64>>) -> [Range<Int>] {
+    func indices(of ranges: some Sequence<Range<Offset>>) -> [Range<Int>] {
         var end = 0
         return ranges.map {
             let first = index(of: $0.lowerBound, from: end)
@@ -97,7 +97,7 @@ struct RecordWindow {
     }
 
     /// The first place from `first` on with at least that offset; quick if it is near.
-    func index(of offset: Int64, from first: Int) -> Int {
+    func index(of offset: Offset, from first: Int) -> Int {
         var (low, step) = (first, 1)
         while low + step < sortedCount, records[low + step].offset < offset {
             low += step
@@ -111,13 +111,13 @@ struct RecordWindow {
         return low
     }
 
-    func hasRecord(in offsets: Range<Int64>) -> Bool {
+    func hasRecord(in offsets: Range<Offset>) -> Bool {
         indices(of: offsets).contains { !records[$0].isGone }
     }
 
     /// The parts of `offsets` at which the window has no record.
-    func gaps(in offsets: Range<Int64>) -> [Range<Int64>] {
-        var (gaps, start) = ([Range<Int64>](), offsets.lowerBound)
+    func gaps(in offsets: Range<Offset>) -> [Range<Offset>] {
+        var (gaps, start) = ([Range<Offset>](), offsets.lowerBound)
         for index in indices(of: offsets) where !records[index].isGone {
             if start < records[index].offset { gaps.append(start..<records[index].offset) }
             start = records[index].offset + 1
@@ -127,7 +127,7 @@ struct RecordWindow {
     }
 
     /// The records below `offset` that are locked, or whose update is not committed yet.
-    func inFlightCount(before offset: Int64) -> Int {
+    func inFlightCount(before offset: Offset) -> Int {
         indices(of: 0..<offset).count {
             switch records[$0].phase {
             case .locked, .committing: true
@@ -155,7 +155,7 @@ struct RecordWindow {
     }
 
     /// Adds a record after all others of its key; the offsets of one read ascend.
-    mutating func append(offset: Int64, key: KeyHash, deliveries: Int16, _ phase: Phase) {
+    mutating func append(offset: Offset, key: KeyHash, deliveries: Int16, _ phase: Phase) {
         var record = Record(offset: offset, key: key, phase: phase, deliveries: deliveries)
         let index = Int32(records.count)
         if key != .unordered {
@@ -167,7 +167,7 @@ struct RecordWindow {
         tally(record, 1)
     }
 
-    mutating func lock(_ index: Int, for owner: UInt32, until deadline: Int64) {
+    mutating func lock(_ index: Int, for owner: UInt32, until deadline: Uptime) {
         precondition(records[index].isDeliverable, "\(records[index]) is locked for \(owner)")
         change(index) {
             $0.phase = .locked(owner: owner, until: deadline)
@@ -202,12 +202,14 @@ struct RecordWindow {
 
     /// Ends the delays that are over, and returns the places of the expired locks.
     mutating func advance(to now: ClockReading) -> [Int] {
-        guard now.wall >= earliest.wall || now.monotonic > earliest.monotonic else { return [] }
-        earliest = ClockReading(wall: .max, monotonic: .max)
+        guard now.clusterTime >= earliest.clusterTime || now.monotonic > earliest.monotonic else {
+            return []
+        }
+        earliest = ClockReading(clusterTime: .max, monotonic: .max)
         var expired: [Int] = []
         for index in indices {
             switch records[index].phase {
-            case .delayed(let due): set(index, to: Phase(due: due, now: now.wall))
+            case .delayed(let due): set(index, to: Phase(due: due, now: now.clusterTime))
             case .locked(_, let deadline) where deadline < now.monotonic: expired.append(index)
             case .locked(_, let deadline): earliest.monotonic = min(earliest.monotonic, deadline)
             case .available, .committing, .archiving, .gone: break
@@ -269,7 +271,7 @@ struct RecordWindow {
             if step > 0 { earliest.monotonic = min(earliest.monotonic, deadline) }
         case .delayed(let due):
             waitingCount += step
-            if step > 0 { earliest.wall = min(earliest.wall, due) }
+            if step > 0 { earliest.clusterTime = min(earliest.clusterTime, due) }
         case .available where record.previous == Self.noIndex:
             deliverableCount += step
             if step > 0 { deliverableFrom = min(deliverableFrom, record.offset) }

@@ -23,10 +23,10 @@ struct ShareQueue {
     private var cache = BatchCache()
     private var updates = PendingUpdates()
     /// Records below it cannot be read again.
-    private var logStart: Int64 = 0
+    private var logStart: Offset = 0
     /// Records below it are not delivered, though the log may still hide them.
-    private(set) var visibleStart: Int64 = 0
-    /// The wall clock's greatest lead over the monotonic one since the last review.
+    private(set) var visibleStart: Offset = 0
+    /// The cluster clock's greatest lead over the monotonic one since the last review.
     private var clockLead = Int64.min
     /// Whether waits may have come to outlast their maximum.
     private var isReviewDue = false
@@ -60,14 +60,14 @@ struct ShareQueue {
             deferred: reader.deferred,
             progress: progress,
             rules: rules,
-            now: now.wall
+            now: now.clusterTime
         )
     }
 
     // MARK: Reading the log
 
     /// The offset of the oldest deliverable record, if its batch must be read again.
-    private mutating func offsetToReread() -> Int64? {
+    private mutating func offsetToReread() -> Offset? {
         guard let first = window.firstDeliverable() else { return nil }
         return cache.index(of: window[first].offset) == nil ? window[first].offset : nil
     }
@@ -75,23 +75,23 @@ struct ShareQueue {
     /// The offsets to read, below the log's `end`; `nil` if no read would help.
     mutating func nextRead(
         _ progress: ShareProgress,
-        end: Int64,
+        end: Offset,
         now: ClockReading
-    ) -> Range<Int64>? {
+    ) -> Range<Offset>? {
         // The limits may have shrunk.
         evictIfOverLimit()
         if !limits.isIdle, let offset = offsetToReread() {
             CoverageMark.shareBatchReread.hit()
             return offset..<reader.cursor
         }
-        return reader.nextRead(progress, window, limits, end: end, now: now.wall)
+        return reader.nextRead(progress, window, limits, end: end, now: now.clusterTime)
     }
 
     /// Takes in a read of ``nextRead(_:end:now:)``, from a log that is compacted below `compactedEnd`.
     mutating func admit(
         _ excerpt: LogExcerpt,
         _ progress: ShareProgress,
-        compactedEnd: Int64,
+        compactedEnd: Offset,
         now: ClockReading
     ) {
         followClock(now)
@@ -110,9 +110,9 @@ struct ShareQueue {
             limits: limits,
             compacted: compacted,
             ordersByKey: configuration.ordersByKey,
-            now: now.wall
+            now: now.clusterTime
         )
-        let shown = excerpt.offsets.clamped(to: max(logStart, visibleStart)..<Int64.max)
+        let shown = excerpt.offsets.clamped(to: max(logStart, visibleStart)..<Offset.max)
         reader.admit(excerpt, in: shown, input, to: &window, &updates)
         evictIfOverLimit()
         guard !limits.isIdle else { return }
@@ -129,9 +129,9 @@ struct ShareQueue {
     }
 
     /// Gives up the records that the log no longer has; a locked record can still be acknowledged.
-    mutating func expire(before start: Int64, _ progress: ShareProgress) {
+    mutating func expire(before start: Offset, _ progress: ShareProgress) {
         guard start > logStart else { return }
-        var lost = (logStart..<start).clamped(to: progress.start..<Int64.max)
+        var lost = (logStart..<start).clamped(to: progress.start..<Offset.max)
         logStart = start
         for index in window.indices(of: 0..<start) where window[index].isIdle {
             CoverageMark.shareRecordsExpired.hit()
@@ -150,7 +150,7 @@ struct ShareQueue {
     }
 
     /// Skips the records that the log hides, as ``expire(before:_:)`` would, but commits nothing.
-    mutating func withhold(before start: Int64, _ progress: ShareProgress) {
+    mutating func withhold(before start: Offset, _ progress: ShareProgress) {
         guard start > visibleStart else { return }
         visibleStart = start
         for index in window.indices(of: 0..<start) where window[index].isIdle { remove(index) }
@@ -159,7 +159,7 @@ struct ShareQueue {
     }
 
     /// Archives the records below `offset` instead of delivering them; a locked one once its lock ends.
-    mutating func archiveOverdue(before offset: Int64) {
+    mutating func archiveOverdue(before offset: Offset) {
         guard offset != reader.overdueBefore else { return }
         reader.setOverdue(before: offset)
         for index in window.indices(of: 0..<offset) where window[index].isIdle {
@@ -273,7 +273,7 @@ struct ShareQueue {
                 switch acknowledgement.kind {
                 case .gap: propose(.skipped, for: index)
                 case .accept: propose(.accepted, for: index)
-                case .release: release(index, backingOffFrom: now.wall)
+                case .release: release(index, backingOffFrom: now.clusterTime)
                 case .reject:
                     propose(.archiving(deliveries: window[index].deliveries, .rejected), for: index)
                 case .renew:
@@ -294,14 +294,14 @@ struct ShareQueue {
 
     /// Milliseconds until ``advance(to:)`` may have something to do, or a deferred record is due.
     func timeout(from now: ClockReading) -> Int64? {
-        let wall = max(0, now.wall)
+        let wall = max(0, now.clusterTime)
         guard window.waitingCount > 0 || !reader.deferred.isEmpty else {
             return window.lockedCount > 0 ? window.earliest.monotonic - now.monotonic : nil
         }
         // A span that is due already waits for space in the window, not for a time.
         let span = reader.deferred.earliestDue > wall ? reader.deferred.earliestDue : .max
         let lock = window.lockedCount > 0 ? window.earliest.monotonic - now.monotonic : .max
-        return isReviewDue ? 0 : min(lock, min(window.earliest.wall, span) - wall)
+        return isReviewDue ? 0 : min(lock, min(window.earliest.clusterTime, span) - wall)
     }
 
     /// Ends the locks and delays whose time is over.
@@ -309,13 +309,13 @@ struct ShareQueue {
         followClock(now)
         for index in window.advance(to: now) {
             CoverageMark.shareLockExpired.hit()
-            release(index, backingOffFrom: now.wall)
+            release(index, backingOffFrom: now.clusterTime)
         }
     }
 
     /// After a step back, the waiting records are read again, which corrects their due times.
     private mutating func followClock(_ now: ClockReading) {
-        let lead = now.wall - now.monotonic
+        let lead = now.clusterTime.rawValue - now.monotonic.rawValue
         clockLead = max(clockLead, lead)
         if lead < clockLead - Self.maxUnnoticedStep {
             clockLead = lead
@@ -331,7 +331,7 @@ struct ShareQueue {
         isReviewDue = window.waitingCount > 0
     }
 
-    private mutating func release(_ index: Int, backingOffFrom now: Int64?) {
+    private mutating func release(_ index: Int, backingOffFrom now: ClusterTime?) {
         let deliveries = window[index].deliveries
         guard deliveries < configuration.deliveryLimit else {
             return propose(.archiving(deliveries: deliveries, .exhausted), for: index)
@@ -351,7 +351,7 @@ struct ShareQueue {
         for (update, indices) in zip(updates, window.indices(of: updates.lazy.map(\.offsets))) {
             for index in indices where !window[index].isGone {
                 switch update.outcome {
-                case .released(_, let due): released(index, until: due, now: now.wall)
+                case .released(_, let due): released(index, until: due, now: now.clusterTime)
                 // Below feature level 4 the window bounds the committed ranges.
                 case .archiving where window[index].key != .unordered || !limits.defers:
                     window.set(index, to: .archiving)
@@ -366,7 +366,7 @@ struct ShareQueue {
         followClock(now)
     }
 
-    private mutating func released(_ index: Int, until due: Int64, now: Int64) {
+    private mutating func released(_ index: Int, until due: ClusterTime, now: ClusterTime) {
         let (offset, deliveries) = (window[index].offset, window[index].deliveries)
         if offset < logStart {
             propose(.expired, for: index)

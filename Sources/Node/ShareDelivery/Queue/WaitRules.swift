@@ -4,17 +4,17 @@ import Platform
 /// A reading of both clocks, in milliseconds: due times outlive a leader, and locks do not.
 struct ClockReading {
     /// The majority's clock, or the trusted time while that has jumped.
-    var wall: Int64
-    var monotonic: Int64
+    var clusterTime: ClusterTime
+    var monotonic: Uptime
 }
 
-/// Computes when a share group's records are due; times are milliseconds since 1970.
+/// Computes when a share group's records are due.
 struct WaitRules {
     struct Wait {
-        let due: Int64
+        let due: ClusterTime
         /// An earlier due time that is to be committed, as a wrong clock or timestamp has made the
         /// wait longer than its maximum.
-        var corrected: Int64?
+        var corrected: ClusterTime?
     }
 
     /// Clocks that differ by less than this, and a quarter of the maximum, cause no correction.
@@ -34,7 +34,7 @@ struct WaitRules {
     }
 
     /// 0 without a back-off.
-    func endOfBackoff(after deliveries: Int16, now: Int64) -> Int64 {
+    func endOfBackoff(after deliveries: Int16, now: ClusterTime) -> ClusterTime {
         guard backoff > 0 else { return 0 }
         let doublings = min(Int(deliveries) - 1, backoff.leadingZeroBitCount - 2)
         // The clock's reading is rounded down.
@@ -44,13 +44,13 @@ struct WaitRules {
     /// `committed` is 0, the end of a back-off, or a correction; either replaces the delay.
     func wait(
         deliveries: Int16,
-        committed: Int64,
+        committed: ClusterTime,
         timestamp: Int64 = 0,
-        header: Int64 = 0,
-        now: Int64
+        header: ClusterTime = 0,
+        now: ClusterTime
     ) -> Wait {
         let isDelayed = deliveries == 0 && committed == 0 && delay > 0
-        let bounded = isDelayed ? min(timestamp, .max - delay) + delay : committed
+        let bounded = isDelayed ? ClusterTime(min(timestamp, .max - delay) + delay) : committed
         let limit = deliveries == 0 ? delay : maxBackoff
         let latest = now + 1 + limit
         guard corrects, bounded > max(header, latest + min(limit / 4, Self.longestTolerance)) else {

@@ -1,3 +1,6 @@
+import KafkaProtocol
+import Platform
+
 /// A record that waits, as the console lists it.
 package struct WaitingJob: Sendable, Equatable {
     package enum Reason: UInt8, Sendable {
@@ -8,13 +11,13 @@ package struct WaitingJob: Sendable, Equatable {
         case key = 3
     }
 
-    package let offset: Int64
-    /// In milliseconds since 1970; `nil` if it waits only for its key.
-    package let due: Int64?
+    package let offset: Offset
+    /// `nil` if it waits only for its key.
+    package let due: ClusterTime?
     package let deliveries: Int16
     package let reason: Reason
 
-    package init(offset: Int64, due: Int64?, deliveries: Int16, reason: Reason) {
+    package init(offset: Offset, due: ClusterTime?, deliveries: Int16, reason: Reason) {
         self.offset = offset
         self.due = due
         self.deliveries = deliveries
@@ -28,11 +31,11 @@ struct WaitingRecords {
     let deferred: DeferredRanges
     let progress: ShareProgress
     let rules: WaitRules
-    let now: Int64
+    let now: ClusterTime
 
     /// A span that is due counts as ready until it is read again.
-    func count(before end: Int64) -> Int64 {
-        let later = window.indices(of: end..<Int64.max).count { window[$0].isWaiting }
+    func count(before end: Offset) -> Int64 {
+        let later = window.indices(of: end..<Offset.max).count { window[$0].isWaiting }
         return deferred.waitingOffsets(at: now).reduce(Int64(window.waitingCount - later)) {
             let offsets = $1.clamped(to: 0..<end)
             let inWindow = window.indices(of: offsets).count {
@@ -43,8 +46,8 @@ struct WaitingRecords {
     }
 
     /// No record waits from `offset` up to the result.
-    func firstOffset(from offset: Int64) -> Int64? {
-        let inWindow = window.indices(of: offset..<Int64.max).first { window[$0].isWaiting }
+    func firstOffset(from offset: Offset) -> Offset? {
+        let inWindow = window.indices(of: offset..<Offset.max).first { window[$0].isWaiting }
         let inSpan = deferred.firstOffset(from: offset).map(progress.firstUnsettled)
         return [inWindow.map { window[$0].offset }, inSpan].compactMap { $0 }.min()
     }
@@ -76,7 +79,7 @@ struct WaitingRecords {
         return jobs
     }
 
-    private func isWaiting(_ offset: Int64, due: Int64) -> Bool {
+    private func isWaiting(_ offset: Offset, due: ClusterTime) -> Bool {
         let offsets = offset..<offset + 1
         if let index = window.indices(of: offsets).first(where: { !window[$0].isGone }) {
             return window[index].isWaiting

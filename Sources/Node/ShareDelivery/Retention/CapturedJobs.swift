@@ -10,7 +10,7 @@ import Platform
 /// uploaded. A job that was settled and removed in between would be restored without record or
 /// letter.
 package final class CapturedJobs: Sendable {
-    let first: Int64
+    let first: Offset
 
     /// `nil` if no queue has an unsettled job in the partition.
     package init?(in partition: Partition, on shard: isolated PartitionShard) {
@@ -22,10 +22,10 @@ package final class CapturedJobs: Sendable {
         else { return nil }
         let needed = retention.firstJob(in: partition, by: shard.environment.published.current)
         guard needed < partition.log.logEndOffset else { return nil }
-        first = needed.rawValue
+        first = needed
         retention.keep(self, in: partition)
     }
 
     /// False after DeleteRecords, a full disk, or the retention of another leader.
-    package func areKept(in log: PartitionLog) -> Bool { log.logStartOffset.rawValue <= first }
+    package func areKept(in log: PartitionLog) -> Bool { log.logStartOffset <= first }
 }

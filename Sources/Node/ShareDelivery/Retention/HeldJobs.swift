@@ -13,15 +13,15 @@ import RaftRuntime
 struct RemovalDemand {
     private let log: PartitionLog
     private let clock: ClusterClock
-    private let now: Int64
+    private let now: ClusterTime
     /// The limits that delete for the whole partition; -1 is none.
     private var limits: [(bytes: Int64, milliseconds: Int64)]
     /// The end of the prefix that `limits` would remove.
-    private(set) var retention: Int64 = 0
+    private(set) var retention: Offset = 0
     /// Like ``retention``, but including this node's own limits, which trim a follower.
-    private(set) var localRetention: Int64 = 0
+    private(set) var localRetention: Offset = 0
     /// The part of ``localRetention`` that exceeds a size limit, regardless of age.
-    private(set) var bySize: Int64 = 0
+    private(set) var bySize: Offset = 0
 
     init(of partition: Partition, in environment: ShardEnvironment) {
         let configuration = partition.configuration
@@ -50,10 +50,10 @@ struct RemovalDemand {
     ///
     /// Size limits and compaction have no age of their own, so for them the time counts from the
     /// record's timestamp.
-    func overdue(by milliseconds: Int64, compaction: Int64) -> Int64 {
+    func overdue(by milliseconds: Int64, compaction: Offset) -> Offset {
         let old = start(-1, milliseconds)
         let compacted = min(compaction, old)
-        var end = compacted > CompactionState(log.sections).upTo.rawValue ? compacted : 0
+        var end = compacted > CompactionState(log.sections).upTo ? compacted : 0
         for limit in limits {
             if limit.bytes >= 0 { end = max(end, min(start(limit.bytes, -1), old)) }
             if limit.milliseconds >= 0 {
@@ -67,21 +67,21 @@ struct RemovalDemand {
     }
 
     /// Nothing expires by age while the clock is in doubt.
-    private func start(_ bytes: Int64, _ milliseconds: Int64) -> Int64 {
+    private func start(_ bytes: Int64, _ milliseconds: Int64) -> Offset {
         let age = milliseconds >= 0 && clock.mayExpire(after: milliseconds) ? milliseconds : -1
-        return log.unheldStart(retainingBytes: bytes, milliseconds: age, now: now).rawValue
+        return log.unheldStart(retainingBytes: bytes, milliseconds: age, now: now)
     }
 }
 
 /// A share group whose unsettled records would be removed if it did not hold them.
 struct HeldGroup {
     let name: String
-    let stateEpoch: Int64
+    let stateEpoch: ShareStateEpoch
     let policy: HoldPolicy
-    let first: Int64
+    let first: Offset
     let lettersHaveCopies: Bool
     /// Its hold is to end below this offset.
-    var bound: Int64
+    var bound: Offset
     /// Whether a job is in the last tenth of the group's extension, or beyond it.
     var isNearBound = false
 
@@ -99,13 +99,13 @@ struct HeldJobs {
     /// Sorted by name.
     private(set) var groups: [HeldGroup] = []
     /// The end of the records that would be removed.
-    let end: Int64
+    let end: Offset
     /// The end of those that low space releases on every replica.
-    private var sharedEnd: Int64
+    private var sharedEnd: Offset
     /// A follower is short of space for the records below this offset.
-    private(set) var requestedBefore: Int64 = 0
+    private(set) var requestedBefore: Offset = 0
     /// Space is short, here or on a follower, and the records below this offset must be removed.
-    private(set) var shortBefore: Int64 = 0
+    private(set) var shortBefore: Offset = 0
 
     init(_ hold: PartitionHold, _ context: ShareContext) {
         let (partition, log) = (hold.partition, hold.partition.log)
@@ -113,14 +113,14 @@ struct HeldJobs {
         let demand = RemovalDemand(of: partition, in: context.environment)
         let leads = partition.leaderEpoch != nil
         // A follower does not know what is due for compaction; any closed segment could be.
-        let compactable = leads ? hold.compactionEnd : log.segments.last?.baseOffset.rawValue ?? 0
+        let compactable = leads ? hold.compactionEnd : log.segments.last?.baseOffset ?? 0
         let isDirty =
-            partition.isCompacted && compactable > CompactionState(log.sections).upTo.rawValue
+            partition.isCompacted && compactable > CompactionState(log.sections).upTo
         let compaction = isDirty ? compactable : 0
         if leads, let shortage = hold.shortage,
-            context.loop.clock.monotonicNanoseconds < shortage.until
+            context.loop.clock.monotonic < shortage.until
         {
-            requestedBefore = min(shortage.before, log.logEndOffset.rawValue)
+            requestedBefore = min(shortage.before, log.logEndOffset)
         }
         sharedEnd = max(demand.retention, requestedBefore)
         end = max(demand.localRetention, compaction, requestedBefore)
@@ -129,7 +129,7 @@ struct HeldJobs {
             let policy = HoldPolicy(context.configurations[name])
             // Hidden jobs get no letters: they are kept until their act is final.
             let start = policy == .nothing ? log.logStartOffset : log.visibleStartOffset
-            let first = hold.firstHeld(by: name, progress, from: start.rawValue)
+            let first = hold.firstHeld(by: name, progress, from: start)
             guard first < (policy == .nothing ? demand.localRetention : end) else { continue }
             var group = HeldGroup(
                 name: name,
@@ -156,9 +156,7 @@ struct HeldJobs {
 
     /// The records that would be removed, but for the undo of an act on a queue.
     var keptForUndo: Range<Offset> {
-        Offset(
-            min(end, hold.firstKeptForUndo(from: partition.log.logStartOffset.rawValue))
-        )..<Offset(end)
+        min(end, hold.firstKeptForUndo(from: partition.log.logStartOffset))..<end
     }
 
     var isEmpty: Bool { groups.isEmpty && keptForUndo.isEmpty }
@@ -172,21 +170,21 @@ struct HeldJobs {
     var queues: [HeldGroup] { groups.filter { $0.policy != .nothing } }
 
     /// From the oldest job of a queue to the end of what would be removed.
-    var offsets: Range<Offset> { Offset(queues.map(\.first).min() ?? end)..<Offset(end) }
+    var offsets: Range<Offset> { (queues.map(\.first).min() ?? end)..<end }
 
     /// Whether low space can end the hold on the oldest job.
-    var yieldsToLowSpace: Bool { sharedEnd > offsets.lowerBound.rawValue }
+    var yieldsToLowSpace: Bool { sharedEnd > offsets.lowerBound }
 
     var byteCount: Int { offsets.isEmpty ? 0 : partition.log.estimatedBytes(of: offsets) }
 
     var needsDisk: Bool { !offsets.isEmpty && partition.log.needsDisk(before: offsets.upperBound) }
 
     /// Returns the end of the oldest held segments that add up to `bytes`; at least one segment.
-    func end(freeing bytes: Int) -> Int64 {
+    func end(freeing bytes: Int) -> Offset {
         var (left, first) = (bytes, offsets.lowerBound)
         for segment in partition.log.segments where segment.nextOffset > first {
             left -= segment.size
-            if left <= 0 { return min(end, segment.nextOffset.rawValue) }
+            if left <= 0 { return min(end, segment.nextOffset) }
         }
         return end
     }
@@ -196,11 +194,11 @@ struct HeldJobs {
     ///
     /// A node's own retention ends no job here, and compaction none that needs a letter: the
     /// letters could take more space than is freed.
-    mutating func yield(before offset: Int64, freeBytes: inout Int) {
+    mutating func yield(before offset: Offset, freeBytes: inout Int) {
         let offset = min(offset, sharedEnd)
         // The segments are removed only if all groups release them.
         let bytes = groups.reduce(0) { $0 + letterBytes(of: $1, before: offset) }
-        guard offset > offsets.lowerBound.rawValue, bytes <= Double(freeBytes) else { return }
+        guard offset > offsets.lowerBound, bytes <= Double(freeBytes) else { return }
         freeBytes -= Int(bytes)
         shortBefore = max(shortBefore, offset)
         for index in groups.indices where groups[index].policy != .nothing {
@@ -209,11 +207,11 @@ struct HeldJobs {
     }
 
     /// An estimate that assumes jobs of average size.
-    private func letterBytes(of group: HeldGroup, before end: Int64) -> Double {
+    private func letterBytes(of group: HeldGroup, before end: Offset) -> Double {
         guard case .untilLetter = group.policy, group.first < end,
             let progress = partition.log.shares.groups[group.name]
         else { return 0 }
-        let stored = partition.log.estimatedBytes(of: Offset(group.first)..<Offset(end))
+        let stored = partition.log.estimatedBytes(of: group.first..<end)
         let copy = group.lettersHaveCopies ? Double(stored) / Double(end - group.first) : 0
         return Double(progress.unsettledCount(in: group.first..<end))
             * (copy + Self.letterOverheadBytes)

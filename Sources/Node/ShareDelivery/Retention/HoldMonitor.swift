@@ -31,7 +31,7 @@ final class HoldMonitor: @unchecked Sendable {
 
     private enum State {
         case idle
-        case waiting(LoopTimer, due: Int64)
+        case waiting(LoopTimer, due: MonotonicTime)
         /// `again`: a hold was added meanwhile.
         case checking(again: Bool)
         case stopped
@@ -46,8 +46,7 @@ final class HoldMonitor: @unchecked Sendable {
     /// By Raft group.
     private var watched: [UInt64: PartitionHold] = [:]
     private var state = State.idle
-    /// By the monotonic clock.
-    private var fullSince: Int64?
+    private var fullSince: MonotonicTime?
     private(set) var isApplyingRetention = false
 
     init(
@@ -64,7 +63,7 @@ final class HoldMonitor: @unchecked Sendable {
         dropLimiter = LogLimiter(every: .seconds(10), clock: context.loop.clock)
     }
 
-    private var now: Int64 { context.loop.clock.monotonicNanoseconds }
+    private var now: MonotonicTime { context.loop.clock.monotonic }
 
     var isDiskFull: Bool { context.shard?.assumeIsolated { $0.status.isDiskFull } ?? false }
 
@@ -223,9 +222,9 @@ final class HoldMonitor: @unchecked Sendable {
         where left > 0 && all[index].needsDisk {
             let (hold, first) = (all[index].hold, all[index].offsets.lowerBound)
             let end = all[index].end(freeing: left)
-            if hold.oldest?.offset != first.rawValue { hold.oldest = (first.rawValue, now) }
+            if hold.oldest?.offset != first { hold.oldest = (first, now) }
             if staysFull || now - (hold.oldest?.since ?? now) < Self.stallTimeout {
-                left -= hold.partition.log.estimatedBytes(of: first..<Offset(end))
+                left -= hold.partition.log.estimatedBytes(of: first..<end)
             }
             all[index].yield(before: end, freeBytes: &freeBytes)
             if all[index].shortBefore == 0 {
@@ -242,7 +241,7 @@ final class HoldMonitor: @unchecked Sendable {
         guard offsets.lowerBound < held.offsets.lowerBound,
             held.partition.log.needsDisk(before: offsets.upperBound)
         else { return }
-        held.hold.yieldedBefore = held.offsets.lowerBound.rawValue
+        held.hold.yieldedBefore = held.offsets.lowerBound
         if held.configuration.hasOwnRetention { markIncomplete(held.partition) }
         report.noteYield(in: held.partition)
         yieldLimiter.limited { suppressed in
@@ -256,7 +255,7 @@ final class HoldMonitor: @unchecked Sendable {
         }
     }
 
-    private func drop(in hold: PartitionHold, before offset: Int64) {
+    private func drop(in hold: PartitionHold, before offset: Offset) {
         hold.droppedBefore = offset
         // A mirror drops only what its source has deleted.
         guard hold.partition.configuration.hasOwnRetention else { return }
@@ -279,7 +278,7 @@ final class HoldMonitor: @unchecked Sendable {
         guard !replica.isAlone, replica.info.leader != environment.replicaID, !log.remote.isTiered,
             environment.published.read({ $0.featureLevel >= .level4 }),
             RemovalDemand(of: partition, in: environment).localRetention
-                > log.logStartOffset.rawValue
+                > log.logStartOffset
         else { return }
         log.markTrimmed(now: environment.clusterClock.now)
     }

@@ -13,7 +13,7 @@ import Synchronization
 final class HoldReport {
     /// The last time that jobs which were kept for an undo had to go; the health reads it.
     private final class Yield: Sendable {
-        let last = Mutex<(partition: TopicPartition, time: Int64)?>(nil)
+        let last = Mutex<(partition: TopicPartition, time: ClusterTime)?>(nil)
     }
 
     private static let kind = "retention_held"
@@ -56,7 +56,7 @@ final class HoldReport {
         for held in all where !held.offsets.isEmpty && held.partition.leaderEpoch != nil {
             let isCompaction =
                 held.partition.isCompacted
-                && held.hold.compactionEnd > held.offsets.lowerBound.rawValue
+                && held.hold.compactionEnd > held.offsets.lowerBound
             (isCompaction ? CoverageMark.compactionHeld : .retentionHeld).hit(
                 held.partition.groupID
             )

@@ -2,6 +2,7 @@ import ClusterMetadata
 import KafkaProtocol
 import LogStorage
 import Partitions
+import Platform
 
 /// How long a share group keeps its unsettled jobs from retention and compaction.
 enum HoldPolicy: Equatable {
@@ -40,8 +41,8 @@ final class PartitionHold: @unchecked Sendable {
     /// The group holds nothing below an offset, for as long as its policy and state epoch last.
     private struct Release {
         let policy: HoldPolicy
-        let stateEpoch: Int64
-        let before: Int64
+        let stateEpoch: ShareStateEpoch
+        let before: Offset
     }
 
     private struct Capture { weak var jobs: CapturedJobs? }
@@ -51,21 +52,20 @@ final class PartitionHold: @unchecked Sendable {
     private let configurations: ShareConfigurations
     private var releases: [String: Release] = [:]
     /// No group holds records below this offset, because the disk was full.
-    var droppedBefore: Int64 = 0
+    var droppedBefore: Offset = 0
     /// No job below this offset is kept for an undo, because the disk was low on space.
-    var yieldedBefore: Int64 = 0
+    var yieldedBefore: Offset = 0
     /// The start that retention wanted when this follower last had all commits; later commits may
     /// start a group.
-    var caughtUpBefore: Int64 = 0
+    var caughtUpBefore: Offset = 0
     /// The groups whose overdue jobs this leader has begun to archive.
     var archivingGroups: Set<String> = []
     /// How far the leader would compact.
-    var compactionEnd: Int64 = 0
-    /// A follower's request to end the hold below an offset; it lapses at a monotonic time.
-    var shortage: (before: Int64, until: Int64)?
-    /// The oldest held job during a shortage of space, and since when it has been the oldest
-    /// (monotonic).
-    var oldest: (offset: Int64, since: Int64)?
+    var compactionEnd: Offset = 0
+    /// A follower's request to end the hold below an offset, and when it lapses.
+    var shortage: (before: Offset, until: MonotonicTime)?
+    /// The oldest held job during a shortage of space, and since when it has been the oldest.
+    var oldest: (offset: Offset, since: MonotonicTime)?
 
     init(_ partition: Partition, _ configurations: ShareConfigurations) {
         self.partition = partition
@@ -73,7 +73,7 @@ final class PartitionHold: @unchecked Sendable {
     }
 
     /// The group's first unsettled offset, at or after `offset`, that it still holds.
-    func firstHeld(by group: String, _ progress: ShareProgress, from offset: Int64) -> Int64 {
+    func firstHeld(by group: String, _ progress: ShareProgress, from offset: Offset) -> Offset {
         var first = max(offset, droppedBefore)
         if let release = releases[group], release.stateEpoch == progress.stateEpoch,
             release.policy == HoldPolicy(configurations[group])
@@ -84,8 +84,8 @@ final class PartitionHold: @unchecked Sendable {
     }
 
     /// The first offset, at or after `offset`, that the undo of an act on a queue would need.
-    func firstKeptForUndo(from offset: Int64) -> Int64 {
-        let first = partition.log.shares.keptJobs.values.reduce(Int64.max) { min($0, $1.first) }
+    func firstKeptForUndo(from offset: Offset) -> Offset {
+        let first = partition.log.shares.keptJobs.values.reduce(Offset.max) { min($0, $1.first) }
         return max(offset, yieldedBefore, first)
     }
 
@@ -94,11 +94,11 @@ final class PartitionHold: @unchecked Sendable {
     }
 
     /// The first offset, at or after `offset`, that a recovery point in the making needs.
-    func firstCaptured(from offset: Int64) -> Int64 {
+    func firstCaptured(from offset: Offset) -> Offset {
         max(offset, droppedBefore, captures.reduce(.max) { min($0, $1.jobs?.first ?? .max) })
     }
 
-    func release(_ held: HeldGroup, before offset: Int64) {
+    func release(_ held: HeldGroup, before offset: Offset) {
         let groups = partition.log.shares.groups
         releases = releases.filter { groups[$0.key] != nil }
         releases[held.name] = Release(

@@ -53,50 +53,48 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
 
     func firstKept(in partition: Partition, from offset: Offset) -> Offset {
         #if CHRONIK_PLANT
-        if PlantedMistake.inForce == .retentionIgnoresJobs { return Offset(.max) }
+        if PlantedMistake.inForce == .retentionIgnoresJobs { return .max }
         if PlantedMistake.inForce == .followerIgnoresJobs, partition.leaderEpoch == nil {
-            return Offset(.max)
+            return .max
         }
         #endif
         let (groups, mayLag) = (partition.log.shares.groups, mayLackStarts(partition))
-        guard mayLag || partition.log.shares.mayHoldRecords else { return Offset(.max) }
+        guard mayLag || partition.log.shares.mayHoldRecords else { return .max }
         let hold = hold(of: partition)
-        var limit = hold.firstKeptForUndo(from: offset.rawValue)
-        if mayLag { limit = min(limit, max(offset.rawValue, hold.caughtUpBefore)) }
-        return Offset(
-            groups.reduce(min(limit, hold.firstCaptured(from: offset.rawValue))) {
-                min($0, hold.firstHeld(by: $1.key, $1.value, from: offset.rawValue))
-            }
-        )
+        var limit = hold.firstKeptForUndo(from: offset)
+        if mayLag { limit = min(limit, max(offset, hold.caughtUpBefore)) }
+        return groups.reduce(min(limit, hold.firstCaptured(from: offset))) {
+            min($0, hold.firstHeld(by: $1.key, $1.value, from: offset))
+        }
     }
 
     func firstNeeded(in partition: Partition, by image: MetadataImage) -> Offset {
         #if CHRONIK_PLANT
-        if PlantedMistake.inForce == .compactionIgnoresJobs { return Offset(.max) }
+        if PlantedMistake.inForce == .compactionIgnoresJobs { return .max }
         #endif
-        let start = partition.log.logStartOffset.rawValue
+        let start = partition.log.logStartOffset
         let captured = holds[partition.groupID]?.firstCaptured(from: start) ?? .max
         let kept =
             partition.log.shares.keptJobs.isEmpty
             ? .max : hold(of: partition).firstKeptForUndo(from: start)
-        return min(Offset(captured), Offset(kept), firstJob(in: partition, by: image))
+        return min(captured, kept, firstJob(in: partition, by: image))
     }
 
     /// The first offset that a group with queue settings holds now.
     func firstJob(in partition: Partition, by image: MetadataImage) -> Offset {
-        let start = partition.log.logStartOffset.rawValue
-        var first = Int64.max
+        let start = partition.log.logStartOffset
+        var first = Offset.max
         for (group, progress) in partition.log.shares.groups
         where context.configurations.resolve(group, in: image).usesQueueSettings {
             first = min(first, hold(of: partition).firstHeld(by: group, progress, from: start))
         }
-        return Offset(first)
+        return first
     }
 
     func keep(_ jobs: CapturedJobs, in partition: Partition) { hold(of: partition).keep(jobs) }
 
     func lacksNeededRecords(_ partition: Partition) -> Bool {
-        let (shares, start) = (partition.log.shares, partition.log.logStartOffset.rawValue)
+        let (shares, start) = (partition.log.shares, partition.log.logStartOffset)
         if shares.keptJobs.values.contains(where: { $0.first < start }) { return true }
         return shares.groups.contains { group, progress in
             progress.start < start
@@ -108,7 +106,7 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
         let log = partition.log
         guard log.shares.mayHoldRecords else { return (0, 0) }
         let held = HeldJobs(hold(of: partition), context)
-        let local = max(log.localStartOffset, log.visibleStartOffset)..<Offset(.max)
+        let local = max(log.localStartOffset, log.visibleStartOffset)..<Offset.max
         let jobs = log.estimatedBytes(of: held.offsets.clamped(to: local))
         return (jobs, max(0, log.estimatedBytes(of: held.keptForUndo.clamped(to: local)) - jobs))
     }
@@ -130,7 +128,7 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
 
     // MARK: Events
 
-    func retentionDue(for partition: Partition, now: Int64, expires: Bool) {
+    func retentionDue(for partition: Partition, now: ClusterTime, expires: Bool) {
         let (hasGroups, mayLag) = (partition.log.shares.mayHoldRecords, mayLackStarts(partition))
         guard hasGroups || mayLag, !monitor.isApplyingRetention else { return }
         let hold = hold(of: partition)
@@ -141,7 +139,7 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
         // after them.
         hold.caughtUpBefore = max(hold.caughtUpBefore, demand.bySize)
         let wanted = demand.localRetention
-        guard wanted > max(hold.caughtUpBefore, partition.log.logStartOffset.rawValue) else {
+        guard wanted > max(hold.caughtUpBefore, partition.log.logStartOffset) else {
             return
         }
         Task(executorPreference: context.loop) { [monitor, environment = context.environment] in
@@ -159,18 +157,18 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
     func compactionIsDue(in partition: Partition, before offset: Offset) {
         guard partition.log.shares.mayHoldRecords else { return }
         let hold = hold(of: partition)
-        hold.compactionEnd = offset.rawValue
+        hold.compactionEnd = offset
         monitor.watch(hold)
     }
 
     /// A follower's disk is short of space for the jobs below `offset`.
-    func followerIsShort(of groupID: UInt64, before offset: Int64) {
+    func followerIsShort(of groupID: UInt64, before offset: Offset) {
         guard let partition = context.partition(ofGroup: groupID), partition.leaderEpoch != nil,
             !partition.log.shares.groups.isEmpty
         else { return }
         let hold = hold(of: partition)
         hold.shortage = (
-            offset, context.loop.clock.monotonicNanoseconds + SpaceShortageCall.lifetime
+            offset, context.loop.clock.monotonic + SpaceShortageCall.lifetime
         )
         monitor.watch(hold)
     }

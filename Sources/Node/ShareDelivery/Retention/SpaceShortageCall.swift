@@ -1,5 +1,6 @@
 import Bytes
 import ClusterMetadata
+import KafkaProtocol
 import NodeCore
 import Partitions
 import Platform
@@ -11,12 +12,17 @@ struct SpaceShortageCall: NodeCallHandler {
     struct Request: Sendable, Equatable, BinaryCodable {
         let groupID: UInt64
         /// The jobs below this offset are to be removed.
-        let before: Int64
+        let before: Offset
 
         static let layout = Layout(
             Self.init,
             fields: Field(\.groupID),
-            Field(\.before, as: .standard.within(0..<ShareProgress.offsetLimit))
+            Field(
+                \.before,
+                as: Int64.layout.within(0..<ShareProgress.offsetLimit.rawValue).typed(
+                    as: Offset.self
+                )
+            )
         )
     }
 

@@ -1,4 +1,6 @@
 import Bytes
+import KafkaProtocol
+import Platform
 
 /// Some consecutive unsettled ranges of a share group; each is `released` or `archiving`.
 ///
@@ -17,7 +19,7 @@ struct RangePage: Sendable, Equatable {
     static let capacity = 512
 
     /// From the first range's start to the last one's end.
-    let offsets: Range<Int64>
+    let offsets: Range<Offset>
     let count: Int
     let records: RecordCounts
     private let storage: Storage
@@ -54,7 +56,7 @@ struct RangePage: Sendable, Equatable {
 
     func write(to out: inout ByteWriter) {
         let words = if case .packed(let words) = storage { words } else { Self.pack(ranges) }
-        out.write(offsets.lowerBound)
+        out.write(offsets.lowerBound.rawValue)
         out.write(UInt32(count))
         out.write(UInt32(words.count))
         for word in words { out.write(word) }
@@ -66,14 +68,14 @@ struct RangePage: Sendable, Equatable {
         for _ in 0..<(try reader.readUInt32()) { words.append(try reader.read()) }
         guard (1...Self.capacity).contains(count),
             let ranges = Self.unpack(count, from: words, first: first)
-        else { throw .invalidLength(first) }
+        else { throw .invalidLength(first.rawValue) }
         self.init(ranges, in: .packed(words.map { $0 }))
     }
 
     private static func pack(_ ranges: [ShareUpdate]) -> [UInt64] {
         var bits = BitString()
         var (end, outcome) = (ranges[0].offsets.lowerBound, ShareUpdate.Outcome.undelivered)
-        var lastDue: Int64 = 0
+        var lastDue: ClusterTime = 0
         for range in ranges {
             bits.write(UInt64(range.offsets.lowerBound - end))
             bits.write(UInt64(range.offsets.length - 1))
@@ -85,7 +87,7 @@ struct RangePage: Sendable, Equatable {
             case .released(let deliveries, let due):
                 bits.write(0)
                 bits.write(UInt64(deliveries))
-                let step = due &- lastDue
+                let step = due.rawValue &- lastDue.rawValue
                 bits.write(UInt64(bitPattern: (step << 1) ^ (step >> 63)))
                 lastDue = due
             case .archiving(let deliveries, let cause):
@@ -100,7 +102,8 @@ struct RangePage: Sendable, Equatable {
     }
 
     /// `nil` if the words are malformed.
-    private static func unpack(_ count: Int, from words: [UInt64], first: Int64) -> [ShareUpdate]? {
+    private static func unpack(_ count: Int, from words: [UInt64], first: Offset) -> [ShareUpdate]?
+    {
         var bits = BitString(words: words)
         var ranges: [ShareUpdate] = []
         ranges.reserveCapacity(count)
@@ -116,7 +119,7 @@ struct RangePage: Sendable, Equatable {
                 if code == 0 {
                     let step = bits.read()
                     due &+= Int64(bitPattern: (step >> 1) ^ (0 &- (step & 1)))
-                    outcome = .released(deliveries: deliveries, due: due)
+                    outcome = .released(deliveries: deliveries, due: ClusterTime(due))
                 } else {
                     guard let cause = ArchiveCause(rawValue: code) else { return nil }
                     outcome = .archiving(deliveries: deliveries, cause)
@@ -137,7 +140,7 @@ struct RecordCounts: Sendable, Equatable {
 
     init() {}
 
-    init(_ ranges: [ShareUpdate], in offsets: Range<Int64> = 0..<Int64.max) {
+    init(_ ranges: [ShareUpdate], in offsets: Range<Offset> = 0..<Offset.max) {
         for range in ranges {
             let length = range.offsets.clamped(to: offsets).length
             all += length

@@ -1,9 +1,7 @@
 import Bytes
+import KafkaProtocol
 import LogStorage
-
-#if CHRONIK_PLANT
 import Platform
-#endif
 
 /// Which records of a partition one share group has not settled, as committed.
 ///
@@ -27,57 +25,57 @@ package struct ShareProgress: Sendable, Equatable {
     }
 
     /// Sums and differences of lower offsets do not overflow.
-    package static let offsetLimit: Int64 = 1 << 62
+    package static let offsetLimit = Offset(1 << 62)
 
-    package private(set) var stateEpoch: Int64
+    package private(set) var stateEpoch: ShareStateEpoch
     /// No update has reached this offset or a later one.
-    private(set) var frontier: Int64
+    private(set) var frontier: Offset
     /// The unsettled ranges below the frontier.
     package private(set) var ranges = UnsettledRanges()
     package private(set) var totals = Totals()
     /// The log was compacted up to here before the group started, so gaps below it are no loss.
-    private(set) var compactedBefore: Int64 = 0
+    private(set) var compactedBefore: Offset = 0
 
-    package init(stateEpoch: Int64, start: Int64, compactedBefore: Int64 = 0) {
+    package init(stateEpoch: ShareStateEpoch, start: Offset, compactedBefore: Offset = 0) {
         self.stateEpoch = stateEpoch
         self.compactedBefore = compactedBefore
         frontier = start
     }
 
     /// The first offset that is not settled.
-    package var start: Int64 { ranges.start ?? frontier }
+    package var start: Offset { ranges.start ?? frontier }
 
     /// Records whose dead letters are owed.
     package var archivingCount: Int64 { ranges.archivingCount }
 
-    package func firstUnsettled(from offset: Int64) -> Int64 {
+    package func firstUnsettled(from offset: Offset) -> Offset {
         guard offset > start, offset < frontier else { return max(offset, start) }
         var later = ranges.overlapping(offset..<frontier)
         return later.next()?.offsets.lowerBound ?? frontier
     }
 
     /// The unsettled parts of `offsets`, ascending; each is `released` or `archiving`.
-    package func unsettled(in offsets: Range<Int64>) -> UnsettledRanges.Iterator {
-        let rest = offsets.clamped(to: frontier..<Int64.max)
+    package func unsettled(in offsets: Range<Offset>) -> UnsettledRanges.Iterator {
+        let rest = offsets.clamped(to: frontier..<Offset.max)
         return ranges.overlapping(
             offsets,
             then: rest.isEmpty ? nil : ShareUpdate(rest, .undelivered)
         )
     }
 
-    package func unsettledCount(in offsets: Range<Int64>) -> Int64 {
-        ranges.records(in: offsets).all + offsets.clamped(to: frontier..<Int64.max).length
+    package func unsettledCount(in offsets: Range<Offset>) -> Int64 {
+        ranges.records(in: offsets).all + offsets.clamped(to: frontier..<Offset.max).length
     }
 
     /// As ``unsettledCount(in:)``, without the records whose dead letters are owed.
-    package func releasedCount(in offsets: Range<Int64>) -> Int64 {
+    package func releasedCount(in offsets: Range<Offset>) -> Int64 {
         let counts = ranges.records(in: offsets)
-        return counts.all - counts.archiving + offsets.clamped(to: frontier..<Int64.max).length
+        return counts.all - counts.archiving + offsets.clamped(to: frontier..<Offset.max).length
     }
 
     /// The first `limit` ranges whose dead letters are owed.
-    package func archiving(from offset: Int64, limit: Int) -> [ShareUpdate] {
-        ranges.archiving(in: offset..<Int64.max, limit: limit)
+    package func archiving(from offset: Offset, limit: Int) -> [ShareUpdate] {
+        ranges.archiving(in: offset..<Offset.max, limit: limit)
     }
 
     /// Applies updates that ascend and do not overlap; what is settled stays settled.
@@ -106,7 +104,7 @@ package struct ShareProgress: Sendable, Equatable {
     }
 
     /// Forgets the offsets from `end` on, which a repaired log will assign again.
-    mutating func truncate(at end: Int64) {
+    mutating func truncate(at end: Offset) {
         guard frontier > end else { return }
         ranges.rewrite(near: [ShareUpdate(end..<frontier, .skipped)], adding: nil) { range, kept in
             kept.add(range.offsets.clamped(to: .min..<end), range.outcome)
@@ -115,7 +113,7 @@ package struct ShareProgress: Sendable, Equatable {
     }
 
     /// This state as a group's start in a new epoch, in a log that ends at `end`.
-    package func restarted(in stateEpoch: Int64, end: Int64) -> ShareProgress {
+    package func restarted(in stateEpoch: ShareStateEpoch, end: Offset) -> ShareProgress {
         var progress = self
         progress.stateEpoch = stateEpoch
         progress.truncate(at: end)
@@ -130,7 +128,7 @@ package struct ShareProgress: Sendable, Equatable {
         let end = progress.frontier
         var kept = UnsettledRanges.Builder()
         var theirs = other.ranges.makeIterator()
-        var (offset, candidate) = (Int64(0), theirs.next())
+        var (offset, candidate) = (Offset(0), theirs.next())
         for own in progress.ranges.overlapping(0..<end, then: ShareUpdate(end..<end, .undelivered))
         {
             while let range = candidate {
@@ -146,7 +144,7 @@ package struct ShareProgress: Sendable, Equatable {
     }
 
     /// Whether both would do the same with the records from `offset` on.
-    package func agrees(with other: ShareProgress, from offset: Int64) -> Bool {
+    package func agrees(with other: ShareProgress, from offset: Offset) -> Bool {
         let offsets = offset..<max(offset, frontier, other.frontier)
         func merged(_ state: ShareProgress) -> UnsettledRanges {
             var kept = UnsettledRanges.Builder()
@@ -164,7 +162,7 @@ package struct ShareProgress: Sendable, Equatable {
     }
 
     /// How many offsets from `offset` on are settled here, and not in `other`.
-    package func settledCount(aheadOf other: ShareProgress, from offset: Int64) -> Int64 {
+    package func settledCount(aheadOf other: ShareProgress, from offset: Offset) -> Int64 {
         let offsets = min(offset, frontier)..<frontier
         return limited(to: other).unsettledCount(in: offsets) - unsettledCount(in: offsets)
     }
@@ -183,7 +181,8 @@ package struct ShareProgress: Sendable, Equatable {
     package func write(to out: inout ByteWriter) {
         let packs = ranges.count > UnsettledRanges.maxPlainCount || compactedBefore > 0
         for number in [
-            stateEpoch, packs ? ~frontier : frontier, totals.redeliveries, totals.deadLetters,
+            stateEpoch.rawValue, packs ? ~frontier.rawValue : frontier.rawValue,
+            totals.redeliveries, totals.deadLetters,
             totals.discarded, totals.expired,
         ] { out.write(number) }
         #if CHRONIK_PLANT
@@ -192,14 +191,14 @@ package struct ShareProgress: Sendable, Equatable {
         }
         #endif
         guard packs else { return out.write(Array(ranges)) }
-        out.write(compactedBefore)
+        out.write(compactedBefore.rawValue)
         ranges.writePacked(to: &out)
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
-        stateEpoch = try reader.read()
+        stateEpoch = ShareStateEpoch(try reader.read())
         let stored = try reader.readInt64()
-        frontier = stored < 0 ? ~stored : stored
+        frontier = Offset(stored < 0 ? ~stored : stored)
         totals.redeliveries = try reader.read()
         totals.deadLetters = try reader.read()
         totals.discarded = try reader.read()
@@ -211,14 +210,14 @@ package struct ShareProgress: Sendable, Equatable {
             var kept = UnsettledRanges.Builder()
             for range in try reader.readShareUpdates() {
                 guard !range.outcome.isSettled else {
-                    throw .invalidLength(range.offsets.lowerBound)
+                    throw .invalidLength(range.offsets.lowerBound.rawValue)
                 }
                 kept.add(range.offsets, range.outcome)
             }
             ranges = UnsettledRanges(kept)
         }
         guard frontier >= ranges.end ?? 0, frontier < Self.offsetLimit else {
-            throw .invalidLength(frontier)
+            throw .invalidLength(frontier.rawValue)
         }
     }
 }

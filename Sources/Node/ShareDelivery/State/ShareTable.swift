@@ -1,4 +1,6 @@
 import Bytes
+import KafkaProtocol
+import Platform
 
 /// A change of one share group's state in a partition; from feature level 3 on.
 ///
@@ -7,7 +9,7 @@ import Bytes
 ///     for 5 (keep jobs) and 6 (release jobs) an offset i64
 package struct ShareCommand: Sendable, Equatable {
     package enum Action: Sendable, Equatable {
-        case start(at: Int64)
+        case start(at: Offset)
         case delete
         /// They ascend and do not overlap.
         case update([ShareUpdate])
@@ -15,16 +17,16 @@ package struct ShareCommand: Sendable, Equatable {
         case restore(ShareProgress)
         /// Precedes the start or deletion of its epoch, and keeps the jobs of the state that this
         /// replaces; from feature level 5 on.
-        case keepJobs(compactedBefore: Int64)
+        case keepJobs(compactedBefore: Offset)
         /// Ends that below an offset, or with `.max` altogether, unless a later epoch has kept more.
-        case releaseJobs(before: Int64)
+        case releaseJobs(before: Offset)
     }
 
     package let group: String
-    package let stateEpoch: Int64
+    package let stateEpoch: ShareStateEpoch
     package let action: Action
 
-    package init(group: String, stateEpoch: Int64, _ action: Action) {
+    package init(group: String, stateEpoch: ShareStateEpoch, _ action: Action) {
         self.group = group
         self.stateEpoch = stateEpoch
         self.action = action
@@ -32,11 +34,11 @@ package struct ShareCommand: Sendable, Equatable {
 
     package func write(to out: inout ByteWriter) {
         Layout.longText.write(group, &out)
-        out.write(stateEpoch)
+        out.write(stateEpoch.rawValue)
         switch action {
         case .start(let offset):
             out.write(UInt8(1))
-            out.write(offset)
+            out.write(offset.rawValue)
         case .delete: out.write(UInt8(2))
         case .update(let updates):
             out.write(UInt8(3))
@@ -46,23 +48,23 @@ package struct ShareCommand: Sendable, Equatable {
             progress.write(to: &out)
         case .keepJobs(let offset):
             out.write(UInt8(5))
-            out.write(offset)
+            out.write(offset.rawValue)
         case .releaseJobs(let offset):
             out.write(UInt8(6))
-            out.write(offset)
+            out.write(offset.rawValue)
         }
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
         group = try Layout.longText.read(&reader)
-        stateEpoch = try reader.read()
+        stateEpoch = ShareStateEpoch(try reader.read())
         switch try reader.read(UInt8.self) {
         case 1: action = .start(at: try reader.readShareOffset())
         case 2: action = .delete
         case 3: action = .update(try reader.readShareUpdates())
         case 4: action = .restore(try ShareProgress(from: &reader))
         case 5: action = .keepJobs(compactedBefore: try reader.readShareOffset())
-        case 6: action = .releaseJobs(before: try reader.read())
+        case 6: action = .releaseJobs(before: Offset(try reader.read()))
         case let kind: throw .unsupportedVersion(Int16(kind))
         }
     }
@@ -77,22 +79,22 @@ package struct ShareTable: Sendable, Equatable {
     /// The jobs that the undo of a queue's reset or deletion would need.
     package struct KeptJobs: Sendable, Equatable, BinaryCodable {
         /// That of the group's last such act.
-        package let stateEpoch: Int64
-        package var first: Int64
+        package let stateEpoch: ShareStateEpoch
+        package var first: Offset
         /// Compaction up to this offset removes no job that the queue had at its acts.
-        package var compactionLimit: Int64
+        package var compactionLimit: Offset
 
         package static let layout = Layout(
             Self.init,
             fields: Field(\.stateEpoch),
-            Field(\.first, as: Int64.layout.nonNegative),
+            Field(\.first, as: Int64.layout.nonNegative.typed(as: Offset.self)),
             Field(\.compactionLimit)
         )
     }
 
     private struct Deletion: Sendable, Equatable {
         let group: String
-        let stateEpoch: Int64
+        let stateEpoch: ShareStateEpoch
     }
 
     /// A start that a deletion has overtaken is fenced only until this many more groups are
@@ -116,7 +118,7 @@ package struct ShareTable: Sendable, Equatable {
     package init() {}
 
     /// The state epoch of the group's last start or deletion.
-    package func stateEpoch(of group: String) -> Int64? {
+    package func stateEpoch(of group: String) -> ShareStateEpoch? {
         groups[group]?.stateEpoch ?? deletions.last { $0.group == group }?.stateEpoch
     }
 
@@ -179,7 +181,7 @@ package struct ShareTable: Sendable, Equatable {
     /// Whether a group, or the undo of an act on one, may need records.
     var mayHoldRecords: Bool { !groups.isEmpty || !keptJobs.isEmpty }
 
-    package mutating func truncate(at end: Int64) {
+    package mutating func truncate(at end: Offset) {
         for (group, jobs) in keptJobs {
             keptJobs[group]?.first = min(jobs.first, end)
             keptJobs[group]?.compactionLimit = min(jobs.compactionLimit, end)
@@ -202,7 +204,7 @@ package struct ShareTable: Sendable, Equatable {
         out.write(UInt32(deletions.count))
         for deletion in deletions {
             Layout.longText.write(deletion.group, &out)
-            out.write(deletion.stateEpoch)
+            out.write(deletion.stateEpoch.rawValue)
         }
         if !keptJobs.isEmpty { Self.keptJobsLayout.write(keptJobs, &out) }
         return out.finishContiguous()
@@ -216,7 +218,10 @@ package struct ShareTable: Sendable, Equatable {
         }
         for _ in 0..<(try reader.readUInt32()) {
             deletions.append(
-                Deletion(group: try Layout.longText.read(&reader), stateEpoch: try reader.read())
+                Deletion(
+                    group: try Layout.longText.read(&reader),
+                    stateEpoch: ShareStateEpoch(try reader.read())
+                )
             )
         }
         if reader.remaining > 0 {

@@ -1,4 +1,6 @@
 import Bytes
+import KafkaProtocol
+import Platform
 
 /// The outcome of some records of a share group.
 ///
@@ -14,8 +16,8 @@ package struct ShareUpdate: Sendable, Equatable {
         /// Archived by a group without a dead-letter topic.
         case discarded
         case deadLettered
-        /// To be delivered again from `due` on, in milliseconds since 1970.
-        case released(deliveries: Int16, due: Int64)
+        /// To be delivered again from `due` on.
+        case released(deliveries: Int16, due: ClusterTime)
         /// Never to be delivered again, and settled once the dead letters are written.
         case archiving(deliveries: Int16, ArchiveCause)
 
@@ -29,10 +31,10 @@ package struct ShareUpdate: Sendable, Equatable {
         }
     }
 
-    package var offsets: Range<Int64>
+    package var offsets: Range<Offset>
     package let outcome: Outcome
 
-    package init(_ offsets: Range<Int64>, _ outcome: Outcome) {
+    package init(_ offsets: Range<Offset>, _ outcome: Outcome) {
         self.offsets = offsets
         self.outcome = outcome
     }
@@ -53,8 +55,8 @@ extension ByteWriter {
     mutating func write(_ updates: [ShareUpdate]) {
         write(UInt32(updates.count))
         for update in updates {
-            write(update.offsets.lowerBound)
-            write(update.offsets.upperBound)
+            write(update.offsets.lowerBound.rawValue)
+            write(update.offsets.upperBound.rawValue)
             switch update.outcome {
             case .accepted: write(UInt8(1))
             case .skipped: write(UInt8(2))
@@ -64,7 +66,7 @@ extension ByteWriter {
             case .released(let deliveries, let due):
                 write(UInt8(6))
                 write(deliveries)
-                write(due)
+                write(due.rawValue)
             case .archiving(let deliveries, let cause):
                 write(UInt8(7))
                 write(deliveries)
@@ -81,16 +83,18 @@ extension ByteReader {
         for _ in 0..<(try readUInt32()) {
             let (first, end) = (try readShareOffset(), try readShareOffset())
             guard first < end, first >= updates.last?.offsets.upperBound ?? 0 else {
-                throw .invalidLength(first)
+                throw .invalidLength(first.rawValue)
             }
             updates.append(ShareUpdate(first..<end, try readOutcome()))
         }
         return updates
     }
 
-    mutating func readShareOffset() throws(MalformedBytes) -> Int64 {
-        let offset = try readInt64()
-        guard (0..<ShareProgress.offsetLimit).contains(offset) else { throw .invalidLength(offset) }
+    mutating func readShareOffset() throws(MalformedBytes) -> Offset {
+        let offset = Offset(try readInt64())
+        guard (0..<ShareProgress.offsetLimit).contains(offset) else {
+            throw .invalidLength(offset.rawValue)
+        }
         return offset
     }
 
@@ -102,7 +106,7 @@ extension ByteReader {
         case 3: return .expired
         case 4: return .discarded
         case 5: return .deadLettered
-        case 6: return .released(deliveries: try readDeliveries(), due: try read())
+        case 6: return .released(deliveries: try readDeliveries(), due: ClusterTime(try read()))
         case 7:
             let (deliveries, code) = (try readDeliveries(), try read(UInt8.self))
             guard let cause = ArchiveCause(rawValue: code) else {

@@ -1,5 +1,7 @@
 import Bytes
+import KafkaProtocol
 import LogStorage
+import Platform
 
 /// A share group's unsettled ranges, ascending; neighbours with the same outcome are one range.
 ///
@@ -20,28 +22,28 @@ package struct UnsettledRanges: Sendable, Equatable, Sequence {
     init(_ builder: consuming Builder) { replace(0..<0, with: builder.finish()) }
 
     package var isEmpty: Bool { pages.isEmpty }
-    var start: Int64? { pages.first?.offsets.lowerBound }
-    var end: Int64? { pages.last?.offsets.upperBound }
+    var start: Offset? { pages.first?.offsets.lowerBound }
+    var end: Offset? { pages.last?.offsets.upperBound }
 
     package static func == (left: Self, right: Self) -> Bool {
         left.count == right.count && (left.pages == right.pages || left.elementsEqual(right))
     }
 
-    package func makeIterator() -> Iterator { overlapping(0..<Int64.max) }
+    package func makeIterator() -> Iterator { overlapping(0..<Offset.max) }
 
     /// The parts of the ranges within `offsets`, and then `last`.
-    func overlapping(_ offsets: Range<Int64>, then last: ShareUpdate? = nil) -> Iterator {
+    func overlapping(_ offsets: Range<Offset>, then last: ShareUpdate? = nil) -> Iterator {
         Iterator(pages: pages[indices(of: offsets)], offsets: offsets, last: last)
     }
 
-    func records(in offsets: Range<Int64>) -> RecordCounts {
+    func records(in offsets: Range<Offset>) -> RecordCounts {
         pages[indices(of: offsets)].reduce(into: RecordCounts()) { counts, page in
             let isWhole = page.offsets.clamped(to: offsets) == page.offsets
             counts.add(isWhole ? page.records : RecordCounts(page.ranges, in: offsets))
         }
     }
 
-    func archiving(in offsets: Range<Int64>, limit: Int) -> [ShareUpdate] {
+    func archiving(in offsets: Range<Offset>, limit: Int) -> [ShareUpdate] {
         var found: [ShareUpdate] = []
         guard archivingCount > 0 else { return found }
         for page in pages[indices(of: offsets)] where page.records.archiving > 0 {
@@ -89,7 +91,7 @@ package struct UnsettledRanges: Sendable, Equatable, Sequence {
         pages.replaceSubrange(indices, with: new)
     }
 
-    private func indices(of offsets: Range<Int64>) -> Range<Int> {
+    private func indices(of offsets: Range<Offset>) -> Range<Int> {
         let first = pages.firstPosition { $0.offsets.upperBound > offsets.lowerBound }
         return first..<pages[first...].firstPosition { $0.offsets.lowerBound >= offsets.upperBound }
     }
@@ -104,7 +106,7 @@ package struct UnsettledRanges: Sendable, Equatable, Sequence {
         for _ in 0..<(try reader.readUInt32()) {
             let page = try RangePage(from: &reader)
             guard page.offsets.lowerBound >= end ?? 0 else {
-                throw .invalidLength(page.offsets.lowerBound)
+                throw .invalidLength(page.offsets.lowerBound.rawValue)
             }
             replace(pages.count..<pages.count, with: [page])
         }
@@ -112,7 +114,7 @@ package struct UnsettledRanges: Sendable, Equatable, Sequence {
 
     package struct Iterator: IteratorProtocol, Sequence {
         fileprivate var pages: ArraySlice<RangePage>
-        fileprivate let offsets: Range<Int64>
+        fileprivate let offsets: Range<Offset>
         fileprivate var last: ShareUpdate?
         fileprivate var ranges: ArraySlice<ShareUpdate> = []
 
@@ -135,7 +137,7 @@ package struct UnsettledRanges: Sendable, Equatable, Sequence {
         /// `count` other ranges exist already.
         init(besides count: Int = 0) { self.count = count }
 
-        mutating func add(_ offsets: Range<Int64>, _ outcome: ShareUpdate.Outcome) {
+        mutating func add(_ offsets: Range<Offset>, _ outcome: ShareUpdate.Outcome) {
             guard !offsets.isEmpty else { return }
             if let last = ranges.last, last.offsets.upperBound == offsets.lowerBound,
                 last.outcome == outcome

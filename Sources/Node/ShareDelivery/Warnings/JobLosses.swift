@@ -1,9 +1,11 @@
 import Bytes
 import ClusterMetadata
 import Coordinators
+import KafkaProtocol
 import LogStorage
 import NodeCore
 import Partitions
+import Platform
 import Raft
 import RaftRuntime
 
@@ -14,11 +16,11 @@ package struct JobLosses: PartitionState, Equatable {
     struct Loss: BinaryCodable, Equatable, Sendable {
         /// The group's count of expired jobs.
         let count: Int64
-        /// When a leader last saw the count grow, in milliseconds since 1970.
-        let time: Int64
+        /// When a leader last saw the count grow.
+        let time: ClusterTime
 
         static let layout = Layout(Self.init, \.count, \.time)
-            .require({ $0.time >= 0 }, else: { .invalidLength($0.time) })
+            .require({ $0.time >= 0 }, else: { .invalidLength($0.time.rawValue) })
     }
 
     /// Replaces a group's entry, or removes it.
@@ -58,7 +60,7 @@ package struct JobLosses: PartitionState, Equatable {
         groups[command.group] = command.loss
     }
 
-    package mutating func truncate(at end: Int64) {}
+    package mutating func truncate(at end: Offset) {}
 
     package static func memory(in memory: StateMemory) -> MemoryShare? { nil }
 
@@ -67,14 +69,14 @@ package struct JobLosses: PartitionState, Equatable {
     }
 
     /// When the last of a group's `count` jobs was lost; `nil` if that is not recorded.
-    func time(of group: String, count: Int64, now: Int64) -> Int64? {
+    func time(of group: String, count: Int64, now: ClusterTime) -> ClusterTime? {
         groups[group].flatMap {
             $0.count >= count && $0.time <= now + Self.maxSkewMilliseconds ? $0.time : nil
         }
     }
 
     /// The commands that record these counts, which are those of all groups in the partition.
-    func changes(to counts: [String: Int64], now: Int64) -> [Command] {
+    func changes(to counts: [String: Int64], now: ClusterTime) -> [Command] {
         Set(counts.keys).union(groups.keys).sorted().compactMap { group in
             let count = counts[group] ?? 0
             let time = time(of: group, count: count, now: now) ?? max(0, now)

@@ -32,7 +32,7 @@ final class QueueMonitor: Sendable {
 
     private struct Loss {
         let count: Int64
-        let shownUntil: Int64
+        let shownUntil: MonotonicTime
     }
 
     private struct Findings {
@@ -63,8 +63,8 @@ final class QueueMonitor: Sendable {
         self.conditions = conditions
     }
 
-    /// Replaces all that is known of one event loop; `now` is monotonic.
-    func update(_ readings: [Reading], of loop: Int, now: Int64) {
+    /// Replaces all that is known of one event loop.
+    func update(_ readings: [Reading], of loop: Int, now: MonotonicTime) {
         var findings = state.withLock { $0.byLoop[loop] } ?? Findings()
         let version = inspector.authorizer.published.version
         let queues = Dictionary(readings.map { ($0.queue, $0.expired == nil) }) { $0 && $1 }
@@ -86,7 +86,7 @@ final class QueueMonitor: Sendable {
     private static func losses(
         in readings: [Reading],
         after known: [Key: Loss],
-        now: Int64
+        now: MonotonicTime
     ) -> [Key: Loss] {
         var losses: [Key: Loss] = [:]
         for reading in readings {
@@ -104,7 +104,7 @@ final class QueueMonitor: Sendable {
     }
 
     /// - Returns: The warnings that were not listed before.
-    private func publish(_ state: inout State, now: Int64) -> [QueueWarning] {
+    private func publish(_ state: inout State, now: MonotonicTime) -> [QueueWarning] {
         var counts: [Queue: Int64] = [:]
         for (entryKey, loss) in state.byLoop.values.lazy.flatMap(\.losses)
         where loss.count > 0 && now < loss.shownUntil {
@@ -158,7 +158,12 @@ final class QueueMonitor: Sendable {
 }
 
 extension QueueMonitor.Reading {
-    init(_ group: String, in partition: Partition, _ summary: SharePartitionSummary, now: Int64) {
+    init(
+        _ group: String,
+        in partition: Partition,
+        _ summary: SharePartitionSummary,
+        now: ClusterTime
+    ) {
         let losses = partition.log.features[JobLosses.self]
         self.init(
             queue: .init(group: group, topic: partition.id.topic),

@@ -1,4 +1,6 @@
 import Bytes
+import KafkaProtocol
+import Platform
 
 /// A request to the leader of a compacted partition, or of its copy.
 struct CopyCall: Sendable, Equatable, BinaryCodable {
@@ -15,42 +17,42 @@ struct CopyCall: Sendable, Equatable, BinaryCodable {
 
     let step: Step
     let group: UInt64
-    var offset: Int64 = 0
+    var offset: Offset = 0
 
     static let layout = Layout(
         Self.init,
         fields: Field(\.step),
         Field(\.group),
-        Field(\.offset, as: .standard.nonNegative)
+        Field(\.offset, as: Int64.layout.nonNegative.typed(as: Offset.self))
     )
 }
 
 /// A leader's committed state, in response to a ``CopyCall``.
 struct CopyReport: Sendable, BinaryCodable {
     /// The log start, including hidden records.
-    var start: Int64 = 0
-    var visibleStart: Int64 = 0
+    var start: Offset = 0
+    var visibleStart: Offset = 0
     /// For a copy: where the source's batches end.
-    var end: Int64 = 0
+    var end: Offset = 0
     /// For a source: how far its compaction is decided.
-    var compactedBefore: Int64 = 0
+    var compactedBefore: Offset = 0
     /// For a copy: it was restored from a recovery point without the records below this offset.
-    var lostBefore: Int64 = 0
+    var lostBefore: Offset = 0
     var isFinished = false
     var records = ByteSlice()
 
     static let layout = Layout<Self>(
         Self.init,
-        fields: Field(\.start, as: .standard.nonNegative),
+        fields: Field(\.start, as: Int64.layout.nonNegative.typed(as: Offset.self)),
         Field(\.visibleStart),
         Field(\.end),
-        Field(\.compactedBefore, as: .standard.nonNegative),
-        Field(\.lostBefore, as: .standard.nonNegative),
+        Field(\.compactedBefore, as: Int64.layout.nonNegative.typed(as: Offset.self)),
+        Field(\.lostBefore, as: Int64.layout.nonNegative.typed(as: Offset.self)),
         Field(\.isFinished, as: .nonZero),
         Field(\.records, as: .rest)
     )
     .require(
         { (part: Self) in part.start <= part.visibleStart && part.visibleStart <= part.end },
-        else: { .invalidLength($0.start) }
+        else: { .invalidLength($0.start.rawValue) }
     )
 }

@@ -1,5 +1,6 @@
 import Bytes
 import ClusterMetadata
+import KafkaProtocol
 import KafkaWire
 import NodeCore
 import Partitions
@@ -34,7 +35,7 @@ final class CopyCalls: NodeCallHandler {
         _ step: CopyCall.Step,
         to topicID: KafkaUUID,
         partition index: Int32,
-        offset: Int64 = 0
+        offset: Offset = 0
     ) async -> CopyReport? {
         let image = environment.published.current
         guard let partitions = image.storedTopic(topicID)?.partitions,

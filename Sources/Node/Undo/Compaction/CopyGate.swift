@@ -14,11 +14,11 @@ final class CopyGate: CompactionGate, PartitionObserver, @unchecked Sendable {
     // Unchecked: confined to the shard's loop.
     private final class Progress: @unchecked Sendable {
         var copies: [KafkaUUID] = []
-        var wanted: Int64 = 0
-        var ends: [KafkaUUID: Int64] = [:]
+        var wanted: Offset = 0
+        var ends: [KafkaUUID: Offset] = [:]
         var isAsking = false
 
-        var end: Int64 { copies.map { ends[$0] ?? 0 }.min() ?? .max }
+        var end: Offset { copies.map { ends[$0] ?? 0 }.min() ?? .max }
     }
 
     private static let intervals = Int64.milliseconds(50)...Int64.seconds(2)
@@ -33,7 +33,7 @@ final class CopyGate: CompactionGate, PartitionObserver, @unchecked Sendable {
         self.loop = loop
     }
 
-    func leadershipChanged(of partition: Partition, to epoch: Int32?) {
+    func leadershipChanged(of partition: Partition, to epoch: LeaderEpoch?) {
         progress[partition.groupID] = nil
     }
 
@@ -49,12 +49,12 @@ final class CopyGate: CompactionGate, PartitionObserver, @unchecked Sendable {
     func copiedEnd(of partition: Partition, in copies: [KafkaUUID], wanted: Offset) -> Offset {
         let known = progress[partition.groupID] ?? Progress()
         progress[partition.groupID] = known
-        (known.copies, known.wanted) = (copies, wanted.rawValue)
+        (known.copies, known.wanted) = (copies, wanted)
         if known.end < known.wanted, !known.isAsking {
             known.isAsking = true
             Task(executorPreference: loop) { await self.ask(for: partition, known) }
         }
-        return Offset(known.end)
+        return known.end
     }
 
     /// Each request repeats the goal, since the copy may have another leader by then.

@@ -15,10 +15,10 @@ import RaftRuntime
 final class PartitionCopy: @unchecked Sendable {
     // Unchecked: confined to the partition's loop.
     private enum Goal {
-        case offset(Int64)
+        case offset(Offset)
         /// The source's end, which is not known yet.
         case finish
-        case finishAt(end: Int64, start: Int64)
+        case finishAt(end: Offset, start: Offset)
     }
 
     /// Why a step has achieved nothing; it is tried again.
@@ -37,7 +37,7 @@ final class PartitionCopy: @unchecked Sendable {
 
     private var partition: Partition { writer.partition }
 
-    func advance(to offset: Int64) {
+    func advance(to offset: Offset) {
         if case .offset(let old) = goal { goal = .offset(max(old, offset)) }
     }
 
@@ -76,9 +76,9 @@ final class PartitionCopy: @unchecked Sendable {
         return report
     }
 
-    private func begin(at origin: Int64, on shard: isolated PartitionShard) throws(RaftError) {
+    private func begin(at origin: Offset, on shard: isolated PartitionShard) throws(RaftError) {
         guard writer.checkpoint == nil else { return }
-        let now = max(0, shard.loop.clock.wallMilliseconds)
+        let now = max(0, shard.loop.clock.wall)
         try writer.save(
             MirrorCheckpoint(linkID: writer.linkID, origin: origin, start: origin, completeAt: now)
         )

@@ -36,7 +36,7 @@ final class ShardCopies: PartitionObserver, @unchecked Sendable {
         limiter = LogLimiter(every: .seconds(60), clock: shard.loop.clock)
     }
 
-    func leadershipChanged(of partition: Partition, to epoch: Int32?) {
+    func leadershipChanged(of partition: Partition, to epoch: LeaderEpoch?) {
         copies[partition.groupID] = nil
     }
 
@@ -69,10 +69,10 @@ final class ShardCopies: PartitionObserver, @unchecked Sendable {
 
     private func read(
         _ partition: Partition,
-        from offset: Int64,
+        from offset: Offset,
         on shard: isolated PartitionShard
     ) async -> CopyReport? {
-        let start = partition.log.logStartOffset.rawValue
+        let start = partition.log.logStartOffset
         var item = ReadItem(
             groupID: partition.groupID,
             offset: max(offset, start),
@@ -153,18 +153,18 @@ extension CopyReport {
     fileprivate init(source partition: Partition) {
         let log = partition.log
         self.init(
-            start: log.logStartOffset.rawValue,
-            visibleStart: log.visibleStartOffset.rawValue,
-            end: log.logEndOffset.rawValue,
-            compactedBefore: CompactionState(log.sections).upTo.rawValue
+            start: log.logStartOffset,
+            visibleStart: log.visibleStartOffset,
+            end: log.logEndOffset,
+            compactedBefore: CompactionState(log.sections).upTo
         )
     }
 
     fileprivate init(copy partition: Partition) {
         let log = partition.log
         self.init(
-            end: partition.log.mirror?.promotion?.offset ?? log.logEndOffset.rawValue,
-            lostBefore: log.sections.restoreEpoch == nil ? 0 : log.logStartOffset.rawValue,
+            end: partition.log.mirror?.promotion?.offset ?? log.logEndOffset,
+            lostBefore: log.sections.restoreEpoch == nil ? 0 : log.logStartOffset,
             isFinished: partition.log.mirror?.isPromoted == true
         )
     }

@@ -33,7 +33,7 @@ actor BucketEraser: LoopActor {
         let acts: [UndoAct]
         var stage = Stage.searching
         var failures = 0
-        var retryAt = Int64.min
+        var retryAt = MonotonicTime.min
         var awaited = "the bucket is being searched"
     }
 
@@ -87,7 +87,7 @@ actor BucketEraser: LoopActor {
         var next = Pass(acts: due)
         if let pass, Set(pass.acts.map(\.id)).isSuperset(of: due.map(\.id)) { next = pass }
         pass = next
-        guard loop.clock.monotonicNanoseconds >= next.retryAt else { return next.awaited }
+        guard loop.clock.monotonic >= next.retryAt else { return next.awaited }
         isStepping = true
         Task(executorPreference: loop) { [next] in await self.advance(next, evacuate) }
         return next.awaited
@@ -116,7 +116,7 @@ actor BucketEraser: LoopActor {
                 let left = used.sorted() + pending.dropFirst(Self.objectsPerCall)
                 // A copy that a partition refuses is made again with each call.
                 if left.count == pending.count {
-                    pass.retryAt = loop.clock.monotonicNanoseconds + .seconds(1)
+                    pass.retryAt = loop.clock.monotonic + .seconds(1)
                 }
                 pass.stage =
                     left.isEmpty ? .collecting(suspects) : .evacuating(suspects, pending: left)
@@ -145,7 +145,7 @@ actor BucketEraser: LoopActor {
             let interval = Int64.milliseconds(storage.settings.recoveryIntervalMilliseconds)
             let backoff = min(.seconds(1) << min(3 * pass.failures, 20), interval)
             pass.failures += 1
-            pass.retryAt = loop.clock.monotonicNanoseconds + backoff
+            pass.retryAt = loop.clock.monotonic + backoff
             pass.awaited = "the bucket is not erased yet: \(error)"
         }
         return pass

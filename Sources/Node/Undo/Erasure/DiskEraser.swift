@@ -45,9 +45,9 @@ actor DiskEraser: LoopActor {
             begun.append((erasure, ids))
         }
         for (erasure, _) in begun { await erasure.beginStep() }
-        let deadline = loop.clock.monotonicNanoseconds + Self.responseTime
+        let deadline = loop.clock.monotonic + Self.responseTime
         for (erasure, ids) in begun {
-            while await erasure.isStepping, loop.clock.monotonicNanoseconds < deadline {
+            while await erasure.isStepping, loop.clock.monotonic < deadline {
                 await loop.sleep(nanoseconds: .milliseconds(20))
             }
             remarks.add(await erasure.awaited.map { "\(node.name): \($0)" }, for: ids)

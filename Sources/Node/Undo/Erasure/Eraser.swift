@@ -2,6 +2,7 @@ import Backup
 import Bytes
 import ClusterMetadata
 import ControlPlane
+import KafkaProtocol
 import KafkaWire
 import LogMaintenance
 import LogStorage
@@ -167,14 +168,14 @@ package struct Eraser: NodeCallHandler {
     }
 
     /// The response of each node, by id; `nil` for one that gives none.
-    private func askAll(_ request: EraseRequest) async -> [(node: Int32, response: ByteSlice?)] {
+    private func askAll(_ request: EraseRequest) async -> [(node: NodeID, response: ByteSlice?)] {
         await disk.loop.mapInTasks(cluster.nodeIDs) { node in
             (node, await ask(node, request, within: Self.callTimeout))
         }
     }
 
     private func ask(
-        _ node: Int32,
+        _ node: NodeID,
         _ request: EraseRequest,
         within timeout: Int64
     ) async

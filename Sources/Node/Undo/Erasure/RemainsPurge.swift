@@ -109,11 +109,11 @@ package struct RemainsPurge: Sendable {
 
     /// Waits up to `timeout` nanoseconds until the purges of these acts have ended.
     package func wait(for ids: [Int64], within timeout: Int64) async -> UndoProgress {
-        let deadline = cluster.loop.clock.monotonicNanoseconds + timeout
+        let deadline = cluster.loop.clock.monotonic + timeout
         while case let undo = cluster.image.undo,
             ids.contains(where: { $0 >= undo.nextID || undo[$0] != nil })
         {
-            guard cluster.loop.clock.monotonicNanoseconds < deadline else {
+            guard cluster.loop.clock.monotonic < deadline else {
                 let awaited = await parts.eraser.erase(ids.compactMap { undo[$0] })
                 return .pending(awaited.isEmpty ? ["the metadata's leader"] : awaited)
             }

@@ -69,11 +69,11 @@ final class ReplicaEraser: @unchecked Sendable {
         // Entries that stayed in the Raft log could be written into the WAL's next file.
         partition.releaseWanted(by: partition.replica)
         await shard.flusher.flushAndWait(partition)
-        if log.applyRetention(now: shard.loop.clock.wallMilliseconds, expires: false) {
+        if log.applyRetention(now: ClusterTime(shard.loop.clock.wall.rawValue), expires: false) {
             await shard.flusher.flushAndWait(partition)
         }
         guard partition.replica.storage.firstIndex > deletion.index,
-            log.segments.first?.nextOffset ?? Offset(.max) > deletion.end
+            log.segments.first?.nextOffset ?? .max > deletion.end
         else { return wait(for: "is being flushed") }
     }
 

@@ -122,7 +122,7 @@ struct StrayFiles: Sendable {
                 }
             }
             guard isOwn || isNamed else { continue }
-            let end = subject.ends?[id.partition] ?? Offset(.max)
+            let end = subject.ends?[id.partition] ?? .max
             if isOwn, subject.ends == nil {
                 found.own.append(path)
             } else if try !recordFiles(in: path, below: end).isEmpty {

@@ -3,6 +3,7 @@ import ClusterMetadata
 import ControlPlane
 import Coordination
 import Coordinators
+import KafkaProtocol
 import NodeCore
 import Partitions
 import Platform
@@ -50,7 +51,7 @@ struct CapacitySurvey: NodeCallHandler {
     }
 
     /// The responses, by node; below feature level 5 only this node gives one.
-    func ask(_ nodes: [Int32], _ request: Request) async -> [Int32: Capacity] {
+    func ask(_ nodes: [NodeID], _ request: Request) async -> [NodeID: Capacity] {
         let capacities = await cluster.loop.mapInTasks(nodes) { node -> Capacity? in
             guard node != cluster.nodeID else { return await respond(to: request) }
             guard cluster.isLive(node), cluster.image.featureLevel >= .level5 else { return nil }

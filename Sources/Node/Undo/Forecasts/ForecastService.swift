@@ -27,7 +27,7 @@ package struct ForecastService: Sendable {
 
     /// Changes nothing; what cannot be found out is reported as unknown.
     package func forecast(for planned: PlannedAct) async -> UndoForecast {
-        var forecast = UndoForecast(time: cluster.loop.clock.wallMilliseconds, retention: 0)
+        var forecast = UndoForecast(time: cluster.loop.clock.wall, retention: 0)
         do throws(MetadataError) {
             try await fill(&forecast, for: planned, in: cluster.metadata.linearizableImage())
         } catch {
@@ -69,7 +69,12 @@ package struct ForecastService: Sendable {
             return
         }
         let settings = await cluster.metadata.controllerSettings
-        let trial = try ActTrial(request, on: image, settings: settings, at: forecast.time)
+        let trial = try ActTrial(
+            request,
+            on: image,
+            settings: settings,
+            at: ClusterTime(forecast.time.rawValue)
+        )
         (forecast.retention, forecast.displaced) = (trial.image.undoRetention, trial.displaced)
         forecast.outcomes = zip(trial.deletions, await outcomes(of: trial)).map {
             (.topic($0.topic), $1)
@@ -77,7 +82,7 @@ package struct ForecastService: Sendable {
     }
 
     private func outcomes(of trial: ActTrial) async -> [Outcome] {
-        func hosts(of act: UndoAct) -> Set<Int32> {
+        func hosts(of act: UndoAct) -> Set<NodeID> {
             Set(trial.image.storedTopic(act.topicID)?.partitions.flatMap(\.replicas) ?? [])
         }
         let acts = trial.deletions.filter { $0.whyFinal == nil }.flatMap(\.acts)
@@ -96,7 +101,7 @@ package struct ForecastService: Sendable {
 
     private func outcome(
         of act: UndoAct,
-        on node: Int32,
+        on node: NodeID,
         _ capacity: CapacitySurvey.Capacity?
     ) -> Outcome {
         guard let capacity else {

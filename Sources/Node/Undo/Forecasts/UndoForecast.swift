@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaClient
+import KafkaProtocol
 import KafkaWire
 import NodeCore
 import Platform
@@ -11,7 +12,7 @@ package enum PlannedAct: Sendable {
     case deleteRecords(topic: String)
     case configure(topic: String, [MetadataCommand.ConfigAlteration])
     /// The values of one broker, or the defaults of all.
-    case configureBrokers(Int32?, [MetadataCommand.ConfigAlteration])
+    case configureBrokers(NodeID?, [MetadataCommand.ConfigAlteration])
     /// Resets or deletes offsets, or deletes the groups.
     case changeGroups([String])
 }
@@ -32,16 +33,15 @@ package struct UndoForecast: Sendable {
     package var displaced: [Int64] = []
     /// Why not even the subjects are known.
     var failure: String?
-    /// Milliseconds since 1970.
-    let time: Int64
+    let time: WallTime
     /// In milliseconds.
     var retention: Int64
 
     /// `nil` if the change makes no act, and deletes nothing for the whole cluster.
     package var worst: Outcome? { failure.map { .unknown($0) } ?? outcomes.map(\.outcome).max() }
 
-    /// In milliseconds since 1970; `nil` unless all that the change deletes would be kept.
-    package var until: Int64? { worst == .kept ? time + retention : nil }
+    /// `nil` unless all that the change deletes would be kept.
+    package var until: WallTime? { worst == .kept ? time + retention : nil }
 
     package var sentence: String { sentence { _ in true } }
 

@@ -26,7 +26,9 @@ package final class FormerMirrors: PartitionObserver, @unchecked Sendable {
         }
     }
 
-    package func leadershipChanged(of partition: Partition, to epoch: Int32?) { check(partition) }
+    package func leadershipChanged(of partition: Partition, to epoch: LeaderEpoch?) {
+        check(partition)
+    }
 
     package func configurationChanged(of partition: Partition) { check(partition) }
 

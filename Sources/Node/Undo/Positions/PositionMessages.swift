@@ -84,7 +84,7 @@ struct PositionResponse: Sendable, BinaryCodable {
     var undo = GroupUndo()
     var rewinds: [RewindSummary] = []
     var hasLostOffsets = false
-    var firstKeptJobs: [PartitionID: Int64] = [:]
+    var firstKeptJobs: [PartitionID: Offset] = [:]
 
     static let rewindLayout = layout.then(\.rewinds).then(\.hasLostOffsets).then(\.firstKeptJobs)
 

@@ -24,7 +24,7 @@ struct PositionPlanner {
     ) async {
         guard let first = acts.first else { return }
         let ids = acts.map(\.id)
-        let ranges: [Range<Int64>] = partitions.map { $0?.offsets(returningWith: ids) ?? 0..<0 }
+        let ranges: [Range<Offset>] = partitions.map { $0?.offsets(returningWith: ids) ?? 0..<0 }
         let found = await positions.planRewind(
             RewindScope(.records(ranges), of: first.topicID, acts: ids)
         )

@@ -36,7 +36,7 @@ package actor PositionSaver: LoopActor, PositionSaving {
     package func save(
         in topicID: KafkaUUID,
         partition: Int32,
-        below offset: Int64,
+        below offset: Offset,
         for act: Int64
     ) async -> Bool {
         // An image without the act may also lack the feature level, and the coordinators.

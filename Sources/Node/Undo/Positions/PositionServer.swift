@@ -161,8 +161,8 @@ struct PositionServer: NodeCallHandler {
     ///
     /// That loses nothing, since it cannot commit, so the undo does not wait long for a dead one.
     private func awaitNotice(by groups: [RewindSummary], at leader: Leader) async {
-        let deadline = cluster.loop.clock.monotonicNanoseconds + Self.noticeTimeout
-        while cluster.loop.clock.monotonicNanoseconds < deadline,
+        let deadline = cluster.loop.clock.monotonic + Self.noticeTimeout
+        while cluster.loop.clock.monotonic < deadline,
             await leader.read({ groups.allSatisfy(GroupRewind($0).haveMembersNoticed) }) == false
         {
             await cluster.loop.sleep(nanoseconds: .milliseconds(50))

@@ -16,8 +16,7 @@ package struct GroupAct: Sendable, Equatable {
     /// One of the kinds that concern a group.
     package var kind: ActSummary.Kind
     package var principal: String?
-    /// Milliseconds since 1970.
-    package var time: Int64
+    package var time: ClusterTime
     package var positions: Int
 }
 
@@ -49,8 +48,8 @@ struct GroupUndo: Sendable {
         var topic: String
         var partition: Int32
         /// `nil` where the group has, or had, no position.
-        var current: Int64?
-        var restored: Int64?
+        var current: Offset?
+        var restored: Offset?
     }
 
     var changes: [Change] = []
@@ -84,7 +83,7 @@ package final class SavedPositions: Sendable {
         let (responses, isComplete) = await send(.list(group: group))
         // A coordinator's order holds also where its leaders' clocks have differed.
         let timed = responses.flatMap { response in
-            var time = Int64.min
+            var time = ClusterTime.min
             return response.acts.map { act in
                 time = max(time, act.time)
                 return (time: time, act: act)
@@ -171,7 +170,7 @@ package final class SavedPositions: Sendable {
     }
 
     /// Per partition, the first job that the group's acts need; `nil` if its coordinator did not respond.
-    func firstKeptJobs(of group: String) async -> [PartitionID: Int64]? {
+    func firstKeptJobs(of group: String) async -> [PartitionID: Offset]? {
         guard await cluster.metadata.isCurrent() else { return nil }
         let (responses, isComplete) = await send(.keptJobs(group: group))
         return isComplete ? responses.first?.firstKeptJobs ?? [:] : nil
@@ -217,7 +216,7 @@ package final class SavedPositions: Sendable {
 
     private func send(
         _ request: PositionRequest,
-        to node: Int32,
+        to node: NodeID,
         within timeout: Int64
     ) async -> [PositionResponse] {
         guard node != cluster.nodeID else { return await server.respond(to: request) }

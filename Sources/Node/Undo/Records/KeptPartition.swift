@@ -5,17 +5,18 @@ import KafkaWire
 import LogStorage
 import Mirroring
 import NodeCore
+import Platform
 
 /// A leader's report on the records that its partition has.
 package struct KeptPartition: Sendable, Equatable, BinaryCodable {
     /// The records that one act has hidden, whether the log still has them or not.
     package struct Hidden: Sendable, Equatable {
         package var act: Int64
-        package var offsets: Range<Int64>
+        package var offsets: Range<Offset>
     }
 
     /// The records that the log has, hidden or not.
-    package var offsets: Range<Int64>
+    package var offsets: Range<Offset>
     package var bytes: Int64
     /// Oldest first; they do not overlap.
     package var hidden: [Hidden] = []
@@ -28,11 +29,11 @@ package struct KeptPartition: Sendable, Equatable, BinaryCodable {
     /// The link that last wrote the partition, or zero.
     package var linkID = KafkaUUID.zero
     /// Below this offset, compaction may have removed jobs since the acts of the queue in question.
-    var jobsCompactedBefore: Int64 = 0
+    var jobsCompactedBefore: Offset = 0
 
     package static let layout = Layout(
         { Self(offsets: $0, bytes: $1) },
-        fields: Field(\.offsets, as: amount.range),
+        fields: Field(\.offsets, as: offset.range),
         Field(\.bytes, as: amount)
     )
     .then(\.hiddenBytes, as: amount)
@@ -42,41 +43,42 @@ package struct KeptPartition: Sendable, Equatable, BinaryCodable {
     .then(\.linkID)
     .then(\.hidden, as: .list(hidden, count: .uint16))
 
-    static let level5Layout = layout.then(\.jobsCompactedBefore, as: amount)
+    static let level5Layout = layout.then(\.jobsCompactedBefore, as: offset)
 
     private static let amount = Int64.layout.within(0..<1 << 62)
+    private static let offset = amount.typed(as: Offset.self)
     private static let hidden = Layout(
         Hidden.init,
         fields: Field(\.act),
-        Field(\.offsets, as: amount.range)
+        Field(\.offsets, as: offset.range)
     )
 }
 
 extension KeptPartition {
     /// The first offset that clients would see if these acts were undone.
-    func visibleStart(without acts: [Int64] = []) -> Int64 {
+    func visibleStart(without acts: [Int64] = []) -> Offset {
         hidden.reduce(offsets.lowerBound) {
             acts.contains($1.act) ? $0 : max($0, $1.offsets.upperBound)
         }
     }
 
-    func offsets(returningWith acts: [Int64]) -> Range<Int64> {
+    func offsets(returningWith acts: [Int64]) -> Range<Offset> {
         visibleStart(without: acts)..<visibleStart()
     }
 
     init(_ log: PartitionLog) {
         let (start, end) = (log.logStartOffset, log.logEndOffset)
         self.init(
-            offsets: start.rawValue..<end.rawValue,
+            offsets: start..<end,
             bytes: Int64(log.estimatedBytes(of: start..<end))
         )
         // A shortened retention keeps hiding records past later acts, whose undo brings none of
         // them back.
         var first = Offset.zero
         for entry in log.hidden.entries {
-            let own = entry.offsets.clamped(to: first..<Offset(.max))
+            let own = entry.offsets.clamped(to: first..<Offset.max)
             hidden.append(
-                Hidden(act: entry.act, offsets: own.lowerBound.rawValue..<own.upperBound.rawValue)
+                Hidden(act: entry.act, offsets: own)
             )
             first = own.upperBound
         }

@@ -85,7 +85,7 @@ package struct KeptRecords: NodeCallHandler {
         _ request: Request
     ) async -> [UInt64: KeptPartition] {
         let (image, leaders) = (cluster.image, cluster.environment.leaders)
-        var byNode: [Int32: [UInt64]] = [:]
+        var byNode: [NodeID: [UInt64]] = [:]
         for partition in partitions {
             guard let node = leaders.leader(of: partition, in: image) else { continue }
             byNode[node, default: []].append(partition.groupID)
@@ -99,7 +99,7 @@ package struct KeptRecords: NodeCallHandler {
     }
 
     private func ask(
-        _ node: Int32,
+        _ node: NodeID,
         _ all: [UInt64],
         _ request: Request
     ) async -> [UInt64: KeptPartition] {
@@ -114,7 +114,7 @@ package struct KeptRecords: NodeCallHandler {
         return found
     }
 
-    private func send(_ request: Request, to node: Int32) async -> [KeptPartition?]? {
+    private func send(_ request: Request, to node: NodeID) async -> [KeptPartition?]? {
         guard node != cluster.nodeID else { return await respond(to: request) }
         let call = cluster.image.featureLevel >= .level5 ? Self.level5Call : Self.call
         return try? await cluster.network?.send(call, request, to: node, within: Self.timeout)
@@ -151,12 +151,12 @@ package struct KeptRecords: NodeCallHandler {
             guard (try? await partition.replica.proposeAndWait(payload)) != nil else { return nil }
         }
         var found = KeptPartition(partition.log)
-        let compacted = CompactionState(partition.log.sections).upTo.rawValue
+        let compacted = CompactionState(partition.log.sections).upTo
         if compacted > partition.log.shares.keptJobs[request.queue]?.compactionLimit ?? 0 {
             found.jobsCompactedBefore = compacted
         }
         // An uncommitted batch may open a transaction.
-        if partition.isKept, partition.nextOffset > partition.log.logEndOffset.rawValue {
+        if partition.isKept, partition.nextOffset > partition.log.logEndOffset {
             found.hasOpenTransactions = true
         }
         return found

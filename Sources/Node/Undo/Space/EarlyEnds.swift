@@ -3,11 +3,12 @@ import ClusterMetadata
 import Coordinators
 import KafkaWire
 import NodeCore
+import Platform
 
 /// The health's warnings about data that was not kept for all of `undo.retention.ms`.
 extension MetadataImage {
     /// One for each act that is final although its time is not over; deleted topics first.
-    package func earlyEndWarnings(at now: Int64) -> [ClusterHealth.Issue] {
+    package func earlyEndWarnings(at now: ClusterTime) -> [ClusterHealth.Issue] {
         undo.endedEarly.filter { expiry(of: $0.act) > now }
             .sorted {
                 ($0.act.priority.rawValue, $0.act.id) > ($1.act.priority.rawValue, $1.act.id)
@@ -17,8 +18,10 @@ extension MetadataImage {
             }
     }
 
-    func warning(of dropped: DroppedPositions, at now: Int64) -> NodeCondition? {
-        guard let time = dropped.lastTime, now &- time < undoRetention else { return nil }
+    func warning(of dropped: DroppedPositions, at now: ClusterTime) -> NodeCondition? {
+        guard let time = dropped.lastTime, now.rawValue &- time.rawValue < undoRetention else {
+            return nil
+        }
         return Self.warning(
             "groups' positions that were saved for undo were dropped early, for lack of memory or"
                 + " at a group's limit of acts; see chronik undo list, and raise memory.bytes"

@@ -32,7 +32,7 @@ package struct KeptBytes: Sendable {
         _ planned: [KafkaUUID: [UndoAct]]
     ) -> Self {
         var sum = self
-        let (now, undo) = (shard.loop.clock.wallMilliseconds, image.undo)
+        let (now, undo) = (ClusterTime(shard.loop.clock.wall.rawValue), image.undo)
         for partition in shard.partitions.values {
             let source = partition.configuration.undo.copyOf
             let acts = undo.acts(of: source ?? partition.topicID)
@@ -44,7 +44,7 @@ package struct KeptBytes: Sendable {
     }
 
     /// Returns the bytes that no act hides.
-    private mutating func add(_ partition: Partition, _ acts: [UndoAct], now: Int64) -> Int {
+    private mutating func add(_ partition: Partition, _ acts: [UndoAct], now: ClusterTime) -> Int {
         let log = partition.log
         var (end, counted) = (log.logStartOffset, 0)
         for act in acts where act.movesStart {

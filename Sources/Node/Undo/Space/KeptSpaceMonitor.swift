@@ -38,15 +38,15 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
     private var isYielding = false
     private var isStopped = false
     /// Since when produces could be waiting for an act to yield; `nil` if none is about to.
-    private var lastProgress: Int64?
+    private var lastProgress: MonotonicTime?
     /// The free space when acts were last chosen; `nil` without a shortage.
     private var examinedFree: Int?
     private var lastFree = Int.max
     /// The last measured ``KeptBytes/byAct``.
     private var sizes: [Int64: Int] = [:]
-    private var nextMeasuring = Int64.min
+    private var nextMeasuring = MonotonicTime.min
     /// The bytes of acts that have become final, and whose space may not be free yet.
-    private var freeing: (bytes: Int, until: Int64) = (0, .min)
+    private var freeing: (bytes: Int, until: MonotonicTime) = (0, .min)
 
     package init(
         cluster: ClusterState,
@@ -63,7 +63,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         lastLogged = cluster.image.undo.recentlyEnded.last?.act.id
         let (figures, published) = (figures, cluster.published)
         cluster.environment.conditions.sample { [clock = loop.clock] in
-            published.current.warning(of: droppedPositions, at: clock.wallMilliseconds)
+            published.current.warning(of: droppedPositions, at: ClusterTime(clock.wall.rawValue))
         }
         metrics.sampled(
             "chronik_undo_acts",
@@ -95,7 +95,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
 
     private func actsChanged(final: [Int64]) {
         logEndings()
-        let now = loop.clock.monotonicNanoseconds
+        let now = loop.clock.monotonic
         // Also what another node has ended, or each low disk would end an act of its own.
         let freed = final.reduce(0) { $0 + (sizes.removeValue(forKey: $1) ?? 0) }
         if freed > 0 {
@@ -131,7 +131,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
 
     /// Returns the time until the next check; `nil` if there is nothing to watch.
     private func check() async -> Int64? {
-        let now = loop.clock.monotonicNanoseconds
+        let now = loop.clock.monotonic
         if now >= freeing.until, freeing.bytes > 0 { (freeing.bytes, nextMeasuring) = (0, now) }
         guard !isStopped, cluster.image.undo.count > 0 || freeing.bytes > 0 else {
             report(nil)
@@ -163,7 +163,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         let delay = max(Int64(lastFree / 4 / Self.bytesPerNanosecond), Self.intervals.lowerBound)
         var timer: LoopTimer?
         if delay < Self.maxHold {
-            let deadline = (lastProgress ?? loop.clock.monotonicNanoseconds) + Self.maxHold
+            let deadline = (lastProgress ?? loop.clock.monotonic) + Self.maxHold
             timer = loop.schedule(after: delay) { [gate] in gate.hold(until: deadline) }
         }
         let space = await DiskSpace.measure(in: cluster.environment, on: worker)
@@ -177,14 +177,14 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
     }
 
     /// Produces wait once a quarter of the reserve is used too.
-    private func holdProduces(at space: DiskSpace, now: Int64) {
+    private func holdProduces(at space: DiskSpace, now: MonotonicTime) {
         let since = lastProgress ?? now
         lastProgress = since
         gate.hold(until: space.free < space.reserve / 4 * 3 ? since + Self.maxHold : nil)
     }
 
     /// Measures the bytes kept here, and has acts yield if that helps a low disk.
-    private func examine(_ space: DiskSpace, at now: Int64) async {
+    private func examine(_ space: DiskSpace, at now: MonotonicTime) async {
         let isLow = space.free < space.reserve
         nextMeasuring = now + (isLow ? Self.intervals.upperBound : Self.measuringInterval)
         examinedFree = isLow ? space.free : nil

@@ -4,12 +4,13 @@ import ControlPlane
 import KafkaMessages
 import KafkaProtocol
 import NodeCore
+import Platform
 import Raft
 import RaftGRPC
 import RaftRuntime
 
 /// The id by which the service names a node; 0 for none.
-private func raftID(_ node: Int32?) -> UInt64 {
+private func raftID(_ node: NodeID?) -> UInt64 {
     guard let node, node >= 0 else { return 0 }
     return ReplicaID(node: node).rawValue
 }
@@ -78,7 +79,7 @@ extension PartitionState {
         self.partition = partition.index
         group = partition.groupID
         leader = raftID(partition.leadership.leader)
-        leaderEpoch = partition.leadership.epoch
+        leaderEpoch = partition.leadership.epoch.rawValue
         replicas = partition.assignment.replicas.map(raftID)
         inSync = partition.leadership.inSync.map(raftID)
     }

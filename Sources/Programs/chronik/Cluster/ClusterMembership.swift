@@ -66,7 +66,7 @@ struct ClusterMembership {
         let nodes = members.map {
             let state: ReplicaLayout.Node.State =
                 $0.isDraining ? .draining : $0.state == .up ? .up : .down
-            return ReplicaLayout.Node(id: $0.id, rack: $0.rack, state: state)
+            return ReplicaLayout.Node(id: NodeID($0.id), rack: $0.rack, state: state)
         }
         return ReplicaLayout(nodes: nodes, partitions: partitions)
     }

@@ -29,7 +29,8 @@ struct DecommissionCommand: Command {
         let admin = try AdminClient(context, avoiding: asked)
         var cluster = try await ClusterMembership(admin)
         let leaving = try members(asked, of: cluster, context)
-        var moves = try await MovePlanner.decommission(leaving, in: run.layout(of: cluster, admin))
+        let nodeIDs = leaving.map(NodeID.init(_:))
+        var moves = try await MovePlanner.decommission(nodeIDs, in: run.layout(of: cluster, admin))
         let stuck = try await survivors(without: leaving, of: cluster, admin, context)
         let elections =
             stuck.isEmpty
@@ -52,7 +53,7 @@ struct DecommissionCommand: Command {
         repeat {
             try await run.refresh()
             cluster = try await ClusterMembership(admin)
-            moves = try await MovePlanner.decommission(leaving, in: run.layout(of: cluster, admin))
+            moves = try await MovePlanner.decommission(nodeIDs, in: run.layout(of: cluster, admin))
             count += moves.count + run.running.count
             try await run.carryOut(moves)
         } while !moves.isEmpty

@@ -38,7 +38,8 @@ struct ReassignCommand: Command {
         {
             return try await cancelMoves(context)
         }
-        guard !arguments[cancel], let name, let target = arguments[replicas] else {
+        guard !arguments[cancel], let name, let target = arguments[replicas]?.map(NodeID.init(_:))
+        else {
             throw CommandError.usage("give a topic and --to, or --cancel alone")
         }
         guard Set(target).count == target.count else {
@@ -58,8 +59,9 @@ struct ReassignCommand: Command {
         }
         let moves = all.filter { wanted.contains($0.id.partition) && $0.replicas != target }
             .map { PartitionMove(partition: $0.id, from: $0.replicas, to: target) }
-        if let away = moves.flatMap(\.added).first(where: { run.client.routes.brokers[$0] == nil })
-        {
+        if let away = moves.flatMap(\.added).first(where: {
+            run.client.routes.brokers[$0.rawValue] == nil
+        }) {
             throw CommandError(
                 "node \(away) is down, or not a member",
                 remedy: "name nodes that `chronik cluster members` shows as up"

@@ -39,7 +39,7 @@ struct MovesCommand: Command {
         var table = Table(["topic", "partition", "from", "to", "node", "copied", "size", "percent"])
         for move in moves {
             let size = move.from.compactMap { sizes[$0]?[move.partition] }.max()
-            let nodes: [Int32?] = move.added.isEmpty ? [nil] : move.added
+            let nodes: [NodeID?] = move.added.isEmpty ? [nil] : move.added
             for node in nodes {
                 // A node that responds, and has no replica yet, has copied nothing.
                 let copied = node.flatMap { sizes[$0] }.map { $0[move.partition] ?? 0 }
@@ -47,7 +47,8 @@ struct MovesCommand: Command {
                 if let copied, let size { percent = size > 0 ? min(100, copied * 100 / size) : 100 }
                 table.append([
                     .text(move.partition.topic), .integer(move.partition.partition),
-                    .nodes(move.from), .nodes(move.to), .integer(node), .size(copied), .size(size),
+                    .nodes(move.from), .nodes(move.to), .integer(node?.rawValue), .size(copied),
+                    .size(size),
                     .integer(percent),
                 ])
             }

@@ -28,7 +28,7 @@ package struct CompactionPolicy: Sendable, Equatable {
     }
 
     /// Whether a segment is old enough to be closed; a clock that went back closes it too.
-    package func isDue(_ segment: Segment, now: Int64) -> Bool {
+    package func isDue(_ segment: Segment, now: ClusterTime) -> Bool {
         abs(now - segment.created) >= segmentAge
     }
 
@@ -44,7 +44,7 @@ package struct CompactionPolicy: Sendable, Equatable {
         _ segments: [Segment],
         state: CompactionState,
         limit: Offset,
-        now: Int64
+        now: ClusterTime
     ) -> Offset {
         var (cleanBytes, dirtyBytes) = (0, 0)
         var end = state.upTo
@@ -66,17 +66,23 @@ package struct CompactionPolicy: Sendable, Equatable {
     }
 
     /// Records without a timestamp, or with one in the future, age from when they were written.
-    private func newestTime(of segment: Segment, before next: Segment?, now: Int64) -> Int64 {
-        if segment.maxTimestamp >= 0, segment.maxTimestamp <= now { return segment.maxTimestamp }
+    private func newestTime(
+        of segment: Segment,
+        before next: Segment?,
+        now: ClusterTime
+    ) -> ClusterTime {
+        let stamped = ClusterTime(segment.maxTimestamp)
+        if stamped >= 0, stamped <= now { return stamped }
         if let next { return min(next.created, now) }
         return now - segment.created > segmentAge ? segment.created + segmentAge : now
     }
 
     /// The offset below which tombstones have been kept for `delete.retention.ms`.
-    package func dropBefore(state: CompactionState, now: Int64) -> Offset {
+    package func dropBefore(state: CompactionState, now: ClusterTime) -> Offset {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .tombstoneDroppedEarly { return state.cleanEverywhere }
         #endif
-        return state.horizons.last { now &- $0.time >= deleteRetention }?.offset ?? state.dropBefore
+        return state.horizons.last { now.rawValue &- $0.time.rawValue >= deleteRetention }?.offset
+            ?? state.dropBefore
     }
 }

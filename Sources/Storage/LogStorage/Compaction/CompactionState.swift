@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import Platform
 
 /// A leader's decision on compaction, as a Raft entry carries it.
 ///
@@ -11,10 +12,10 @@ package struct CompactionCommand: Sendable, Equatable, BinaryCodable {
     package var dropBefore: Offset
     /// The offset below which every live replica had reported its log clean at `time`.
     package var cleanEverywhere: Offset
-    /// The time of the decision, in milliseconds since 1970 on the leader's clock.
-    package var time: Int64
+    /// The time of the decision, on the leader's clock.
+    package var time: ClusterTime
 
-    package init(upTo: Offset, dropBefore: Offset, cleanEverywhere: Offset, time: Int64) {
+    package init(upTo: Offset, dropBefore: Offset, cleanEverywhere: Offset, time: ClusterTime) {
         self.upTo = upTo
         self.dropBefore = dropBefore
         self.cleanEverywhere = cleanEverywhere
@@ -42,7 +43,7 @@ package struct CompactionState: Sendable, Equatable {
     /// At `time`, every live replica was clean below `offset`.
     package struct Horizon: Sendable, Equatable {
         package let offset: Offset
-        package let time: Int64
+        package let time: ClusterTime
     }
 
     static let maxHorizons = 32
@@ -106,7 +107,9 @@ package struct CompactionState: Sendable, Equatable {
     /// never earlier.
     private mutating func removeClosestHorizon() {
         let all = horizons
-        func span(_ index: Int) -> Int64 { all[index + 1].time &- all[index - 1].time }
+        func span(_ index: Int) -> Int64 {
+            all[index + 1].time.rawValue &- all[index - 1].time.rawValue
+        }
         let closest = (1..<all.count - 1).min { span($0) < span($1) }
         if let closest { horizons.remove(at: closest) }
     }
@@ -120,7 +123,7 @@ package struct CompactionState: Sendable, Equatable {
         writer.write(UInt8(horizons.count))
         for horizon in horizons {
             writer.write(horizon.offset.rawValue)
-            writer.write(horizon.time)
+            writer.write(horizon.time.rawValue)
         }
         if mayHoldExpiredTombstones { writer.write(UInt8(1)) }
         return writer.finishContiguous()
@@ -137,7 +140,9 @@ package struct CompactionState: Sendable, Equatable {
         let count: UInt8 = try reader.read()
         guard count <= Self.maxHorizons else { throw .invalidLength(Int64(count)) }
         for _ in 0..<count {
-            horizons.append(Horizon(offset: Offset(try reader.read()), time: try reader.read()))
+            horizons.append(
+                Horizon(offset: Offset(try reader.read()), time: ClusterTime(try reader.read()))
+            )
         }
         if reader.remaining == 1 {
             guard try reader.read(UInt8.self) == 1 else { throw .trailingBytes(1) }

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Platform
 
 /// Determines which batches are aborted; it is fastest for batches in offset order.
 struct AbortedBatches {

@@ -58,7 +58,7 @@ package struct BatchLocation: Sendable, Equatable {
         writer.write(UInt32(bytes.lowerBound))
         writer.write(UInt32(bytes.count))
         writer.write(offsets.lowerBound.rawValue)
-        writer.write(UInt32(offsets.upperBound.rawValue - offsets.lowerBound.rawValue))
+        writer.write(UInt32(offsets.upperBound - offsets.lowerBound))
         writer.write(checksum)
         return writer.finishContiguous()
     }

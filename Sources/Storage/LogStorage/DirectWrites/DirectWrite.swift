@@ -21,14 +21,14 @@ package struct DirectWrite: Sendable {
     private let configuration: LogConfiguration
     /// Free space that must be left afterwards.
     private let reserveBytes: Int
-    private let ampleSpaceAt: Int64?
-    private let now: Int64
+    private let ampleSpaceAt: ClusterTime?
+    private let now: ClusterTime
 
     init(
         _ batches: [RecordBatch],
         to log: PartitionLog,
         reserveBytes: Int,
-        now: Int64
+        now: ClusterTime
     ) {
         let newest = log.segments.last
         (directory, home, configuration) = (log.directory, log.home, log.configuration)
@@ -47,7 +47,7 @@ package struct DirectWrite: Sendable {
     /// Blocks; if it succeeds, the batches are durable and so are the names of their files.
     package func perform() -> DirectWriteResult {
         let disk = directory.place.disk
-        let start = disk?.clock.monotonicNanoseconds ?? 0
+        let start = disk?.clock.monotonic ?? 0
         let writer = makeWriter(ownScope, .directWrite(isBuffered: disk?.buffersAppends == true))
         let result = perform(with: writer)
         if result.error == nil, let mode = writer.mode {
@@ -167,7 +167,7 @@ package struct DirectWriteResult: Sendable {
     var end: SegmentWriter.SegmentEnd?
     var written: [WrittenAhead.Batch] = []
     var hasRemovedRemains = false
-    var ampleSpaceAt: Int64?
+    var ampleSpaceAt: ClusterTime?
     package internal(set) var error: DirectWriteError?
 }
 

@@ -28,7 +28,7 @@ package struct WrittenAheadScan: Sendable {
     let references: [(BatchLocation, LeaderEpoch)]
     let cutsRest: Bool
     let indexIntervalBytes: Int
-    let now: Int64
+    let now: ClusterTime
 
     /// Blocks; changes no file if it finds damage, and may be performed again.
     package func perform() throws(FileError) -> RecoveredWrittenAhead {
@@ -167,7 +167,7 @@ extension PartitionLog {
     package func beginScan(
         of references: [(BatchLocation, LeaderEpoch)],
         cutsRest: Bool,
-        now: Int64
+        now: ClusterTime
     ) -> WrittenAheadScan {
         WrittenAheadScan(
             home: home,

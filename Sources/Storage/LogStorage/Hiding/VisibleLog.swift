@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Platform
 
 /// A log as clients see it: without its ``HiddenRecords``.
 ///
@@ -42,8 +43,8 @@ extension PartitionLog {
             let part = extent.offsets.clamped(to: remoteOnly)
             guard !part.isEmpty else { break }
             let share =
-                Double(part.upperBound.rawValue - part.lowerBound.rawValue)
-                / Double(extent.offsets.upperBound.rawValue - extent.offsets.lowerBound.rawValue)
+                Double(part.upperBound - part.lowerBound)
+                / Double(extent.offsets.upperBound - extent.offsets.lowerBound)
             bytes += Int(Double(extent.byteCount) * share)
         }
         return bytes
@@ -74,14 +75,17 @@ extension PartitionLog {
     package func visibleStart(
         retainingBytes bytes: Int64,
         milliseconds: Int64,
-        now: Int64
+        now: ClusterTime
     ) -> Offset {
         retention.start(of: self, from: visibleStartOffset, limits(bytes, milliseconds), now: now)
     }
 
     /// The visible start that retention would choose without a hold (``holdRetention(_:)``).
-    package func unheldStart(retainingBytes bytes: Int64, milliseconds: Int64, now: Int64) -> Offset
-    {
+    package func unheldStart(
+        retainingBytes bytes: Int64,
+        milliseconds: Int64,
+        now: ClusterTime
+    ) -> Offset {
         let limits = limits(bytes, milliseconds)
         return retention.unheldStart(of: self, from: visibleStartOffset, limits, now: now)
     }

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Platform
 
 extension PartitionLog {
     /// The end of the records from `offset` on whose delayed upload is due.
@@ -10,11 +11,12 @@ extension PartitionLog {
         from offset: Offset,
         bytes: Int64,
         milliseconds: Int64,
-        now: Int64
+        now: ClusterTime
     ) -> Offset {
         // A timestamp in the future counts as old, or it could delay the upload indefinitely.
         func isOld(_ timestamp: Int64) -> Bool {
-            milliseconds >= 0 && (timestamp > now || timestamp <= max(0, now) - milliseconds)
+            milliseconds >= 0
+                && (timestamp > now.rawValue || timestamp <= max(0, now.rawValue) - milliseconds)
         }
         let waiting = segments[segments.firstPosition { $0.nextOffset > offset }...]
         var following = waiting.reduce(unflushedBytes) { $0 + $1.size }

@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import Platform
 
 /// Batches that replace the bucket's extents for some offsets.
 package struct ExtentReplacement: Sendable {

@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import Platform
 
 /// A log's batches from an offset on, captured on its loop and read on a worker.
 ///
@@ -75,9 +76,9 @@ extension PartitionLog {
         return segments[segments.firstPosition { $0.nextOffset > offset }...]
             .reduce(unflushedBytes) { sum, segment in
                 guard segment.baseOffset < offset else { return sum + segment.size }
-                let end = segment.nextOffset.rawValue
+                let end = segment.nextOffset
                 let share =
-                    Double(end - offset.rawValue) / Double(end - segment.baseOffset.rawValue)
+                    Double(end - offset) / Double(end - segment.baseOffset)
                 return sum + max(1, Int(Double(segment.size) * share))
             }
     }

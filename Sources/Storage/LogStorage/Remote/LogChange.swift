@@ -13,5 +13,5 @@ package enum LogChange: Sendable {
     case restore(PartitionManifest)
     /// The entry of a ``FeatureCommand``.
     case feature(ByteSlice)
-    case restored(epoch: Int32)
+    case restored(epoch: LeaderEpoch)
 }

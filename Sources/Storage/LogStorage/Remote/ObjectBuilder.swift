@@ -17,7 +17,7 @@ package struct ObjectBuilder: Sendable {
     package var byteCount: Int { pieces.count }
 
     /// Adds an extent of checked, contiguous batches; there must be at least one.
-    package mutating func add(_ batches: [RecordBatch], uploaded: Int64) -> RemoteExtent {
+    package mutating func add(_ batches: [RecordBatch], uploaded: ClusterTime) -> RemoteExtent {
         guard let first = batches.first, let last = batches.last else {
             preconditionFailure("an extent without batches")
         }

@@ -1,9 +1,6 @@
 import Bytes
 import KafkaProtocol
-
-#if CHRONIK_PLANT
 import Platform
-#endif
 
 /// A partition in a recovery point: its state at one offset, and the location of its records.
 package struct PartitionManifest: Sendable, Equatable {
@@ -45,7 +42,7 @@ package struct PartitionManifest: Sendable, Equatable {
     ///
     /// `nil` while an uploading log has records below the captured end that the bucket lacks, and
     /// once compaction has passed the capture, which ``CompactionHolds`` prevent.
-    package init?(_ capture: Capture, of log: PartitionLog, now: Int64) {
+    package init?(_ capture: Capture, of log: PartitionLog, now: ClusterTime) {
         guard let sections = log.sections(restorableTo: capture.hold.stableEnd) else { return nil }
         state = capture.state
         state.sections = sections

@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import Platform
 
 /// A range of a partition's offsets, and where in the bucket its batches are.
 ///
@@ -23,9 +24,9 @@ package struct RemoteExtent: Sendable, Equatable {
     package var offsets: Range<Offset>
     /// An upper bound on the records' timestamps.
     package let maxTimestamp: Int64
-    /// The upload time, in milliseconds since 1970 on the leader's clock; no record was written
+    /// The upload time, on the leader's clock; no record was written
     /// later.
-    package let uploaded: Int64
+    package let uploaded: ClusterTime
     /// The offset below which the source segments were compacted.
     package var cleanedThrough = Offset.zero
     /// `nil` for offsets whose records were not in the bucket when the cluster was restored.
@@ -33,7 +34,7 @@ package struct RemoteExtent: Sendable, Equatable {
 
     package var byteCount: Int { content?.batchBytes ?? 0 }
 
-    package static func gap(_ offsets: Range<Offset>, at time: Int64) -> RemoteExtent {
+    package static func gap(_ offsets: Range<Offset>, at time: ClusterTime) -> RemoteExtent {
         RemoteExtent(
             offsets: offsets,
             maxTimestamp: RecordBatch.noTimestamp,
@@ -67,7 +68,7 @@ extension [RemoteExtent] {
             out.write(extent.offsets.lowerBound.rawValue)
             out.write(extent.offsets.upperBound.rawValue)
             out.write(extent.maxTimestamp)
-            out.write(extent.uploaded)
+            out.write(extent.uploaded.rawValue)
             out.write(extent.cleanedThrough.rawValue)
             out.write(UInt8(extent.content == nil ? 0 : 1))
             guard let content = extent.content else { continue }
@@ -104,7 +105,7 @@ extension [RemoteExtent] {
                 RemoteExtent(
                     offsets: base..<next,
                     maxTimestamp: maxTimestamp,
-                    uploaded: uploaded,
+                    uploaded: ClusterTime(uploaded),
                     cleanedThrough: cleanedThrough,
                     content: content
                 )

@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import Platform
 
 /// A leader's report that extents are in the bucket, as a Raft entry carries it.
 ///

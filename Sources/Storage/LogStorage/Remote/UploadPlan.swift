@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Platform
 
 /// Where the next upload of a log begins.
 package struct UploadPlan: Sendable, Equatable {
@@ -29,7 +30,7 @@ package struct UploadPlan: Sendable, Equatable {
     /// logarithmic number of them per `maxBytes`.
     ///
     /// Retention deletes whole extents, so no merge creates one that spans more than `segment.ms`.
-    package mutating func absorbExtents(of log: PartitionLog, maxBytes: Int, now: Int64) {
+    package mutating func absorbExtents(of log: PartitionLog, maxBytes: Int, now: ClusterTime) {
         guard log.damage.isEmpty else { return }
         // Below `upTo` the local batches may be cleaned, and differ from the uploaded ones.
         let floor = max(log.localStartOffset, CompactionState(log.sections).upTo)

@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import Platform
 
 /// The offsets within which a producer's batches belong to an aborted transaction.
 package struct AbortedTransaction: Sendable, Equatable {

@@ -1,9 +1,6 @@
 import Bytes
 import KafkaProtocol
-
-#if CHRONIK_PLANT
 import Platform
-#endif
 
 /// The checkpoint's section on transactions, decoded and not yet joined with its files.
 ///
@@ -37,11 +34,11 @@ struct TransactionSection {
             guard let marker = producer.lastMarker else { continue }
             out.write(id)
             out.write(marker.offset.rawValue)
-            out.write(marker.coordinatorEpoch)
+            out.write(marker.coordinatorEpoch.rawValue)
         }
         out.write(UInt32(state.open.count))
         for open in state.open {
-            for number in [open.producerID, open.firstOffset.rawValue, open.since] {
+            for number in [open.producerID, open.firstOffset.rawValue, open.since.rawValue] {
                 out.write(number)
             }
         }
@@ -71,14 +68,16 @@ struct TransactionSection {
         for _ in 0..<(try reader.readUInt32()) {
             let id = try reader.readInt64()
             let offset = Offset(try reader.read())
-            markers.append((id, .init(offset: offset, coordinatorEpoch: try reader.read())))
+            markers.append(
+                (id, .init(offset: offset, coordinatorEpoch: LeaderEpoch(try reader.read())))
+            )
         }
         for _ in 0..<(try reader.readUInt32()) {
             open.append(
                 TransactionState.Open(
                     producerID: try reader.read(),
                     firstOffset: Offset(try reader.read()),
-                    since: try reader.read()
+                    since: ClusterTime(try reader.read())
                 )
             )
         }

@@ -1,12 +1,13 @@
 import KafkaProtocol
+import Platform
 
 /// The open and the aborted transactions of a partition, according to its committed batches.
 package struct TransactionState: Sendable, Equatable {
     package struct Open: Sendable, Equatable {
         package let producerID: Int64
         package let firstOffset: Offset
-        /// When this replica got the first batch, in milliseconds since 1970; for metrics only.
-        package let since: Int64
+        /// When this replica got the first batch; for metrics only.
+        package let since: ClusterTime
     }
 
     /// At either limit the partition's leader lets no further transaction begin.

@@ -14,8 +14,8 @@ struct LogWriters {
     /// sync may have lost.
     private(set) var hasFailed = false
     private(set) var end: SegmentWriter.SegmentEnd?
-    /// When a direct write last found ample free space, in milliseconds since 1970.
-    private(set) var ampleSpaceAt: Int64?
+    /// When a direct write last found ample free space.
+    private(set) var ampleSpaceAt: ClusterTime?
 
     var isIdle: Bool { flush == .idle && !isWritingDirectly }
 

@@ -45,7 +45,7 @@ package final class SegmentDisk: Sendable {
     }
 
     /// Counts a direct write that has just been synced.
-    func record(_ mode: SegmentWriteMode, bytes: Int, since start: Int64) {
+    func record(_ mode: SegmentWriteMode, bytes: Int, since start: MonotonicTime) {
         switch mode {
         case .unbuffered: CoverageMark.writtenUnbuffered.hit()
         case .reuse: CoverageMark.writtenOverOldBytes.hit()
@@ -53,7 +53,7 @@ package final class SegmentDisk: Sendable {
             CoverageMark.writtenBuffered.hit()
             bufferedWrites.increment()
         }
-        let nanoseconds = clock.monotonicNanoseconds - start
+        let nanoseconds = clock.monotonic - start
         chooser.withLock { $0.record(mode, bytes: bytes, nanoseconds: nanoseconds) }
     }
 }

@@ -7,17 +7,17 @@ package final class SpareBudget: Sendable {
     final class Reservation: Sendable {
         private let budget: SpareBudget
         private let bytes: Int
-        private let since: Int64
+        private let since: MonotonicTime
 
         fileprivate init(_ bytes: Int, of budget: SpareBudget) {
             self.budget = budget
             self.bytes = bytes
-            since = budget.clock.monotonicNanoseconds
+            since = budget.clock.monotonic
         }
 
         deinit { budget.release(bytes) }
 
-        private var age: Int64 { budget.clock.monotonicNanoseconds - since }
+        private var age: Int64 { budget.clock.monotonic - since }
 
         /// Whether a segment that begins now has enough time to overwrite the file.
         var isFresh: Bool { age < budget.settings.spareLifetime / 2 && !budget.isShort }

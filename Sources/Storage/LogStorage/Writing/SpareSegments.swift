@@ -34,7 +34,7 @@ final class SpareSegments: Sendable {
         _ segment: SegmentFiles,
         beside checkpoint: Checkpoint,
         _ configuration: LogConfiguration,
-        now: Int64
+        now: ClusterTime
     ) throws(FileError) {
         try segment.remove { (path, wasSent) throws(FileError) in
             let free = (try? files.availableBytes(segment.directory.path)) ?? 0
@@ -57,7 +57,11 @@ final class SpareSegments: Sendable {
     }
 
     /// Whether retention dropped the segment, from a log that fills one before a spare expires.
-    private func isNeededSoon(_ dropped: SegmentFiles, by segments: [Segment], now: Int64) -> Bool {
+    private func isNeededSoon(
+        _ dropped: SegmentFiles,
+        by segments: [Segment],
+        now: ClusterTime
+    ) -> Bool {
         guard let recent = segments.suffix(2).first else { return false }
         return dropped.generation == 0 && dropped.baseOffset < segments[0].baseOffset
             && recent.created >= now - disk.settings.spareLifetime / .milliseconds(1) / 2

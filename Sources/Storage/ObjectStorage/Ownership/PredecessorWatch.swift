@@ -5,7 +5,7 @@ import Platform
 ///
 /// It counts only time that this process has observed, so no wall clock can shorten the wait.
 package struct PredecessorWatch: Sendable {
-    private var last: (generations: [UInt64], points: [RecoveryPointID], since: Int64)?
+    private var last: (generations: [UInt64], points: [RecoveryPointID], since: MonotonicTime)?
 
     package init() {}
 
@@ -17,7 +17,7 @@ package struct PredecessorWatch: Sendable {
         let own = standing.claim.incarnation
         let generations = standing.listing.generationNumbers(before: own)
         let points = try await RecoveryPoint.list(in: bucket.reader).filter { $0.incarnation < own }
-        let now = bucket.ownership.clock.monotonicNanoseconds
+        let now = bucket.ownership.clock.monotonic
         guard let last, last.generations == generations, last.points == points else {
             last = (generations, points, now)
             return false

@@ -54,7 +54,7 @@ package final class PrefixOwnership: RemoteStoreStatus {
         /// The claim and generation that were last read; these objects never change.
         var read: (claimKey: String, generation: BucketGeneration?)?
         /// When this process first raised the generation.
-        var heldSince: Int64?
+        var heldSince: MonotonicTime?
         var isConfirmed = false
         var failure: ObjectStoreError?
     }
@@ -108,7 +108,7 @@ package final class PrefixOwnership: RemoteStoreStatus {
     package var checkInterval: Int64 { probation / 3 }
 
     package var deletionScope: DeletionScope {
-        let now = clock.monotonicNanoseconds
+        let now = clock.monotonic
         let held = state.withLock { $0.hasRestarted ? now - ($0.heldSince ?? now) : Int64.max }
         return held < probation ? .nothing : held < inactivityTimeout ? .accountedFor : .everything
     }
@@ -319,7 +319,7 @@ package final class PrefixOwnership: RemoteStoreStatus {
     }
 
     private func hold(_ standing: Standing) -> Standing {
-        let now = clock.monotonicNanoseconds
+        let now = clock.monotonic
         state.withLock { $0.heldSince = $0.heldSince ?? now }
         return standing
     }

@@ -139,7 +139,7 @@ package struct Collector: Sendable {
     /// stop collection.
     private func readIntactParts(
         of id: RecoveryPointID,
-        since time: Int64 = .min,
+        since time: ClusterTime = .min,
         _ body: (ObjectName, ObjectUsage) -> Void
     ) async throws(ObjectStoreError) {
         do throws(ObjectStoreError) {

@@ -2,6 +2,7 @@ import ClusterMetadata
 import KafkaProtocol
 import KafkaWire
 import LogStorage
+import Platform
 
 /// Summarizes the parts of a recovery point for its root.
 package struct PointContents: Sendable {
@@ -12,7 +13,7 @@ package struct PointContents: Sendable {
     }
 
     private var topics: [KafkaUUID: Topic] = [:]
-    private var highestEpoch: Int32 = 0
+    private var highestEpoch: LeaderEpoch = 0
     /// The objects with records, and the minimum size of each.
     package private(set) var objects: [ObjectName: Int] = [:]
 
@@ -33,8 +34,8 @@ package struct PointContents: Sendable {
             }
             sum.highestEpoch = max(
                 sum.highestEpoch,
-                manifest.state.raftTerm.rawValue,
-                manifest.state.epochs.latest.rawValue
+                manifest.state.raftTerm,
+                manifest.state.epochs.latest
             )
         }
         return sum
@@ -63,7 +64,7 @@ package struct PointContents: Sendable {
         }
     }
 
-    package func highestEpoch(in image: MetadataImage) -> Int32 {
+    package func highestEpoch(in image: MetadataImage) -> LeaderEpoch {
         image.storedTopics.lazy.flatMap(\.partitions).map(\.leadership.epoch)
             .reduce(max(highestEpoch, image.highestEpochFloor), max)
     }

@@ -1,5 +1,6 @@
 import Bytes
 import ClusterMetadata
+import KafkaProtocol
 import KafkaWire
 import LogStorage
 
@@ -46,16 +47,16 @@ package struct RecoveryPart: Sendable, Equatable {
         /// Zero if the commit did not record it.
         package var topicID: KafkaUUID
         package var partition: Int32
-        package var offset: Int64
-        package var leaderEpoch: Int32
+        package var offset: Offset
+        package var leaderEpoch: LeaderEpoch
         package var metadata: String
 
         package init(
             topic: String,
             topicID: KafkaUUID,
             partition: Int32,
-            offset: Int64,
-            leaderEpoch: Int32,
+            offset: Offset,
+            leaderEpoch: LeaderEpoch,
             metadata: String
         ) {
             self.topic = topic

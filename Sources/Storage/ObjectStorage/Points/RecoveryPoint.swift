@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import Cryptography
+import KafkaProtocol
 import KafkaWire
 import LogStorage
 import Platform
@@ -31,12 +32,12 @@ package struct RecoveryPoint: Sendable, Equatable {
     private static let maxListed = 100_000
 
     package var id: RecoveryPointID
-    /// When the cut began, in milliseconds since 1970.
-    package var time: Int64
+    /// When the cut began.
+    package var time: ClusterTime
     package var clusterID: String
     package var nodeCount: Int
     /// No partition had a higher leader epoch.
-    package var highestEpoch: Int32 = 0
+    package var highestEpoch: LeaderEpoch = 0
     /// The earlier points that are kept with this one, oldest first; any other has expired.
     package var predecessors: [RecoveryPointID] = []
     /// Sorted by name, without the internal ones.
@@ -57,7 +58,7 @@ package struct RecoveryPoint: Sendable, Equatable {
 
     package init(
         id: RecoveryPointID,
-        time: Int64,
+        time: ClusterTime,
         clusterID: String,
         nodeCount: Int,
         metadata: PartReference
@@ -165,7 +166,7 @@ package struct RecoveryPoint: Sendable, Equatable {
             return point
         },
         fields: Field(\Self.id),
-        Field(\Self.time, as: timeLayout),
+        Field(\Self.time, as: timeLayout.typed(as: ClusterTime.self)),
         Field(\Self.clusterID),
         Field(\Self.nodeCount, as: .uint32),
         Field(\Self.highestEpoch),

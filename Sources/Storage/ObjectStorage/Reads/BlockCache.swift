@@ -84,7 +84,7 @@ struct BlockCache: @unchecked Sendable {
     mutating func index(
         of content: RemoteExtent.Content,
         for reader: Reader,
-        now: Int64
+        now: MonotonicTime
     ) -> Cached<ExtentIndex> {
         let first = extents[content]?.downloads.first
         if let index = extents[content]?.index {
@@ -103,7 +103,7 @@ struct BlockCache: @unchecked Sendable {
         of content: RemoteExtent.Content,
         index: ExtentIndex,
         for reader: Reader,
-        now: Int64
+        now: MonotonicTime
     ) -> Cached<(block: RemoteBlock, download: Download)> {
         if let download = download(at: block.range.lowerBound, of: content) {
             if case .loaded(let blocks) = download.state,
@@ -144,7 +144,7 @@ struct BlockCache: @unchecked Sendable {
     private mutating func unfinished<Value>(
         _ download: Download,
         _ reader: Reader,
-        now: Int64
+        now: MonotonicTime
     ) -> Cached<Value>? {
         switch download.state {
         case .queued, .inFlight:
@@ -176,7 +176,7 @@ struct BlockCache: @unchecked Sendable {
     private mutating func demand<Value>(
         _ request: DownloadRequest,
         _ reader: Reader,
-        _ now: Int64
+        _ now: MonotonicTime
     ) -> Cached<Value> {
         if let first = blocker(of: request, in: reader.waits ? awaitedQueue : polledQueue) {
             return .pending(first.completion)
@@ -217,7 +217,11 @@ struct BlockCache: @unchecked Sendable {
     /// Starts a read-ahead download.
     ///
     /// - Returns: False if it would take space or a request from waiting readers.
-    mutating func startReadAhead(_ request: DownloadRequest, stream: UInt64, now: Int64) -> Bool {
+    mutating func startReadAhead(
+        _ request: DownloadRequest,
+        stream: UInt64,
+        now: MonotonicTime
+    ) -> Bool {
         expireReservations(now: now)
         let cost = request.range.count + Download.overhead
         guard !hasQueued, requests < Self.maxRequests / 2,
@@ -232,7 +236,7 @@ struct BlockCache: @unchecked Sendable {
     }
 
     /// Starts the queued downloads that fit, and returns all that were started since the last call.
-    mutating func takeStarted(now: Int64) -> [Download] {
+    mutating func takeStarted(now: MonotonicTime) -> [Download] {
         if hasQueued { expireReservations(now: now) }
         while requests < Self.maxRequests {
             if let next = polledQueue.first, mayStart(polled: next, now: now) {
@@ -250,7 +254,7 @@ struct BlockCache: @unchecked Sendable {
     // One download of each kind may exceed the limit. Otherwise a batch larger than the cache could
     // never be read, and either kind could block the other.
 
-    private func mayStart(polled next: Download, now: Int64) -> Bool {
+    private func mayStart(polled next: Download, now: MonotonicTime) -> Bool {
         if awaitedQueue.isEmpty, next.cost <= unreservedBytes || awaitedBytes + polledBytes == 0 {
             return true
         }
@@ -259,7 +263,7 @@ struct BlockCache: @unchecked Sendable {
     }
 
     /// Releases finished polled downloads, except the oldest; false if `next` cannot start yet.
-    private mutating func makeSpace(forAwaited next: Download, now: Int64) -> Bool {
+    private mutating func makeSpace(forAwaited next: Download, now: MonotonicTime) -> Bool {
         let releasable = polled.bytes - (polled.oldest?.charge ?? 0)
         guard awaitedBytes == 0 || next.cost <= unreservedBytes + releasable else { return false }
         while next.cost > unreservedBytes, let newest = polled.newest, newest !== polled.oldest {
@@ -280,7 +284,7 @@ struct BlockCache: @unchecked Sendable {
         _ request: DownloadRequest,
         _ reservation: Download.Reservation,
         stream: UInt64,
-        _ now: Int64
+        _ now: MonotonicTime
     ) -> Download {
         let download = Download(request, stream: stream, now: now)
         download.reservation = reservation
@@ -305,7 +309,7 @@ struct BlockCache: @unchecked Sendable {
     mutating func finish(
         _ download: Download,
         with result: Result<DownloadRequest.Checked, ObjectStoreError>,
-        now: Int64
+        now: MonotonicTime
     ) {
         requests -= 1
         let content = download.request.content
@@ -331,18 +335,18 @@ struct BlockCache: @unchecked Sendable {
     }
 
     /// Makes a finished download the last to be evicted.
-    mutating func release(_ download: Download, now: Int64) {
+    mutating func release(_ download: Download, now: MonotonicTime) {
         endReservation(of: download)
         evictable.append(download, at: now)
     }
 
-    private mutating func expireReservations(now: Int64) {
+    private mutating func expireReservations(now: MonotonicTime) {
         expire(awaited, after: Self.demandLifetime, now: now)
         expire(polled, after: Self.demandLifetime, now: now)
         expire(readAhead, after: Self.readAheadLifetime, now: now)
     }
 
-    private mutating func expire(_ list: DownloadList, after lifetime: Int64, now: Int64) {
+    private mutating func expire(_ list: DownloadList, after lifetime: Int64, now: MonotonicTime) {
         while let oldest = list.oldest, now - oldest.lastUsed >= lifetime {
             release(oldest, now: now)
         }

@@ -105,7 +105,7 @@ final class Download: @unchecked Sendable {
         case inFlight
         case loaded([RemoteBlock])
         /// Until then, readers get the error without another request.
-        case failed(ObjectStoreError, until: Int64)
+        case failed(ObjectStoreError, until: MonotonicTime)
     }
 
     /// Why it must not be evicted.
@@ -124,7 +124,7 @@ final class Download: @unchecked Sendable {
     let request: DownloadRequest
     /// Identifies the partition that it was made for.
     let stream: UInt64
-    let requestedAt: Int64
+    let requestedAt: MonotonicTime
     let completion = DownloadCompletion()
     var state = State.queued
     var reservation: Reservation?
@@ -136,12 +136,12 @@ final class Download: @unchecked Sendable {
     var servedEnd = 0
     weak var loan: Loan?
 
-    fileprivate(set) var lastUsed: Int64 = 0
+    fileprivate(set) var lastUsed: MonotonicTime = 0
     fileprivate unowned var list: DownloadList?
     fileprivate unowned var older: Download?
     fileprivate unowned var newer: Download?
 
-    init(_ request: DownloadRequest, stream: UInt64, now: Int64) {
+    init(_ request: DownloadRequest, stream: UInt64, now: MonotonicTime) {
         self.request = request
         self.stream = stream
         requestedAt = now
@@ -166,7 +166,7 @@ final class DownloadList {
     fileprivate(set) var bytes = 0
 
     /// Moves a download here from wherever it is.
-    func append(_ download: Download, at now: Int64) {
+    func append(_ download: Download, at now: MonotonicTime) {
         download.unlink()
         (download.list, download.older, download.lastUsed) = (self, newest, now)
         if let newest { newest.newer = download } else { oldest = download }

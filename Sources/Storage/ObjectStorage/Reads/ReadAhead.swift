@@ -1,5 +1,6 @@
 import KafkaProtocol
 import LogStorage
+import Platform
 
 /// Starts the downloads that a sequential reader will need next.
 ///
@@ -14,7 +15,7 @@ struct ReadAhead {
     static let maxDownloads = 8
 
     private let stream: UInt64
-    private let now: Int64
+    private let now: MonotonicTime
     private let window: Int
     /// A request has about `requestBytes`, and at most `largestRequest` unless one block is larger.
     private let requestBytes: Int
@@ -22,7 +23,7 @@ struct ReadAhead {
     private var bytesAhead = 0
     private var downloadsAhead = 0
 
-    init(window wanted: Int, stream: UInt64, in cache: borrowing BlockCache, now: Int64) {
+    init(window wanted: Int, stream: UInt64, in cache: borrowing BlockCache, now: MonotonicTime) {
         self.stream = stream
         self.now = now
         let share = cache.readAheadShare(of: stream)

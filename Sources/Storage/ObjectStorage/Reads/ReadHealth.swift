@@ -7,15 +7,15 @@ struct ReadHealth {
     /// A failure that no reader hits again for this long no longer counts.
     private static let lifetime = Int64.seconds(600)
 
-    private var reported: (error: ObjectStoreError, time: Int64)?
+    private var reported: (error: ObjectStoreError, time: MonotonicTime)?
     /// The last request that found an object missing or damaged.
     private var failed: (error: ObjectStoreError, content: RemoteExtent.Content, position: Int)?
 
-    func failure(at now: Int64) -> ObjectStoreError? {
+    func failure(at now: MonotonicTime) -> ObjectStoreError? {
         reported.flatMap { now - $0.time < Self.lifetime ? $0.error : nil }
     }
 
-    mutating func report(_ error: ObjectStoreError, at now: Int64) {
+    mutating func report(_ error: ObjectStoreError, at now: MonotonicTime) {
         if error.concernsObject { reported = (error, now) }
     }
 

@@ -58,7 +58,7 @@ package final class RemoteReader: Sendable {
 
     package var cachedBytes: Int { state.withLock { $0.cache.bytes } }
 
-    private var now: Int64 { loop.clock.monotonicNanoseconds }
+    private var now: MonotonicTime { loop.clock.monotonic }
 
     // MARK: Health
 
@@ -235,7 +235,7 @@ package final class RemoteReader: Sendable {
 
     func index(
         of content: RemoteExtent.Content,
-        until deadline: Int64
+        until deadline: MonotonicTime
     ) async throws(ObjectStoreError) -> ExtentIndex {
         try await wait(for: content, until: deadline) {
             update { $0.index(of: content, for: Self.background, now: $1) }
@@ -247,7 +247,7 @@ package final class RemoteReader: Sendable {
         _ block: ExtentIndex.Block,
         of content: RemoteExtent.Content,
         index: ExtentIndex,
-        until deadline: Int64
+        until deadline: MonotonicTime
     ) async throws(ObjectStoreError) -> RemoteBlock {
         try await wait(for: content, until: deadline) {
             update {
@@ -258,7 +258,7 @@ package final class RemoteReader: Sendable {
 
     private func wait<Value>(
         for content: RemoteExtent.Content,
-        until deadline: Int64,
+        until deadline: MonotonicTime,
         _ lookup: () -> Cached<Value>
     ) async throws(ObjectStoreError) -> Value {
         while true {
@@ -290,7 +290,7 @@ package final class RemoteReader: Sendable {
 
     /// Changes the cache, and sends the requests that it admits afterwards.
     private func update<Value: Sendable>(
-        _ body: @Sendable (inout BlockCache, _ now: Int64) -> Value
+        _ body: @Sendable (inout BlockCache, _ now: MonotonicTime) -> Value
     ) -> Value {
         let now = now
         let (value, started, needsTimer) = state.withLock { state in

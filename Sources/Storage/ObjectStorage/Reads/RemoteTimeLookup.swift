@@ -6,10 +6,14 @@ import Platform
 package struct RemoteTimeLookup: Sendable {
     private let reader: RemoteReader
     private let extents: [RemoteExtent]
-    private let deadline: Int64
+    private let deadline: MonotonicTime
 
-    /// Records outside the extents' offsets do not count; `deadline` is by the monotonic clock.
-    package init(in extents: [RemoteExtent], with reader: RemoteReader, until deadline: Int64) {
+    /// Records outside the extents' offsets do not count.
+    package init(
+        in extents: [RemoteExtent],
+        with reader: RemoteReader,
+        until deadline: MonotonicTime
+    ) {
         self.reader = reader
         self.extents = extents
         self.deadline = deadline

@@ -10,7 +10,7 @@ struct Cluster {
 
     var controller: MetadataController
     var log: [MetadataRecord] = []
-    var now: Int64 = 0
+    var now: ClusterTime = 0
 
     init(
         brokers: ClosedRange<Int32>? = 1...3,
@@ -30,7 +30,7 @@ struct Cluster {
         for id in brokers.map(Array.init) ?? [] {
             run(
                 .registerBroker(
-                    Self.broker(id, rack: racks[Int(id) % racks.count]),
+                    Self.broker(NodeID(id), rack: racks[Int(id) % racks.count]),
                     clusterID: Self.clusterID
                 )
             )
@@ -38,7 +38,7 @@ struct Cluster {
     }
 
     static func broker(
-        _ id: Int32,
+        _ id: NodeID,
         disk: UInt64 = 0,
         run: UInt64 = 0,
         host: String? = nil,
@@ -46,8 +46,14 @@ struct Cluster {
     ) -> BrokerRegistration {
         BrokerRegistration(
             id: id,
-            directoryID: KafkaUUID(high: 0xd15c, low: UInt64(UInt32(bitPattern: id)) << 32 | disk),
-            incarnation: KafkaUUID(high: 0x18c, low: UInt64(UInt32(bitPattern: id)) << 32 | run),
+            directoryID: KafkaUUID(
+                high: 0xd15c,
+                low: UInt64(UInt32(bitPattern: id.rawValue)) << 32 | disk
+            ),
+            incarnation: KafkaUUID(
+                high: 0x18c,
+                low: UInt64(UInt32(bitPattern: id.rawValue)) << 32 | run
+            ),
             kafka: BrokerEndpoint(host: host ?? "node\(id)", port: 9092),
             raft: BrokerEndpoint(host: host ?? "node\(id)", port: 5001),
             rack: rack
@@ -71,14 +77,14 @@ struct Cluster {
     }
 
     @discardableResult
-    mutating func silence(_ id: Int32) -> Int {
+    mutating func silence(_ id: NodeID) -> Int {
         let decision = controller.decide { BrokerManager.fence(id, in: &$0) }
         log += decision.records
         return decision.records.count
     }
 
     @discardableResult
-    mutating func unfence(_ id: Int32, run: UInt64 = 0) -> Int {
+    mutating func unfence(_ id: NodeID, run: UInt64 = 0) -> Int {
         let incarnation = Self.broker(id, run: run).incarnation
         let decision = controller.decide {
             BrokerManager.unfence(id, incarnation: incarnation, in: &$0)
@@ -93,7 +99,7 @@ struct Cluster {
         number: Int = 1,
         partitions: Int32 = 1,
         replicationFactor: Int16 = -1,
-        assignments: [[Int32]] = []
+        assignments: [[NodeID]] = []
     ) -> MetadataResult.Outcome? {
         let topic = MetadataCommand.TopicCreation(
             id: Self.id(number),
@@ -114,8 +120,8 @@ struct Cluster {
     }
 
     /// The first replica of every partition leads it, with all in sync.
-    mutating func electPreferred(epoch: Int32 = 1) {
-        var reports: [Int32: [GroupLeadership]] = [:]
+    mutating func electPreferred(epoch: LeaderEpoch = 1) {
+        var reports: [NodeID: [GroupLeadership]] = [:]
         for topic in image.sortedTopics {
             for partition in topic.partitions {
                 reports[partition.replicas[0], default: []].append(
@@ -136,7 +142,7 @@ struct Cluster {
     }
 
     @discardableResult
-    mutating func report(_ reports: [GroupLeadership], by broker: Int32) -> MetadataResult {
+    mutating func report(_ reports: [GroupLeadership], by broker: NodeID) -> MetadataResult {
         let epoch = image.broker(broker)?.epoch ?? 0
         return run(.reportLeaderships(broker: broker, epoch: epoch, reports))
     }

@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaProtocol
 import KafkaWire
 
 /// Calls of one manager each, as a decision of their own.
@@ -21,7 +22,7 @@ extension MetadataController {
     mutating func addPartitions(
         to name: String,
         count: Int32,
-        assignments: [[Int32]]?,
+        assignments: [[NodeID]]?,
         validateOnly: Bool
     ) throws(MetadataError) -> Decision<Void> {
         try decide { (draft) throws(MetadataError) in

@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import Platform
 
 /// Commands of every kind, drawn from a seed, many of them sensible.
@@ -11,9 +12,9 @@ struct Workload {
 
     mutating func draw(_ bound: Int) -> Int { Int.random(in: 0..<bound, using: &generator) }
 
-    private mutating func broker() -> Int32 { Int32(draw(5) + 1) }
+    private mutating func broker() -> NodeID { NodeID(Int32(draw(5) + 1)) }
 
-    private mutating func brokers(upTo count: Int = 4) -> [Int32] {
+    private mutating func brokers(upTo count: Int = 4) -> [NodeID] {
         (0..<draw(count)).map { _ in broker() }
     }
 
@@ -95,7 +96,7 @@ struct Workload {
         }
         let report = GroupLeadership(
             groupID: partition.groupID,
-            .init(leader: leader, epoch: Int32(draw(20)), inSync: partition.replicas)
+            .init(leader: leader, epoch: LeaderEpoch(Int32(draw(20))), inSync: partition.replicas)
         )
         let epoch = image.broker(leader)?.epoch ?? 0
         return .reportLeaderships(broker: leader, epoch: epoch, [report])
@@ -124,8 +125,9 @@ struct Workload {
         var cluster = Cluster(brokers: 1...3, racks: ["a", "b", nil])
         for _ in 0..<commands {
             switch workload.draw(10) {
-            case 0: cluster.silence(Int32(workload.draw(5) + 1))
-            case 1: cluster.unfence(Int32(workload.draw(5) + 1), run: UInt64(workload.draw(3)))
+            case 0: cluster.silence(NodeID(Int32(workload.draw(5) + 1)))
+            case 1:
+                cluster.unfence(NodeID(Int32(workload.draw(5) + 1)), run: UInt64(workload.draw(3)))
             default: cluster.run(workload.next(for: cluster.image))
             }
         }

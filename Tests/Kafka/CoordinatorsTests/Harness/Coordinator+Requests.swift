@@ -170,7 +170,7 @@ extension Coordinator {
         return ErrorCode(rawValue: code)
     }
 
-    func offset(_ topic: String, _ partition: Int32 = 0, group: String = "g") -> Int64? {
+    func offset(_ topic: String, _ partition: Int32 = 0, group: String = "g") -> Offset? {
         shard.committedOffset(group: group, topic: topic, partition: partition)?.offset
     }
 

@@ -122,7 +122,7 @@ extension Coordinator {
     }
 
     /// Another node takes over, with nothing but the log.
-    func failOver(to epoch: Int32) {
+    func failOver(to epoch: LeaderEpoch) {
         loseLead()
         shareCalls = []
         restart()

@@ -3,6 +3,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import ServerDefaults
 import TestSupport
 import Testing
@@ -12,9 +13,9 @@ final class Coordinator {
     let settings: GroupSettings
     private(set) var shard: GroupCoordinatorShard
     /// Milliseconds since the machine started.
-    var now: Int64 = 1_000
+    var now: Uptime = 1_000
     /// Milliseconds since 1970: another clock altogether.
-    var wall: Int64 { 1_700_000_000_000 + now }
+    var wall: ClusterTime { ClusterTime(1_700_000_000_000 + now.rawValue) }
     /// Writes are committed as soon as they are asked for; otherwise by ``commit(code:)``.
     var commitsAtOnce = true
     var image = MetadataImage()
@@ -36,14 +37,14 @@ final class Coordinator {
         settings.options.initialRebalanceDelay = delay
         change(&settings)
         self.settings = settings
-        shard = GroupCoordinatorShard(settings: settings, wallMilliseconds: { 0 }) { "" }
+        shard = GroupCoordinatorShard(settings: settings, clusterTime: { 0 }) { "" }
         shard = makeShard()
     }
 
     func makeShard() -> GroupCoordinatorShard {
         GroupCoordinatorShard(
             settings: settings,
-            wallMilliseconds: { [unowned self] in wall },
+            clusterTime: { [unowned self] in wall },
             image: { [unowned self] in image }
         ) { [unowned self] in
             defer { nextSuffix += 1 }
@@ -86,7 +87,7 @@ final class Coordinator {
             log.append(record)
             shard.replay(
                 record,
-                from: RecordOrigin(offset: Int64(log.count - 1)),
+                from: RecordOrigin(offset: Offset(Int64(log.count - 1))),
                 isLoading: !isLeading
             )
         }
@@ -115,7 +116,7 @@ final class Coordinator {
     func replayed() -> GroupCoordinatorShard {
         let other = makeShard()
         for (offset, record) in log.enumerated() {
-            other.replay(record, from: RecordOrigin(offset: Int64(offset)), isLoading: true)
+            other.replay(record, from: RecordOrigin(offset: Offset(Int64(offset))), isLoading: true)
         }
         return other
     }
@@ -127,7 +128,7 @@ final class Coordinator {
         shard = replayed()
     }
 
-    func lead(epoch: Int32 = 1) {
+    func lead(epoch: LeaderEpoch = 1) {
         isLeading = true
         take(shard.lead(epoch: epoch, now: now))
     }
@@ -141,7 +142,11 @@ final class Coordinator {
     func follow(_ records: [CoordinatorRecord]) {
         for record in records {
             log.append(record)
-            shard.replay(record, from: RecordOrigin(offset: Int64(log.count - 1)), isLoading: true)
+            shard.replay(
+                record,
+                from: RecordOrigin(offset: Offset(Int64(log.count - 1))),
+                isLoading: true
+            )
         }
     }
 

@@ -3,6 +3,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 
@@ -24,16 +25,16 @@ final class ModelConsumer {
     private(set) var topics: [String]
     private(set) var owned: NamedPartitions = [:]
     /// When the coordinator last responded without an error that ends the membership.
-    private(set) var lastContact: Int64 = 0
+    private(set) var lastContact: Uptime = 0
     private unowned let population: Population
     private var id: String
     private var epoch: Int32 = 0
     private var step: Step
-    private var due: Int64 = 0
+    private var due: Uptime = 0
     private var pending: ReplyToken?
     private var sendsEverything = true
     /// An assignment that takes effect when the application has finished with what it loses.
-    private var next: (assignment: NamedPartitions, at: Int64)?
+    private var next: (assignment: NamedPartitions, at: Uptime)?
 
     private var coordinator: Coordinator { population.coordinator }
 

@@ -15,10 +15,10 @@ private final class ModelThread {
     private(set) var owned = NamedTasks()
     private var epoch: Int32 = 0
     private var target = NamedTasks()
-    private var taking: (tasks: NamedTasks, until: Int64)?
+    private var taking: (tasks: NamedTasks, until: Uptime)?
     private var lastReported: NamedTasks?
     private var inFlight: ReplyToken?
-    private var nextHeartbeat: Int64 = 0
+    private var nextHeartbeat: Uptime = 0
 
     init(id: String, process: String, instance: String?) {
         (self.id, self.process, self.instance) = (id, process, instance)
@@ -50,7 +50,7 @@ private final class ModelThread {
         inFlight = coordinator.send(streams: request.instance(instance))
     }
 
-    private func receive(_ result: StreamsResult, _ now: Int64) {
+    private func receive(_ result: StreamsResult, _ now: Uptime) {
         switch result.code {
         case ErrorCode.none?:
             (epoch, target) = (result.epoch, result.tasks ?? target)

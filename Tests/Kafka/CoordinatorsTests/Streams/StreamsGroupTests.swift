@@ -3,6 +3,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import ServerDefaults
 import TestSupport
 import Testing
@@ -261,9 +262,9 @@ import Testing
         }
         try expectEqual(coordinator.commitCode([0], member: "x", epoch: new), .unknownMemberId)
         try expectEqual(coordinator.commitCode([0], member: "", epoch: -1), .unknownMemberId)
-        expectNil(coordinator.shard.checkFetch(group: "g", member: "a", epoch: new))
+        expectNil(coordinator.shard.checkFetch(group: "g", member: "a", epoch: GroupEpoch(new)))
         expectEqual(
-            coordinator.shard.checkFetch(group: "g", member: "a", epoch: old),
+            coordinator.shard.checkFetch(group: "g", member: "a", epoch: GroupEpoch(old)),
             .staleMemberEpoch
         )
     }

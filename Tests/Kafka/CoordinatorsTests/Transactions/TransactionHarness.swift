@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 
@@ -16,7 +17,7 @@ final class TransactionHarness {
     }
 
     final class WallClock {
-        var milliseconds: Int64 = 1_700_000_000_000
+        var milliseconds: ClusterTime = 1_700_000_000_000
     }
 
     struct WrittenMarker: Equatable {
@@ -32,8 +33,8 @@ final class TransactionHarness {
     let observer = Observer()
     let wall = WallClock()
     private(set) var shard: TransactionCoordinatorShard
-    private(set) var now: Int64 = 1_000
-    private(set) var epoch: Int32 = 1
+    private(set) var now: Uptime = 1_000
+    private(set) var epoch: LeaderEpoch = 1
     private(set) var log: [CoordinatorRecord] = []
     private(set) var writes: [CoordinatorWrite] = []
     private(set) var actions: [TransactionAction] = []
@@ -103,7 +104,7 @@ final class TransactionHarness {
     }
 
     func append(_ record: CoordinatorRecord) {
-        let origin = RecordOrigin(offset: Int64(log.count))
+        let origin = RecordOrigin(offset: Offset(Int64(log.count)))
         log.append(record)
         shard.replay(record, from: origin, isLoading: false)
     }
@@ -147,7 +148,7 @@ final class TransactionHarness {
             wall.milliseconds
         }
         for (offset, record) in records.enumerated() {
-            fresh.replay(record, from: RecordOrigin(offset: Int64(offset)), isLoading: true)
+            fresh.replay(record, from: RecordOrigin(offset: Offset(Int64(offset))), isLoading: true)
         }
         return fresh
     }
@@ -158,7 +159,7 @@ final class TransactionHarness {
         for record in writes.prefix(count).flatMap(\.records) { append(record) }
         (writes, actions) = ([], [])
         if !toSameNode { shard = replayed(log) }
-        epoch += 1
+        epoch = LeaderEpoch(epoch.rawValue + 1)
         take(shard.lead(epoch: epoch, now: now))
     }
 

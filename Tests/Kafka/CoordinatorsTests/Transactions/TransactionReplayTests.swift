@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Platform
 import ServerDefaults
 import TestSupport
 import Testing

@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import Platform
 import ServerDefaults
 import TestSupport
 import Testing

@@ -3,6 +3,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import ServerDefaults
 import TestSupport
 import Testing
@@ -14,11 +15,11 @@ import Testing
     @Test(arguments: [0, 2, 100])
     func `each reset of a tool is an act, also after the log was cut`(kept: Int) {
         log.commit(10, 20)
-        for offset: Int64 in [50, 90, 0] { log.commit(offset, by: tool) }
+        for offset: Offset in [50, 90, 0] { log.commit(offset, by: tool) }
         log.failOver(keeping: kept)
         let acts = log.acts
         expectEqual(acts.map(\.principal), ["User:ann", "User:ann", "User:ann"])
-        for (act, before) in zip(acts, [10, 50, 90] as [Int64]).reversed() {
+        for (act, before) in zip(acts, [10, 50, 90] as [Offset]).reversed() {
             expectEqual(log.undo(act), ErrorCode.none)
             expectEqual(log.offsets(), [before, 20])
         }
@@ -53,14 +54,14 @@ import Testing
         let consumer = Requester(principal: "User:app", connection: "consumer")
         log.commit(100)
         log.commit(0, by: tool)
-        for offset: Int64 in 1...20 { log.commit(offset, by: consumer) }
+        for offset: Offset in 1...20 { log.commit(offset, by: consumer) }
         let before = log.recordCount
-        for offset: Int64 in 21...120 { log.commit(offset, by: consumer) }
+        for offset: Offset in 21...120 { log.commit(offset, by: consumer) }
         expectEqual(log.recordCount, before + 100)
         log.commit(500, by: tool)
         expectEqual(log.acts.map(\.kind), [.reset, .commits, .reset])
         let acts = log.acts
-        for (act, before) in zip(acts, [100, 0, 120] as [Int64]).reversed() {
+        for (act, before) in zip(acts, [100, 0, 120] as [Offset]).reversed() {
             log.undo(act)
             expectEqual(log.offsets(), [before])
         }
@@ -69,7 +70,7 @@ import Testing
     @Test func `short-lived consumers do not displace a reset`() {
         log.commit(0)
         log.commit(1_000, by: tool)
-        for offset: Int64 in 1_001...1_100 {
+        for offset: Offset in 1_001...1_100 {
             log.commit(offset, by: Requester(principal: nil, connection: "\(offset)"))
         }
         expectEqual(log.acts.count, 32)
@@ -161,7 +162,9 @@ import Testing
                 ($0.groupShare, $0.savedShare, $0.droppedPositions) = (share, saved, dropped)
             }
             log.commit(100, 100)
-            for offset: Int64 in 1...20 { log.commit(100 - offset, by: withActs ? tool : nil) }
+            for offset: Offset in 1...20 {
+                log.commit(Offset(100 - offset.rawValue), by: withActs ? tool : nil)
+            }
             expectEqual(log.acts.count, (withActs ? 20 : 0))
             expectEqual(log.shard.groupActs.capacity(for: "g"), withActs ? .manyActs : .enough)
             let count = (0..<100).count { log.commit(1, group: "\($0)") == ErrorCode.none }

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 
@@ -12,18 +13,18 @@ import Testing
 
     /// Moves the start of the first partition.
     @discardableResult
-    private func hide(before start: Int64, under known: UndoAct? = nil) -> UndoAct {
+    private func hide(before start: Offset, under known: UndoAct? = nil) -> UndoAct {
         let act = known ?? log.addAct(.recordDeletion(nodes: [1]), on: "t")
         let move = StartMove(act: act.id, topicID: act.topicID, starts: [0: start])
         expectEqual(log.run { GroupRewind($0).save(before: [move], token: $1) }, .undo(nil))
         return act
     }
 
-    private func scope(_ act: UndoAct, _ returning: Range<Int64>) -> RewindScope {
+    private func scope(_ act: UndoAct, _ returning: Range<Offset>) -> RewindScope {
         RewindScope(.records([returning, 0..<0]), of: act.topicID, acts: [act.id])
     }
 
-    private func rewind(_ act: UndoAct, _ returning: Range<Int64> = 0..<100) {
+    private func rewind(_ act: UndoAct, _ returning: Range<Offset> = 0..<100) {
         let scope = scope(act, returning)
         for group in GroupRewind(log.shard).pendingGroups(in: scope).map(\.group) {
             log.run { GroupRewind($0).rewind(group, in: scope, token: $1, now: 0) }

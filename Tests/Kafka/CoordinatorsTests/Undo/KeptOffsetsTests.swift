@@ -2,6 +2,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 
@@ -30,7 +31,7 @@ import Testing
             log.wall += 30 * PositionLog.day
             log.expire()
         }
-        let visible: [Int64] = interlude == .newTopic ? [1, 2] : []
+        let visible: [Offset] = interlude == .newTopic ? [1, 2] : []
         if isResponsive || interlude != .nothing { expectEqual(log.offsets(), visible) }
         expectEqual(log.shard.topicPositions.groups(of: act).groups, ["g"])
         log.bringBack(act, as: "u") {

@@ -2,6 +2,7 @@ import Bytes
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import ServerDefaults
 import TestSupport
 import Testing
@@ -18,7 +19,7 @@ final class PositionLog {
     static let day: Int64 = 86_400_000
     static let tool = Requester(principal: "User:ann", connection: "tool")
 
-    var wall: Int64 = 1_700_000_000_000
+    var wall: ClusterTime = 1_700_000_000_000
     var image = MetadataImage()
     var mayExpire = true
     /// Otherwise writes stay in flight until ``flush()``.
@@ -46,7 +47,7 @@ final class PositionLog {
     private func makeShard() -> GroupCoordinatorShard {
         GroupCoordinatorShard(
             settings: settings,
-            wallMilliseconds: { [unowned self] in wall },
+            clusterTime: { [unowned self] in wall },
             mayExpire: { [unowned self] _ in mayExpire },
             image: { [unowned self] in image },
             memberSuffix: { "m" }
@@ -58,7 +59,7 @@ final class PositionLog {
     private func replay(at offset: Int) {
         switch entries[offset] {
         case .record(let record, let producer):
-            let origin = RecordOrigin(offset: Int64(offset), transaction: producer)
+            let origin = RecordOrigin(offset: Offset(Int64(offset)), transaction: producer)
             shard.replay(record, from: origin, isLoading: false)
         case .marker(let marker): shard.replay(marker)
         }
@@ -177,7 +178,7 @@ final class PositionLog {
     /// Commits to the first partitions of the topic.
     @discardableResult
     func commit(
-        _ offsets: Int64...,
+        _ offsets: Offset...,
         in name: String = "t",
         group: String = "g",
         by requester: Requester? = nil,
@@ -188,7 +189,7 @@ final class PositionLog {
         topic.name = name
         topic.partitions = offsets.enumerated().map { index, offset in
             var entry = OffsetCommitRequest.OffsetCommitRequestPartition()
-            (entry.partitionIndex, entry.committedOffset) = (Int32(index), offset)
+            (entry.partitionIndex, entry.committedOffset) = (Int32(index), offset.rawValue)
             (entry.committedLeaderEpoch, entry.committedMetadata) = (3, "at \(offset)")
             return entry
         }
@@ -223,7 +224,7 @@ final class PositionLog {
 
     func deleteGroup() { run { $0.delete("g", by: Self.tool, token: $1, now: 0) } }
 
-    func offsets(in topic: String = "t", group: String = "g") -> [Int64] {
+    func offsets(in topic: String = "t", group: String = "g") -> [Offset] {
         shard.committedOffsets(group: group, topic: topic).flatMap(\.partitions).map(
             \.offset.offset
         )

@@ -37,14 +37,14 @@ import Testing
 
     private func request(
         _ cluster: TieredCluster,
-        through node: Int32 = 1
+        through node: NodeID = 1
     ) throws -> RecoveryPointOutcome {
         let admin = try unwrap(cluster[node].node).admin
         return try cluster.nodes.perform(seconds: 90) { _ in await admin.takeRecoveryPoint() }
     }
 
     @discardableResult
-    private func take(_ cluster: TieredCluster, through node: Int32 = 1) throws -> Saved {
+    private func take(_ cluster: TieredCluster, through node: NodeID = 1) throws -> Saved {
         try read(request(cluster, through: node), in: cluster)
     }
 
@@ -64,14 +64,14 @@ import Testing
         }
     }
 
-    private func storeIssues(_ cluster: TieredCluster, on node: Int32 = 1) throws -> [String] {
+    private func storeIssues(_ cluster: TieredCluster, on node: NodeID = 1) throws -> [String] {
         let admin = try unwrap(cluster[node].node).admin
         return try cluster.nodes.perform { _ in await admin.health() }.issues.compactMap {
             if case .objectStore(_, let text) = $0 { text } else { nil }
         }
     }
 
-    private func metadataLeader(_ cluster: TieredCluster) throws -> Int32 {
+    private func metadataLeader(_ cluster: TieredCluster) throws -> NodeID {
         let admin = try unwrap(cluster.nodes.up.first?.node).admin
         return try unwrap(try cluster.nodes.perform { _ in await admin.metadataLeader() })
     }
@@ -105,7 +105,7 @@ import Testing
         try cluster.wait("the offset is committed") {
             let found = try cluster.nodes.ask(find, version: 3)
             guard found.errorCode == 0 else { return false }
-            return try cluster.nodes.ask(request, version: 8, of: cluster[found.nodeId])
+            return try cluster.nodes.ask(request, version: 8, of: cluster[NodeID(found.nodeId)])
                 .topics[0].partitions[0].errorCode == 0
         }
     }
@@ -121,7 +121,7 @@ import Testing
         for node in 1...Int32(nodes) {
             try cluster.produce(3)
             try commit(Int64(node), of: "readers", in: cluster)
-            let saved = try take(cluster, through: node)
+            let saved = try take(cluster, through: NodeID(node))
             let manifest = try saved.manifest("orders")
             #expect(manifest.offsets == Offset(0)..<Offset(Int64(3 * node)) && manifest.isComplete)
             #expect(manifest.extents.allSatisfy { $0.content != nil })
@@ -146,7 +146,7 @@ import Testing
     func `a transaction is committed in all of its partitions or in none`(bumpsEpoch: Bool) throws {
         let cluster = try TieredCluster { $0.broker.options.transactionPartitions = 6 }
         let topics = ["a", "b", "c"]
-        for (node, name) in zip(1...3 as ClosedRange<Int32>, topics) {
+        for (node, name) in zip([1, 2, 3] as [NodeID], topics) {
             try cluster.nodes.createTopic(name, on: [[node]])
             try #require(try cluster.alter(name, ["remote.storage.enable": "true"]) == nil)
         }
@@ -156,7 +156,7 @@ import Testing
         }
         let producer = try unwrap(try producers.first { try $0.coordinator().id != leader })
         // One node takes each step 40 ms after the others, and gets markers without that delay.
-        let slow = 6 - leader - (try producer.coordinator().id)
+        let slow = NodeID(6 - leader.rawValue - (try producer.coordinator().id.rawValue))
         let simulation = cluster.nodes.simulation
         simulation.network.clog(from: "node\(leader)", to: "node\(slow)", by: .milliseconds(40))
         let admin = try unwrap(cluster[leader].node).admin
@@ -302,7 +302,7 @@ import Testing
         try cluster.produce(3)
         #expect("\(try request(cluster, through: 2))".contains("the credentials are refused"))
         cluster.run(seconds: 5)
-        for node in 1...3 as ClosedRange<Int32> {
+        for node in [1, 2, 3] as [NodeID] {
             let issues = try storeIssues(cluster, on: node)
             #expect(issues.contains { $0.hasPrefix("the object store fails") }, "\(issues)")
             #expect(

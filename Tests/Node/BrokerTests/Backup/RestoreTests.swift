@@ -105,7 +105,7 @@ import Testing
         )
         expectEqual(image.bucketClaim?.incarnation, 2)
         let epoch = try new.on(new.leader()) { $0.leaderEpoch ?? -1 }
-        #expect(epoch > saved.point.highestEpoch + 100_000)
+        #expect(epoch.rawValue > saved.point.highestEpoch.rawValue + 100_000)
 
         // Offsets are never given twice, not even where the records are gone.
         try new.produce(1, bytes: 0, to: "local")
@@ -152,7 +152,7 @@ import Testing
         }
 
         // A new replica gets all from its leader.
-        for replicas: [Int32] in [[1, 2], [1, 2, 3]] {
+        for replicas: [NodeID] in [[1, 2], [1, 2, 3]] {
             try expectEqual(new.nodes.reassign("orders", to: replicas), ErrorCode.none)
             try new.nodes.waitPlaced("orders", on: replicas)
         }
@@ -284,7 +284,7 @@ import Testing
     }
 
     private func standalone(
-        _ id: Int32,
+        _ id: NodeID,
         beside cluster: TieredCluster,
         hasStore: Bool = true
     ) -> Machine {

@@ -28,7 +28,7 @@ import Testing
                 with: ByteSlice("damaged")
             )
             try DirectoryRepair("/data", files: machine.disk).apply(
-                now: new.nodes.simulation.clock.wallMilliseconds
+                now: new.nodes.simulation.clock.wall
             )
         }
         #expect(machine.disk.exists(directory + "/checkpoint"))

@@ -19,7 +19,7 @@ import Testing
 
 /// Leadership and replicas that move between whole nodes.
 @Suite struct ClusterMovesTests {
-    private static let spread: [[Int32]] = [
+    private static let spread: [[NodeID]] = [
         [1, 2, 3], [2, 3, 1], [3, 1, 2], [1, 3, 2], [2, 1, 3], [3, 2, 1],
     ]
 
@@ -79,8 +79,8 @@ import Testing
         }
     }
 
-    @Test(arguments: [1, 2, 3] as [Int32])
-    func `on a slow network nobody names a node as leader once it has stopped`(id: Int32) throws {
+    @Test(arguments: [1, 2, 3] as [NodeID])
+    func `on a slow network nobody names a node as leader once it has stopped`(id: NodeID) throws {
         let cluster = try NodeCluster(seed: 30)
         try cluster.createTopic("orders", on: Self.spread)
         try Self.waitEven(cluster, "orders")
@@ -159,7 +159,7 @@ import Testing
         let load = NodeLoad(cluster, "orders")
         try load.waitAcknowledged(30)
         // The leader leaves; all but one leave; both are others; those that left come back.
-        for target: [Int32] in [[2, 3], [3], [1, 2], [3, 2, 1]] {
+        for target: [NodeID] in [[2, 3], [3], [1, 2], [3, 2, 1]] {
             try expectEqual(cluster.reassign("orders", to: target), ErrorCode.none)
             try cluster.waitPlaced("orders", on: target)
             try load.waitAcknowledged(10)
@@ -194,7 +194,7 @@ import Testing
         try cluster.createTopic("orders", on: [[3, 1]])
         let load = NodeLoad(cluster, "orders")
         try load.waitAcknowledged(10)
-        for target: [Int32] in [[1], [3]] {
+        for target: [NodeID] in [[1], [3]] {
             try expectEqual(cluster.reassign("orders", to: target), ErrorCode.none)
             try cluster.waitPlaced("orders", on: target)
             try load.waitAcknowledged(10)
@@ -256,7 +256,7 @@ import Testing
         try cluster.waitPlaced("orders", on: [3, 2])
         try load.waitAcknowledged(10)
         try load.finish()
-        for id: Int32 in [2, 3] {
+        for id: NodeID in [2, 3] {
             Self.check(load, try cluster.content(of: "orders", on: cluster.machine(id)))
         }
     }

@@ -37,7 +37,7 @@ import Testing
             .filter { $0.kind == "unequal_settings" }.map(\.severity)
     }
 
-    private func errors(at node: Int32, of secured: AuthorizedCluster) throws -> Set<ErrorCode> {
+    private func errors(at node: NodeID, of secured: AuthorizedCluster) throws -> Set<ErrorCode> {
         try secured.ask(Self.grant, version: 3, over: secured.connect(to: node)).errors
     }
 

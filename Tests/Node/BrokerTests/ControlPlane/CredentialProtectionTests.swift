@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import Platform
 import Security
 import Simulator
@@ -24,10 +25,10 @@ import Testing
     {
         let recorders = (0..<3).map { _ in Recorder() }
         let cluster = try NodeCluster(seed: 56) {
-            $0.credentialProtection = recorders[Int($0.broker.nodeID) - 1]
+            $0.credentialProtection = recorders[Int($0.broker.nodeID.rawValue) - 1]
         }
-        var protected: [Int32] {
-            (1...3).filter { recorders[Int($0) - 1].wasCalled.load(ordering: .relaxed) }
+        var protected: [NodeID] {
+            [1, 2, 3].filter { recorders[Int($0.rawValue) - 1].wasCalled.load(ordering: .relaxed) }
         }
         try cluster.createTopic("t", on: [[1, 2, 3]])
         try cluster.alterSecurity([.quota(QuotaEntity(user: .default), .producerByteRate, 1e6)])

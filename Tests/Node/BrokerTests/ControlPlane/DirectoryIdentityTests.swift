@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import Platform
 import Raft
 import Simulator
@@ -132,8 +133,8 @@ import Testing
         var old = GenerationRecord(directory: Self.id(1), lineage: lineage(Array(1...100)))
         old.rollback = Rollback(fence: Term(5_000), onlyPeer: 0, firstLaterGroup: 9)
         var peer = stamp(cluster: 100, directory: 2)
-        for node in 1...300 as ClosedRange<Int32> {
-            peer.epoch += 1
+        for node in (1...300).map(NodeID.init(_:)) {
+            peer.epoch = BrokerEpoch(peer.epoch.rawValue + 1)
             old.witness(peer, of: node)
         }
         #expect(old.witnesses.count == 256 && old.witnesses[300] != nil)

@@ -88,7 +88,7 @@ import Testing
         expectEqual(lost.value, 12)
         #expect(taken > 0)
         #expect(try cluster.leader() === successor)
-        expectEqual(successor.logEnd, Int64(taken))
+        expectEqual(successor.logEnd, Offset(Int64(taken)))
     }
 
     @Test func `a target that never takes over is given up`() throws {
@@ -146,7 +146,7 @@ import Testing
         var isWaiting = false
         for _ in 0..<1_000 where !isWaiting {
             cluster.run(10)
-            let peer = ReplicaID(UInt64(late.id))
+            let peer = ReplicaID(UInt64(late.id.rawValue))
             isWaiting = try leader.on { shard in
                 await shard.partition(id)?.replica.status.peers
                     .contains { $0.id == peer && $0.isSentSnapshot } ?? false

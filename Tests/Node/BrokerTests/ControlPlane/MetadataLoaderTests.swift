@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import KafkaProtocol
 import LogStorage
+import Platform
 import Synchronization
 import TestSupport
 import Testing
@@ -19,7 +20,7 @@ import Testing
         init(_ log: ReplicatedLog) { replicatedLog = log }
         func makeLoader() -> any StateLoader { self }
         func replay(_ batch: RecordBatch) {}
-        func leadershipChanged(to epoch: Int32?) {}
+        func leadershipChanged(to epoch: LeaderEpoch?) {}
         func load(_ log: SegmentReplay) {}
         func install() {}
     }

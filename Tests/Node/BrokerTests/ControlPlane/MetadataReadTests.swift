@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import Platform
 import RaftRuntime
 import Simulator
@@ -15,22 +16,22 @@ import Testing
 @Suite struct MetadataReadTests {
     /// Responds that more is committed than will ever be.
     private struct LeaderAhead: NodeCalls {
-        let livePeers: [Int32: UInt64] = [:]
+        let livePeers: [NodeID: UInt64] = [:]
 
         func call(
-            _ node: Int32,
+            _ node: NodeID,
             _ operation: NodeOperation,
             _ payload: ByteRope,
             within nanoseconds: Int64
         ) async throws(PeerCallError) -> ByteSlice {
-            MetadataAttempt.responded(.outcomes([]), position: 1 << 40).encoded()
+            MetadataAttempt.responded(.outcomes([]), position: Offset(1 << 40)).encoded()
         }
     }
 
     @Test func `a node that lags serves nothing stale, and each request waits for itself`() throws {
         let cluster = try NodeCluster(seed: 47)
         let controller = try cluster.metadata(of: [], by: cluster.machine(1)).controllerId
-        let lagging = try unwrap(cluster.machines.first { $0.id != controller })
+        let lagging = try unwrap(cluster.machines.first { $0.id != NodeID(controller) })
         let metadata = try unwrap(lagging.node).admin.metadata
         let waits = try cluster.perform(seconds: 90) { loop in
             await metadata.connect(LeaderAhead(), others: [], owner: nil)

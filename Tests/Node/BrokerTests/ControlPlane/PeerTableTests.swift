@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import Platform
 import RaftRuntime
 import TestSupport
@@ -16,7 +17,7 @@ import Testing
 
     /// Nodes of different `cluster` or `disk` have different data directories.
     private func node(
-        _ id: Int32,
+        _ id: NodeID,
         at host: String? = nil,
         cluster: UInt64 = 1,
         disk: UInt64 = 0
@@ -24,14 +25,14 @@ import Testing
         MemberList.Member(
             id: id,
             raft: Self.address(host ?? "node\(id)"),
-            directoryID: KafkaUUID(high: cluster, low: disk << 32 | UInt64(id))
+            directoryID: KafkaUUID(high: cluster, low: disk << 32 | UInt64(id.rawValue))
         )
     }
 
     private func list(
-        _ version: Int64,
-        _ ids: [Int32],
-        removed: [Int32] = [],
+        _ version: BrokerEpoch,
+        _ ids: [NodeID],
+        removed: [NodeID] = [],
         cluster: UInt64 = 1
     ) -> MemberList {
         var list = MemberList()
@@ -51,7 +52,7 @@ import Testing
     ) -> PeerTable {
         var settings = ClusterSettings(
             clusterID: "c",
-            nodes: (1...3).map { .init(id: $0, raft: node($0).raft) },
+            nodes: [1, 2, 3].map { .init(id: $0, raft: node($0).raft) },
             raftListen: node(1).raft,
             raftAdvertised: node(1).raft,
             defaultReplicationFactor: 3,

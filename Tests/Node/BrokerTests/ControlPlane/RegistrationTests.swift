@@ -109,7 +109,7 @@ import Testing
             let reported = try? cluster.perform { _ in await admin.members() }
             return reported?.members.allSatisfy(\.isVoter) == true
         }
-        for id: Int32 in [1, 2] { cluster.machine(id).kill() }
+        for id: NodeID in [1, 2] { cluster.machine(id).kill() }
         try cluster.eventually("the others fence them", seconds: 10) {
             third.image.brokers.filter(\.isFenced).map(\.id) == [1, 2]
         }
@@ -154,7 +154,7 @@ import Testing
         lost.kill()
         lost.disk.replace()
         try cluster.eventually("its disk is given up") {
-            (try? cluster.perform { _ in await leading.replaceNode(id) }) == .done
+            (try? cluster.perform { _ in await leading.replaceNode(id.rawValue) }) == .done
         }
         cluster.simulation.network.heal("node\(id)", "node\(leader)")
         _ = cluster.simulation.run(for: .seconds(3))
@@ -237,9 +237,9 @@ import Testing
     }
 
     /// As after a mistake in a configuration, which an operator corrects.
-    @Test(arguments: [[2, 3], [1, 2, 3], [2], [1]] as [[Int32]])
+    @Test(arguments: [[2, 3], [1, 2, 3], [2], [1]] as [[NodeID]])
     func `new nodes that could not reach each other form a cluster after a restart`(
-        restarted: [Int32]
+        restarted: [NodeID]
     ) throws {
         let cluster = try NodeCluster(seed: 12, starts: false)
         cluster.simulation.network.partition("node2", "node3")
@@ -302,10 +302,10 @@ import Testing
         try cluster.createTopic("u", on: [[1, 2]])
     }
 
-    private static func voters(_ cluster: NodeCluster) throws -> [Int32] {
+    private static func voters(_ cluster: NodeCluster) throws -> [NodeID] {
         let shard = try unwrap(cluster.machine(1).node).admin.shards[0]
         return try cluster.perform { _ in
-            let found: [TopicPartition: [Int32]] = await shard.readEach {
+            let found: [TopicPartition: [NodeID]] = await shard.readEach {
                 GroupMembers($0.replica.info.membership).voters
             }
             return found[MetadataPartition.id] ?? []

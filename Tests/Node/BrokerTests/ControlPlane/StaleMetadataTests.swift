@@ -33,8 +33,8 @@ import Testing
         }.cluster
         let controller = try cluster.metadata(of: [], by: cluster.machine(1)).controllerId
         self.cluster = cluster
-        leader = cluster.machine(controller)
-        follower = try unwrap(cluster.machines.first { $0.id != controller })
+        leader = cluster.machine(NodeID(controller))
+        follower = try unwrap(cluster.machines.first { $0.id != NodeID(controller) })
     }
 
     private func grant(_ topic: String) throws -> Set<ErrorCode> {

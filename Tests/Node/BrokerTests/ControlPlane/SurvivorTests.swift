@@ -22,7 +22,7 @@ import Testing
     private func make(
         _ nodes: Int = 3,
         seed: UInt64,
-        on replicas: [Int32],
+        on replicas: [NodeID],
         change: (inout Node.Settings) -> Void = { _ in }
     ) throws -> NodeCluster {
         let cluster = try NodeCluster(nodes, seed: seed, change: change)
@@ -44,7 +44,7 @@ import Testing
         try #require(response.responses[0].partitionResponses[0].errorCode == 0)
     }
 
-    private func expect(_ values: [UInt8], on replicas: [Int32], _ cluster: NodeCluster) throws {
+    private func expect(_ values: [UInt8], on replicas: [NodeID], _ cluster: NodeCluster) throws {
         try cluster.waitPlaced("t", on: replicas)
         expectNil(cluster.up[0].partition("t")?.assignment.election)
         for id in replicas {
@@ -55,14 +55,14 @@ import Testing
         }
     }
 
-    private func replace(_ id: Int32, _ cluster: NodeCluster) throws {
+    private func replace(_ id: NodeID, _ cluster: NodeCluster) throws {
         let admin = try unwrap(cluster.machine(2).node).admin
         try cluster.eventually("the disk is given up") {
-            (try? cluster.perform { _ in await admin.replaceNode(id) }) == .done
+            (try? cluster.perform { _ in await admin.replaceNode(id.rawValue) }) == .done
         }
     }
 
-    private func start(_ ids: Int32..., in cluster: NodeCluster) throws {
+    private func start(_ ids: NodeID..., in cluster: NodeCluster) throws {
         for id in ids { cluster.machine(id).start() }
         for id in ids { try cluster.machine(id).waitReady() }
     }
@@ -81,9 +81,9 @@ import Testing
         return outcome == .transferred
     }
 
-    @Test(arguments: [[1, 3], [3, 1]] as [[Int32]], [true, false])
+    @Test(arguments: [[1, 3], [3, 1]] as [[NodeID]], [true, false])
     func `one of two replicas serves once the other's disk is given up`(
-        replicas: [Int32],
+        replicas: [NodeID],
         isDiskLost: Bool
     ) throws {
         let cluster = try make(seed: 1, on: replicas)
@@ -147,7 +147,7 @@ import Testing
         _ = try cluster.ask(ProduceRequest(ByteSlice(value), to: "t", 0), version: 9, of: first)
         // What follows the damage shows that it is no torn write.
         try cluster.createTopic("later", on: [[2]])
-        for id in [1, 3] as [Int32] { cluster.machine(id).kill() }
+        for id in [1, 3] as [NodeID] { cluster.machine(id).kill() }
         let holders = first.disk.paths.filter {
             first.disk.contents($0).firstRange(of: value) != nil
         }
@@ -171,7 +171,7 @@ import Testing
         try expect([1], on: [1, 2, 3], cluster)
         cluster.machine(3).kill()
         for value in 20..<30 as Range<UInt8> { try produce(value, cluster) }
-        for id in [1, 2] as [Int32] { try cluster.machine(id).stop() }
+        for id in [1, 2] as [NodeID] { try cluster.machine(id).stop() }
         try start(3, in: cluster)
         try expectEqual(verdicts(cluster), [.mayLoseRecords])
         #expect(try !elect(cluster, isUnclean: false))
@@ -199,7 +199,7 @@ import Testing
         try expect([1], on: [1, 2, 3], cluster)
         cluster.machine(3).kill()
         for value in 20..<30 as Range<UInt8> { try produce(value, cluster) }
-        for id in [1, 2] as [Int32] { cluster.machine(id).kill() }
+        for id in [1, 2] as [NodeID] { cluster.machine(id).kill() }
         try start(3, in: cluster)
         try expectEqual(verdicts(cluster), [.mayLoseRecords])
         #expect(try elect(cluster, isUnclean: true))
@@ -225,7 +225,7 @@ import Testing
     @Test func `no term of a stale replica deposes the survivor`() throws {
         let cluster = try make(5, seed: 8, on: [1, 2, 3])
         try expect([1], on: [1, 2, 3], cluster)
-        for id in [1, 2] as [Int32] { cluster.machine(id).kill() }
+        for id in [1, 2] as [NodeID] { cluster.machine(id).kill() }
         try expectEqual(verdicts(cluster), [.mayLoseRecords])
         #expect(try elect(cluster, isUnclean: true))
         try produce(2, cluster)

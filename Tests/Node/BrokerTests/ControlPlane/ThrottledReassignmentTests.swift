@@ -122,9 +122,9 @@ import Testing
         try throttle(.follower, rate: 0)
         try expectEqual(cluster.reassign(Self.topic, to: [1, 2, 3]), ErrorCode.none)
         _ = cluster.simulation.run(for: .seconds(1))
-        for id: Int32 in [1, 2] { cluster.machine(id).kill() }
-        for id: Int32 in [1, 2] { cluster.machine(id).start() }
-        for id: Int32 in [1, 2] { try cluster.machine(id).waitReady() }
+        for id: NodeID in [1, 2] { cluster.machine(id).kill() }
+        for id: NodeID in [1, 2] { cluster.machine(id).start() }
+        for id: NodeID in [1, 2] { try cluster.machine(id).waitReady() }
         _ = cluster.simulation.run(for: .seconds(5))
         expectEqual(cluster.machine(1).partition(Self.topic)?.assignment.adding, [3])
         try throttle(.follower, rate: 100 * Self.bytes)

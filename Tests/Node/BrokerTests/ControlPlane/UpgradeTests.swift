@@ -81,7 +81,7 @@ import Testing
     func `the level rises after the last upgrade, also when one was taken back`(seed: UInt64) throws
     {
         let cluster = try Self.heldCluster(seed: seed)
-        let steps: [(Int32, FeatureLevel)] = [
+        let steps: [(NodeID, FeatureLevel)] = [
             (1, .newest), (2, .newest), (1, .initial), (3, .newest),
         ]
         for (id, level) in steps {
@@ -98,7 +98,7 @@ import Testing
 
     @Test func `an upgraded node that is down holds the level until it is back`() throws {
         let cluster = try Self.heldCluster(5, seed: 4)
-        for id: Int32 in 1...4 { try Self.restart(cluster.machine(id), with: .newest) }
+        for id: NodeID in [1, 2, 3, 4] { try Self.restart(cluster.machine(id), with: .newest) }
         cluster.machine(4).kill()
         try cluster.eventually("it is fenced") { cluster.up[0].image.broker(4)?.isFenced == true }
         try Self.restart(cluster.machine(5), with: .newest)
@@ -111,8 +111,8 @@ import Testing
 
     @Test func `a new node below the finalized level is refused`() throws {
         let cluster = try NodeCluster(5, seed: 5, starts: false)
-        for id: Int32 in 1...4 { cluster.machine(id).start() }
-        for id: Int32 in 1...4 { try cluster.machine(id).waitReady() }
+        for id: NodeID in [1, 2, 3, 4] { cluster.machine(id).start() }
+        for id: NodeID in [1, 2, 3, 4] { try cluster.machine(id).waitReady() }
         let late = cluster.machine(5)
         late.support(.initial)
         late.start()
@@ -148,14 +148,14 @@ import Testing
         #expect(try cluster.metadataLog(on: cluster.machine(1)).start > 0)
         for machine in cluster.machines { try machine.stop() }
         // With node 3 down the level could not be finalized a second time.
-        for id: Int32 in 1...2 { cluster.machine(id).start() }
-        for id: Int32 in 1...2 { try cluster.machine(id).waitReady() }
+        for id: NodeID in [1, 2] { cluster.machine(id).start() }
+        for id: NodeID in [1, 2] { try cluster.machine(id).waitReady() }
         expectEqual(cluster.up.map(\.image.featureLevel), [.newest, .newest])
     }
 
     @Test func `ApiVersions and UpdateFeatures show the level before and after`() throws {
         let cluster = try Self.heldCluster(seed: 7)
-        func shown(by id: Int32) throws -> [Int64] {
+        func shown(by id: NodeID) throws -> [Int64] {
             var request = ApiVersionsRequest()
             (request.clientSoftwareName, request.clientSoftwareVersion) = ("test", "1")
             let response = try cluster.ask(request, version: 3, of: cluster.machine(id))
@@ -165,7 +165,7 @@ import Testing
             let levels = [supported.minVersion, supported.maxVersion, finalized.maxVersionLevel]
             return levels.map { Int64($0) } + [response.finalizedFeaturesEpoch]
         }
-        for id: Int32 in 1...2 { try Self.restart(cluster.machine(id), with: .newest) }
+        for id: NodeID in [1, 2] { try Self.restart(cluster.machine(id), with: .newest) }
         try expectEqual(shown(by: 1), [1, 5, 1, 0])
         try expectEqual(shown(by: 3), [1, 1, 1, 0])
         try expectEqual(Self.update(cluster, to: 1).errorCode, 0)

@@ -99,7 +99,7 @@ import Testing
     @Test func `a node that was down for long takes the time of those that ran`() throws {
         let cluster = try makeCluster(3)
         cluster[3].kill()
-        for node: Int32 in [1, 2] { cluster[node].platform?.wallOffsetMilliseconds = Self.year }
+        for node: NodeID in [1, 2] { cluster[node].platform?.wallOffsetMilliseconds = Self.year }
         let time = cluster.nodes.simulation.clock.wallMilliseconds + Self.year
         cluster.run(seconds: 10)
         try cluster.alterBroker(nil, "clock.accepted.time", "\(time / 1_000)")

@@ -18,7 +18,7 @@ import Testing
 
     private static func request(
         _ node: PartitionNode,
-        _ body: @escaping @Sendable (GroupCoordinatorShard, ReplyToken, Int64) -> GroupEffects
+        _ body: @escaping @Sendable (GroupCoordinatorShard, ReplyToken, Uptime) -> GroupEffects
     ) throws -> GroupReply? {
         let coordinators = try unwrap(node.coordinators)
         return try node.on { _ in await coordinators.request(partition: 0, body) }
@@ -99,6 +99,7 @@ import Testing
         return try node.on { _ in
             await coordinators.read(partition: 0) { coordinator in
                 coordinator.committedOffset(group: "g", topic: "orders", partition: 0)?.offset
+                    .rawValue
             } ?? nil
         }
     }

@@ -24,7 +24,7 @@ import Testing
         try zombie.send("1", to: "a")
 
         // The transfer lasts until Raft gives it up, since its target is down.
-        let target = coordinator.id % 3 + 1
+        let target = NodeID(coordinator.id.rawValue % 3 + 1)
         cluster.machine(target).kill()
         let shards = try unwrap(coordinator.node).admin.shards
         try cluster.perform { _ in
@@ -41,8 +41,8 @@ import Testing
 }
 
 extension PartitionShard {
-    fileprivate func transferTransactionState(to node: Int32) throws {
+    fileprivate func transferTransactionState(to node: NodeID) throws {
         let id = TopicPartition(topic: "__transaction_state", partition: 0)
-        try partition(id)?.replica.transferLeadership(to: ReplicaID(UInt64(node)))
+        try partition(id)?.replica.transferLeadership(to: ReplicaID(UInt64(node.rawValue)))
     }
 }

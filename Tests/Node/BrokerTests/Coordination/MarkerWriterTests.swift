@@ -22,7 +22,7 @@ import WriteAheadLog
         let world = try World(on: [[1, 2], [2, 3], [3, 1], [2, 3]]) {
             $0.broker.brokerConfigs = ["compression.type": "gzip"]
         }
-        let leaders: [Int32] = [1, 2, 3, 2]
+        let leaders: [NodeID] = [1, 2, 3, 2]
         for (index, node) in leaders.enumerated() {
             let request = World.request(partitions: [Int32(index)])
             try expectEqual(world.produce(request, node: node), [.appended(0)])
@@ -80,7 +80,12 @@ import WriteAheadLog
         let request = MarkerRequest(
             marker: World.marker(),
             bumpsEpoch: false,
-            partitions: [.init(partition: reference, leaderEpoch: partition.leadership.epoch - 1)]
+            partitions: [
+                .init(
+                    partition: reference,
+                    leaderEpoch: LeaderEpoch(partition.leadership.epoch.rawValue - 1)
+                )
+            ]
         )
         let appender = MarkerAppender(
             shards: try unwrap(world.cluster.machine(2).node).admin.shards
@@ -134,7 +139,7 @@ import WriteAheadLog
 
     private static func abort(
         in world: World,
-        node: Int32 = 2,
+        node: NodeID = 2,
         topic name: String = "t",
         producer: Int64 = 7,
         epoch: Int16 = 1,

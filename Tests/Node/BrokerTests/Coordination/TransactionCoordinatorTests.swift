@@ -22,13 +22,13 @@ import Testing
             $0.broker.options.transactionPartitions = 1
             change(&$0.transactions)
         }
-        try cluster.createTopic("a", on: [Array(1...Int32(nodes))])
+        try cluster.createTopic("a", on: [(1...Int32(nodes)).map(NodeID.init(_:))])
         return cluster
     }
 
     /// Begins a transaction in `a` and in `single`, whose only replica is not on the coordinator.
     private static func begin(_ producer: TransactionalProducer) throws -> Machine {
-        let host = try producer.cluster.machine(producer.coordinator().id % 3 + 1)
+        let host = try producer.cluster.machine(NodeID(producer.coordinator().id.rawValue % 3 + 1))
         try producer.cluster.createTopic("single", on: [[host.id]])
         try producer.send("1", to: "a")
         try producer.send("2", to: "single")

@@ -30,9 +30,10 @@ import Testing
         try expectEqual(world.offsets(), [3, 4])
     }
 
-    @Test(arguments: [2, 3] as [Int32])
-    func `a request's partitions share one verification, also through the proxy`(node: Int32) throws
-    {
+    @Test(arguments: [2, 3] as [NodeID])
+    func `a request's partitions share one verification, also through the proxy`(
+        node: NodeID
+    ) throws {
         let world = try World(on: Array(repeating: [2, 3, 1], count: 4)) {
             $0.cluster?.proxiesProduces = true
         }
@@ -63,8 +64,8 @@ import Testing
     }
 
     // Failed produces return offset -1, never 0 (Bufstream).
-    @Test(arguments: [2, 3] as [Int32])
-    func `a refusal has the error that the version knows, and no offset`(node: Int32) throws {
+    @Test(arguments: [2, 3] as [NodeID])
+    func `a refusal has the error that the version knows, and no offset`(node: NodeID) throws {
         let world = try World { $0.cluster?.proxiesProduces = true }
         let cases: [(coordinator: ErrorCode, version: Int16, client: ErrorCode)] = [
             (.transactionAbortable, 3, .invalidTxnState),

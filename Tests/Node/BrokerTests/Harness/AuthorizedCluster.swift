@@ -70,7 +70,7 @@ final class AuthorizedCluster {
     }
 
     /// A connection to the SASL listener, of alice unless `logsIn` is false.
-    func connect(to node: Int32 = 1, logsIn: Bool = true) throws -> TestClient {
+    func connect(to node: NodeID = 1, logsIn: Bool = true) throws -> TestClient {
         try cluster.perform { loop in
             let client = try await TestClient.open(.init(host: "node\(node)", port: 9093), on: loop)
             if logsIn { try await client.logIn(.scramSHA256, "alice", "alice") }
@@ -101,14 +101,14 @@ final class AuthorizedCluster {
     }
 
     /// Where every log of node 1 begins and ends, the metadata's and the coordinators' included.
-    func logRanges() throws -> [TopicPartition: Range<Int64>] {
+    func logRanges() throws -> [TopicPartition: Range<Offset>] {
         _ = cluster.simulation.run(for: .milliseconds(20))
         let shards = try unwrap(cluster.machine(1).node).admin.shards
         return try cluster.perform { _ in
-            var ranges: [TopicPartition: Range<Int64>] = [:]
+            var ranges: [TopicPartition: Range<Offset>] = [:]
             for shard in shards {
                 let found = await shard.readEach {
-                    $0.log.logStartOffset.rawValue..<$0.log.logEndOffset.rawValue
+                    $0.log.logStartOffset..<$0.log.logEndOffset
                 }
                 ranges.merge(found) { first, _ in first }
             }

@@ -192,22 +192,22 @@ struct Changelog {
     }
 
     /// The position of librdkafka, which only records advance, after it has fetched to the end.
-    func position(from start: Int64 = 0) throws -> Int64? {
-        var (next, position): (Int64, Int64?) = (start, nil)
+    func position(from start: Offset = 0) throws -> Offset? {
+        var (next, position): (Offset, Offset?) = (start, nil)
         try wait("the end is fetched") {
-            let request = FetchRequest(Self.topic, 0, from: next)
+            let request = FetchRequest(Self.topic, 0, from: next.rawValue)
             let part = try cluster.ask(request, version: 11, of: leader()).responses[0].partitions[
                 0
             ]
             var rest = part.records?.joined() ?? ByteSlice()
             while let batch = try? RecordBatch.framed(rest) {
-                #expect(batch.isIntact && batch.nextOffset.rawValue > next)
-                for record in try batch.records() where record.offset.rawValue >= next {
-                    position = record.offset.rawValue + 1
+                #expect(batch.isIntact && batch.nextOffset > next)
+                for record in try batch.records() where record.offset >= next {
+                    position = record.offset + 1
                 }
-                (rest, next) = (rest.dropFirst(batch.bytes.count), batch.nextOffset.rawValue)
+                (rest, next) = (rest.dropFirst(batch.bytes.count), batch.nextOffset)
             }
-            return part.errorCode == 0 && next == part.highWatermark
+            return part.errorCode == 0 && next == Offset(part.highWatermark)
         }
         return position
     }

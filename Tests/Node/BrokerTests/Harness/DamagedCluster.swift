@@ -40,14 +40,14 @@ final class DamagedCluster {
             if count == 1 { settings.cluster = nil }
             change(&settings)
         }
-        try nodes.makeTopics([Self.topic], on: [Array(1...Int32(count))])
+        try nodes.makeTopics([Self.topic], on: [(1...Int32(count)).map(NodeID.init(_:))])
         run(seconds: 1)
         try produce(records)
     }
 
-    subscript(id: Int32) -> Machine { nodes.machine(id) }
+    subscript(id: NodeID) -> Machine { nodes.machine(id) }
 
-    var leader: Int32 {
+    var leader: NodeID {
         // A standalone node reports no leaderships.
         guard nodes.machines.count > 1 else { return 1 }
         return nodes.up.compactMap { $0.partition(Self.topic)?.leadership }.max {
@@ -88,7 +88,7 @@ final class DamagedCluster {
     // MARK: Looking inside
 
     func on<Value: Sendable>(
-        _ node: Int32,
+        _ node: NodeID,
         _ id: TopicPartition = DamagedCluster.id,
         _ body: @escaping @Sendable (Partition) -> Value
     ) throws -> Value {
@@ -103,21 +103,22 @@ final class DamagedCluster {
         return try unwrap(found)
     }
 
-    func segments(_ node: Int32, of id: TopicPartition = DamagedCluster.id) throws -> [Segment] {
+    func segments(_ node: NodeID, of id: TopicPartition = DamagedCluster.id) throws -> [Segment] {
         try on(node, id) { $0.log.segments }
     }
 
-    func damage(_ node: Int32) throws -> [Range<Int64>] {
+    func damage(_ node: NodeID) throws -> [Range<Offset>] {
         try on(node) {
-            $0.log.damage.map { $0.offsets.lowerBound.rawValue..<$0.offsets.upperBound.rawValue }
+            $0.log.damage.map(\.offsets)
         }
     }
 
-    func counter(_ node: Int32, _ name: KeyPath<RepairMetrics, Counter>) -> Int {
+    func counter(_ node: NodeID, _ name: KeyPath<RepairMetrics, Counter>) -> Int {
         self[node].node.map { Int(RepairMetrics(in: $0.metrics)[keyPath: name].current) } ?? 0
     }
 
-    func wait(_ node: Int32, for name: KeyPath<RepairMetrics, Counter>, toReach count: Int) throws {
+    func wait(_ node: NodeID, for name: KeyPath<RepairMetrics, Counter>, toReach count: Int) throws
+    {
         guard let metrics = self[node].node?.metrics else { throw CancellationError() }
         let counter = RepairMetrics(in: metrics)[keyPath: name]
         try nodes.eventually("a counter of node \(node) reaches \(count)") {
@@ -125,7 +126,8 @@ final class DamagedCluster {
         }
     }
 
-    func fetch(_ offset: Int64, from node: Int32) throws -> (error: ErrorCode?, first: ByteSlice?) {
+    func fetch(_ offset: Int64, from node: NodeID) throws -> (error: ErrorCode?, first: ByteSlice?)
+    {
         let request = FetchRequest(Self.topic, 0, from: offset)
         let response = try nodes.ask(request, version: 11, of: self[node])
         let reply = try unwrap(response.responses.first?.partitions.first)
@@ -134,12 +136,12 @@ final class DamagedCluster {
     }
 
     /// What a fetch of each offset begins with; an error leaves the value out.
-    func served(by node: Int32) throws -> [ByteSlice] {
+    func served(by node: NodeID) throws -> [ByteSlice] {
         try values.indices.compactMap { try fetch(Int64($0), from: node).first }
     }
 
     /// The values that a node's segment files hold; damage is a failure.
-    func stored(_ node: Int32) throws -> [ByteSlice] {
+    func stored(_ node: NodeID) throws -> [ByteSlice] {
         let (segments, epochs) = try on(node) { ($0.log.segments, $0.log.epochs) }
         var found: [ByteSlice] = []
         for segment in segments {
@@ -157,7 +159,7 @@ final class DamagedCluster {
     // MARK: Damage
 
     /// The file and the bytes of the batch with an offset, where all batches are equally long.
-    func place(of offset: Int64, on node: Int32) throws -> (path: String, bytes: Range<Int>) {
+    func place(of offset: Int64, on node: NodeID) throws -> (path: String, bytes: Range<Int>) {
         let segment = try unwrap(segments(node).first { $0.offsets.contains(Offset(offset)) })
         let length = segment.size / Int(segment.nextOffset.rawValue - segment.baseOffset.rawValue)
         let start = Int(offset - segment.baseOffset.rawValue) * length
@@ -165,7 +167,7 @@ final class DamagedCluster {
     }
 
     /// Flips a bit of the batch with an offset, in its value unless another byte is named.
-    func flip(_ offset: Int64, on node: Int32, byte: Int = 90) throws {
+    func flip(_ offset: Int64, on node: NodeID, byte: Int = 90) throws {
         let (path, bytes) = try place(of: offset, on: node)
         self[node].disk.damage(path) { $0[bytes.lowerBound + byte] ^= 1 }
     }

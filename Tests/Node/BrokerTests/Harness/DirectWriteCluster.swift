@@ -39,7 +39,7 @@ final class DirectWriteCluster {
             change(&settings)
         }
         acknowledged = Array(repeating: [], count: partitions)
-        let ids = Array(1...Int32(count))
+        let ids = (1...Int32(count)).map(NodeID.init(_:))
         let assignments = (0..<partitions).map {
             Array(ids[($0 % count)...] + ids[..<($0 % count)])
         }
@@ -48,7 +48,7 @@ final class DirectWriteCluster {
         try waitForLeaders()
     }
 
-    subscript(id: Int32) -> Machine { nodes.machine(id) }
+    subscript(id: NodeID) -> Machine { nodes.machine(id) }
 
     func run(seconds: Int64) { _ = nodes.simulation.run(for: .seconds(seconds)) }
 

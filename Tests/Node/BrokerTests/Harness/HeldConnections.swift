@@ -1,4 +1,5 @@
 import KafkaMessages
+import KafkaProtocol
 import Platform
 import Simulator
 
@@ -6,7 +7,7 @@ extension NodeCluster {
     /// Opens so many connections to a node and leaves them open; returns those that are served.
     func holdConnections(
         _ count: Int,
-        to node: Int32 = 1,
+        to node: NodeID = 1,
         from host: SimulatedPlatform
     ) throws -> [TestClient] {
         let (address, loop) = (machine(node).address, host.loops[0])

@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaMessages
+import Platform
 import TestSupport
 import Testing
 

@@ -43,7 +43,7 @@ final class NodeCluster: @unchecked Sendable {
         clients = SimulatedPlatform(simulation, host: "clients")
         machines = (1...count).map {
             Machine(
-                Int32($0),
+                NodeID(Int32($0)),
                 of: count,
                 simulation,
                 metadataSnapshotRecords: metadataSnapshotRecords,
@@ -62,7 +62,7 @@ final class NodeCluster: @unchecked Sendable {
 
     deinit { for machine in machines { machine.platform?.end() } }
 
-    func machine(_ id: Int32) -> Machine { machines[Int(id) - 1] }
+    func machine(_ id: NodeID) -> Machine { machines[Int(id.rawValue) - 1] }
 
     var up: [Machine] { machines.filter { $0.node != nil && $0.platform?.isOn == true } }
 
@@ -166,7 +166,7 @@ final class NodeCluster: @unchecked Sendable {
     // MARK: Topics
 
     /// A topic whose partitions lie on the nodes given, the first of each preferred; all are led.
-    func createTopic(_ name: String, on assignments: [[Int32]]) throws {
+    func createTopic(_ name: String, on assignments: [[NodeID]]) throws {
         try makeTopics([name], on: assignments)
         try eventually("\(name) has leaders everywhere") {
             up.allSatisfy { machine in
@@ -178,7 +178,7 @@ final class NodeCluster: @unchecked Sendable {
     /// The same of several, in one request; nobody may lead their partitions yet.
     func makeTopics(
         _ names: [String],
-        on assignments: [[Int32]],
+        on assignments: [[NodeID]],
         through machine: Machine? = nil
     ) throws {
         var request = CreateTopicsRequest()
@@ -190,7 +190,7 @@ final class NodeCluster: @unchecked Sendable {
             topic.assignments = assignments.enumerated().map { index, brokers in
                 var assignment = CreateTopicsRequest.CreatableReplicaAssignment()
                 assignment.partitionIndex = Int32(index)
-                assignment.brokerIds = brokers
+                assignment.brokerIds = brokers.map(\.rawValue)
                 return assignment
             }
             return topic
@@ -219,19 +219,19 @@ final class NodeCluster: @unchecked Sendable {
     }
 
     /// Where the log of the metadata begins and ends on a node.
-    func metadataLog(on machine: Machine) throws -> (start: Int64, end: Int64) {
+    func metadataLog(on machine: Machine) throws -> (start: Offset, end: Offset) {
         let shard = try unwrap(machine.node).admin.shards[0]
         return try perform { _ in
-            let ends: [TopicPartition: (start: Int64, end: Int64)] = await shard.readEach {
-                ($0.log.logStartOffset.rawValue, $0.log.logEndOffset.rawValue)
+            let ends: [TopicPartition: (start: Offset, end: Offset)] = await shard.readEach {
+                ($0.log.logStartOffset, $0.log.logEndOffset)
             }
             return ends[MetadataPartition.id] ?? (-1, -1)
         }
     }
 
-    func reassign(_ topic: String, to replicas: [Int32]?) throws -> ErrorCode? {
+    func reassign(_ topic: String, to replicas: [NodeID]?) throws -> ErrorCode? {
         var partition = AlterPartitionReassignmentsRequest.ReassignablePartition()
-        partition.replicas = replicas
+        partition.replicas = replicas?.map(\.rawValue)
         var entry = AlterPartitionReassignmentsRequest.ReassignableTopic()
         entry.name = topic
         entry.partitions = [partition]
@@ -243,7 +243,7 @@ final class NodeCluster: @unchecked Sendable {
     }
 
     /// Runs until all nodes have a partition where it is wanted, and have it in sync.
-    func waitPlaced(_ topic: String, on replicas: [Int32], seconds: Int64 = 60) throws {
+    func waitPlaced(_ topic: String, on replicas: [NodeID], seconds: Int64 = 60) throws {
         try eventually("\(topic) is on \(replicas)", seconds: seconds) {
             up.allSatisfy { machine in
                 guard let partition = machine.partition(topic) else { return false }
@@ -255,7 +255,7 @@ final class NodeCluster: @unchecked Sendable {
     }
 
     /// How many partitions of a topic each node leads, as one of them has it.
-    func shares(of topic: String) -> [Int32: Int] {
+    func shares(of topic: String) -> [NodeID: Int] {
         let partitions = up.first?.topic(topic)?.partitions.map(\.leadership.leader) ?? []
         return Dictionary(grouping: partitions) { $0 }.mapValues(\.count)
     }
@@ -280,7 +280,7 @@ final class NodeCluster: @unchecked Sendable {
     }
 
     struct Behind: Error {
-        let node: Int32
+        let node: NodeID
         let end: Int64
     }
 
@@ -314,7 +314,7 @@ final class NodeCluster: @unchecked Sendable {
 /// One node's machine: its disk and its current incarnation.
 final class Machine: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
-    let id: Int32
+    let id: NodeID
     let disk: SimulatedFileSystem
     private let simulation: Simulation
     private var settings: Node.Settings
@@ -325,7 +325,7 @@ final class Machine: @unchecked Sendable {
     var damage: ((SimulatedFileSystem) throws -> Void)?
 
     init(
-        _ id: Int32,
+        _ id: NodeID,
         of count: Int,
         _ simulation: Simulation,
         metadataSnapshotRecords: Int64,
@@ -381,12 +381,12 @@ final class Machine: @unchecked Sendable {
 
     var address: SocketAddress { settings.broker.listen }
 
-    private static func raft(_ id: Int32) -> SocketAddress {
+    private static func raft(_ id: NodeID) -> SocketAddress {
         SocketAddress(host: "node\(id)", port: 5001)
     }
 
     private static func nodes(_ count: Int) -> [ClusterSettings.Node] {
-        (1...Int32(count)).map { .init(id: $0, raft: raft($0)) }
+        (1...Int32(count)).map(NodeID.init(_:)).map { .init(id: $0, raft: raft($0)) }
     }
 
     /// From its next start on it is configured with so many nodes.
@@ -405,7 +405,7 @@ final class Machine: @unchecked Sendable {
     func support(_ level: FeatureLevel) { settings.broker.maxFeatureLevel = level }
 
     /// From its next start on one of the nodes, it or another, is at a new Raft address.
-    func move(_ node: Int32, to raft: SocketAddress) {
+    func move(_ node: NodeID, to raft: SocketAddress) {
         guard var cluster = settings.cluster else { return }
         cluster.nodes = cluster.nodes.map { $0.id == node ? .init(id: node, raft: raft) : $0 }
         if node == id { (cluster.raftListen, cluster.raftAdvertised) = (raft, raft) }

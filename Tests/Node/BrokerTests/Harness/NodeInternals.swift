@@ -1,3 +1,5 @@
+import KafkaProtocol
+
 @testable import Broker
 @testable import ControlPlane
 @testable import LogMaintenance
@@ -10,7 +12,7 @@ extension NodeAdmin {
     var metadata: MetadataService { cluster.metadata }
     var published: PublishedImage { cluster.published }
 
-    func metadataLeader() async -> Int32? { await cluster.metadataLeader() }
+    func metadataLeader() async -> NodeID? { await cluster.metadataLeader() }
 }
 
 extension Node {

@@ -51,7 +51,7 @@ final class PartitionCluster: @unchecked Sendable {
         wire = PartitionWire(simulation)
         topicConfigs = configs
         self.partition = partition
-        let voters = (1...count).map { Int32($0) }
+        let voters = (1...count).map { NodeID(Int32($0)) }
         for id in voters {
             nodes.append(PartitionNode(id, in: self, beginning: .initialVoter(voters: voters)))
         }
@@ -64,7 +64,7 @@ final class PartitionCluster: @unchecked Sendable {
 
     func addNode() throws -> PartitionNode {
         let node = PartitionNode(
-            Int32(nodes.count + 1),
+            NodeID(Int32(nodes.count + 1)),
             in: self,
             beginning: .addedReplica(after: 0, index: 0)
         )
@@ -76,7 +76,7 @@ final class PartitionCluster: @unchecked Sendable {
 
     var ids: [ReplicaID] { nodes.map(\.replicaID) }
 
-    func node(_ id: Int32) -> PartitionNode { nodes[Int(id) - 1] }
+    func node(_ id: NodeID) -> PartitionNode { nodes[Int(id.rawValue) - 1] }
 
     @discardableResult
     func run(_ milliseconds: Int64, until isDone: () -> Bool = { false }) -> Bool {
@@ -117,7 +117,7 @@ final class PartitionCluster: @unchecked Sendable {
 /// One node: the state that survives restarts, and its current incarnation.
 final class PartitionNode: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
-    let id: Int32
+    let id: NodeID
     let disk: SimulatedFileSystem
     private unowned let cluster: PartitionCluster
     var beginning: PartitionBeginning
@@ -140,7 +140,7 @@ final class PartitionNode: @unchecked Sendable {
     var lacks: ((WALRecordHeader) -> Bool)?
     private let published = PublishedImage()
 
-    init(_ id: Int32, in cluster: PartitionCluster, beginning: PartitionBeginning) {
+    init(_ id: NodeID, in cluster: PartitionCluster, beginning: PartitionBeginning) {
         self.id = id
         self.cluster = cluster
         self.beginning = beginning
@@ -151,12 +151,12 @@ final class PartitionNode: @unchecked Sendable {
         }
     }
 
-    var replicaID: ReplicaID { ReplicaID(UInt64(id)) }
+    var replicaID: ReplicaID { ReplicaID(UInt64(id.rawValue)) }
     var isOn: Bool { platform?.isOn == true && partition != nil }
     /// The last membership that the replica has applied.
     var membership: Membership? { partition?.replica.membership(at: LogIndex(.max)) }
-    var epoch: Int32? { partition?.leaderEpoch }
-    var logEnd: Int64 { partition?.log.logEndOffset.rawValue ?? -1 }
+    var epoch: LeaderEpoch? { partition?.leaderEpoch }
+    var logEnd: Offset { partition?.log.logEndOffset ?? -1 }
 
     // MARK: Lifecycle
 
@@ -245,7 +245,7 @@ final class PartitionNode: @unchecked Sendable {
         guard let recovered, recovered.has(PartitionCluster.group) else { return nil }
         var voters: [ReplicaID] = []
         if case .initialVoter(let initialVoters) = beginning {
-            voters = initialVoters.map { ReplicaID(UInt64($0)) }
+            voters = initialVoters.map { ReplicaID(UInt64($0.rawValue)) }
         }
         return try recovered.storage(
             of: PartitionCluster.group,
@@ -400,10 +400,10 @@ final class PartitionNode: @unchecked Sendable {
 
     /// The result of a consumer's fetch from the node's replica.
     func read(
-        from offset: Int64,
-        epoch: Int32 = -1,
+        from offset: Offset,
+        epoch: LeaderEpoch = -1,
         mayFollow: Bool = true,
-        nearNodes: [Int32] = []
+        nearNodes: [NodeID] = []
     ) throws -> ReadOutcome {
         var item = ReadItem(
             groupID: PartitionCluster.group,
@@ -423,8 +423,8 @@ final class PartitionNode: @unchecked Sendable {
     }
 
     /// Everything the node has of the partition, from its start.
-    func content(from start: Int64? = nil) throws -> [UInt8] {
-        var offset = start ?? partition?.log.logStartOffset.rawValue ?? 0
+    func content(from start: Offset? = nil) throws -> [UInt8] {
+        var offset = start ?? partition?.log.logStartOffset ?? 0
         let end = logEnd
         var bytes: [UInt8] = []
         while offset < end {
@@ -439,7 +439,7 @@ final class PartitionNode: @unchecked Sendable {
                 let length = Int(rest.loadBigEndian(at: 8) as Int32) + 12
                 let batch = RecordBatch(committed: rest.prefix(length))
                 #expect(batch.isIntact)
-                offset = batch.nextOffset.rawValue
+                offset = batch.nextOffset
                 rest = rest.dropFirst(length)
             }
         }
@@ -471,7 +471,7 @@ final class PartitionNode: @unchecked Sendable {
 }
 
 enum PartitionClusterError: Error {
-    case unreadable(ErrorCode, Int64)
+    case unreadable(ErrorCode, Offset)
 }
 
 final class Box<T>: @unchecked Sendable {

@@ -47,7 +47,7 @@ extension TieredCluster {
         try wait("a recovery point is taken") {
             let newest = store.objects.keys.compactMap(RecoveryPointID.init(key:)).max()
             found = try newest.flatMap { store.objects[$0.key] }.map(RecoveryPoint.init(decoding:))
-            return found?.id.incarnation == incarnation && found?.time ?? .min > now
+            return found?.id.incarnation == incarnation && found?.time.rawValue ?? .min > now
         }
         return try unwrap(found)
     }

@@ -1,5 +1,6 @@
 import Authentication
 import KafkaMessages
+import KafkaProtocol
 import Platform
 import Security
 import Simulator
@@ -54,7 +55,7 @@ final class SaslCluster: Sendable {
 
     /// Runs `body` with a new connection that has not logged in.
     func connect<T: Sendable>(
-        to node: Int32 = 1,
+        to node: NodeID = 1,
         _ body: @escaping @Sendable (TestClient, EventLoop) async throws -> T
     ) throws -> T {
         let address = nodes.machine(node).address

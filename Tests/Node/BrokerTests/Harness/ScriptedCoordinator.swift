@@ -30,7 +30,7 @@ final class ScriptedCoordinator: LocalTransactionCoordinator, @unchecked Sendabl
 
     /// A cluster with the topic "t", whose partitions are placed as given.
     init(
-        on assignments: [[Int32]] = [[2, 3, 1]],
+        on assignments: [[NodeID]] = [[2, 3, 1]],
         nodes: Int = 3,
         change: (inout Node.Settings) -> Void = { _ in }
     ) throws {
@@ -42,7 +42,7 @@ final class ScriptedCoordinator: LocalTransactionCoordinator, @unchecked Sendabl
         }
     }
 
-    func coordinator(of key: String) -> Int32? { 1 }
+    func coordinator(of key: String) -> NodeID? { 1 }
 
     func verify(
         id: String,
@@ -106,7 +106,7 @@ final class ScriptedCoordinator: LocalTransactionCoordinator, @unchecked Sendabl
     }
 
     /// Sends the requests, and runs until they have reached their partitions.
-    func start(_ requests: [ProduceRequest], version: Int16, node: Int32 = 2) -> Produces {
+    func start(_ requests: [ProduceRequest], version: Int16, node: NodeID = 2) -> Produces {
         let (produces, loop) = (Produces(), cluster.clients.loops[0])
         let address = cluster.machine(node).address
         Task(executorPreference: loop) {
@@ -134,14 +134,14 @@ final class ScriptedCoordinator: LocalTransactionCoordinator, @unchecked Sendabl
     func produce(
         _ request: ProduceRequest,
         version: Int16 = 11,
-        node: Int32 = 2
+        node: NodeID = 2
     ) throws -> [Outcome] {
         try outcomes(of: start([request], version: version, node: node))
     }
 
     // MARK: Markers
 
-    func writer(on node: Int32) throws -> MarkerWriter {
+    func writer(on node: NodeID) throws -> MarkerWriter {
         let admin = try unwrap(cluster.machine(node).node).admin
         return MarkerWriter(admin.cluster)
     }
@@ -149,7 +149,7 @@ final class ScriptedCoordinator: LocalTransactionCoordinator, @unchecked Sendabl
     static func marker(
         epoch: Int16 = 0,
         producer: Int64 = 7,
-        coordinatorEpoch: Int32 = 1
+        coordinatorEpoch: LeaderEpoch = 1
     ) -> TransactionMarker {
         TransactionMarker(
             producer: ProducerIdentity(id: producer, epoch: epoch),
@@ -173,7 +173,7 @@ final class ScriptedCoordinator: LocalTransactionCoordinator, @unchecked Sendabl
     }
 
     /// The last stable offset and the high watermark.
-    func offsets(of partition: Int32 = 0, node: Int32 = 2) throws -> [Int64] {
+    func offsets(of partition: Int32 = 0, node: NodeID = 2) throws -> [Int64] {
         let shards = try unwrap(cluster.machine(node).node).admin.shards
         let id = TopicPartition(topic: "t", partition: partition)
         return try cluster.perform { _ in

@@ -64,7 +64,7 @@ final class TieredCluster {
         }
     }
 
-    subscript(id: Int32) -> Machine { nodes.machine(id) }
+    subscript(id: NodeID) -> Machine { nodes.machine(id) }
 
     func run(seconds: Int64) { _ = nodes.simulation.run(for: .seconds(seconds)) }
 
@@ -116,7 +116,9 @@ final class TieredCluster {
         (topic.name, topic.numPartitions, topic.replicationFactor) = (name, -1, -1)
         topic.assignments = (0..<partitions).map { index in
             var assignment = CreateTopicsRequest.CreatableReplicaAssignment()
-            (assignment.partitionIndex, assignment.brokerIds) = (index, nodes.machines.map(\.id))
+            (assignment.partitionIndex, assignment.brokerIds) = (
+                index, nodes.machines.map(\.id.rawValue)
+            )
             return assignment
         }
         topic.configs = all.sorted { $0.key < $1.key }.map {
@@ -148,8 +150,8 @@ final class TieredCluster {
     }
 
     /// Runs until a node that is up leads the partition.
-    func leader(_ topic: String = topic, _ index: Int32 = 0) throws -> Int32 {
-        var found: Int32?
+    func leader(_ topic: String = topic, _ index: Int32 = 0) throws -> NodeID {
+        var found: NodeID?
         try wait("\(topic)-\(index) has a leader") {
             found =
                 nodes.up.first { machine in
@@ -201,7 +203,7 @@ final class TieredCluster {
 
     /// Runs a body on the loop of a node's replica.
     func on<Value: Sendable>(
-        _ node: Int32,
+        _ node: NodeID,
         _ topic: String = topic,
         _ index: Int32 = 0,
         _ body: @escaping @Sendable (Partition) -> Value
@@ -220,7 +222,7 @@ final class TieredCluster {
     }
 
     struct NoReplica: Error {
-        let node: Int32
+        let node: NodeID
         let id: TopicPartition
     }
 
@@ -246,7 +248,8 @@ final class TieredCluster {
     }
 
     /// The values that a node's fetches return from offset 0 on, up to the first error.
-    func served(by node: Int32, _ topic: String = topic, _ index: Int32 = 0) throws -> [ByteSlice] {
+    func served(by node: NodeID, _ topic: String = topic, _ index: Int32 = 0) throws -> [ByteSlice]
+    {
         var found: [ByteSlice] = []
         while found.count < produced(topic, index).count {
             var request = FetchRequest(topic, index, from: Int64(found.count))

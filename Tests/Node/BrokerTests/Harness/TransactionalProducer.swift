@@ -61,11 +61,11 @@ final class TransactionalProducer {
         (request.key, request.keyType) = (id, 1)
         let found = try retrying({ (response: FindCoordinatorResponse) in response.errorCode }) {
             let response = try cluster.ask(request, version: 3, of: machine)
-            let isUp = cluster.up.contains { $0.id == response.nodeId }
+            let isUp = cluster.up.contains { $0.id == NodeID(response.nodeId) }
             return response.errorCode != 0 || isUp ? response : nil
         }
         try #require(found.errorCode == 0)
-        return cluster.machine(found.nodeId)
+        return cluster.machine(NodeID(found.nodeId))
     }
 
     func call<R: KafkaRequest>(

@@ -14,7 +14,7 @@ import Testing
 /// Nodes whose settings or clocks differ.
 extension TieredCluster {
     /// `clockError`: milliseconds by which the system clock is ahead from the start.
-    func restart(_ node: Int32, clockError: Int64 = 0, configs: [String: String]? = nil) throws {
+    func restart(_ node: NodeID, clockError: Int64 = 0, configs: [String: String]? = nil) throws {
         let machine = self[node]
         if machine.platform?.isOn == true { machine.kill() }
         if let configs { machine.changeBroker { $0.brokerConfigs = configs } }
@@ -24,7 +24,7 @@ extension TieredCluster {
     }
 
     /// Sets a dynamic key of one broker, or of all.
-    func alterBroker(_ node: Int32?, _ key: String, _ value: String) throws {
+    func alterBroker(_ node: NodeID?, _ key: String, _ value: String) throws {
         var config = IncrementalAlterConfigsRequest.AlterableConfig()
         (config.name, config.value) = (key, value)
         var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
@@ -41,12 +41,12 @@ extension TieredCluster {
     }
 
     /// The log start of each node that is up.
-    func starts(_ topic: String = topic) throws -> [Int64] {
-        try nodes.up.map { try on($0.id, topic) { $0.log.logStartOffset.rawValue } }
+    func starts(_ topic: String = topic) throws -> [Offset] {
+        try nodes.up.map { try on($0.id, topic) { $0.log.logStartOffset } }
     }
 
     /// The nodes that are up and report their clock to the health.
-    var nodesWithClockWarning: [Int32] {
+    var nodesWithClockWarning: [NodeID] {
         nodes.up.filter { machine in
             machine.node?.admin.shards[0].environment.conditions.all
                 .contains { $0.kind == "clock" } == true

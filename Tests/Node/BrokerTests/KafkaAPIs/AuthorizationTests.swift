@@ -38,7 +38,7 @@ import Testing
         return request
     }
 
-    private func ends(_ secured: AuthorizedCluster) throws -> [Int64?] {
+    private func ends(_ secured: AuthorizedCluster) throws -> [Offset?] {
         let ranges = try secured.logRanges()
         return ["open", "secret"].map {
             ranges[TopicPartition(topic: $0, partition: 0)]?.upperBound
@@ -156,7 +156,7 @@ import Testing
         try cluster.createTopic("secret", on: [[1]])
         let metadata = try unwrap(cluster.machine(1).node).admin.metadata
         let leader = try unwrap(cluster.perform { _ in await metadata.leader })
-        let follower = leader % 3 + 1
+        let follower = NodeID(leader.rawValue % 3 + 1)
         let client = try secured.connect(to: follower)
         cluster.simulation.network.partition("node\(follower)", "node\(leader)")
         for name in ["absent", "secret"] {

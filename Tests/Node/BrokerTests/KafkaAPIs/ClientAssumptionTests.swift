@@ -32,7 +32,7 @@ import Testing
     @Test func `a promotion ends leader epoch 0 only if the source may still have been in it`() {
         var mirror = MirrorCheckpoint(linkID: .zero, origin: 0, completeAt: 0)
         mirror.stage = .promoted(MirrorPromotion(offset: 7, highestProducerID: -1, aborted: []))
-        let ends = [Int32(-1), 0, 1].map { last in
+        let ends = [LeaderEpoch(-1), 0, 1].map { last in
             mirror.sourceEpoch = last
             return mirror.end(ofSourceEpoch: 0)
         }
@@ -43,17 +43,19 @@ import Testing
     @Test func `a listed broker is the controller while the metadata elects its leader`() throws {
         let cluster = try NodeCluster(seed: 1)
         let old = try cluster.metadata(of: [], by: cluster.machine(1)).controllerId
-        let asked = try unwrap(cluster.machines.first { $0.id != old })
+        let asked = try unwrap(cluster.machines.first { $0.id != NodeID(old) })
         let metadata = try unwrap(asked.node).admin.metadata
         // The node loses the leader, but still reaches a majority.
         cluster.simulation.network.partition("node\(old)", "node\(asked.id)")
         _ = cluster.simulation.run(for: .seconds(10))
         try #require(try cluster.perform { _ in await metadata.leader } == nil)
-        try expectEqual(cluster.metadata(of: [], by: asked).controllerId, asked.id)
+        try expectEqual(cluster.metadata(of: [], by: asked).controllerId, asked.id.rawValue)
 
         for other in cluster.machines where other.id != asked.id { other.kill() }
         _ = cluster.simulation.run(for: .seconds(10))
         let alone = try cluster.metadata(of: [], by: asked)
-        #expect(alone.controllerId == -1 && alone.brokers.contains { $0.nodeId == asked.id })
+        #expect(
+            alone.controllerId == -1 && alone.brokers.contains { $0.nodeId == asked.id.rawValue }
+        )
     }
 }

@@ -116,10 +116,10 @@ import Testing
             expectEqual(found.synonyms.map(\.value), ["100", "2000", "3000", "1048588"])
             expectEqual(found.synonyms.map(\.source), [2, 3, 4, 5])
         }
-        func produce(to node: Int32) throws -> ErrorCode? {
+        func produce(to node: NodeID) throws -> ErrorCode? {
             _ = cluster.simulation.run(for: .seconds(1))
             let value = ByteSlice(String(repeating: ".", count: 500))
-            let request = ProduceRequest(value, to: "t", node - 1)
+            let request = ProduceRequest(value, to: "t", node.rawValue - 1)
             let response = try cluster.ask(request, version: 9, of: cluster.machine(node))
             let code = response.responses.first?.partitionResponses.first?.errorCode
             return code.flatMap { ErrorCode(rawValue: $0) }

@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import Security
 import TestSupport
 import Testing
@@ -15,7 +16,7 @@ import Testing
         try secured.setAcls([
             .alice(may: .alterConfigs, .group, "*"), .alice(may: .write, .topic, "dlq.g"),
         ])
-        for node: Int32 in 1...3 {
+        for node: NodeID in [1, 2, 3] {
             var request = IncrementalAlterConfigsRequest()
             request.resources = [.init()]
             (request.resources[0].resourceType, request.resources[0].resourceName) = (

@@ -38,7 +38,7 @@ import Testing
             _ user: String,
             _ secret: String,
             isToken: Bool,
-            at node: Int32 = 1
+            at node: NodeID = 1
         ) throws -> TestClient? {
             let client = try secured.connect(to: node, logsIn: false)
             return try cluster.perform { _ in
@@ -48,7 +48,7 @@ import Testing
             }
         }
 
-        func session(_ token: Token, at node: Int32 = 1) throws -> TestClient? {
+        func session(_ token: Token, at node: NodeID = 1) throws -> TestClient? {
             try session(
                 token.tokenId,
                 Base64.standard.encode(token.hmac.array),
@@ -64,7 +64,7 @@ import Testing
         func ask<R: KafkaRequest>(
             _ request: R,
             as user: String,
-            at node: Int32 = 1
+            at node: NodeID = 1
         ) throws -> R.Response {
             let client = try unwrap(session(user, user, isToken: false, at: node))
             return try secured.ask(request, version: R.validVersions.upperBound, over: client)
@@ -74,7 +74,7 @@ import Testing
             as user: String = "alice",
             for owner: String = "",
             renewers: [String] = [],
-            at node: Int32 = 1
+            at node: NodeID = 1
         ) throws -> Token {
             var request = CreateDelegationTokenRequest()
             (request.ownerPrincipalType, request.ownerPrincipalName) = ("User", owner)
@@ -124,12 +124,12 @@ import Testing
 
     @Test func `a token works on every node and after a restart, until it expires`() throws {
         let site = try Site(3)
-        let tokens = try (1...3).map { try site.create(at: $0) }
+        let tokens = try [1, 2, 3].map { try site.create(at: $0) }
         expectEqual(tokens[0].expiryTimestampMs - tokens[0].issueTimestampMs, 60_000)
         expectEqual(tokens[0].maxTimestampMs - tokens[0].issueTimestampMs, 100_000)
         try expectEqual(site.expire(tokens[2]), [])
         try site.restart()
-        for node: Int32 in 1...3 {
+        for node: NodeID in [1, 2, 3] {
             #expect(try site.isServed(unwrap(site.session(tokens[1], at: node))))
             expectEqual(site.secured.audit.events.last?.client.principal, AuthorizedCluster.alice)
             #expect(try site.session(tokens[2], at: node) == nil)
@@ -137,7 +137,7 @@ import Testing
         site.wait(seconds: 40)
         try expectEqual(site.renew(tokens[0]).expiryTimestampMs, tokens[0].maxTimestampMs)
         site.wait(seconds: 20)
-        for node: Int32 in 1...3 {
+        for node: NodeID in [1, 2, 3] {
             #expect(try site.session(tokens[0], at: node) != nil)
             #expect(try site.session(tokens[1], at: node) == nil)
             #expect(site.lastRefusal.contains("expired at"))
@@ -232,7 +232,7 @@ import Testing
         try expectEqual(site.visible(to: "alice"), [])
         try site.secured.setAcls([.alice(may: .createTokens, .user, "User:carol")])
         // One of the nodes forwards the command, which the leader authorizes again.
-        let tokens = try (1...2).map {
+        let tokens = try [1, 2].map {
             try site.create(for: "carol", renewers: $0 == 1 ? ["bob"] : [], at: $0)
         }
         expectEqual(

@@ -40,7 +40,7 @@ extension DescribeQuorumRequest {
             let response = try cluster.ask(Self.request, version: version, of: machine)
             let quorum = response.topics[0].partitions[0]
             expectEqual(quorum.errorCode, 0)
-            expectEqual(quorum.leaderId, group.leader?.node)
+            expectEqual(NodeID(quorum.leaderId), group.leader?.node)
             expectEqual(UInt64(quorum.leaderEpoch), group.term.rawValue)
             expectEqual(quorum.highWatermark, end)
             expectEqual(quorum.observers, [])
@@ -59,7 +59,7 @@ extension DescribeQuorumRequest {
     @Test func `a dead voter lags, and without a majority there is no description`() throws {
         let cluster = try NodeCluster(seed: 2)
         let leader = try cluster.ask(Self.request, version: 1).topics[0].partitions[0].leaderId
-        let followers = cluster.machines.filter { $0.id != leader }
+        let followers = cluster.machines.filter { $0.id != NodeID(leader) }
         followers[0].kill()
         try cluster.eventually("it is fenced") {
             followers[1].image.broker(followers[0].id)?.isFenced == true
@@ -67,7 +67,7 @@ extension DescribeQuorumRequest {
         let response = try cluster.ask(Self.request, version: 1, of: followers[1])
         let quorum = response.topics[0].partitions[0]
         for voter in quorum.currentVoters {
-            let isDead = voter.replicaId == followers[0].id
+            let isDead = voter.replicaId == followers[0].id.rawValue
             expectEqual((voter.logEndOffset < quorum.highWatermark), isDead)
             expectEqual((voter.lastFetchTimestamp == -1), isDead)
         }

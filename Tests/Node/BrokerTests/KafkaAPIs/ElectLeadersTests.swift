@@ -54,12 +54,13 @@ import Testing
         return cluster
     }
 
-    @Test(arguments: [1, 2, 3] as [Int32])
-    func `whichever node is asked, the preferred replica leads when it responds`(id: Int32) throws {
+    @Test(arguments: [1, 2, 3] as [NodeID])
+    func `whichever node is asked, the preferred replica leads when it responds`(id: NodeID) throws
+    {
         let cluster = try Self.displaced(1, seed: 1)
         let asked = cluster.machine(id)
         let request = Self.request([("t", [0, 1, 2, -1, 0]), ("none", [0])])
-        let response = try cluster.ask(request, version: Int16(id - 1), of: asked)
+        let response = try cluster.ask(request, version: Int16(id.rawValue - 1), of: asked)
         let unknown = ErrorCode.unknownTopicOrPartition
         expectEqual(
             Self.codes(response),

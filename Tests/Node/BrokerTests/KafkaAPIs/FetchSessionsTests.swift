@@ -135,7 +135,7 @@ import Testing
     }
 
     private func result(
-        _ highWatermark: Int64,
+        _ highWatermark: Offset,
         error: ErrorCode = .none,
         records: String = ""
     ) -> ReadOutcome {
@@ -213,7 +213,12 @@ import Testing
         _ = close(full, (0..<5).map { result($0) })
         let id = full.sessionID
         let first = try await open(request(session: id, epoch: 1))
-        _ = close(first, (0..<5).map { result($0, records: $0 % 2 == 0 ? "x" : "") })
+        _ = close(
+            first,
+            (0..<5).map { (number: Int64) in
+                result(Offset(number), records: number % 2 == 0 ? "x" : "")
+            }
+        )
         let second = try await open(
             request(session: id, epoch: 2, [("t", 2, 7)], forgetting: [("t", 0), ("t", 3)])
         )

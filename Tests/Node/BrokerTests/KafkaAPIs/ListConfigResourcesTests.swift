@@ -1,4 +1,5 @@
 import KafkaMessages
+import Platform
 import TestSupport
 import Testing
 

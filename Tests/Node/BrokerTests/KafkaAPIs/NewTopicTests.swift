@@ -19,7 +19,7 @@ import Testing
     ) throws {
         let cluster = try NodeCluster(seed: seed)
         let controller = try cluster.metadata(of: [], by: cluster.machine(1)).controllerId
-        let others = cluster.machines.filter { $0.id != controller }
+        let others = cluster.machines.filter { $0.id != NodeID(controller) }
         let (asked, dead) = (others[0], others[1])
         dead.kill()
         // It is the only one that could lead, and the others do not miss it yet.
@@ -41,7 +41,7 @@ import Testing
         let asked = cluster.machine(1)
         for number in 0..<20 {
             let name = "t\(number)"
-            let replicas: [[Int32]] = [[1, 2, 3], [2, 3, 1], [3, 1, 2]]
+            let replicas: [[NodeID]] = [[1, 2, 3], [2, 3, 1], [3, 1, 2]]
             try cluster.makeTopics([name], on: replicas, through: asked)
             let reported = try cluster.metadata(of: [name], by: asked)
             expectEqual(reported.topics.flatMap(\.partitions).map(\.leaderId), [1, 2, 3])
@@ -110,7 +110,11 @@ import Testing
             return campaigned.map { times in times.values.map { $0 / 1_000_000 }.sorted() }
         }
         let names = (0..<6).map { "t\($0)" }
-        try cluster.makeTopics(names, on: [[1, 2, 3]], through: cluster.machine(controller))
+        try cluster.makeTopics(
+            names,
+            on: [[1, 2, 3]],
+            through: cluster.machine(NodeID(controller))
+        )
         let byLoop = try cluster.perform { _ in await watcher.value }
         try #require(byLoop.map(\.count) == [3, 3])
         // On each loop the first at once, the others after a rest.

@@ -177,7 +177,7 @@ import Testing
         let cluster = try Self.cluster(seed: seed)
         let load = IdempotentLoad(cluster, through: cluster.machine(1), Self.topic)
         try load.waitAcknowledged(20)
-        for victim in [2, 3] as [Int32] {
+        for victim in [2, 3] as [NodeID] {
             cluster.machine(victim).kill()
             try load.waitAcknowledged(20)
             cluster.machine(victim).start()

@@ -21,7 +21,7 @@ import Testing
 
     private func start(_ configs: [String: String] = [:], nodes: Int = 1) throws -> NodeCluster {
         let cluster = try NodeCluster(nodes, seed: 7, brokerConfigs: configs)
-        try cluster.createTopic("t", on: [Array(1...Int32(nodes))])
+        try cluster.createTopic("t", on: [(1...Int32(nodes)).map(NodeID.init(_:))])
         return cluster
     }
 

@@ -15,10 +15,10 @@ import Testing
 @Suite struct ProxyWindowTests {
     /// Calls whose responses the test triggers.
     private final class ScriptedCalls: NodeCalls, @unchecked Sendable {
-        let livePeers: [Int32: UInt64] = [:]
+        let livePeers: [NodeID: UInt64] = [:]
         // Unchecked: the simulation runs on one thread.
         struct Asked {
-            let node: Int32
+            let node: NodeID
             let request: ProduceRequest
             let timeout: Int64
             let response: UnsafeContinuation<Result<ByteSlice, PeerCallError>, Never>
@@ -28,7 +28,7 @@ import Testing
         private(set) var order: [String] = []
 
         func call(
-            _ node: Int32,
+            _ node: NodeID,
             _ operation: NodeOperation,
             _ payload: ByteRope,
             within nanoseconds: Int64
@@ -94,7 +94,7 @@ import Testing
         func pass(
             _ name: String,
             bytes: Int = 100,
-            to node: Int32 = 2,
+            to node: NodeID = 2,
             timeout: Int32 = 1_000
         ) -> Box<ProduceProxy.Outcome> {
             var data = ProduceRequest.PartitionProduceData()

@@ -1,3 +1,4 @@
+import KafkaProtocol
 import Platform
 import TestSupport
 import Testing
@@ -9,7 +10,7 @@ import Testing
 @Suite struct ReferralsTests {
     private var referrals = Referrals()
 
-    private mutating func mayRefer(_ group: UInt64, at offset: Int64, now: Int64) -> Bool {
+    private mutating func mayRefer(_ group: UInt64, at offset: Offset, now: MonotonicTime) -> Bool {
         referrals.mayRefer(group, at: offset, now: now)
     }
 
@@ -24,6 +25,6 @@ import Testing
     @Test mutating func `who got further there, or comes back late, is sent again`() {
         referrals.refer(1, at: 10, now: 0)
         #expect(mayRefer(1, at: 11, now: 5))
-        #expect(mayRefer(1, at: 10, now: Referrals.memory))
+        #expect(mayRefer(1, at: 10, now: MonotonicTime(Referrals.memory)))
     }
 }

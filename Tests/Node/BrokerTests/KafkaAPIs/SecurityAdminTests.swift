@@ -46,7 +46,7 @@ import Testing
 
     private func describeAcls(
         _ cluster: NodeCluster,
-        on node: Int32 = 1
+        on node: NodeID = 1
     ) throws
         -> DescribeAclsResponse
     {
@@ -75,9 +75,10 @@ import Testing
             )
             expectEqual(response.results.map(\.errorCode), [0, 0, 0, 0])
             #expect(acls.allSatisfy(machine.image.acls.contains))
-            let described = try describeAcls(cluster, on: machine.id % 3 + 1).resources
+            let described = try describeAcls(cluster, on: NodeID(machine.id.rawValue % 3 + 1))
+                .resources
             expectEqual(described.map(\.resourceName).sorted(), ["orders", "other"])
-            #expect(described.allSatisfy { $0.acls.count == machine.id })
+            #expect(described.allSatisfy { $0.acls.count == machine.id.rawValue })
         }
     }
 
@@ -153,7 +154,7 @@ import Testing
     {
         let cluster = try cluster()
         let leader = try leader(of: cluster)
-        let other = cluster.machine(leader.id % 3 + 1)
+        let other = cluster.machine(NodeID(leader.id.rawValue % 3 + 1))
         _ = try cluster.ask(CreateAclsRequest(of: [Self.acl("a"), Self.acl("b")]), version: 3)
         let address = other.address
         let response = try cluster.perform { loop in

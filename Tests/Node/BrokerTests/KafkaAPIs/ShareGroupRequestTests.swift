@@ -3,6 +3,7 @@ import ClusterMetadata
 import KafkaClient
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import Security
 import ServerDefaults
 import Simulator
@@ -19,7 +20,7 @@ import Testing
         let cluster = try NodeCluster(Int(nodes), seed: 85) {
             ($0.broker.maxFeatureLevel, $0.broker.options.offsetsPartitions) = (level, 1)
         }
-        try cluster.createTopic("t", on: [[1], [nodes]])
+        try cluster.createTopic("t", on: [[1], [NodeID(nodes)]])
         for _ in 0..<10 {
             try #require(
                 cluster.ask(ProduceRequest(ByteSlice([1]), to: "t", 0), version: 9).errors == []

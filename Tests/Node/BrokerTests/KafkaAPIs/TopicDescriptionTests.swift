@@ -103,7 +103,7 @@ import Testing
         let new = try cluster.ask(request, version: 13).topics.flatMap(\.partitions)
         expectEqual(new.map(\.errorCode), [0, ErrorCode.leaderNotAvailable.rawValue])
         expectEqual(new.map(\.replicaNodes), [[1, 2, 3], [3]])
-        #expect(new[1].leaderId == -1 && new[1].leaderEpoch == epoch)
+        #expect(new[1].leaderId == -1 && new[1].leaderEpoch == epoch.rawValue)
         let old = try cluster.ask(Self.version0(request), version: 0).topics.flatMap(\.partitions)
         expectEqual(old[0].errorCode, ErrorCode.replicaNotAvailable.rawValue)
         expectEqual(old[1].errorCode, ErrorCode.leaderNotAvailable.rawValue)

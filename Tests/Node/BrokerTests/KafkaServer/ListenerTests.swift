@@ -17,11 +17,11 @@ import Testing
 
 /// Nodes with the listeners PLAINTEXT and OUTSIDE, whose clients must never be mixed up.
 @Suite struct ListenerTests {
-    private static func inside(_ id: Int32) -> ListenerSettings {
+    private static func inside(_ id: NodeID) -> ListenerSettings {
         ListenerSettings(address: SocketAddress(host: "node\(id)", port: 9092))
     }
 
-    private static func outside(_ id: Int32) -> ListenerSettings {
+    private static func outside(_ id: NodeID) -> ListenerSettings {
         ListenerSettings(
             name: "OUTSIDE",
             address: SocketAddress(host: "node\(id)", port: 9093),
@@ -82,7 +82,7 @@ import Testing
         try machine.waitReady()
     }
 
-    private func waitForLeader(_ cluster: NodeCluster, of topic: String, _ leader: Int32) throws {
+    private func waitForLeader(_ cluster: NodeCluster, of topic: String, _ leader: NodeID) throws {
         try cluster.eventually("node \(leader) leads \(topic)") {
             cluster.up.allSatisfy { $0.partition(topic)?.leadership.leader == leader }
         }
@@ -194,7 +194,9 @@ import Testing
         let records = MetadataRecord.snapshot(of: image, at: .init(index: 1, term: 1))
         try expectEqual(MetadataImage(log: records).brokers, image.brokers)
         let epoch = try unwrap(image.broker(2)).epoch
-        let stale = MetadataCommand(.registerListeners(.init(id: 2, epoch: epoch - 1, [])))
+        let stale = MetadataCommand(
+            .registerListeners(.init(id: 2, epoch: BrokerEpoch(epoch.rawValue - 1), []))
+        )
         let metadata = try unwrap(cluster.machine(1).node).admin.metadata
         let response = try cluster.perform { _ in try await metadata.write(stale) }
         expectEqual(response.failure.code, .staleBrokerEpoch)

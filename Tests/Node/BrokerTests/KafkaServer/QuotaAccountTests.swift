@@ -10,7 +10,7 @@ import Testing
 @Suite struct QuotaAccountTests {
     @Test func `credit never exceeds a second of the rate`() {
         var bucket = TokenBucket(rate: 100, now: 0)
-        bucket.advance(to: .seconds(3_600), rate: 100)
+        bucket.advance(to: MonotonicTime(.seconds(3_600)), rate: 100)
         bucket.charge(100)
         expectEqual(bucket.delay(until: bucket.end), 0)
         bucket.charge(50)
@@ -23,7 +23,7 @@ import Testing
         let first = bucket.end
         bucket.charge(400)
         expectEqual(bucket.delay(until: first), .seconds(2))
-        bucket.advance(to: .seconds(1), rate: 50)
+        bucket.advance(to: MonotonicTime(.seconds(1)), rate: 50)
         expectEqual(bucket.delay(until: first), .seconds(2))
         expectEqual(bucket.delay(until: bucket.end), .seconds(10))
     }
@@ -32,7 +32,7 @@ import Testing
     func `extreme rates give a delay in range`(rate: Double) {
         var bucket = TokenBucket(rate: rate, now: 0)
         bucket.charge(1e15)
-        bucket.advance(to: .seconds(1_000_000), rate: rate)
+        bucket.advance(to: MonotonicTime(.seconds(1_000_000)), rate: rate)
         expectEqual((bucket.delay(until: bucket.end) > 0), (rate <= 1))
     }
 

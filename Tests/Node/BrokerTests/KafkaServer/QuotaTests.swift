@@ -203,7 +203,7 @@ import WriteAheadLog
         try rig.set(.producerByteRate, 1_000, of: Self.greedy)
         let request = ProduceRequest(Self.value, to: "far", 0)
         // At the leader the client still has all its credit.
-        for node: Int32 in [1, 2] {
+        for node: NodeID in [1, 2] {
             let response = try rig.call(request, as: "greedy", on: node)
             expectEqual(response.responses.first?.partitionResponses.first?.errorCode, 0)
             #expect((900...1_200).contains(response.throttleTimeMs), "node \(node)")
@@ -257,15 +257,18 @@ private final class QuotaRig: @unchecked Sendable {
     }
 
     func withClient<T: Sendable>(
-        on node: Int32 = 1,
+        on node: NodeID = 1,
         _ body: @escaping @Sendable (TestClient) async throws -> T
     ) throws -> T {
         let address = cluster.machine(node).address
         return try cluster.perform { try await TestClient.with(address, on: $0, body) }
     }
 
-    func call<R: KafkaRequest>(_ request: R, as id: String, on node: Int32 = 1) throws -> R.Response
-    {
+    func call<R: KafkaRequest>(
+        _ request: R,
+        as id: String,
+        on node: NodeID = 1
+    ) throws -> R.Response {
         try withClient(on: node) { try await $0.call(request, version: 9, as: id) }
     }
 

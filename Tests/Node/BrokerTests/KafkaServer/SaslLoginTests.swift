@@ -177,7 +177,7 @@ import Testing
     @Test func `every node knows a new password, and gives an unknown user the same salt`() throws {
         let cluster = try SaslCluster(3)
         try cluster.nodes.setUser("alice", password: "new")
-        func salt(on node: Int32) throws -> [UInt8] {
+        func salt(on node: NodeID) throws -> [UInt8] {
             try cluster.connect(to: node) { client, _ in
                 _ = try await client.handshake("SCRAM-SHA-256")
                 let challenge = try await client.authenticate(Array("n,,n=nobody,r=x".utf8))
@@ -189,7 +189,7 @@ import Testing
         try cluster.nodes.machine(1).stop()
         cluster.nodes.machine(1).start()
         try cluster.nodes.machine(1).waitReady()
-        for node: Int32 in 1...3 {
+        for node: NodeID in [1, 2, 3] {
             try expectEqual(salt(on: node), first)
             let codes = try ["new", SaslCluster.password].map { password in
                 try cluster.connect(to: node) { client, _ in

@@ -22,7 +22,7 @@ import Testing
 
     /// Takes records out of a replica, as cleaning does.
     private static func clean(
-        _ node: Int32,
+        _ node: NodeID,
         of cluster: DamagedCluster,
         removing removed: [Int64],
         to marks: CleaningMarks
@@ -66,7 +66,7 @@ import Testing
     @Test func `a peer that has dropped tombstones replaces all that it has cleaned`() throws {
         let cluster = try DamagedCluster(scrubMilliseconds: 2_000)
         try cluster.flush()
-        for node in [2, 3] as [Int32] {
+        for node in [2, 3] as [NodeID] {
             try Self.clean(node, of: cluster, removing: [3, 14, 15, 26], to: Self.marks(30, 20))
         }
         try Self.damageFirstSegmentAndWait(cluster)
@@ -78,7 +78,7 @@ import Testing
         let cluster = try DamagedCluster(scrubMilliseconds: 2_000)
         try cluster.flush()
         try Self.clean(1, of: cluster, removing: [2, 3, 26], to: Self.marks(30, 5))
-        for node in [2, 3] as [Int32] {
+        for node in [2, 3] as [NodeID] {
             try Self.clean(node, of: cluster, removing: [2], to: Self.marks(10, 8))
         }
         try Self.damageFirstSegmentAndWait(cluster)
@@ -125,10 +125,10 @@ import Testing
     private struct Peers: NodeCalls {
         let bad: ByteSlice
         let good: ByteSlice
-        var livePeers: [Int32: UInt64] { [2: 1, 3: 1] }
+        var livePeers: [NodeID: UInt64] { [2: 1, 3: 1] }
 
         func call(
-            _ node: Int32,
+            _ node: NodeID,
             _ operation: NodeOperation,
             _ payload: ByteRope,
             within nanoseconds: Int64

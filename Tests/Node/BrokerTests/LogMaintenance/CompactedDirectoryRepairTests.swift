@@ -66,7 +66,7 @@ private struct CompactedNode {
     func repair() throws -> (losses: [Loss], warnings: [String]) {
         let plan: RepairPlan? = try run { disk in
             let repair = try DirectoryRepair("/data", files: disk)
-            try repair.apply(now: log.cluster.simulation.clock.wallMilliseconds)
+            try repair.apply(now: log.cluster.simulation.clock.wall)
             guard case .plan(let plan) = repair.proposal else { return nil }
             return plan
         }

@@ -51,7 +51,7 @@ import Testing
         try expectEqual(log.position(), 4)
         try log.dropLastRecord()
         try log.expectEverywhere(["a=" + value])
-        for start: Int64 in 0..<4 { try expectEqual(log.position(from: start), 4) }
+        for start: Offset in 0..<4 { try expectEqual(log.position(from: start), 4) }
     }
 
     @Test(arguments: [false, true])

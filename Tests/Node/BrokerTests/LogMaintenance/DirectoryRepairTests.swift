@@ -120,7 +120,7 @@ private final class StoppedNode {
     func repair() throws -> [Loss] {
         try run { disk in
             let repair = try DirectoryRepair("/data", files: disk)
-            try repair.apply(now: cluster.simulation.clock.wallMilliseconds)
+            try repair.apply(now: cluster.simulation.clock.wall)
             guard case .plan(let plan) = repair.proposal else { return [] }
             return plan.losses
         }
@@ -384,7 +384,7 @@ private final class StoppedNode {
             for path in ["wal", "topics/__chronik_metadata-0"] {
                 try disk.removeTree("/data/" + path)
             }
-            try DirectoryRepair("/data", files: disk).apply(now: 1 << 40)
+            try DirectoryRepair("/data", files: disk).apply(now: WallTime(1 << 40))
         }
         machine.start()
         try machine.waitReady()
@@ -436,7 +436,7 @@ private final class StoppedNode {
                 guard let repair = try? DirectoryRepair("/data", files: disk) else { return false }
                 if cutsPower { disk.changesUntilPowerCut = changes }
                 if !cutsPower { disk.changesUntilKill = changes }
-                return (try? repair.apply(now: node.cluster.simulation.clock.wallMilliseconds))
+                return (try? repair.apply(now: node.cluster.simulation.clock.wall))
                     != nil
             }
             node.disk.changesUntilPowerCut = .max

@@ -17,7 +17,7 @@ import Testing
 @Suite struct `Backups that restore` {
     private func request(
         _ cluster: TieredCluster,
-        through node: Int32 = 1
+        through node: NodeID = 1
     ) throws -> RecoveryPointOutcome {
         let admin = try unwrap(cluster[node].node).admin
         return try cluster.nodes.perform(seconds: 90) { _ in await admin.takeRecoveryPoint() }
@@ -26,7 +26,7 @@ import Testing
     @discardableResult
     private func take(
         _ cluster: TieredCluster,
-        through node: Int32 = 1
+        through node: NodeID = 1
     ) throws -> RecoveryPointSummary {
         let outcome = try request(cluster, through: node)
         guard case .written(let point) = outcome else { throw CutError("\(outcome)") }
@@ -102,7 +102,7 @@ import Testing
         try cluster.dropCaches()
         let key = try keys(cluster)[0]
         let object = cluster.store.objects.removeValue(forKey: key)
-        for node: Int32 in 1...3 {
+        for node: NodeID in [1, 2, 3] {
             let outcome = "\(try request(cluster, through: node))"
             #expect(outcome.contains("was written, but") && outcome.contains(key), "\(outcome)")
         }
@@ -147,9 +147,9 @@ import Testing
         try expectEqual(verify(take(cluster).id, in: cluster).flatMap(\.defects), [])
     }
 
-    @Test(arguments: [[3], [2, 3]] as [[Int32]])
+    @Test(arguments: [[3], [2, 3]] as [[NodeID]])
     func `an offline partition that is not tiered is named, and nothing is collected`(
-        replicas: [Int32]
+        replicas: [NodeID]
     ) throws {
         let cluster = try saved()
         try cluster.nodes.createTopic("scratch", on: [replicas])
@@ -158,7 +158,7 @@ import Testing
         cluster.run(seconds: 5)
         try cluster.produce(5)
         let before = Set(cluster.store.objects.keys.filter { $0.hasPrefix(ObjectName.prefix) })
-        for node: Int32 in 1...2 {
+        for node: NodeID in [1, 2] {
             try expectEqual(take(cluster, through: node).omittedTopics, ["scratch"])
         }
         cluster.run(seconds: 2)

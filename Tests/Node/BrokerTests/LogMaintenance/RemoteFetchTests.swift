@@ -35,7 +35,7 @@ import Testing
     @Test(arguments: [nil, 3_000])
     func `leaders and followers serve every record at its offset`(cacheBytes: Int?) throws {
         let cluster = try tiered(3, cacheBytes: cacheBytes)
-        for node: Int32 in 1...3 {
+        for node: NodeID in [1, 2, 3] {
             for start in [0, 77] {
                 let read = try cluster.consume(from: Int64(start), on: node)
                 expectEqual(read.error, .none)
@@ -150,7 +150,7 @@ import Testing
         changed[content.indexRange.upperBound + 7] ^= 1
         cluster.store.objects[content.object.key] = reason == .damaged ? ByteSlice(changed) : nil
         let leader = try cluster.leader()
-        for node: Int32 in 1...3 {
+        for node: NodeID in [1, 2, 3] {
             let read = try cluster.consume(from: 0, on: node)
             expectEqual(read.error, (node == leader ? .kafkaStorageError : .notLeaderOrFollower))
             let intact = Int(extent.offsets.lowerBound.rawValue)
@@ -274,7 +274,7 @@ import Testing
         try cluster.produce(1)
         try expectEqual(offsets(), [0, local, 99, 100])
         let epoch = try cluster.on(1) { $0.leaderEpoch }
-        try expectEqual(cluster.listOffset(-5).leaderEpoch, epoch)
+        try expectEqual(cluster.listOffset(-5).leaderEpoch, epoch?.rawValue)
     }
 
     @Test func `epochs, sizes and the admin API distinguish remote from local records`() throws {
@@ -287,15 +287,15 @@ import Testing
         try cluster.flush()
 
         var asked = OffsetForLeaderEpochRequest.OffsetForLeaderPartition()
-        asked.leaderEpoch = first
+        asked.leaderEpoch = first.rawValue
         var entry = OffsetForLeaderEpochRequest.OffsetForLeaderTopic()
         (entry.topic, entry.partitions) = (Self.topic, [asked])
         var request = OffsetForLeaderEpochRequest()
         request.topics = [entry]
         let end = try cluster.nodes.ask(request, version: 4).topics[0].partitions[0]
-        expectEqual(end.leaderEpoch, first)
+        expectEqual(end.leaderEpoch, first.rawValue)
         expectEqual(end.endOffset, 200)
-        try expectEqual(cluster.listOffset(0).leaderEpoch, first)
+        try expectEqual(cluster.listOffset(0).leaderEpoch, first.rawValue)
 
         var all = DescribeLogDirsRequest()
         all.topics = nil
@@ -331,14 +331,14 @@ extension TieredCluster {
         }
     }
 
-    fileprivate func reader(of node: Int32) throws -> RemoteReader {
+    fileprivate func reader(of node: NodeID) throws -> RemoteReader {
         try unwrap(self[node].node?.partitions.maintenance[0].objectStorage).reader
     }
 
     /// The partitions of the response, and how much virtual time it took.
     func timedFetch(
         _ request: FetchRequest,
-        on node: Int32 = 1
+        on node: NodeID = 1
     ) throws -> (parts: [FetchResponse.PartitionData], time: Int64) {
         let address = self[node].address
         return try nodes.perform { loop in
@@ -355,7 +355,7 @@ extension TieredCluster {
     /// Fetches until there is nothing more, or an error; batches must follow each other.
     fileprivate func consume(
         from offset: Int64,
-        on node: Int32,
+        on node: NodeID,
         before end: Int64 = .max,
         isReadCommitted: Bool = false
     ) throws -> (values: [ByteSlice], error: ErrorCode) {

@@ -52,7 +52,7 @@ import Testing
             with: ByteSlice("damaged")
         )
         try DirectoryRepair("/data", files: machine.disk)
-            .apply(now: cluster.simulation.clock.wallMilliseconds)
+            .apply(now: cluster.simulation.clock.wall)
         tool.end()
         machine.start()
         try machine.waitReady()

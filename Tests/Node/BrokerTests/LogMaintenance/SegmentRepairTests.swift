@@ -75,11 +75,11 @@ import Testing
         let cluster = try DamagedCluster()
         try cluster.flush()
         for (node, offsets) in [(1, [13, 14, 15]), (2, [13, 15, 16]), (3, [14, 16])] {
-            for offset in offsets { try cluster.flip(Int64(offset), on: Int32(node)) }
+            for offset in offsets { try cluster.flip(Int64(offset), on: NodeID(Int32(node))) }
         }
         try cluster.restart()
         try expectEqual(cluster.fetch(13, from: 1).error, .kafkaStorageError)
-        for node in [1, 2, 3] as [Int32] {
+        for node in [1, 2, 3] as [NodeID] {
             try cluster.wait(node, for: \.segmentsRepaired, toReach: 1)
             try expectEqual(cluster.stored(node), cluster.values)
         }
@@ -168,7 +168,7 @@ import Testing
         cluster[3].kill()
         try cluster.produce(40)
         try cluster.flush()
-        for node in [1, 2] as [Int32] {
+        for node in [1, 2] as [NodeID] {
             try cluster.on(node) {
                 $0.replica.truncatePrefix(through: LogIndex($0.log.flushedRaftIndex))
             }
@@ -189,7 +189,7 @@ import Testing
     {
         let cluster = try DamagedCluster(scrubMilliseconds: 2_000)
         try cluster.flush()
-        for node in [2, 3] as [Int32] {
+        for node in [2, 3] as [NodeID] {
             try cluster.on(node) { $0.log.deleteRecords(before: Offset(30)) }
         }
         try cluster.flip(14, on: 1)

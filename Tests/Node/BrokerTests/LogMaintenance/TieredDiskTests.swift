@@ -34,7 +34,7 @@ import Testing
         return cluster
     }
 
-    private static func firstSegment(_ cluster: TieredCluster, on node: Int32) throws -> String {
+    private static func firstSegment(_ cluster: TieredCluster, on node: NodeID) throws -> String {
         try #require(cluster.on(node) { $0.log.segments.first?.files.logPath })
     }
 
@@ -52,13 +52,13 @@ import Testing
     private static func repair(_ cluster: TieredCluster) throws -> RepairPlan {
         try onDisk(cluster) { disk in
             let repair = try DirectoryRepair("/data", files: disk)
-            try repair.apply(now: cluster.nodes.simulation.clock.wallMilliseconds)
+            try repair.apply(now: cluster.nodes.simulation.clock.wall)
             guard case .plan(let plan) = repair.proposal else { throw CancellationError() }
             return plan
         }
     }
 
-    private static func waitWhole(_ cluster: TieredCluster, _ node: Int32) throws {
+    private static func waitWhole(_ cluster: TieredCluster, _ node: NodeID) throws {
         try cluster.wait("node \(node) serves every record") {
             try cluster.on(node) { $0.log.damage.isEmpty }
                 && cluster.served(by: node) == cluster.produced()
@@ -183,7 +183,7 @@ import Testing
         let path = try Self.firstSegment(cluster, on: 1)
         Self.failSegmentWrites(on: cluster[1])
         try cluster.flush()
-        for node in [2, 3] as [Int32] { cluster[node].kill() }
+        for node in [2, 3] as [NodeID] { cluster[node].kill() }
         #expect(cluster[1].disk.exists(path))
         try cluster.wait("the expired records are deleted") {
             try !cluster[1].disk.exists(path)
@@ -222,7 +222,7 @@ import Testing
             $0.objectStorage?.blockBytes = 256 << 10
         }
         try cluster.createTopic(Self.topic, ["local.retention.bytes": "0"])
-        let follower = cluster[try cluster.leader() % 3 + 1]
+        let follower = cluster[NodeID(try cluster.leader().rawValue % 3 + 1)]
         cluster.store.condition = .down
         try cluster.produce(6, bytes: 100_000)
         try cluster.flush()

@@ -154,11 +154,12 @@ extension TieredCluster {
     // Redpanda #15003, KAFKA-16511
     @Test func `leaders with different segment boundaries alternate without a gap`() throws {
         let cluster = try TieredCluster(seed: 2) {
-            $0.broker.brokerConfigs["log.segment.bytes"] = "\(300 + 230 * $0.broker.nodeID)"
+            $0.broker.brokerConfigs["log.segment.bytes"] =
+                "\(300 + 230 * $0.broker.nodeID.rawValue)"
         }
         try cluster.createTopic(Self.topic, Self.small)
         cluster.store.condition = .slow(.milliseconds(300))
-        var leaders: Set<Int32> = []
+        var leaders: Set<NodeID> = []
         for _ in 0..<4 {
             let leader = try cluster.leader()
             leaders.insert(leader)
@@ -348,7 +349,7 @@ extension TieredCluster {
         try cluster.produce(5, bytes: 1_000)
         let name = try unwrap(try inFlight().first)
         try cluster.on(first) {
-            try? $0.replica.transferLeadership(to: ReplicaID(node: first % 3 + 1))
+            try? $0.replica.transferLeadership(to: ReplicaID(node: NodeID(first.rawValue % 3 + 1)))
         }
         try cluster.wait("the term ends") { try inFlight().isEmpty }
         try cluster.wait("the object arrives", seconds: 120) {

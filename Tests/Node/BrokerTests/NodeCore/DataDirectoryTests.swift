@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import Platform
 import Simulator
 import TestSupport
@@ -12,7 +13,7 @@ import Testing
 @Suite(.timeLimit(.minutes(10))) struct DataDirectoryTests {
     private let files = SimulatedFileSystem(Simulation(seed: 1))
 
-    private func open(_ node: Int32 = 1, ids: [UInt64] = [1, 2]) throws -> DataDirectory {
+    private func open(_ node: NodeID = 1, ids: [UInt64] = [1, 2]) throws -> DataDirectory {
         var ids = ids
         return try DataDirectory.open("/data", nodeID: node, files: files) {
             KafkaUUID(high: 0, low: ids.removeFirst())

@@ -8,15 +8,18 @@ import Testing
 
 @Suite struct TrustedTimeTests {
     private static let (minute, hour, day): (Int64, Int64, Int64) = (60_000, 3_600_000, 86_400_000)
-    private static let start: Int64 = 1_750_000_000_000
+    private static let start: ClusterTime = 1_750_000_000_000
 
     /// The true time, and by how much the reference is ahead of it.
-    private var (now, error): (Int64, Int64) = (Self.start, 0)
-    private var trusted = TrustedTime(reference: Self.start)
+    private var (now, error): (ClusterTime, Int64) = (Self.start, 0)
+    private var trusted = TrustedTime(reference: WallTime(Self.start.rawValue))
+
+    /// The reading of a system clock that is right.
+    private var wall: WallTime { WallTime(now.rawValue) }
 
     private mutating func run(for length: Int64, error: Int64? = nil) {
         (now, self.error) = (now + length, error ?? self.error)
-        trusted.advance(by: length, to: now + self.error)
+        trusted.advance(by: length, to: wall + self.error)
     }
 
     private mutating func restart(after length: Int64 = 1_000, error: Int64? = nil) throws {
@@ -25,7 +28,7 @@ import Testing
         var reader = ByteReader(writer.finishContiguous())
         trusted = try TrustedTime(from: &reader)
         (now, self.error) = (now + length, error ?? self.error)
-        trusted.resume(at: now + self.error)
+        trusted.resume(at: wall + self.error)
     }
 
     @Test(arguments: [30 * minute, 2 * hour])
@@ -35,7 +38,7 @@ import Testing
             let wallMilliseconds: Int64
         }
         run(for: 0, error: step)
-        let clock = ClusterClock(Stopped(wallMilliseconds: now + step))
+        let clock = ClusterClock(Stopped(wallMilliseconds: wall.rawValue + step))
         clock.set(to: trusted, systemClock: .isReference)
         expectEqual(clock.now, now)
         expectEqual(clock.present, (step < Self.hour ? now + step : now))
@@ -101,10 +104,10 @@ import Testing
 
     @Test mutating func `an acceptance counts once, and only for the time that it names`() {
         run(for: 1_000, error: 400 * Self.day)
-        let (right, wrong) = (now, now + error)
+        let (right, wrong) = (wall, wall + error)
         let outcomes = [trusted.accept(right), trusted.hasJumped, trusted.accept(wrong)]
         expectEqual(outcomes, [false, true, true])
-        #expect(trusted.isSettled && trusted.time == wrong && trusted.agesFrom == wrong)
+        #expect(trusted.isSettled && trusted.time == now + error && trusted.agesFrom == now + error)
         // The operator was mistaken.
         run(for: 1_000, error: 0)
         #expect(trusted.isSettled && trusted.time == now && trusted.agesFrom == now)
@@ -115,7 +118,7 @@ import Testing
 
     @Test func `stored data can make a node without a record wait, and never sets its time`() {
         for (age, waits) in [(-400 * Self.day, false), (Self.hour, false), (2 * Self.day, true)] {
-            let first = TrustedTime(reference: now, lastUse: now - age)
+            let first = TrustedTime(reference: wall, lastUse: now - age)
             expectEqual(first.time, now)
             expectEqual(first.wait, (waits ? Self.hour : 0))
         }
@@ -125,9 +128,9 @@ import Testing
         _ peers: [(offset: Int64, trusted: TrustedTime?)],
         of count: Int = 3
     ) -> ClockAgreement? {
-        let readings = peers.map { ClockReading(wall: now + $0.offset, trusted: $0.trusted) }
+        let readings = peers.map { ClockReading(wall: wall + $0.offset, trusted: $0.trusted) }
         return ClockAgreement(
-            of: readings.map { .init($0, age: 0, ownWall: now) },
+            of: readings.map { .init($0, age: 0, ownWall: wall) },
             nodeCount: count
         )
     }
@@ -141,8 +144,8 @@ import Testing
     }
 
     @Test func `a new node does not vouch for clocks that have jumped together`() throws {
-        var jumped = TrustedTime(reference: now - 400 * Self.day)
-        jumped.advance(by: 0, to: now)
+        var jumped = TrustedTime(reference: wall - 400 * Self.day)
+        jumped.advance(by: 0, to: wall)
         let mixed = agreement([(0, jumped), (0, trusted)])
         let found = try unwrap(mixed)
         expectEqual(found.model, jumped)

@@ -34,7 +34,7 @@ import Testing
         }
     }
 
-    private func makeCluster(seed: UInt64, replicas: [Int32]) throws -> NodeCluster {
+    private func makeCluster(seed: UInt64, replicas: [NodeID]) throws -> NodeCluster {
         let cluster = try NodeCluster(seed: seed)
         try cluster.createTopic("t", on: [replicas])
         let request = ProduceRequest(ByteSlice([1]), to: "t", 0)
@@ -117,8 +117,8 @@ import Testing
         try waitForAll(cluster, "the cluster is healthy again", \.isHealthy)
     }
 
-    @Test(arguments: [[3], [1, 2, 3]] as [[Int32]])
-    func `a replica that cannot be started is named until it starts`(replicas: [Int32]) throws {
+    @Test(arguments: [[3], [1, 2, 3]] as [[NodeID]])
+    func `a replica that cannot be started is named until it starts`(replicas: [NodeID]) throws {
         let cluster = try makeCluster(seed: 73, replicas: replicas)
         let third = cluster.machine(3)
         try third.stop()

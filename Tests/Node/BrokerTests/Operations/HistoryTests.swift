@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import KafkaProtocol
 import Partitions
+import Platform
 import TestSupport
 import Testing
 
@@ -9,7 +10,7 @@ import Testing
 
 @Suite struct HistoryTests {
     private func interval(_ step: Int, milliseconds: Int64 = 5_000) -> SampleInterval {
-        SampleInterval(time: Int64(step) * 5_000, milliseconds: milliseconds, nodes: 3)
+        SampleInterval(time: WallTime(Int64(step) * 5_000), milliseconds: milliseconds, nodes: 3)
     }
 
     private func part(
@@ -40,7 +41,7 @@ import Testing
         #expect(values.bytes <= 1_000)
         #expect(values.isShortened)
         #expect(history.count < 100)
-        #expect(history.allSatisfy { $0.values == [Int($0.interval.time / 5_000)] })
+        #expect(history.allSatisfy { $0.values == [Int($0.interval.time.rawValue / 5_000)] })
         for step in 101...300 { values.append(interval(step), all: [2: 7]) }
         #expect(!values.isShortened)
         expectEqual(values.latest, [2: 7])

@@ -39,7 +39,7 @@ import Testing
 
     /// Runs a process on the disk of a stopped node.
     private func run<T>(
-        on id: Int32,
+        on id: NodeID,
         of cluster: NodeCluster,
         _ body: (SimulatedFileSystem) throws -> T
     ) rethrows -> T {
@@ -58,13 +58,13 @@ import Testing
     ) throws -> String {
         var request = DirectoryRecovery.Request()
         (request.stateFiles, request.savePath, request.confirmedPlan) = (states, save, plan)
-        return try DirectoryRecovery.run(request, in: "/data", files: disk, now: 1 << 40)
+        return try DirectoryRecovery.run(request, in: "/data", files: disk, now: WallTime(1 << 40))
     }
 
     private func planID(in text: String) -> String { String(text.split(separator: " ")[1]) }
 
     /// Gives each of the nodes the states of all, and returns the paths.
-    private func saveStates(of ids: [Int32], in cluster: NodeCluster) throws -> [String] {
+    private func saveStates(of ids: [NodeID], in cluster: NodeCluster) throws -> [String] {
         try ids.map { id in
             let path = "/data/node\(id).state"
             _ = try run(on: id, of: cluster) { try recover($0, save: path) }
@@ -76,7 +76,7 @@ import Testing
         }
     }
 
-    private func recoverAndStart(_ ids: [Int32], of cluster: NodeCluster) throws {
+    private func recoverAndStart(_ ids: [NodeID], of cluster: NodeCluster) throws {
         for machine in cluster.machines { machine.kill() }
         let states = try saveStates(of: ids, in: cluster)
         for id in ids {
@@ -161,7 +161,7 @@ import Testing
         let saved = try saveStates(of: [1, 2], in: cluster).map {
             Array(cluster.machine(1).disk.contents($0).dropFirst(4))
         }
-        func source(_ conditions: SurvivorState.Replica.Condition...) throws -> Int32? {
+        func source(_ conditions: SurvivorState.Replica.Condition...) throws -> NodeID? {
             let states = try zip(saved, conditions).map { body, condition in
                 var body = body
                 // A replica begins with its topic id, and its condition is the last of its 45 bytes.

@@ -15,7 +15,7 @@ struct RecordScanTests {
         var data = FetchResponse.PartitionData()
         data.records = ByteRope(builder.finish().bytes)
         var scan = RecordScan(filter: filter, limit: 50, maxBytes: maxBytes)
-        scan.partitions = [.init(0, from: 0, to: Int64(values.count))]
+        scan.partitions = [.init(0, from: 0, to: Offset(Int64(values.count)))]
         scan.take(data, at: 0, decoder: RecordDecoder())
         return scan
     }
@@ -27,7 +27,7 @@ struct RecordScanTests {
 
     @Test func `a scan without matches stops at its limit, within a batch`() {
         let found = scan(Array(repeating: "a", count: RecordScan.maxRecords + 5), filter: "b")
-        expectEqual(found.partitions[0].position, Int64(RecordScan.maxRecords))
+        expectEqual(found.partitions[0].position, Offset(Int64(RecordScan.maxRecords)))
         #expect(found.unfinished.isEmpty)
     }
 

@@ -3,6 +3,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import NodeCore
+import Platform
 import TestSupport
 import Testing
 

@@ -80,7 +80,7 @@ import Testing
         let cluster = try NodeCluster(1, seed: 47)
         try cluster.keepNothingForUndo()
         let machine = cluster.machine(1)
-        let places = [[Int32]](repeating: [1], count: 40)
+        let places = [[NodeID]](repeating: [1], count: 40)
         let last = Int32(places.count - 1)
         try cluster.createTopic("t", on: places)
         for partition in 0...last {

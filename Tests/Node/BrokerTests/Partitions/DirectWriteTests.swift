@@ -160,7 +160,7 @@ import WriteAheadLog
         machine.disk.failure = { operation, path in
             operation == .write && path.hasPrefix("/data/topics/t-0/") ? .inputOutput : nil
         }
-        let end = clock.monotonicNanoseconds + .seconds(1)
+        let end = clock.monotonic + .seconds(1)
         let before = meter.bytesPerSecond(at: end)
         try cluster.produce()
         cluster.run(seconds: 1)
@@ -217,14 +217,14 @@ import WriteAheadLog
             policy.count(large, costs: costs, now: 0)
             expectEqual(policy.takes(large, costs: costs, now: 0), (count == 10))
         }
-        #expect(policy.takes(large, costs: costs, now: .seconds(4)))
-        #expect(!policy.takes(large, costs: costs, now: .seconds(5)))
+        #expect(policy.takes(large, costs: costs, now: MonotonicTime(.seconds(4))))
+        #expect(!policy.takes(large, costs: costs, now: MonotonicTime(.seconds(5))))
     }
 
     @Test func `a large batch is taken unless many partitions write directly`() {
         let slow = Self.costs(microseconds: 5_000, megabytesPerSecond: 200)
         let large = EntryOffer(bytes: 192 << 10, largestEntryBytes: 192 << 10)
-        let now = Int64.seconds(100)
+        let now = MonotonicTime(.seconds(100))
         var policy = DirectWritePolicy(DirectWriteLimits())
         #expect(policy.limits.mayTake(large))
         #expect(!policy.limits.mayTake(EntryOffer(bytes: 300_000, largestEntryBytes: 60_000)))

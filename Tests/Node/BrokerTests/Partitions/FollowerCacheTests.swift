@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import LogStorage
+import Platform
 import TestSupport
 import Testing
 
@@ -13,7 +14,7 @@ import Testing
         let nodes = [leader] + cluster.followers(of: leader)
         /// Which nodes have the new batch in memory after their flush.
         func produceAndFlush() throws -> [Bool] {
-            let offset = Offset(try leader.produce(.of("record")).baseOffset)
+            let offset = try leader.produce(.of("record")).baseOffset
             try cluster.settle()
             return try nodes.map { node in
                 try node.flush()

@@ -55,7 +55,9 @@ import Testing
 
         try cluster.nodes.undoHiding(try unwrap(cluster.nodes.hidingActs().first))
         try cluster.waitStarts(visible: 0, stored: 0)
-        for node: Int32 in 1...3 { try expectEqual(cluster.served(by: node), cluster.produced()) }
+        for node: NodeID in [1, 2, 3] {
+            try expectEqual(cluster.served(by: node), cluster.produced())
+        }
     }
 
     @Test(arguments: [false, true], ["retention.ms", "retention.bytes"])
@@ -74,7 +76,9 @@ import Testing
         try cluster.waitStarts(visible: cluster.listed(-2), stored: 0)
         try cluster.nodes.undoHiding(try unwrap(cluster.nodes.hidingActs().first))
         cluster.run(seconds: 3)
-        for node: Int32 in 1...3 { try expectEqual(cluster.served(by: node), cluster.produced()) }
+        for node: NodeID in [1, 2, 3] {
+            try expectEqual(cluster.served(by: node), cluster.produced())
+        }
     }
 
     @Test func `the objects of hidden records outlast the recovery points that name them`() throws {
@@ -197,7 +201,10 @@ import Testing
         try cluster.flush()
         try cluster.wait("retention passes the deletion") { try cluster.listed(-2) > 20 }
         let (start, found) = (try cluster.listed(-2), try cluster.on(1) { KeptPartition($0.log) })
-        expectEqual(found.hidden.map(\.offsets), [0..<start, start..<start])
+        expectEqual(
+            found.hidden.map(\.offsets),
+            [0..<Offset(start), Offset(start)..<Offset(start)]
+        )
         expectEqual(found.hiddenBytes * 60, found.bytes * start)
         var out = ByteWriter()
         found.write(to: &out)

@@ -76,7 +76,7 @@ import Testing
             status,
             linked: Self.peers,
             cameBack: { _ in nil },
-            at: .seconds(3)
+            at: MonotonicTime(.seconds(3))
         )
         expectEqual(late, [Self.ids[0], Self.ids[1]])
     }
@@ -95,7 +95,7 @@ import Testing
                 linked: Self.peers,
                 cameBack: { _ in nil },
                 transportDelay: .seconds(2),
-                at: .milliseconds(500 * Int64(check))
+                at: MonotonicTime(.milliseconds(500 * Int64(check)))
             )
         }
         expectEqual(voters.count, inSync)
@@ -110,7 +110,7 @@ import Testing
 
     @Test func `one that was away is in sync when it has caught up, and no sooner`() throws {
         var watch = Self.watch()
-        let back: (ReplicaID) -> Int64? = { $0 == Self.ids[2] ? 5 : nil }
+        let back: (ReplicaID) -> MonotonicTime? = { $0 == Self.ids[2] ? 5 : nil }
         let behind = try Self.status(last: 200, match: 90)
         let lagging = watch.update(behind, linked: Self.peers, cameBack: back, at: 6)
         expectEqual(lagging, [Self.ids[0], Self.ids[1]])
@@ -181,7 +181,7 @@ import Testing
         }
         let admin = try unwrap(machine.node?.admin)
         let shard = admin.shards[Placement.loop(of: group, of: admin.shards.count)]
-        let reported = Mutex<[[Int32]]>([])
+        let reported = Mutex<[[NodeID]]>([])
         let duties = LeaderDuties(shard: shard, nodeID: 1, published: admin.published) { found in
             reported.withLock { $0 += found.leaderships.map(\.leadership.inSync) }
         }
@@ -208,7 +208,7 @@ import Testing
             unresponsive,
             linked: Self.peers,
             cameBack: { _ in nil },
-            at: .seconds(3)
+            at: MonotonicTime(.seconds(3))
         )
         expectEqual(found, [Self.ids[0], Self.ids[1]])
     }

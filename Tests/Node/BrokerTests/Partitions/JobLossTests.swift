@@ -37,7 +37,7 @@ import Testing
             try log.inspect(machine) { $0.log.features[JobLosses.self] != JobLosses() } == true
                 && warns()
         }
-        let dayAgo = log.cluster.clients.clock.wallMilliseconds - 86_400_000
+        let dayAgo = ClusterTime(log.cluster.clients.clock.wallMilliseconds) - 86_400_000
         try propose(JobLosses.Command(group: "g", loss: .init(count: 1, time: dayAgo)))
         try log.wait("its day is over") { !warns() }
         try restart()

@@ -23,7 +23,7 @@ import Testing
 @Suite struct KeptTopicTests {
     private func make(
         _ count: Int = 3,
-        on replicas: [Int32] = [1, 2, 3],
+        on replicas: [NodeID] = [1, 2, 3],
         snapshotRecords: Int64 = 10_000
     ) throws -> NodeCluster {
         let cluster = try NodeCluster(count, seed: 56, metadataSnapshotRecords: snapshotRecords) {
@@ -80,7 +80,7 @@ import Testing
         for machine in machines { try machine.waitReady() }
     }
 
-    private func waitInSync(_ cluster: NodeCluster, on replicas: [Int32]) throws {
+    private func waitInSync(_ cluster: NodeCluster, on replicas: [NodeID]) throws {
         try cluster.eventually("the kept partition is on \(replicas)") {
             guard let kept = cluster.up[0].image.keptTopics.first?.partitions.first else {
                 return false
@@ -150,7 +150,7 @@ import Testing
 
     @Test(arguments: [1, 3])
     func `under a name that was used again, epochs rise and a producer goes on`(nodes: Int) throws {
-        let replicas = (1...Int32(nodes)).map { $0 }
+        let replicas = (1...Int32(nodes)).map(NodeID.init(_:))
         let cluster = try make(nodes, on: replicas)
         var request = InitProducerIdRequest()
         request.transactionalId = nil
@@ -164,7 +164,7 @@ import Testing
         try cluster.bringBack(act, as: "t")
         #expect(
             try cluster.metadata(of: ["t"], by: cluster.up[0]).topics[0].partitions[0].leaderEpoch
-                > seen
+                > seen.rawValue
         )
         // A retry from before the deletion is still known, and only the first gap is accepted.
         try expectEqual(produce("0", as: (producer, 0), in: cluster), .none)
@@ -194,8 +194,8 @@ import Testing
         try expect(["old"], cluster)
     }
 
-    @Test(arguments: [[3], [3, 1, 2]] as [[Int32]])
-    func `kept replicas leave a draining node, which can then be removed`(replicas: [Int32]) throws
+    @Test(arguments: [[3], [3, 1, 2]] as [[NodeID]])
+    func `kept replicas leave a draining node, which can then be removed`(replicas: [NodeID]) throws
     {
         let cluster = try make(on: replicas)
         let act = try cluster.deleteAndKeep("t")

@@ -18,7 +18,7 @@ import Testing
 
     /// Leaves the write-ahead log with neither the first records of "t" nor references to them.
     private func filledCluster(
-        _ replicas: [Int32],
+        _ replicas: [NodeID],
         seed: UInt64,
         _ writesDirectly: Bool
     ) throws -> NodeCluster {

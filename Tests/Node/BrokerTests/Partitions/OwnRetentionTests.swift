@@ -51,7 +51,7 @@ import Testing
 
     @Test func `a leader keeps what its own retention would delete`() throws {
         let cluster = try makeCluster()
-        for node: Int32 in [1, 2] { try cluster.alterBroker(node, "log.retention.ms", "7") }
+        for node: NodeID in [1, 2] { try cluster.alterBroker(node, "log.retention.ms", "7") }
         cluster.run(seconds: 3)
         try expectEqual(cluster.starts(), [0, 5, 0])
     }
@@ -98,7 +98,7 @@ import Testing
 
     @Test func `a trimmed leader never shows its start as the cluster's`() throws {
         let cluster = try makeCluster()
-        for node: Int32 in [2, 3] { try cluster.alterBroker(node, "log.retention.ms", "7") }
+        for node: NodeID in [2, 3] { try cluster.alterBroker(node, "log.retention.ms", "7") }
         try cluster.wait("the followers trim") { try cluster.starts() == [0, 5, 5] }
         cluster[1].kill()
         cluster.run(seconds: 10)
@@ -122,7 +122,7 @@ import Testing
 
     @Test func `once every replica is trimmed, the leader's start is the cluster's`() throws {
         let cluster = try makeCluster()
-        for node: Int32 in [1, 2, 3] { try cluster.alterBroker(node, "log.retention.ms", "7") }
+        for node: NodeID in [1, 2, 3] { try cluster.alterBroker(node, "log.retention.ms", "7") }
         try cluster.wait("the followers trim") { try cluster.starts() == [0, 5, 5] }
         // Otherwise the leadership would return to the complete replica.
         _ = try cluster.nodes.reassign(TieredCluster.topic, to: [2, 3])
@@ -133,9 +133,9 @@ import Testing
 
     @Test func `a trimmed leader sends the snapshot that its first commit needs`() throws {
         let cluster = try makeCluster()
-        for node: Int32 in [2, 3] { try cluster.alterBroker(node, "log.retention.ms", "7") }
+        for node: NodeID in [2, 3] { try cluster.alterBroker(node, "log.retention.ms", "7") }
         try cluster.wait("the followers trim") { try cluster.starts() == [0, 5, 5] }
-        for node: Int32 in [2, 3] { try cluster.alterBroker(node, "log.retention.ms", "-1") }
+        for node: NodeID in [2, 3] { try cluster.alterBroker(node, "log.retention.ms", "-1") }
         cluster.run(seconds: 1)
         cluster[2].kill()
         try cluster.produce(5)
@@ -185,7 +185,7 @@ import Testing
         cluster.run(seconds: 6)
         try cluster.flush()
         cluster[2].kill()
-        for node: Int32 in [1, 2, 3] { cluster[node].start() }
+        for node: NodeID in [1, 2, 3] { cluster[node].start() }
         cluster.run(seconds: 30)
         try expectEqual(cluster.starts(), [5, 5, 5])
         try expectEqual(warns(of: "trimmed_source"), true)
@@ -204,7 +204,7 @@ import Testing
         try cluster.alterBroker(1, "log.cleanup.policy", "compact")
         try cluster.restart(2, configs: ["log.cleanup.policy": "compact"])
         cluster.run(seconds: 2)
-        for node: Int32 in [1, 2] { #expect(try cluster.on(node) { !$0.isCompacted }) }
+        for node: NodeID in [1, 2] { #expect(try cluster.on(node) { !$0.isCompacted }) }
 
         try cluster.alterBroker(nil, "undo.retention.ms", "0")
         try cluster.alterBroker(nil, "log.cleanup.policy", "compact")

@@ -192,7 +192,7 @@ import Testing
         // Entries without a record.
         let leader = try cluster.leader()
         let id = cluster.partition
-        for start in 1...5 as ClosedRange<Int64> {
+        for start in 1...5 as ClosedRange<Offset> {
             try expectEqual(
                 leader.on {
                     await $0.deleteRecords(of: id, group: PartitionCluster.group, before: start)

@@ -29,7 +29,7 @@ import Testing
                     await shard.appendSchemas(.of("schema \(number)"), to: id, at: 1)
                 }
             }
-            var results: [Int64?] = []
+            var results: [Offset?] = []
             for task in tasks { results.append(await task.value) }
             return results
         }
@@ -47,8 +47,8 @@ extension PartitionShard {
     fileprivate func appendSchemas(
         _ batch: RecordBatch,
         to id: TopicPartition,
-        at end: Int64
-    ) async -> Int64? {
+        at end: Offset
+    ) async -> Offset? {
         guard let partition = partition(id) else { return nil }
         return await appendSchemas(batch, to: partition, at: end, timeoutMilliseconds: 5_000)?
             .baseOffset

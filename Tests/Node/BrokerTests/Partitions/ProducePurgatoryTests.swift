@@ -20,8 +20,8 @@ import Testing
         var all: [String] = []
 
         func produce(
-            _ lastOffset: Int64,
-            deadline: Int64 = .max,
+            _ lastOffset: Offset,
+            deadline: MonotonicTime = .max,
             then next: @escaping () -> Void = {}
         ) -> ProducePurgatory.Produce {
             let wait = Wait(count: 1, deadline: deadline)
@@ -39,7 +39,7 @@ import Testing
     private let responses = Responses()
 
     @Test func `a retry is acknowledged with its batch and not with later ones`() {
-        for offset: Int64 in [0, 1, 2] { purgatory.awaitCommit(responses.produce(offset)) }
+        for offset: Offset in [0, 1, 2] { purgatory.awaitCommit(responses.produce(offset)) }
         purgatory.awaitCommit(ofRetry: responses.produce(0))
         purgatory.committed(below: 1)
         expectEqual(responses.all, ["0", "0"])

@@ -19,7 +19,7 @@ import Testing
 
     /// Node 1 leads 600 KB, which only a snapshot can send if they are flushed.
     private func makeCluster(
-        on replicas: [Int32],
+        on replicas: [NodeID],
         isFlushed: Bool = true
     ) throws -> DirectWriteCluster {
         let cluster = try DirectWriteCluster(3)
@@ -31,7 +31,7 @@ import Testing
     }
 
     /// Skips the check of the plan, as if the disk had filled after it.
-    private func move(_ cluster: DirectWriteCluster, to replicas: [Int32]) throws {
+    private func move(_ cluster: DirectWriteCluster, to replicas: [NodeID]) throws {
         let metadata = try unwrap(cluster[1].node).admin.metadata
         let command = MetadataCommand(
             .reassign([.init(topic: "t", partition: 0, replicas: replicas)])

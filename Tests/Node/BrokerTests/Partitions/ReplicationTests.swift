@@ -18,7 +18,7 @@ import Testing
         for number in 0..<20 {
             let result = try leader.produce(.of("record \(number)"))
             expectEqual(result.error, .none)
-            expectEqual(result.baseOffset, Int64(number))
+            expectEqual(result.baseOffset, Offset(Int64(number)))
         }
         try cluster.settle()
         let wanted = try leader.content()
@@ -50,7 +50,7 @@ import Testing
     @Test(arguments: sized([1, 2], full: [1, 2, 3, 4]) as [UInt64])
     func `a leader that dies loses nothing that was acknowledged`(seed: UInt64) throws {
         let cluster = try PartitionCluster(seed: seed)
-        var acknowledged: [Int64: String] = [:]
+        var acknowledged: [Offset: String] = [:]
         for round in 0..<3 {
             let leader = try cluster.leader()
             for number in 0..<10 {
@@ -71,14 +71,14 @@ import Testing
         let leader = try cluster.leader()
         let content = try leader.content()
         var rest = ByteSlice(content)
-        var expected: Int64 = 0
+        var expected: Offset = 0
         while !rest.isEmpty {
             let length = Int(rest.loadBigEndian(at: 8) as Int32) + 12
             let batch = RecordBatch(committed: rest.prefix(length))
-            expectEqual(batch.baseOffset.rawValue, expected)
-            expected = batch.nextOffset.rawValue
+            expectEqual(batch.baseOffset, expected)
+            expected = batch.nextOffset
             let value = try batch.records().first?.value
-            if let text = acknowledged.removeValue(forKey: batch.baseOffset.rawValue) {
+            if let text = acknowledged.removeValue(forKey: batch.baseOffset) {
                 expectEqual(value, ByteSlice(text))
             }
             rest = rest.dropFirst(length)
@@ -204,7 +204,7 @@ import Testing
     @Test func `when all records are too old, none is left anywhere, and offsets go on`() throws {
         let cluster = try PartitionCluster(configs: ["retention.ms": "1"])
         let leader = try cluster.leader()
-        var next: Int64 = 0
+        var next: Offset = 0
         for count in [10, 1] {
             for _ in 0..<count {
                 try expectEqual(leader.produce(.of("\(next)")).baseOffset, next)
@@ -213,7 +213,7 @@ import Testing
             let isGone = cluster.run(10_000) {
                 cluster.nodes.allSatisfy { node in
                     guard let log = node.partition?.log else { return false }
-                    return log.logStartOffset.rawValue == next && log.unflushedBytes == 0
+                    return log.logStartOffset == next && log.unflushedBytes == 0
                 }
             }
             #expect(isGone)
@@ -246,7 +246,11 @@ import Testing
         try cluster.settle()
         let follower = try unwrap(cluster.followers(of: leader).first)
         let epoch = try unwrap(leader.epoch)
-        func read(_ offset: Int64, epoch: Int32, mayFollow: Bool = true) throws -> ReadOutcome {
+        func read(
+            _ offset: Offset,
+            epoch: LeaderEpoch,
+            mayFollow: Bool = true
+        ) throws -> ReadOutcome {
             try follower.read(from: offset, epoch: epoch, mayFollow: mayFollow)
         }
         let found = try read(1, epoch: epoch)
@@ -255,8 +259,8 @@ import Testing
         #expect(!found.records.isEmpty)
         try expectEqual(read(3, epoch: epoch).error, .none)
         try expectEqual(read(4, epoch: epoch).error, .offsetNotAvailable)
-        try expectEqual(read(1, epoch: epoch - 1).error, .fencedLeaderEpoch)
-        try expectEqual(read(1, epoch: epoch + 1).error, .unknownLeaderEpoch)
+        try expectEqual(read(1, epoch: LeaderEpoch(epoch.rawValue - 1)).error, .fencedLeaderEpoch)
+        try expectEqual(read(1, epoch: LeaderEpoch(epoch.rawValue + 1)).error, .unknownLeaderEpoch)
         let refused = try read(1, epoch: epoch, mayFollow: false)
         expectEqual(refused.error, .notLeaderOrFollower)
         expectEqual(refused.leader, KnownLeader(id: leader.id, epoch: epoch))
@@ -276,7 +280,7 @@ import Testing
         // Long enough for the group to quiesce.
         cluster.run(5_000)
         let near = try unwrap(cluster.followers(of: leader).first)
-        func read(_ offset: Int64) throws -> ReadOutcome {
+        func read(_ offset: Offset) throws -> ReadOutcome {
             try leader.read(from: offset, nearNodes: [near.id])
         }
         try expectEqual(read(5).preferredReplica, near.id)
@@ -356,7 +360,7 @@ extension PartitionShard {
         flusher.requestFlush(partition)
         loop.execute {
             self.assumeIsolated {
-                _ = partition.log.applyRetention(now: $0.loop.clock.wallMilliseconds)
+                _ = partition.log.applyRetention(now: ClusterTime($0.loop.clock.wallMilliseconds))
             }
         }
         await flusher.flushAndWait(partition)

@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import Platform
 import ServerDefaults
 import Simulator
@@ -104,7 +105,7 @@ import WriteAheadLog
         try cluster.waitPlaced("t", on: [1, 2, 3])
         let terms = try cluster.terms(of: "t")
         let end = cluster.simulation.clock.now + .seconds(20)
-        for id: Int32 in [2, 3] {
+        for id: NodeID in [2, 3] {
             try unwrap(cluster.machine(id).platform).holdUp(
                 workers: "segments",
                 for: .seconds(20)

@@ -186,7 +186,7 @@ import WriteAheadLog
     @Test func `rounds begin only behind a long and recent backlog`() {
         let rounds = WriteRoundSwitch(DirectWriteLimits().rounds)
         #expect(!rounds.update(Self.backlog(milliseconds: 5, at: 0), now: 0))
-        #expect(!rounds.update(Self.backlog(at: 0), now: .seconds(1)))
+        #expect(!rounds.update(Self.backlog(at: 0), now: MonotonicTime(.seconds(1))))
         #expect(!rounds.mayBeOn(backlogNanoseconds: .milliseconds(5)))
         #expect(Self.begun().mayBeOn(backlogNanoseconds: 0))
     }
@@ -207,7 +207,7 @@ import WriteAheadLog
     ) {
         let rounds = Self.begun()
         for (index, count) in megabytes.enumerated() {
-            let end = Int64.milliseconds(500) * Int64(index + 1)
+            let end = MonotonicTime(Int64.milliseconds(500) * Int64(index + 1))
             rounds.beginRound()
             #expect(rounds.update(nil, now: end))
             rounds.endRound(bytes: count * 1_000_000, gatherTime: 0, writeTime: .milliseconds(500))
@@ -217,11 +217,11 @@ import WriteAheadLog
 
     /// The seconds for which rounds last at a steady rate, up to 100.
     private static func seconds(of rounds: WriteRoundSwitch, from: Int64, busy: Int64) -> Int64? {
-        #expect(rounds.update(backlog(at: .seconds(from)), now: .seconds(from)))
+        #expect(rounds.update(backlog(at: .seconds(from)), now: MonotonicTime(.seconds(from))))
         return (1...100).first { second in
             rounds.beginRound()
             rounds.endRound(bytes: 100_000_000, gatherTime: 100 - busy, writeTime: busy)
-            return !rounds.update(nil, now: .seconds(from + second))
+            return !rounds.update(nil, now: MonotonicTime(.seconds(from + second)))
         }
     }
 
@@ -237,7 +237,7 @@ import WriteAheadLog
         let rounds = Self.begun()
         var (attempts, wasOn) = ([Int64](), true)
         for now in stride(from: 0, to: Int64.seconds(32), by: Int(Int64.milliseconds(500))) {
-            let isOn = rounds.update(Self.backlog(at: now), now: now)
+            let isOn = rounds.update(Self.backlog(at: now), now: MonotonicTime(now))
             if isOn, !wasOn { attempts.append(now / .seconds(1)) }
             wasOn = isOn
         }

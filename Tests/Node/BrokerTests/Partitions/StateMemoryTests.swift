@@ -18,7 +18,7 @@ import Testing
     /// With memory for 32 producers on the nodes in `small`; node 1 leads topic "t".
     private func makeCluster(
         _ count: Int = 3,
-        small: Set<Int32> = [1, 2, 3],
+        small: Set<NodeID> = [1, 2, 3],
         level: FeatureLevel = .newest
     ) throws -> NodeCluster {
         let cluster = try NodeCluster(count, seed: 74) {

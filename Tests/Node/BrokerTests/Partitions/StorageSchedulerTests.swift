@@ -82,7 +82,7 @@ import WriteAheadLog
             wal: Commits()
         )
         scheduler.flush([], isPaced: true) { _ in }
-        let later = platform.clock.monotonicNanoseconds + .seconds(1)
+        let later = platform.clock.monotonic + .seconds(1)
         #expect(scheduler.isStalled(at: later) && !scheduler.areWritesStalled(at: later))
         worker.execute {}
         #expect(scheduler.areWritesStalled(at: later))
@@ -125,7 +125,7 @@ import WriteAheadLog
         let step = BackgroundStep(beside: Commits(clock: delays ? clock : nil), clock: clock)
         simulation.spend(.milliseconds(10))
         budget.charge(1, for: step)
-        expectEqual(budget.delay(now: clock.monotonicNanoseconds), .milliseconds(Int64(pause)))
+        expectEqual(budget.delay(now: clock.monotonic), .milliseconds(Int64(pause)))
     }
 
     @Test func `no step begins once the node stops`() {

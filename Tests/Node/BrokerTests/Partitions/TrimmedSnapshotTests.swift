@@ -1,5 +1,6 @@
 import KafkaProtocol
 import LogStorage
+import Platform
 import TestSupport
 import Testing
 

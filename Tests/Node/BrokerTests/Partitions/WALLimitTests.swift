@@ -191,9 +191,11 @@ import WriteAheadLog
 
     @Test func `the rate of flushes is their recent average, and falls when they stop`() {
         let meter = FlushMeter()
-        for round in 0..<Int64(40) { meter.record(bytes: 15, at: .milliseconds(250 * round)) }
-        expectEqual(meter.bytesPerSecond(at: .seconds(10)).rounded(), 60)
-        expectEqual(meter.bytesPerSecond(at: .seconds(20)).rounded(), 7)
+        for round in 0..<Int64(40) {
+            meter.record(bytes: 15, at: MonotonicTime(.milliseconds(250 * round)))
+        }
+        expectEqual(meter.bytesPerSecond(at: MonotonicTime(.seconds(10))).rounded(), 60)
+        expectEqual(meter.bytesPerSecond(at: MonotonicTime(.seconds(20))).rounded(), 7)
     }
 
     @Test func `short delays add up, a delay is bounded, and a release clears them`() {

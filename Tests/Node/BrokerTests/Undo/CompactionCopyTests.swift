@@ -91,7 +91,8 @@ import Testing
         }
     }
 
-    private func move(_ topic: MetadataImage.Topic, to replicas: [Int32], _ log: Changelog) throws {
+    private func move(_ topic: MetadataImage.Topic, to replicas: [NodeID], _ log: Changelog) throws
+    {
         try #require(log.cluster.reassign(topic.name, to: replicas) == ErrorCode.none)
         try log.cluster.waitPlaced(topic.name, on: replicas)
     }

@@ -1,5 +1,6 @@
 import Admin
 import ClusterMetadata
+import KafkaProtocol
 import Platform
 import Simulator
 import TestSupport
@@ -22,7 +23,7 @@ import Testing
         try cluster.produce(2, to: "small")
         try cluster.produce(20, bytes: 20_000, to: "large")
         try cluster.flush()
-        let disk = cluster[Int32(count)].disk
+        let disk = cluster[NodeID(Int32(count))].disk
         disk.capacity = disk.usedBytes * 5 / 4
         return cluster
     }

@@ -59,7 +59,7 @@ import Undo
     }
 
     @Test func `one node's short retention expires no offset, and that of all does`() throws {
-        for short in [[1], [1, 2, 3]] as [[Int32]] {
+        for short in [[1], [1, 2, 3]] as [[NodeID]] {
             let cluster = try start {
                 $0.groups.options.retentionCheckInterval = 500
                 // So that node 1 coordinates some group.

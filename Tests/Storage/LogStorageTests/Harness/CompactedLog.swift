@@ -17,7 +17,7 @@ final class CompactedLog: CleaningHost {
     private(set) var steps = 0
     /// Called before each step of a pass.
     var beforeStep: () throws -> Void = {}
-    var now: Int64 = 10_000
+    var now: ClusterTime = 10_000
 
     init(seed: UInt64 = 1, segmentBytes: Int = 1 << 20, retention: Int64 = -1) throws {
         simulation = Simulation(seed: seed)

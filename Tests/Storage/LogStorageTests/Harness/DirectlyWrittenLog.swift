@@ -28,7 +28,7 @@ final class DirectlyWrittenLog {
     /// How many of them the write-ahead log has.
     private(set) var durable = 0
     private(set) var committed = 0
-    var now: Int64 = 10_000
+    var now: ClusterTime = 10_000
     private var term: Int32 = 1
     private var proposed: Int64 = 0
     private let configuration: LogConfiguration

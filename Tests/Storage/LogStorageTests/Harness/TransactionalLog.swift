@@ -29,7 +29,7 @@ extension CompactedLog {
         _ outcome: TransactionMarker.Outcome,
         by id: Int64 = 7,
         epoch: Int16 = 0,
-        coordinator: Int32 = 1
+        coordinator: LeaderEpoch = 1
     ) -> RecordBatch {
         let producer = ProducerIdentity(id: id, epoch: epoch)
         return TransactionMarker(

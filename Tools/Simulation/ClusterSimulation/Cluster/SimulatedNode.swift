@@ -381,7 +381,7 @@ struct ClusterShape {
 
     func settings(of id: Int32, in count: Int) -> Node.Settings {
         var broker = BrokerSettings()
-        broker.nodeID = id
+        broker.nodeID = NodeID(id)
         broker.listen = SocketAddress(host: host(of: id), port: 9092)
         broker.dataDirectory = "/data"
         broker.options.offsetsPartitions = offsetsPartitions
@@ -434,7 +434,7 @@ struct ClusterShape {
         let raftAddress = { (id: Int) in SocketAddress(host: host(of: Int32(id)), port: 5001) }
         var cluster = ClusterSettings(
             clusterID: "simulated-cluster-000\(incarnation)",
-            nodes: (1...count).map { .init(id: Int32($0), raft: raftAddress($0)) },
+            nodes: (1...count).map { .init(id: NodeID(Int32($0)), raft: raftAddress($0)) },
             raftListen: raftAddress(Int(id)),
             raftAdvertised: raftAddress(Int(id)),
             defaultReplicationFactor: Int16(min(3, count)),
@@ -443,7 +443,7 @@ struct ClusterShape {
         let secret = security.map { _ in SimulatedPeerSecret(of: host(of: id)) }
         if id > count {
             cluster.seeds = cluster.nodes.map(\.raft)
-            cluster.nodes = [.init(id: id, raft: cluster.raftAdvertised)]
+            cluster.nodes = [.init(id: NodeID(id), raft: cluster.raftAdvertised)]
         }
         cluster.dialer = FramedMemberDialer(secret: secret)
         cluster.makeWire = { [keepAlive] in FramedWire($0, keepAlive: keepAlive, secret: secret) }

@@ -1,6 +1,7 @@
 import ClusterMetadata
 import ControlPlane
 import KafkaHistory
+import KafkaProtocol
 import NodeCore
 import Platform
 import Simulator
@@ -137,8 +138,10 @@ final class DiskMistakes {
             isWhole
             && world.nodes.allSatisfy {
                 $0 === node
-                    || Self.record(on: $0.disk.copy(of: Self.generationPath))?.witnesses[node.id]?
-                        .position.generation ?? 0 > copied
+                    || Self.record(on: $0.disk.copy(of: Self.generationPath))?.witnesses[
+                        NodeID(node.id)
+                    ]?
+                    .position.generation ?? 0 > copied
             }
         guard isWitnessed else { return after(upTo: 200) { [self] in rollBack() } }
         state = .idle

@@ -61,7 +61,7 @@ final class MembershipChanges: @unchecked Sendable {
     private func moveReplicaToGuest() async {
         let partition = world.topicPartitions[client.generator.below(world.topicPartitions.count)]
         guard let topic = someNode.image.topic(partition.topic) else { return }
-        let target = topic.partitions[Int(partition.partition)].assignment.target
+        let target = topic.partitions[Int(partition.partition)].assignment.target.map(\.rawValue)
         guard !target.contains(guest.id) else { return }
         await reassign(partition, to: [guest.id] + target.dropLast())
     }
@@ -75,8 +75,9 @@ final class MembershipChanges: @unchecked Sendable {
         }
         await client.pause(upTo: .milliseconds(200))
         for topic in node.image.sortedTopics {
-            for partition in topic.partitions where partition.assignment.target.contains(id) {
-                let kept = partition.assignment.target.filter { $0 != id }
+            for partition in topic.partitions where partition.assignment.target.contains(NodeID(id))
+            {
+                let kept = partition.assignment.target.map(\.rawValue).filter { $0 != id }
                 let spare = world.nodes.map(\.id).filter { !kept.contains($0) }.prefix(1)
                 let topicPartition = TopicPartition(topic: topic.name, partition: partition.index)
                 await reassign(topicPartition, to: kept + spare)
@@ -92,7 +93,8 @@ final class MembershipChanges: @unchecked Sendable {
     private func checkReplicas() {
         for node in world.nodes {
             let image = node.image
-            guard image.broker(guest.id) == nil, image.loads[guest.id]?.replicas ?? 0 > 0 else {
+            let id = NodeID(guest.id)
+            guard image.broker(id) == nil, image.loads[id]?.replicas ?? 0 > 0 else {
                 continue
             }
             world.report(

@@ -206,8 +206,8 @@ final class LinkOperator: @unchecked Sendable {
                 name: $0.topic.name,
                 topicID: "\($0.topic.id)",
                 sourceTopicID: "\($0.sourceTopicID)",
-                offsets: $0.result.partitions.map(\.offset),
-                promotedAt: $0.result.time
+                offsets: $0.result.partitions.map(\.offset.rawValue),
+                promotedAt: $0.result.time.rawValue
             )
         }
         // Schemas that cannot be mirrored would hold every position back.
@@ -235,9 +235,11 @@ struct PromotedTopic: Sendable {
         zip(topic.topicPartitions, result.partitions).map { topicPartition, partition in
             let aborted = result.aborted.filter { $0.partition == topicPartition.partition }
             let promotion = MirrorChecker.Promotion(
-                offset: partition.offset,
-                sourceEnd: partition.sourceEnd,
-                aborted: Dictionary(aborted.map { ($0.producerID, $0.firstOffset) }) { $1 },
+                offset: partition.offset.rawValue,
+                sourceEnd: partition.sourceEnd.rawValue,
+                aborted: Dictionary(aborted.map { ($0.producerID, $0.firstOffset.rawValue) }) {
+                    $1
+                },
                 isForced: result.isForced
             )
             return (topicPartition, promotion)

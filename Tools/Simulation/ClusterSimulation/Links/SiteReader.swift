@@ -83,7 +83,7 @@ final class SiteReader: @unchecked Sendable {
         var found: [TopicPartition: [Replica]] = [:]
         for topic in topics {
             for (topicPartition, partition) in zip(topic.topicPartitions, topic.partitions) {
-                for node in partition.assignment.replicas.sorted() {
+                for node in partition.assignment.replicas.map(\.rawValue).sorted() {
                     let log = await retry { await self.log(of: topicPartition, on: node) }
                     found[topicPartition, default: []].append((node, log))
                 }

@@ -90,7 +90,10 @@ final class AuditedBucket: @unchecked Sendable {
         let point = try WrittenPoint(
             root,
             in: store.objects,
-            requestedAt: max(earlier?.requestedAt ?? 0, world.eventCount(before: root.time)),
+            requestedAt: max(
+                earlier?.requestedAt ?? 0,
+                world.eventCount(before: root.time.rawValue)
+            ),
             writtenAt: world.history.count
         )
         points.insert(point, at: index)

@@ -59,7 +59,7 @@ struct TieringProbe {
         guard let epoch = replica.leaderEpoch, !world.isDeleted(partition.topic),
             let group = node.image.topic(partition.topic)?.partitions[Int(partition.partition)]
                 .groupID,
-            world.newestTerm(of: group) ?? 0 <= UInt64(epoch)
+            world.newestTerm(of: group) ?? 0 <= UInt64(epoch.rawValue)
         else { return }
         for extent in replica.remote.extents {
             guard let key = extent.content?.object.key, bucket.isMissing(key, since: time) else {

@@ -77,7 +77,11 @@ struct WrittenPoint {
             group in
             group.offsets.map {
                 let partition = TopicPartition(topic: $0.topic, partition: $0.partition)
-                return SavedState.GroupOffset(group: group.id, partition, offset: $0.offset)
+                return SavedState.GroupOffset(
+                    group: group.id,
+                    partition,
+                    offset: $0.offset.rawValue
+                )
             }
         }
         return SavedState(

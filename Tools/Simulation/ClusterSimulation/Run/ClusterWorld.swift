@@ -397,7 +397,9 @@ final class ClusterWorld: @unchecked Sendable {
             topics.contains(where: { $0.name == partition.topic && $0.replicas == 2 }),
             let topic = nodes.first(where: { $0 !== lost })?.image.topic(partition.topic)
         else { return false }
-        return topic.partitions[Int(partition.partition)].assignment.replicas.contains(lost.id)
+        return topic.partitions[Int(partition.partition)].assignment.replicas.contains(
+            NodeID(lost.id)
+        )
     }
 
     // MARK: The history

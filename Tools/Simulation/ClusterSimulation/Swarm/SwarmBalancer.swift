@@ -26,8 +26,8 @@ struct BalancerPlan {
     }
 
     /// The most of these nodes that are in one rack.
-    func largestShare(of nodes: [Int32]) -> Int {
-        let named = nodes.compactMap { racks[Int($0) - 1] }
+    func largestShare(of nodes: [NodeID]) -> Int {
+        let named = nodes.compactMap { racks[Int($0.rawValue) - 1] }
         return named.map { rack in named.count { $0 == rack } }.max() ?? 1
     }
 }
@@ -40,19 +40,19 @@ final class SwarmBalancer: @unchecked Sendable {
     /// The revision of each Raft group's assignment that was judged last.
     private var judged: [UInt64: Int32] = [:]
     /// The first and the last time of the latest outage at which any node showed a node as fenced.
-    private var fenced: [Int32: (first: Int64, last: Int64)] = [:]
+    private var fenced: [NodeID: (first: Int64, last: Int64)] = [:]
     /// The nodes whose disks have been over 80 % full for longer than a round.
-    private var knownFull: [Int32] = []
+    private var knownFull: [NodeID] = []
 
     init?(at site: SwarmSite) {
         guard let plan = site.world.shape.balancer else { return nil }
         (self.site, self.plan) = (site, plan)
     }
 
-    private var full: [Int32] {
-        site.world.nodes.filter { $0.disk.volume.map { 5 * $0.usable <= $0.total } == true }.map(
-            \.id
-        )
+    private var full: [NodeID] {
+        site.world.nodes.filter { $0.disk.volume.map { 5 * $0.usable <= $0.total } == true }.map {
+            NodeID($0.id)
+        }
     }
 
     /// Sometimes lowers the budget, so that moves last long enough to meet faults and acts.
@@ -125,9 +125,10 @@ final class SwarmBalancer: @unchecked Sendable {
         victim.kill()
         try await site.eventually {
             let left = others[0].image.storedTopics.flatMap(\.partitions).filter {
-                $0.replicas.contains(victim.id)
+                $0.replicas.contains(NodeID(victim.id))
             }
-            if let healable = left.first(where: { canReplace(victim.id, in: $0.assignment) }) {
+            if let healable = left.first(where: { canReplace(NodeID(victim.id), in: $0.assignment) }
+            ) {
                 return "group \(healable.groupID) is not healed: \(healable.assignment)"
             }
             let expected = left.isEmpty ? "node_replaced" : "cannot_heal"
@@ -141,10 +142,10 @@ final class SwarmBalancer: @unchecked Sendable {
         try await site.awaitRecovery()
     }
 
-    private func canReplace(_ lost: Int32, in assignment: ReplicaAssignment) -> Bool {
+    private func canReplace(_ lost: NodeID, in assignment: ReplicaAssignment) -> Bool {
         let target = assignment.target
         guard target.contains(lost) else { return true }
-        return site.world.nodes.map(\.id).contains { node in
+        return site.world.nodes.map { NodeID($0.id) }.contains { node in
             let healed = target.filter { $0 != lost } + [node]
             return !target.contains(node) && !full.contains(node)
                 && plan.largestShare(of: healed) <= plan.largestShare(of: target)

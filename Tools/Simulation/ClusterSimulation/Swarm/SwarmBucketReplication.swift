@@ -123,8 +123,8 @@ final class SwarmBucketReplication: @unchecked Sendable {
             for partition in topic.partitions {
                 let leader = partition.leadership.leader
                 let id = TopicPartition(topic: topic.name, partition: partition.index)
-                var preferred: [Int32] = []
-                for node in partition.replicas where plan.rack(of: node) == rack {
+                var preferred: [NodeID] = []
+                for node in partition.replicas where plan.rack(of: node.rawValue) == rack {
                     if excusingTrimmed, await start(of: id, on: node) > start(of: id, on: leader) {
                         continue
                     }
@@ -139,8 +139,8 @@ final class SwarmBucketReplication: @unchecked Sendable {
         return nil
     }
 
-    private func start(of partition: TopicPartition, on id: Int32) async -> Int64 {
-        let admin = site.world.nodes.first { $0.id == id }?.node?.admin
+    private func start(of partition: TopicPartition, on id: NodeID) async -> Int64 {
+        let admin = site.world.nodes.first { $0.id == id.rawValue }?.node?.admin
         return await admin?.storageOfReplicas()[partition]?.start.rawValue ?? .max
     }
 }

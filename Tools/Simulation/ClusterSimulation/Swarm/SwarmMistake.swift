@@ -49,7 +49,7 @@ final class SwarmMistake: @unchecked Sendable {
             await site.calls.call { await $0.forecasts.forecast(for: planned) }
         }
         site.world.narrate("plan: \(forecast.sentence)")
-        (guaranteedUntil, plannedAt) = (forecast.until, site.now)
+        (guaranteedUntil, plannedAt) = (forecast.until?.rawValue, site.now)
         firstLaterID = site.swarm.ledger.nextID
         site.world.narrate("the operator makes the mistake \(kind.rawValue) on \(act.subject)")
         if await !act.perform() {

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// A member of a group.
 struct ClassicMember {
@@ -15,8 +16,8 @@ struct ClassicMember {
     var assignment = ByteSlice()
     var awaitingJoin: ReplyToken?
     var awaitingSync: ReplyToken?
-    /// In milliseconds; the member is removed if no heartbeat arrives by then.
-    var sessionDeadline: Int64
+    /// The member is removed if no heartbeat arrives by then.
+    var sessionDeadline: Uptime
     /// Whether the member's SyncGroup for this generation has arrived.
     var hasSynced = false
 
@@ -71,8 +72,8 @@ final class ClassicGroup {
     /// An undo has removed all members, and is about to show a topic; only the leader knows.
     struct TopicReturn {
         let act: Int64
-        /// Joins wait until then at most, in monotonic milliseconds.
-        let deadline: Int64
+        /// Joins wait until then at most.
+        let deadline: Uptime
         /// The former members that have not been refused yet.
         var unaware: Set<String>
     }
@@ -82,40 +83,40 @@ final class ClassicGroup {
 
     let id: String
     var state = State.empty
-    /// Milliseconds since 1970, because it goes into the log.
-    var stateSince: Int64
+    /// Not an uptime, because it goes into the log.
+    var stateSince: ClusterTime
     /// The group as committed to the log; the members and the generation may be ahead of it.
     var committed: GroupMetadataValue?
     /// Whether new ids of static members are being written, and whether more have arrived since.
     var isWritingReplacements = false
     var hasMoreReplacements = false
-    var generation: Int32 = 0
+    var generation: GroupEpoch = 0
     var protocolType: String?
     var protocolName: String?
     var leader: String?
     private(set) var members = ClassicMembers()
     /// The deadlines of member ids that were assigned, but not used in a JoinGroup yet.
-    private var pendingMembers: [String: Int64] = [:]
+    private var pendingMembers: [String: Uptime] = [:]
     /// When the join phase ends whether all have joined or not.
-    var joinDeadline: Int64? { didSet { note(joinDeadline) } }
+    var joinDeadline: Uptime? { didSet { note(joinDeadline) } }
     /// The remaining initial delay, while a group that was empty waits for its first members.
     var initialDelayLeft: Int64?
     var hasNewMember = false
     /// When members that have not sent SyncGroup are removed.
-    var syncDeadline: Int64? { didSet { note(syncDeadline) } }
+    var syncDeadline: Uptime? { didSet { note(syncDeadline) } }
     /// The write of the assignment under way, if any.
     var assignmentWrite: UInt64?
     var topicReturn: TopicReturn?
     private let earliest: EarliestDeadline
     private let memory: MemberMemory
-    private let wallMilliseconds: () -> Int64
+    private let clusterTime: () -> ClusterTime
 
     init(id: String, _ context: GroupContext) {
         self.id = id
-        stateSince = context.wallMilliseconds()
+        stateSince = context.clusterTime()
         earliest = context.earliest
         memory = context.memory
-        wallMilliseconds = context.wallMilliseconds
+        clusterTime = context.clusterTime
     }
 
     deinit {
@@ -125,7 +126,7 @@ final class ClassicGroup {
 
     func transition(to state: State) {
         self.state = state
-        stateSince = wallMilliseconds()
+        stateSince = clusterTime()
     }
 
     var isEmpty: Bool { members.isEmpty }
@@ -138,7 +139,7 @@ final class ClassicGroup {
     /// Only such a removal leaves an empty group its protocol, so the next coordinator knows too.
     var expectsRemovedMembers: Bool {
         state == .empty && protocolName != nil
-            && (wallMilliseconds() &- stateSince).magnitude < Self.removalNoticeTime
+            && (clusterTime().rawValue &- stateSince.rawValue).magnitude < Self.removalNoticeTime
     }
 
     func member(_ id: String) -> ClassicMember? { members[id] }
@@ -188,7 +189,7 @@ final class ClassicGroup {
         if leader == old { leader = member.id }
     }
 
-    func addPending(_ id: String, until deadline: Int64) {
+    func addPending(_ id: String, until deadline: Uptime) {
         removePending(id)
         pendingMembers[id] = deadline
         memory.add(id.utf8.count, members: 1)
@@ -203,7 +204,7 @@ final class ClassicGroup {
     }
 
     /// Removes the expired pending members, and returns whether there were any.
-    func removePending(dueAt now: Int64) -> Bool {
+    func removePending(dueAt now: Uptime) -> Bool {
         let due = pendingMembers.filter { $0.value <= now }
         for id in due.keys { removePending(id) }
         return !due.isEmpty
@@ -223,7 +224,7 @@ final class ClassicGroup {
         if member.isWatched { note(member.sessionDeadline) }
     }
 
-    private func note(_ deadline: Int64?) { if let deadline { earliest.note(deadline) } }
+    private func note(_ deadline: Uptime?) { if let deadline { earliest.note(deadline) } }
 
     var hasAllJoined: Bool {
         pendingMembers.isEmpty && members.haveAllJoined

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// The classic groups of a shard, and their committed records.
 ///
@@ -72,7 +73,7 @@ final class ClassicGroups {
 
     private func load(_ value: GroupMetadataValue, into group: ClassicGroup) {
         forgetMembership(of: group)
-        group.generation = value.generation
+        group.generation = GroupEpoch(value.generation)
         group.protocolType = value.protocolType.isEmpty ? nil : value.protocolType
         group.protocolName = value.protocol
         for entry in value.members {
@@ -92,7 +93,9 @@ final class ClassicGroups {
         }
         group.leader = value.leader
         group.transition(to: value.members.isEmpty ? .empty : .stable)
-        if value.currentStateTimestamp >= 0 { group.stateSince = value.currentStateTimestamp }
+        if value.currentStateTimestamp >= 0 {
+            group.stateSince = ClusterTime(value.currentStateTimestamp)
+        }
     }
 
     func records(of id: String) -> [CoordinatorRecord] {
@@ -102,12 +105,12 @@ final class ClassicGroups {
 
     // MARK: Leadership
 
-    func lead(now: Int64, _ effects: inout GroupEffects) {
+    func lead(now: Uptime, _ effects: inout GroupEffects) {
         for group in active { resume(group.id, now: now, &effects) }
     }
 
     /// Resumes a group from the log; members get a full session timeout to find their coordinator.
-    func resume(_ id: String, now: Int64, _ effects: inout GroupEffects) {
+    func resume(_ id: String, now: Uptime, _ effects: inout GroupEffects) {
         guard let group = groups[id], !context.isUnloading else { return }
         group.updateAll { $0.sessionDeadline = now + $0.sessionTimeout }
         // Only a group that was converted from the consumer protocol has members and no leader.

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// SyncGroup, Heartbeat, LeaveGroup and timeouts in a classic group.
 struct ClassicMembership {
@@ -20,7 +21,7 @@ struct ClassicMembership {
     func sync(
         _ request: SyncGroupRequest,
         _ token: ReplyToken,
-        _ now: Int64,
+        _ now: Uptime,
         _ effects: inout GroupEffects
     ) -> ErrorCode? {
         guard !request.groupId.isEmpty else { return .invalidGroupId }
@@ -28,7 +29,9 @@ struct ClassicMembership {
         let id = request.memberId
         if let code = group.fence(memberID: id, instance: request.groupInstanceId) { return code }
         guard group.member(id) != nil else { return .unknownMemberId }
-        guard request.generationId == group.generation else { return .illegalGeneration }
+        guard GroupEpoch(request.generationId) == group.generation else {
+            return .illegalGeneration
+        }
         if let type = request.protocolType, type != group.protocolType {
             return .inconsistentGroupProtocol
         }
@@ -123,7 +126,7 @@ struct ClassicMembership {
 
     // MARK: Heartbeat
 
-    func heartbeat(_ request: HeartbeatRequest, _ now: Int64) -> ErrorCode {
+    func heartbeat(_ request: HeartbeatRequest, _ now: Uptime) -> ErrorCode {
         guard !request.groupId.isEmpty else { return .invalidGroupId }
         guard let group = groups[request.groupId] else { return .unknownMemberId }
         group.topicReturn?.unaware.remove(request.memberId)
@@ -131,7 +134,9 @@ struct ClassicMembership {
             return code
         }
         guard group.member(request.memberId) != nil else { return .unknownMemberId }
-        guard request.generationId == group.generation else { return .illegalGeneration }
+        guard GroupEpoch(request.generationId) == group.generation else {
+            return .illegalGeneration
+        }
         group.update(request.memberId) { $0.sessionDeadline = now + $0.sessionTimeout }
         switch group.state {
         case .preparingRebalance: return .rebalanceInProgress
@@ -146,7 +151,7 @@ struct ClassicMembership {
         _ groupID: String,
         _ memberID: String,
         _ instance: String?,
-        _ now: Int64,
+        _ now: Uptime,
         _ effects: inout GroupEffects
     ) -> ErrorCode {
         guard let group = groups[groupID] else { return .unknownMemberId }
@@ -173,7 +178,7 @@ struct ClassicMembership {
     func clientIsGone(
         _ token: ReplyToken,
         group id: String,
-        now: Int64
+        now: Uptime
     ) -> GroupEffects {
         var effects = GroupEffects()
         guard let group = groups[id], let member = group.members[awaiting: token] else {
@@ -190,7 +195,7 @@ struct ClassicMembership {
     // MARK: OffsetCommit
 
     /// Why the member may not commit; a commit counts as a heartbeat.
-    func checkCommit(of committer: Committer, in group: ClassicGroup, now: Int64) -> ErrorCode? {
+    func checkCommit(of committer: Committer, in group: ClassicGroup, now: Uptime) -> ErrorCode? {
         // A consumer that assigns its own partitions commits to a group without members.
         if committer.epoch < 0 && group.state == .empty && !group.expectsRemovedMembers {
             return nil
@@ -209,7 +214,7 @@ struct ClassicMembership {
     // MARK: Time
 
     /// Handles the expired deadlines, and notes those that remain.
-    func expire(now: Int64, _ effects: inout GroupEffects) {
+    func expire(now: Uptime, _ effects: inout GroupEffects) {
         // A group that is being converted must write nothing; its sessions restart if that fails.
         for group in groups.active where !context.decisions.isWriting(group.id) {
             defer { group.noteDeadlines() }

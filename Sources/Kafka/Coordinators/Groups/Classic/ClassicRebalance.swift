@@ -1,6 +1,7 @@
 import Bytes
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import ServerDefaults
 
 /// The state transitions of a classic group; see ``ClassicGroup/State``.
@@ -56,7 +57,7 @@ struct ClassicRebalance {
     private func refuseUnwritten(
         in group: ClassicGroup,
         _ code: ErrorCode,
-        _ now: Int64,
+        _ now: Uptime,
         _ effects: inout GroupEffects
     ) {
         var logged: [String: String] = [:]
@@ -83,7 +84,7 @@ struct ClassicRebalance {
         skipsAssignment: Bool = false
     ) {
         var response = JoinGroupResponse()
-        response.generationId = group.generation
+        response.generationId = group.generation.rawValue
         response.protocolType = group.protocolType
         response.protocolName = group.protocolName ?? ""
         response.leader = group.leader ?? ""
@@ -107,7 +108,7 @@ struct ClassicRebalance {
 
     // MARK: The rebalance
 
-    func prepareRebalance(_ group: ClassicGroup, _ now: Int64, _ effects: inout GroupEffects) {
+    func prepareRebalance(_ group: ClassicGroup, _ now: Uptime, _ effects: inout GroupEffects) {
         guard group.state != .preparingRebalance, group.state != .dead else { return }
         failSyncs(of: group, .rebalanceInProgress, now, &effects)
         if group.state == .completingRebalance { group.updateAll { $0.assignment = ByteSlice() } }
@@ -130,7 +131,7 @@ struct ClassicRebalance {
     func removeMember(
         _ id: String,
         from group: ClassicGroup,
-        _ now: Int64,
+        _ now: Uptime,
         _ effects: inout GroupEffects
     ) {
         guard let member = group.remove(id) else { return }
@@ -170,7 +171,7 @@ struct ClassicRebalance {
     private func beginGeneration(of group: ClassicGroup) {
         group.joinDeadline = nil
         group.initialDelayLeft = nil
-        group.generation = group.generation == Int32.max ? 1 : group.generation + 1
+        group.generation = group.generation == .max ? 1 : GroupEpoch(group.generation.rawValue + 1)
         guard group.isEmpty else { return }
         group.protocolName = nil
         group.leader = nil
@@ -180,7 +181,7 @@ struct ClassicRebalance {
     func failSyncs(
         of group: ClassicGroup,
         _ code: ErrorCode,
-        _ now: Int64,
+        _ now: Uptime,
         _ effects: inout GroupEffects
     ) {
         group.updateAll { member in
@@ -194,7 +195,7 @@ struct ClassicRebalance {
         }
     }
 
-    func tryCompleteJoin(_ group: ClassicGroup, _ now: Int64, _ effects: inout GroupEffects) {
+    func tryCompleteJoin(_ group: ClassicGroup, _ now: Uptime, _ effects: inout GroupEffects) {
         guard group.state == .preparingRebalance, group.initialDelayLeft == nil, group.hasAllJoined,
             !group.isWritingReplacements
         else { return }
@@ -205,7 +206,7 @@ struct ClassicRebalance {
     private static let writePause: Int64 = 100
 
     /// Ends or extends the join phase at its deadline.
-    func joinDeadlinePassed(_ group: ClassicGroup, _ now: Int64, _ effects: inout GroupEffects) {
+    func joinDeadlinePassed(_ group: ClassicGroup, _ now: Uptime, _ effects: inout GroupEffects) {
         if group.isWritingReplacements {
             group.joinDeadline = now + Self.writePause
             return
@@ -224,7 +225,7 @@ struct ClassicRebalance {
         completeJoin(group, now, &effects)
     }
 
-    private func completeJoin(_ group: ClassicGroup, _ now: Int64, _ effects: inout GroupEffects) {
+    private func completeJoin(_ group: ClassicGroup, _ now: Uptime, _ effects: inout GroupEffects) {
         for member in group.members where member.awaitingJoin == nil && member.instanceID == nil {
             context.noteTimeouts(of: [member.id], in: group.id)
             group.remove(member.id)

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import ServerDefaults
 
 /// The client that sends a request to the coordinator.
@@ -29,10 +30,10 @@ struct Joining {
     let request: JoinGroupRequest
     let client: GroupClient
     let token: ReplyToken
-    let now: Int64
+    let now: Uptime
     let protocols: [(name: String, metadata: ByteSlice)]
 
-    init(_ request: JoinGroupRequest, _ client: GroupClient, token: ReplyToken, now: Int64) {
+    init(_ request: JoinGroupRequest, _ client: GroupClient, token: ReplyToken, now: Uptime) {
         self.request = request
         self.client = client
         self.token = token

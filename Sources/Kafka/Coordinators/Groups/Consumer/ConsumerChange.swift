@@ -1,5 +1,6 @@
 import Bytes
 import KafkaMessages
+import KafkaProtocol
 
 /// One record of a consumer group.
 enum ConsumerChange: GroupChange {
@@ -114,20 +115,22 @@ extension PartitionAssignment {
     fileprivate typealias Message = ConsumerGroupCurrentMemberAssignmentValue
 
     fileprivate init(message: Message) {
-        func partitions(_ topics: [Message.TopicPartitions]) -> [PartitionID: Int32] {
-            var partitions: [PartitionID: Int32] = [:]
+        func partitions(_ topics: [Message.TopicPartitions]) -> [PartitionID: GroupEpoch] {
+            var partitions: [PartitionID: GroupEpoch] = [:]
             for topic in topics {
                 let epochs = topic.assignmentEpochs ?? []
                 for (position, index) in topic.partitions.enumerated() {
                     partitions[PartitionID(topic: topic.topicId, index: index)] =
-                        position < epochs.count ? epochs[position] : max(0, message.memberEpoch)
+                        GroupEpoch(
+                            position < epochs.count ? epochs[position] : max(0, message.memberEpoch)
+                        )
                 }
             }
             return partitions
         }
         self.init(
-            epoch: message.memberEpoch,
-            previousEpoch: message.previousMemberEpoch,
+            epoch: GroupEpoch(message.memberEpoch),
+            previousEpoch: GroupEpoch(message.previousMemberEpoch),
             // An unknown state is treated conservatively: the member must confirm its revocations.
             state: State(rawValue: message.state) ?? .unrevoked,
             assigned: partitions(message.assignedPartitions),
@@ -136,19 +139,19 @@ extension PartitionAssignment {
     }
 
     fileprivate var message: Message {
-        func topics(_ partitions: [PartitionID: Int32]) -> [Message.TopicPartitions] {
+        func topics(_ partitions: [PartitionID: GroupEpoch]) -> [Message.TopicPartitions] {
             partitions.keys.byTopic.map { topic, indexes in
                 var entry = Message.TopicPartitions()
                 (entry.topicId, entry.partitions) = (topic, indexes)
                 entry.assignmentEpochs = indexes.compactMap {
-                    partitions[PartitionID(topic: topic, index: $0)]
+                    partitions[PartitionID(topic: topic, index: $0)]?.rawValue
                 }
                 return entry
             }
         }
         var message = Message()
-        message.memberEpoch = epoch
-        message.previousMemberEpoch = previousEpoch
+        message.memberEpoch = epoch.rawValue
+        message.previousMemberEpoch = previousEpoch.rawValue
         message.state = state.rawValue
         message.assignedPartitions = topics(assigned)
         message.partitionsPendingRevocation = topics(revoking)

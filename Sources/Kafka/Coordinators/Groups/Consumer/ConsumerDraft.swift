@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// One decision on a consumer group.
 struct ConsumerDraft: GroupDraft {
@@ -53,7 +54,7 @@ struct ConsumerDraft: GroupDraft {
         if old.paused != old { apply(.assignment(member: member, old.paused)) }
     }
 
-    mutating func remove(_ members: [String], wallTime: Int64) {
+    mutating func remove(_ members: [String], clusterTime: ClusterTime) {
         guard !members.isEmpty else { return }
         for member in members {
             let pattern = group.members[member]?.pattern
@@ -63,7 +64,7 @@ struct ConsumerDraft: GroupDraft {
         invalidatesTarget = true
         updateEpoch(checksTopics: true)
         // The empty target's time is when the retention of the group's offsets begins.
-        if group.members.isEmpty { computeTarget(wallTime: wallTime) }
+        if group.members.isEmpty { computeTarget(clusterTime: clusterTime) }
     }
 
     private mutating func erase(_ member: String) {
@@ -100,12 +101,12 @@ struct ConsumerDraft: GroupDraft {
     }
 
     /// Records the sorted topics that a pattern matches, if a member still uses it.
-    mutating func resolve(_ pattern: String, to topics: [String], wallTime: Int64) {
+    mutating func resolve(_ pattern: String, to topics: [String], clusterTime: ClusterTime) {
         guard group.patterns[pattern] > 0, group.resolvedPatterns[pattern]?.topics != topics else {
             return
         }
         var value = ConsumerGroupRegularExpressionValue()
-        (value.topics, value.timestamp) = (topics, wallTime)
+        (value.topics, value.timestamp) = (topics, clusterTime.rawValue)
         apply(.pattern(pattern, value))
         invalidatesTarget = true
     }
@@ -119,12 +120,12 @@ struct ConsumerDraft: GroupDraft {
         guard invalidatesTarget || value.metadataHash != group.epochRecord?.metadataHash ?? 0 else {
             return
         }
-        value.epoch = group.nextEpoch
+        value.epoch = group.nextEpoch.rawValue
         apply(.epoch(value))
         invalidatesTarget = false
     }
 
-    mutating func computeTarget(wallTime: Int64) {
+    mutating func computeTarget(clusterTime: ClusterTime) {
         var counts: [KafkaUUID: Int32] = [:]
         for name in group.subscribedTopics {
             if let topic = image.topic(name) { counts[topic.id] = Int32(topic.partitions.count) }
@@ -143,7 +144,9 @@ struct ConsumerDraft: GroupDraft {
             apply(.target(member: member.id, targets[member.id]))
         }
         var value = ConsumerGroupTargetAssignmentMetadataValue()
-        (value.assignmentEpoch, value.assignmentTimestamp) = (group.epoch, wallTime)
+        (value.assignmentEpoch, value.assignmentTimestamp) = (
+            group.epoch.rawValue, clusterTime.rawValue
+        )
         apply(.targetEpoch(value))
     }
 

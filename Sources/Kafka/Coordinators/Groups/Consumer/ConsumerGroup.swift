@@ -1,6 +1,8 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
+import Platform
 
 /// The metadata that a member reports; its topic names are sorted and distinct.
 typealias MemberSubscription = ConsumerGroupMemberMetadataValue
@@ -134,15 +136,15 @@ struct ConsumerGroup: ReconciledGroup {
 
     // MARK: Reading
 
-    var epoch: Int32 { epochRecord?.epoch ?? 1 }
+    var epoch: GroupEpoch { GroupEpoch(epochRecord?.epoch ?? 1) }
 
-    var targetEpoch: Int32 { targetRecord?.assignmentEpoch ?? 1 }
+    var targetEpoch: GroupEpoch { GroupEpoch(targetRecord?.assignmentEpoch ?? 1) }
 
     var state: GroupState { progress }
 
     var usage: GroupUsage {
         guard !members.isEmpty else {
-            return .idle(since: targetRecord?.assignmentTimestamp ?? .min)
+            return .idle(since: ClusterTime(targetRecord?.assignmentTimestamp ?? .min))
         }
         // An unresolved pattern may match any topic.
         let topics = hasUnresolvedPatterns ? nil : Set(subscribedTopics)

@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 
 /// Builds the response to ConsumerGroupDescribe.
 struct ConsumerGroupQueries {
@@ -12,8 +13,8 @@ struct ConsumerGroupQueries {
         var description = ConsumerGroupDescribeResponse.DescribedGroup()
         description.groupId = group.id
         description.groupState = group.state.rawValue
-        description.groupEpoch = group.epoch
-        description.assignmentEpoch = group.targetEpoch
+        description.groupEpoch = group.epoch.rawValue
+        description.assignmentEpoch = group.targetEpoch.rawValue
         description.assignorName = group.assignor(among: assignors).rawValue
         description.members = group.members.all.sorted { $0.key < $1.key }.map { id, subscription in
             let assignment = group.assignment(of: id)
@@ -21,7 +22,7 @@ struct ConsumerGroupQueries {
             member.memberId = id
             member.instanceId = subscription.instanceId
             member.rackId = subscription.rackId
-            member.memberEpoch = assignment.epoch
+            member.memberEpoch = assignment.epoch.rawValue
             member.clientId = subscription.clientId
             member.clientHost = subscription.clientHost
             member.subscribedTopicNames = subscription.subscribedTopicNames

@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaProtocol
 import ServerDefaults
 
 /// The settings of groups in the consumer protocol (KIP-848); times are milliseconds.
@@ -29,7 +30,7 @@ package struct ConsumerGroupSettings: Sendable {
     /// The most bytes of topic names that one member may subscribe to.
     package static let maxSubscriptionBytes = 1 << 20
     /// The node whose dynamic settings apply.
-    package var nodeID = Int32(Defaults.nodeID)
+    package var nodeID = NodeID(Int32(Defaults.nodeID))
 
     package init() {}
 

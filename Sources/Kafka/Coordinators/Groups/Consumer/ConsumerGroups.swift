@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaMessages
+import Platform
 
 /// The consumer groups of a shard, with the resolution of their patterns and their migration.
 final class ConsumerGroups: ReconciledGroups {
@@ -31,7 +32,7 @@ final class ConsumerGroups: ReconciledGroups {
             ?? context.settings.consumer.overridden(for: id, in: context.image()).sessionTimeout
     }
 
-    func followUp(_ id: String, now: Int64, _ effects: inout GroupEffects) {
+    func followUp(_ id: String, now: Uptime, _ effects: inout GroupEffects) {
         guard let entry = table[id] else { return }
         if !entry.group.patterns.elements.isEmpty {
             let image = context.image()
@@ -70,13 +71,13 @@ final class ConsumerGroups: ReconciledGroups {
     func resolved(
         _ matches: [String: [String]],
         of id: String,
-        now: Int64,
+        now: Uptime,
         _ effects: inout GroupEffects
     ) {
         guard table[id]?.state.patterns.end(now: now) == true else { return }
         var draft = draft(of: id)
         for (pattern, topics) in matches.sorted(by: { $0.key < $1.key }) {
-            draft.resolve(pattern, to: topics, wallTime: context.wallMilliseconds())
+            draft.resolve(pattern, to: topics, clusterTime: context.clusterTime())
         }
         guard (try? checkMemory(for: draft)) != nil else {
             table[id]?.state.patterns.invalidate()

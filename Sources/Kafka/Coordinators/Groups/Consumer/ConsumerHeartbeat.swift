@@ -2,6 +2,7 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import Patterns
+import Platform
 
 /// One ConsumerGroupHeartbeat: a member joins, reports what it owns, or leaves.
 struct ConsumerHeartbeat {
@@ -15,9 +16,10 @@ struct ConsumerHeartbeat {
     let caller: Caller
     unowned let groups: ConsumerGroups
 
-    private var isJoin: Bool { request.memberEpoch == 0 }
+    private var memberEpoch: GroupEpoch { GroupEpoch(request.memberEpoch) }
+    private var isJoin: Bool { memberEpoch == 0 }
 
-    func run(_ effects: inout GroupEffects, now: Int64) {
+    func run(_ effects: inout GroupEffects, now: Uptime) {
         do {
             try decide(&effects, now: now)
         } catch {
@@ -26,7 +28,7 @@ struct ConsumerHeartbeat {
         }
     }
 
-    private func decide(_ effects: inout GroupEffects, now: Int64) throws(GroupRefusal) {
+    private func decide(_ effects: inout GroupEffects, now: Uptime) throws(GroupRefusal) {
         try validate()
         let id = request.groupId
         if groups[id] == nil {
@@ -63,13 +65,13 @@ struct ConsumerHeartbeat {
         }
     }
 
-    private func leave(_ effects: inout GroupEffects, now: Int64) throws(GroupRefusal) {
+    private func leave(_ effects: inout GroupEffects, now: Uptime) throws(GroupRefusal) {
         var draft = groups.draft(of: request.groupId)
         let member = try draft.group.identify(request.memberId, instance: request.instanceId)
-        if request.memberEpoch == PartitionAssignment.pausedEpoch {
+        if memberEpoch == PartitionAssignment.pausedEpoch {
             draft.pause(member)
         } else {
-            draft.remove([member], wallTime: groups.context.wallMilliseconds())
+            draft.remove([member], clusterTime: groups.context.clusterTime())
         }
         var response = ConsumerGroupHeartbeatResponse()
         (response.memberId, response.memberEpoch) = (member, request.memberEpoch)
@@ -78,7 +80,7 @@ struct ConsumerHeartbeat {
         }
     }
 
-    private func update(_ effects: inout GroupEffects, now: Int64) throws(GroupRefusal) {
+    private func update(_ effects: inout GroupEffects, now: Uptime) throws(GroupRefusal) {
         var draft = groups.draft(of: request.groupId)
         let reported = request.topicPartitions?.flatMap { topic in
             topic.partitions.map { PartitionID(topic: topic.topicId, index: $0) }
@@ -89,7 +91,7 @@ struct ConsumerHeartbeat {
         } else {
             member = try draft.group.identify(request.memberId, instance: request.instanceId)
             try draft.group.assignment(of: member)
-                .checkEpoch(request.memberEpoch, reported: reported)
+                .checkEpoch(memberEpoch, reported: reported)
         }
         groups.renewSession(of: member, in: request.groupId, now: now)
         let before = draft.group.assignment(of: member)
@@ -166,12 +168,12 @@ struct ConsumerHeartbeat {
         after: PartitionAssignment
     ) -> ConsumerGroupHeartbeatResponse {
         var response = ConsumerGroupHeartbeatResponse()
-        (response.memberId, response.memberEpoch) = (member, after.epoch)
+        (response.memberId, response.memberEpoch) = (member, after.epoch.rawValue)
         // Java's client sends every field after an error, when it may have missed an assignment.
         let isFull =
             request.rebalanceTimeoutMs != -1 && request.topicPartitions != nil
             && (request.subscribedTopicNames != nil || request.subscribedTopicRegex != nil)
-        let isChanged = request.memberEpoch != before.epoch || before.assigned != after.assigned
+        let isChanged = memberEpoch != before.epoch || before.assigned != after.assigned
         // librdkafka gives no sign of a response that it missed, and an assignment can change within
         // an epoch. Only a member that reports its assignment certainly knows it.
         let mayHaveMissed =
@@ -219,7 +221,7 @@ struct ConsumerHeartbeat {
         if request.groupId.isEmpty { return "the group id must not be empty" }
         if request.instanceId == "" { return "the instance id must be null or not empty" }
         if request.rackId == "" { return "the rack id must be null or not empty" }
-        switch request.memberEpoch {
+        switch GroupEpoch(request.memberEpoch) {
         case 0 where request.rebalanceTimeoutMs == -1: return "a join needs a rebalance timeout"
         case 0 where request.topicPartitions?.isEmpty != true:
             return "a join needs an empty list of owned partitions"

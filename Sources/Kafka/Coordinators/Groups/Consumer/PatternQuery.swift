@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import Patterns
+import Platform
 
 /// A request to match a group's patterns against the names of all topics, away from the event loop.
 ///
@@ -45,7 +46,7 @@ struct PatternRefresh {
     private static let interval: Int64 = 1_000
 
     private enum State {
-        case idle(notBefore: Int64)
+        case idle(notBefore: Uptime)
         case running
     }
 
@@ -54,7 +55,7 @@ struct PatternRefresh {
     private var topics: TopicsVersion?
 
     /// Whether a resolution is due; if so it counts as running.
-    mutating func begin(_ current: TopicsVersion, _ isIncomplete: Bool, now: Int64) -> Bool {
+    mutating func begin(_ current: TopicsVersion, _ isIncomplete: Bool, now: Uptime) -> Bool {
         guard case .idle(let notBefore) = state, notBefore <= now, isIncomplete || topics != current
         else { return false }
         (state, topics) = (.running, current)
@@ -62,7 +63,7 @@ struct PatternRefresh {
     }
 
     /// Whether a resolution was running.
-    mutating func end(now: Int64) -> Bool {
+    mutating func end(now: Uptime) -> Bool {
         guard case .running = state else { return false }
         state = .idle(notBefore: now + Self.interval)
         return true

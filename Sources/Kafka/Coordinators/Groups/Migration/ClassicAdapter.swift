@@ -1,6 +1,7 @@
 import Bytes
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// Serves JoinGroup, SyncGroup and Heartbeat for the classic members of a consumer group.
 ///
@@ -49,7 +50,7 @@ struct ClassicAdapter {
 
         var response = JoinGroupResponse()
         response.memberId = member
-        response.generationId = draft.group.assignment(of: member).epoch
+        response.generationId = draft.group.assignment(of: member).epoch.rawValue
         response.protocolType = ConsumerProtocol.type
         response.protocolName = joining.protocols.first?.name
         groups.commit(draft, for: caller, now: now, &effects) { [response] effects, now in
@@ -80,7 +81,7 @@ struct ClassicAdapter {
     private func identify(
         _ member: String,
         instance: String?,
-        generation: Int32,
+        generation: GroupEpoch,
         in draft: ConsumerDraft
     ) throws(GroupRefusal) -> MemberSubscription {
         let id = try draft.group.identify(member, instance: instance)
@@ -95,7 +96,7 @@ struct ClassicAdapter {
 
     func sync(
         _ request: SyncGroupRequest,
-        now: Int64,
+        now: Uptime,
         _ effects: inout GroupEffects
     ) throws(GroupRefusal) {
         let (id, member) = (request.groupId, request.memberId)
@@ -103,7 +104,7 @@ struct ClassicAdapter {
         let protocols = try identify(
             member,
             instance: request.groupInstanceId,
-            generation: request.generationId,
+            generation: GroupEpoch(request.generationId),
             in: draft
         ).classicProtocols
         // Any of its protocols: the member may have joined before the group was converted.
@@ -129,7 +130,7 @@ struct ClassicAdapter {
 
     func heartbeat(
         _ request: HeartbeatRequest,
-        now: Int64,
+        now: Uptime,
         _ effects: inout GroupEffects
     ) throws(GroupRefusal) {
         let (id, member) = (request.groupId, request.memberId)
@@ -137,7 +138,7 @@ struct ClassicAdapter {
         _ = try identify(
             member,
             instance: request.groupInstanceId,
-            generation: request.generationId,
+            generation: GroupEpoch(request.generationId),
             in: draft
         )
         groups.renewSession(of: member, in: id, now: now)

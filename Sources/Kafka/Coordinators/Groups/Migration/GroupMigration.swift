@@ -65,7 +65,7 @@ struct GroupMigration {
             throw Self.refusal("they are not consumers")
         }
         let image = context.image()
-        let epoch = max(1, min(classic.generation, .max - 1))
+        let epoch = GroupEpoch(max(1, min(classic.generation.rawValue, .max - 1)))
         var group = ConsumerGroup(id: classic.id)
         var claims: [(member: String, partitions: [PartitionID])] = []
         var assigned: Set<PartitionID> = []
@@ -100,11 +100,11 @@ struct GroupMigration {
         }
         let isSettled = classic.state == .stable && assigned.count == subscribed
         var groupEpoch = ConsumerGroupMetadataValue()
-        groupEpoch.epoch = isSettled ? epoch : epoch + 1
+        groupEpoch.epoch = isSettled ? epoch.rawValue : epoch.rawValue + 1
         groupEpoch.metadataHash = group.metadataHash(in: image)
         group.apply(.epoch(groupEpoch))
         var targetEpoch = ConsumerGroupTargetAssignmentMetadataValue()
-        targetEpoch.assignmentEpoch = epoch
+        targetEpoch.assignmentEpoch = epoch.rawValue
         group.apply(.targetEpoch(targetEpoch))
         return group
     }
@@ -166,9 +166,9 @@ struct GroupMigration {
         value.protocolType = ConsumerProtocol.type
         value.protocol = name
         value.leader = nil
-        value.currentStateTimestamp = context.wallMilliseconds()
+        value.currentStateTimestamp = context.clusterTime().rawValue
         // Members in this epoch can still commit before they join again.
-        value.generation = group.assignments.all.values.map(\.epoch).max() ?? group.epoch
+        value.generation = (group.assignments.all.values.map(\.epoch).max() ?? group.epoch).rawValue
         value.members = group.members.all.sorted { $0.key < $1.key }.map { id, subscription in
             var entry = GroupMetadataValue.MemberMetadata()
             entry.memberId = id

@@ -1,4 +1,6 @@
 import KafkaMessages
+import KafkaProtocol
+import Platform
 
 /// The sender of an offset commit, as the request identifies it.
 struct Committer {
@@ -17,7 +19,7 @@ struct Committer {
     let memberID: String
     let instanceID: String?
     /// The generation or the member epoch; negative for a committer outside the group.
-    let epoch: Int32
+    let epoch: GroupEpoch
     let source: Source
     /// Called only if `epoch` is not current.
     let partitions: () -> [Partition]

@@ -1,13 +1,14 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// A committed offset as a link copies it: a source's leader epochs mean nothing in these logs.
 package struct GroupOffset: Sendable, Equatable {
-    package let offset: Int64
+    package let offset: Offset
     package let metadata: String
 
-    package init(_ offset: Int64, metadata: String = "") {
+    package init(_ offset: Offset, metadata: String = "") {
         self.offset = offset
         self.metadata = metadata
     }
@@ -39,11 +40,11 @@ package struct LocalGroup: Sendable, Equatable {
 package struct GroupUpdate: Sendable, Equatable {
     package struct Change: Sendable, Equatable {
         package let partition: PartitionID
-        package let old: Int64?
+        package let old: Offset?
         /// `nil` deletes the position.
         package let new: GroupOffset?
 
-        package init(_ partition: PartitionID, from old: Int64?, to new: GroupOffset?) {
+        package init(_ partition: PartitionID, from old: Offset?, to new: GroupOffset?) {
             self.partition = partition
             self.old = old
             self.new = new
@@ -83,7 +84,7 @@ package struct FollowedOffsets {
         where isSelected: (String) -> Bool
     ) -> [String: LocalGroup] {
         let image = shard.context.image()
-        let threshold = shard.context.wallMilliseconds() - Self.refreshInterval
+        let threshold = shard.context.clusterTime() - Self.refreshInterval
         var found: [String: LocalGroup] = [:]
         for id in shard.context.names.sorted where isSelected(id) {
             var group = LocalGroup(use(of: id))
@@ -120,7 +121,7 @@ package struct FollowedOffsets {
         _ update: GroupUpdate,
         by requester: Requester,
         token: ReplyToken,
-        now: Int64
+        now: Uptime
     ) -> GroupEffects {
         var effects = GroupEffects()
         do {
@@ -137,7 +138,7 @@ package struct FollowedOffsets {
     private func records(
         of update: GroupUpdate,
         by requester: Requester,
-        now: Int64
+        now: Uptime
     ) throws(GroupRefusal) -> [CoordinatorRecord] {
         let (group, image) = (update.group, shard.context.image())
         try checkAdmission(of: update)
@@ -194,7 +195,7 @@ package struct FollowedOffsets {
         of group: String,
         by requester: Requester
     ) -> Bool {
-        let since = shard.context.wallMilliseconds() - Self.millisecondsBetweenActs
+        let since = shard.context.clusterTime() - Self.millisecondsBetweenActs
         return shard.history.acts.unexpired(of: group).contains {
             $0.kind == kind && $0.principal == requester.principal && $0.time > since
         }
@@ -209,7 +210,7 @@ extension OffsetCommitRequest {
         }
         var partition = OffsetCommitRequestPartition()
         partition.partitionIndex = id.partition
-        partition.committedOffset = position.offset
+        partition.committedOffset = position.offset.rawValue
         partition.committedMetadata = position.metadata
         topics[topics.count - 1].partitions.append(partition)
     }

@@ -1,11 +1,12 @@
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// A group's position on a link's source, for the same offset of the mirror.
 package struct ImportedOffset: Sendable, Equatable {
     package let partition: TopicPartition
     package let topicID: KafkaUUID
-    package let offset: Int64
+    package let offset: Offset
     package let metadata: String
     /// The topic was written here before, so a group that has no members now may have had some.
     package let wasPrimary: Bool
@@ -13,7 +14,7 @@ package struct ImportedOffset: Sendable, Equatable {
     package init(
         _ partition: TopicPartition,
         topicID: KafkaUUID,
-        offset: Int64,
+        offset: Offset,
         metadata: String = "",
         wasPrimary: Bool = false
     ) {
@@ -37,9 +38,9 @@ extension GroupCoordinatorShard {
     package func importOffsets(
         _ positions: [ImportedOffset],
         of group: String,
-        wallMilliseconds: Int64,
+        clusterTime: ClusterTime,
         token: ReplyToken,
-        now: Int64
+        now: Uptime
     ) -> GroupEffects {
         let use = FollowedOffsets(self).use(of: group)
         var (due, withheld): ([ImportedOffset], [ImportedOffset]) = ([], [])
@@ -52,7 +53,7 @@ extension GroupCoordinatorShard {
                 if follows { due.append(position) } else { withheld.append(position) }
                 continue
             }
-            let isStale = old.commitTimestamp < wallMilliseconds - FollowedOffsets.refreshInterval
+            let isStale = old.commitTimestamp < clusterTime - FollowedOffsets.refreshInterval
             if follows, old.offset == position.offset, isStale || old.metadata != position.metadata
             {
                 due.append(position)

@@ -8,17 +8,17 @@ import KafkaProtocol
 extension CoordinatorRecord {
     private static let positionHeader = "log.position"
 
-    var originalPosition: Int64? {
+    var originalPosition: Offset? {
         guard let value = headers.first(where: { $0.key == Self.positionHeader })?.value else {
             return nil
         }
         var reader = ByteReader(value)
-        return try? reader.readInt64()
+        return try? Offset(from: &reader)
     }
 
-    func keeping(position: Int64) -> CoordinatorRecord {
+    func keeping(position: Offset) -> CoordinatorRecord {
         var writer = ByteWriter(capacity: 8)
-        writer.write(position)
+        position.write(to: &writer)
         let header = Record.Header(key: Self.positionHeader, value: writer.finishContiguous())
         return CoordinatorRecord(key: key, value: value, headers: headers + [header])
     }

@@ -1,5 +1,6 @@
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// Rewinds the offsets in one partition of `__consumer_offsets` to the ends of logs that lost
 /// records.
@@ -28,7 +29,7 @@ package struct OffsetRewind {
                 table.remove(entryKey)
                 continue
             }
-            let entry = OffsetTable.Entry(offset: offset, position: record.offset.rawValue)
+            let entry = OffsetTable.Entry(offset: offset, position: record.offset)
             if batch.isTransactional {
                 table.stage(entry, at: entryKey, by: batch.producerID)
             } else {
@@ -41,7 +42,7 @@ package struct OffsetRewind {
     ///
     /// They also override an open transaction's offset beyond the end, whose outcome is not known.
     package func records(
-        for ends: [TopicPartition: (topicID: KafkaUUID, end: Int64)]
+        for ends: [TopicPartition: (topicID: KafkaUUID, end: Offset)]
     ) -> [CoordinatorRecord] {
         table.groups.keys.sorted().flatMap(table.slots).compactMap { key, slot in
             guard let log = ends[TopicPartition(topic: key.topic, partition: key.partition)],

@@ -2,11 +2,8 @@ import Bytes
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
-import ServerDefaults
-
-#if CHRONIK_PLANT
 import Platform
-#endif
+import ServerDefaults
 
 /// The committed offsets of a shard's groups, of whatever kind; they change only by replay.
 final class OffsetStore {
@@ -153,7 +150,7 @@ final class OffsetStore {
         refused: [TopicPartition: ErrorCode],
         by requester: Requester?,
         token: ReplyToken,
-        now: Int64
+        now: Uptime
     ) -> GroupEffects {
         var effects = GroupEffects()
         guard failure == nil,
@@ -203,9 +200,10 @@ final class OffsetStore {
         listsMoves: Bool,
         isFromOutside: Bool = true
     ) -> Commit? {
-        let now = context.wallMilliseconds()
-        let (end, overflows) = now.addingReportingOverflow(request.retentionTimeMs)
-        let expiry: Int64? = request.retentionTimeMs == -1 ? nil : overflows ? .max : max(0, end)
+        let now = context.clusterTime()
+        let (end, overflows) = now.rawValue.addingReportingOverflow(request.retentionTimeMs)
+        let expiry: ClusterTime? =
+            request.retentionTimeMs == -1 ? nil : overflows ? .max : ClusterTime(max(0, end))
         let stored = table.groups[request.groupId] ?? [:]
         let followsCommit = hasCommitsUnderWay(of: request.groupId)
         var commit = Commit()
@@ -218,8 +216,8 @@ final class OffsetStore {
                     continue
                 }
                 let offset = CommittedOffset(
-                    offset: partition.committedOffset,
-                    leaderEpoch: partition.committedLeaderEpoch,
+                    offset: Offset(partition.committedOffset),
+                    leaderEpoch: LeaderEpoch(partition.committedLeaderEpoch),
                     metadata: metadata,
                     commitTimestamp: now,
                     topicID: topicIDs[topic.name] ?? .zero,
@@ -418,7 +416,7 @@ final class OffsetStore {
         retention: Int64,
         isKnown: (_ topic: String, _ id: KafkaUUID) -> Bool
     ) -> [CoordinatorRecord] {
-        let now = context.wallMilliseconds()
+        let now = context.clusterTime()
         return tombstones(of: group) { topic, slot in
             guard slot.pending.isEmpty, let offset = slot.committed?.offset else { return false }
             if offset.commitTimestamp < now - Self.unknownTopicTimeout

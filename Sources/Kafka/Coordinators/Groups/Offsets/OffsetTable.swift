@@ -1,9 +1,6 @@
 import KafkaMessages
 import KafkaProtocol
-
-#if CHRONIK_PLANT
 import Platform
-#endif
 
 /// The committed offsets of a shard's groups, and those that open transactions would commit.
 ///
@@ -19,7 +16,7 @@ struct OffsetTable {
     struct Entry: Equatable {
         let offset: CommittedOffset
         /// The log offset of the record that committed it.
-        let position: Int64
+        let position: Offset
 
         /// Also true if its topic's id is not known.
         func belongs(to id: KafkaUUID) -> Bool { offset.topicID == id || offset.topicID == .zero }

@@ -1,19 +1,19 @@
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 extension CoordinatorRecord {
     /// The record of an offset that a recovery point has saved; `nil` if no commit could have made it.
     ///
-    /// Its retention starts at `now`, in milliseconds since 1970: the time in which no cluster ran
-    /// must not expire it.
+    /// Its retention starts at `now`: the time in which no cluster ran must not expire it.
     package static func restoredOffset(
-        _ offset: Int64,
-        leaderEpoch: Int32,
+        _ offset: Offset,
+        leaderEpoch: LeaderEpoch,
         metadata: String,
         of group: String,
         in partition: TopicPartition,
         topicID: KafkaUUID,
-        now: Int64
+        now: ClusterTime
     ) -> CoordinatorRecord? {
         let texts = [group, partition.topic, metadata]
         guard texts.allSatisfy({ $0.wireByteCount <= GroupRecords.maxNameBytes }) else {

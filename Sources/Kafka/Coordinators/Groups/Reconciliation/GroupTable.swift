@@ -1,3 +1,5 @@
+import Platform
+
 /// The leader's volatile state for a group, besides its timers; it ends with the leadership.
 protocol LeaderState {
     init()
@@ -5,13 +7,13 @@ protocol LeaderState {
 
 /// A shard's committed groups of one kind, each with the leader's volatile state.
 final class GroupTable<Group: ReconciledGroup, State: LeaderState> {
-    /// When a member is removed; milliseconds of the monotonic clock.
+    /// When a member is removed.
     struct Deadlines {
-        var session: Int64
+        var session: Uptime
         /// For the revocation, or for a classic member's next JoinGroup or SyncGroup.
-        var rebalance = Int64.max
+        var rebalance = Uptime.max
 
-        var earliest: Int64 { min(session, rebalance) }
+        var earliest: Uptime { min(session, rebalance) }
     }
 
     struct Timers {
@@ -19,7 +21,7 @@ final class GroupTable<Group: ReconciledGroup, State: LeaderState> {
         var isExpiryQueued = false
         /// The topics that the group's metadata hash was last compared with.
         var checkedTopics: TopicsVersion?
-        var lastAssignment: Int64?
+        var lastAssignment: Uptime?
     }
 
     final class Entry {

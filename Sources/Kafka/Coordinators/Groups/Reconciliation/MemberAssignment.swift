@@ -16,7 +16,7 @@ struct MemberAssignment<Resource: Hashable>: Equatable {
 
     /// What reconciliation moves a member towards.
     struct Target {
-        let epoch: Int32
+        let epoch: GroupEpoch
         let resources: [Resource]
         /// The target may be older than the member's subscription.
         var isSubscribed: (Resource) -> Bool = { _ in true }
@@ -24,15 +24,15 @@ struct MemberAssignment<Resource: Hashable>: Equatable {
     }
 
     /// The epoch of a static member that has left and is expected back.
-    static var pausedEpoch: Int32 { -2 }
+    static var pausedEpoch: GroupEpoch { -2 }
 
-    var epoch: Int32 = 0
-    var previousEpoch: Int32 = -1
+    var epoch: GroupEpoch = 0
+    var previousEpoch: GroupEpoch = -1
     var state = State.stable
     /// Each resource with the epoch in which the member got it (KIP-1251).
-    var assigned: [Resource: Int32] = [:]
+    var assigned: [Resource: GroupEpoch] = [:]
     /// Taken from `assigned`, and owned until the member confirms their revocation.
-    var revoking: [Resource: Int32] = [:]
+    var revoking: [Resource: GroupEpoch] = [:]
 
     var owned: [Resource] { Array(assigned.keys) + revoking.keys }
 
@@ -52,13 +52,17 @@ struct MemberAssignment<Resource: Hashable>: Equatable {
         return inherited
     }
 
-    func isReconciled(to targetEpoch: Int32) -> Bool { state == .stable && epoch == targetEpoch }
+    func isReconciled(to targetEpoch: GroupEpoch) -> Bool {
+        state == .stable && epoch == targetEpoch
+    }
 
     /// The epoch in which the member got the resource; `nil` unless it owns it.
-    func epoch(ofOwning resource: Resource) -> Int32? { assigned[resource] ?? revoking[resource] }
+    func epoch(ofOwning resource: Resource) -> GroupEpoch? {
+        assigned[resource] ?? revoking[resource]
+    }
 
     /// Accepts the current epoch, and the previous one from a member that missed a response.
-    func checkEpoch(_ claimed: Int32, reported: [Resource]?) throws(GroupRefusal) {
+    func checkEpoch(_ claimed: GroupEpoch, reported: [Resource]?) throws(GroupRefusal) {
         guard claimed != epoch else { return }
         guard claimed < epoch, claimed == previousEpoch,
             reported?.allSatisfy({ assigned[$0] != nil }) == true
@@ -85,7 +89,7 @@ struct MemberAssignment<Resource: Hashable>: Equatable {
     }
 
     private static func mayHold(
-        any resources: [Resource: Int32],
+        any resources: [Resource: GroupEpoch],
         _ reported: [Resource]?
     ) -> Bool {
         #if CHRONIK_PLANT

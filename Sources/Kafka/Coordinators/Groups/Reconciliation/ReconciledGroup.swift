@@ -41,9 +41,9 @@ protocol ReconciledGroup {
     var targets: LayeredMap<String, Target> { get }
     var assignments: LayeredMap<String, MemberAssignment<Resource>> { get }
     /// Raised by every change that needs another target assignment.
-    var epoch: Int32 { get }
+    var epoch: GroupEpoch { get }
     /// The group epoch for which the target assignment was computed.
-    var targetEpoch: Int32 { get }
+    var targetEpoch: GroupEpoch { get }
     var state: GroupState { get }
 
     var usage: GroupUsage { get }
@@ -52,7 +52,7 @@ protocol ReconciledGroup {
     /// Why the committer may not commit offsets.
     func checkCommit(of committer: Committer) -> ErrorCode?
     /// Why a member may not fetch offsets.
-    func checkFetch(member id: String, epoch: Int32) -> ErrorCode?
+    func checkFetch(member id: String, epoch: GroupEpoch) -> ErrorCode?
 }
 
 extension ReconciledGroup {
@@ -61,7 +61,7 @@ extension ReconciledGroup {
     /// The records that delete the group.
     var tombstones: [CoordinatorRecord] { snapshot.reversed().map { $0.tombstone(group: id) } }
 
-    var nextEpoch: Int32 { epoch == .max ? 1 : epoch + 1 }
+    var nextEpoch: GroupEpoch { epoch == .max ? 1 : GroupEpoch(epoch.rawValue + 1) }
 
     var isEmpty: Bool { members.isEmpty }
 
@@ -153,7 +153,7 @@ extension ReconciledGroup {
     }
 
     /// Anybody may fetch offsets, but a request that names a member needs that member's epoch.
-    func checkFetch(member id: String, epoch: Int32) -> ErrorCode? {
+    func checkFetch(member id: String, epoch: GroupEpoch) -> ErrorCode? {
         if id.isEmpty && epoch < 0 { return nil }
         guard let member = members[id] else { return .unknownMemberId }
         if epoch == assignment(of: id).epoch { return nil }
@@ -175,8 +175,8 @@ protocol GroupDraft {
 
     /// Raises the group epoch if the draft's changes, or with `checksTopics` the metadata, require it.
     mutating func updateEpoch(checksTopics: Bool)
-    mutating func computeTarget(wallTime: Int64)
-    mutating func remove(_ members: [String], wallTime: Int64)
+    mutating func computeTarget(clusterTime: ClusterTime)
+    mutating func remove(_ members: [String], clusterTime: ClusterTime)
 }
 
 /// Why a request to a group is refused.

@@ -17,7 +17,7 @@ protocol ReconciledGroups: AnyObject {
     func sessionTimeout(of member: Draft.Group.Member, in id: String) -> Int32
     /// Starts any work that the group's state requires, after each decision and on becoming the
     /// leader.
-    func followUp(_ id: String, now: Int64, _ effects: inout GroupEffects)
+    func followUp(_ id: String, now: Uptime, _ effects: inout GroupEffects)
     /// A write of the group has failed; it may have been replayed anyway.
     func writeFailed(of id: String)
 }
@@ -33,7 +33,7 @@ extension ReconciledGroups {
 
     var recordCount: Int { table.recordCount }
 
-    func followUp(_ id: String, now: Int64, _ effects: inout GroupEffects) {}
+    func followUp(_ id: String, now: Uptime, _ effects: inout GroupEffects) {}
 
     func writeFailed(of id: String) {}
 
@@ -71,7 +71,7 @@ extension ReconciledGroups {
     ///
     /// - Returns: The milliseconds until a postponed target assignment is due.
     @discardableResult
-    func updateTarget(_ draft: inout Draft, notBefore: Int64 = .min, now: Int64) -> Int64? {
+    func updateTarget(_ draft: inout Draft, notBefore: Uptime = .min, now: Uptime) -> Int64? {
         let entry = table[draft.group.id]
         let topics = TopicsVersion(draft.image)
         draft.updateEpoch(checksTopics: entry?.timers.checkedTopics != topics)
@@ -83,7 +83,7 @@ extension ReconciledGroups {
             due = max(due, last + Int64(draft.assignmentInterval))
         }
         if due > now { return due - now }
-        draft.computeTarget(wallTime: context.wallMilliseconds())
+        draft.computeTarget(clusterTime: context.clusterTime())
         return nil
     }
 
@@ -91,7 +91,7 @@ extension ReconciledGroups {
     func commit(
         _ draft: Draft,
         for caller: Caller?,
-        now: Int64,
+        now: Uptime,
         _ effects: inout GroupEffects,
         then completion: @escaping DecisionQueue.Decision = { _, _ in }
     ) {
@@ -121,7 +121,7 @@ extension ReconciledGroups {
         _ request: LeaveGroupRequest,
         version: Int16,
         for caller: Caller,
-        now: Int64,
+        now: Uptime,
         _ effects: inout GroupEffects
     ) {
         var draft = draft(of: request.groupId)
@@ -136,7 +136,7 @@ extension ReconciledGroups {
                 return error.code
             }
         }
-        draft.remove(leaving.sorted(), wallTime: context.wallMilliseconds())
+        draft.remove(leaving.sorted(), clusterTime: context.clusterTime())
         commit(draft, for: caller, now: now, &effects) { effects, _ in
             effects.replies.append((caller.token, .leave(response)))
         }
@@ -145,13 +145,13 @@ extension ReconciledGroups {
     func removeMembers(
         of id: String,
         for caller: Caller,
-        now: Int64,
+        now: Uptime,
         _ effects: inout GroupEffects,
         then completion: @escaping DecisionQueue.Decision
     ) {
         var draft = draft(of: id)
         let members = draft.group.members.all
-        draft.remove(members.keys.sorted(), wallTime: context.wallMilliseconds())
+        draft.remove(members.keys.sorted(), clusterTime: context.clusterTime())
         if members.values.contains(where: \.isClassic) {
             context.decisions.expectRemovedMembers(of: id, epoch: draft.group.epoch, now: now)
         }
@@ -162,7 +162,7 @@ extension ReconciledGroups {
         of subject: ChangeSubject,
         in id: String,
         _ isCommitted: Bool,
-        now: Int64
+        now: Uptime
     ) {
         guard let entry = table[id] else { return }
         switch subject {
@@ -180,7 +180,7 @@ extension ReconciledGroups {
 
     // MARK: Deadlines
 
-    func renewSession(of member: String, in id: String, now: Int64) {
+    func renewSession(of member: String, in id: String, now: Uptime) {
         guard let entry = table[id], let metadata = entry.group.members[member] else { return }
         let deadline = now + Int64(sessionTimeout(of: metadata, in: id))
         entry.timers.deadlines[member, default: .init(session: deadline)].session = deadline
@@ -188,7 +188,7 @@ extension ReconciledGroups {
     }
 
     /// Gives a member its rebalance timeout from now; an earlier deadline stays unless `restarts`.
-    func startRebalanceTimer(of member: String, in id: String, restarts: Bool, now: Int64) {
+    func startRebalanceTimer(of member: String, in id: String, restarts: Bool, now: Uptime) {
         guard let entry = table[id], let metadata = entry.group.members[member] else { return }
         guard restarts || entry.timers.deadlines[member]?.rebalance == .max else { return }
         let deadline = now + Int64(max(0, metadata.rebalanceTimeoutMs))
@@ -201,7 +201,7 @@ extension ReconciledGroups {
     }
 
     /// Lets the rebalance timer run while the member has something to revoke.
-    func watchRevocation(of member: String, in id: String, restarts: Bool, now: Int64) {
+    func watchRevocation(of member: String, in id: String, restarts: Bool, now: Uptime) {
         guard let group = self[id], group.members[member]?.isClassic == false else { return }
         if group.assignment(of: member).revoking.isEmpty {
             stopRebalanceTimer(of: member, in: id)
@@ -211,7 +211,7 @@ extension ReconciledGroups {
     }
 
     /// Gives every member of the group a full session timeout.
-    func startSessions(of id: String, now: Int64) {
+    func startSessions(of id: String, now: Uptime) {
         guard let group = self[id] else { return }
         for member in group.members.all.keys {
             renewSession(of: member, in: id, now: now)
@@ -220,7 +220,7 @@ extension ReconciledGroups {
     }
 
     /// Removes the members whose time is up, and notes the deadlines that remain.
-    func expire(now: Int64, _ effects: inout GroupEffects) {
+    func expire(now: Uptime, _ effects: inout GroupEffects) {
         let due = table.entries.filter { !overdueMembers(of: $0.value, now: now).isEmpty }
         for (id, entry) in due.sorted(by: { $0.key < $1.key }) where !entry.timers.isExpiryQueued {
             entry.timers.isExpiryQueued = true
@@ -234,7 +234,7 @@ extension ReconciledGroups {
                 CoverageMark.consumerMemberTimedOut.hit()
                 context.noteTimeouts(of: members, in: id)
                 var draft = draft(of: id)
-                draft.remove(members, wallTime: context.wallMilliseconds())
+                draft.remove(members, clusterTime: context.clusterTime())
                 commit(draft, for: nil, now: now, &effects)
             }
         }
@@ -243,7 +243,7 @@ extension ReconciledGroups {
     /// Also notes the deadlines of the other members.
     private func overdueMembers(
         of entry: GroupTable<Draft.Group, State>.Entry,
-        now: Int64
+        now: Uptime
     ) -> [String] {
         GroupScans.record(entry.timers.deadlines.count)
         var overdue: [String] = []
@@ -259,7 +259,7 @@ extension ReconciledGroups {
 
     // MARK: Leadership
 
-    func lead(now: Int64, _ effects: inout GroupEffects) {
+    func lead(now: Uptime, _ effects: inout GroupEffects) {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .sessionsNotStarted { return }
         #endif

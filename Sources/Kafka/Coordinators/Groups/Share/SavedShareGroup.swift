@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import Platform
 
 /// The part of a share group that a recovery point keeps: its partitions, but not its members.
 package struct SavedShareGroup: Sendable {

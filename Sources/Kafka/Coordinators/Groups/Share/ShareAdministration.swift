@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// Resets and deletes the delivery state of share groups without members.
 ///
@@ -22,7 +23,7 @@ struct ShareAdministration {
     }
 
     /// Creates the group if need be; the offset -1 stands for its `share.auto.offset.reset`.
-    func alter(_ request: AlterShareGroupOffsetsRequest, now: Int64, _ effects: inout GroupEffects)
+    func alter(_ request: AlterShareGroupOffsetsRequest, now: Uptime, _ effects: inout GroupEffects)
     {
         typealias Response = AlterShareGroupOffsetsResponse
         let (id, image) = (request.groupId, groups.context.image())
@@ -50,7 +51,9 @@ struct ShareAdministration {
                             .partitions[index] =
                             .init(
                                 stateEpoch: epoch,
-                                stage: .starting(offset < 0 ? defaultStart : .offset(offset))
+                                stage: .starting(
+                                    offset < 0 ? defaultStart : .offset(Offset(offset))
+                                )
                             )
                         changed.append(PartitionID(topic: topic.id, index: index))
                     } else {
@@ -84,7 +87,7 @@ struct ShareAdministration {
 
     func delete(
         _ request: DeleteShareGroupOffsetsRequest,
-        now: Int64,
+        now: Uptime,
         _ effects: inout GroupEffects
     ) {
         typealias Response = DeleteShareGroupOffsetsResponse
@@ -123,7 +126,8 @@ struct ShareAdministration {
     }
 
     /// The group stays until its delivery state is gone, so that no partition keeps state without one.
-    func deleteGroup(_ id: String, now: Int64, _ effects: inout GroupEffects) throws(GroupRefusal) {
+    func deleteGroup(_ id: String, now: Uptime, _ effects: inout GroupEffects) throws(GroupRefusal)
+    {
         func reply(_ code: ErrorCode, _ effects: inout GroupEffects) {
             // Admin clients ask again after this error.
             let known = code == .requestTimedOut ? .coordinatorNotAvailable : code
@@ -147,7 +151,7 @@ struct ShareAdministration {
         _ positions: [(partition: PositionAct.PartitionKey, position: PositionAct.Position)],
         of id: String,
         ending ended: [Int64],
-        now: Int64,
+        now: Uptime,
         _ effects: inout GroupEffects
     ) throws(MetadataError) {
         let image = groups.context.image()
@@ -190,8 +194,8 @@ struct ShareAdministration {
     func replace(
         _ states: [ImportedDelivery],
         of id: String,
-        inEpoch expected: Int32,
-        now: Int64,
+        inEpoch expected: GroupEpoch,
+        now: Uptime,
         _ effects: inout GroupEffects
     ) {
         func reply(_ code: ErrorCode, _ effects: inout GroupEffects) {
@@ -264,7 +268,7 @@ struct ShareAdministration {
         of group: ShareGroup,
         in isIncluded: (KafkaUUID) -> Bool,
         as kind: PositionAct.Kind,
-        now: Int64,
+        now: Uptime,
         _ effects: inout GroupEffects,
         then completion: @escaping ShareGroups.Completion
     ) throws(GroupRefusal) {
@@ -292,7 +296,7 @@ struct ShareAdministration {
         as kind: PositionAct.Kind,
         awaiting partitions: [PartitionID],
         ending ended: [Int64] = [],
-        now: Int64,
+        now: Uptime,
         _ effects: inout GroupEffects,
         then completion: @escaping ShareGroups.Completion
     ) throws(GroupRefusal) {

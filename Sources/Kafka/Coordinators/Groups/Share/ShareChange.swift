@@ -1,14 +1,16 @@
 import Bytes
 import KafkaMessages
+import KafkaProtocol
+import Platform
 
 /// The metadata that a member of a share group reports; its topic names are sorted and distinct.
 typealias ShareSubscription = ShareGroupMemberMetadataValue
 
 /// The partitions that a member of a share group was last given.
 struct ShareAssignment: Equatable {
-    var epoch: Int32 = 0
+    var epoch: GroupEpoch = 0
     /// The epoch of the heartbeat whose response carried `epoch`; that response may have been lost.
-    var previousEpoch: Int32 = 0
+    var previousEpoch: GroupEpoch = 0
     var partitions: PartitionSet = [:]
 }
 
@@ -16,7 +18,7 @@ struct ShareAssignment: Equatable {
 ///
 /// All but `topic` are in Kafka's formats.
 enum ShareChange: GroupChange {
-    case epoch(Int32?)
+    case epoch(GroupEpoch?)
     case subscription(member: String, ShareSubscription?)
     case assignment(member: String, ShareAssignment?)
     case topic(KafkaUUID, ShareTopic?)
@@ -56,13 +58,13 @@ enum ShareChange: GroupChange {
         switch self {
         case .epoch(let epoch?):
             var message = ShareGroupMetadataValue()
-            message.epoch = epoch
+            message.epoch = epoch.rawValue
             return message.versionPrefixed(0)
         case .subscription(_, let subscription?): return subscription.versionPrefixed(0)
         case .assignment(_, let assignment?):
             var message = ShareGroupCurrentMemberAssignmentValue()
-            message.memberEpoch = assignment.epoch
-            message.previousMemberEpoch = assignment.previousEpoch
+            message.memberEpoch = assignment.epoch.rawValue
+            message.previousMemberEpoch = assignment.previousEpoch.rawValue
             message.assignedPartitions = assignment.partitions.sortedByTopic.map { topic, indexes in
                 var entry = ShareGroupCurrentMemberAssignmentValue.TopicPartitions()
                 (entry.topicId, entry.partitions) = (topic, indexes)
@@ -87,7 +89,7 @@ enum ShareChange: GroupChange {
         case .epoch:
             let key = try ShareGroupMetadataKey(from: &reader, version: 0)
             let message: ShareGroupMetadataValue? = try decoded(value)
-            return (key.groupId, .epoch(message?.epoch))
+            return (key.groupId, .epoch(message.map { GroupEpoch($0.epoch) }))
         case .subscription:
             let key = try ShareGroupMemberMetadataKey(from: &reader, version: 0)
             return (key.groupId, .subscription(member: key.memberId, try decoded(value)))
@@ -96,8 +98,8 @@ enum ShareChange: GroupChange {
             let message: ShareGroupCurrentMemberAssignmentValue? = try decoded(value)
             let assignment = message.map { message in
                 ShareAssignment(
-                    epoch: message.memberEpoch,
-                    previousEpoch: message.previousMemberEpoch,
+                    epoch: GroupEpoch(message.memberEpoch),
+                    previousEpoch: GroupEpoch(message.previousMemberEpoch),
                     partitions: PartitionSet(
                         message.assignedPartitions.map { ($0.topicId, $0.partitions) }
                     ) { $1 }

@@ -2,6 +2,7 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import KafkaWire
+import Platform
 
 /// Handles requests about the share groups of a ``GroupCoordinatorShard``; must not outlive the
 /// shard.
@@ -14,7 +15,7 @@ package struct ShareCoordinator {
         _ client: GroupClient,
         isMetadataInDoubt: Bool = false,
         token: ReplyToken,
-        now: Int64
+        now: Uptime
     ) -> GroupEffects {
         let heartbeat = ShareHeartbeat(
             request: request,
@@ -49,7 +50,7 @@ package struct ShareCoordinator {
         ifUnchangedSince expected: StateVersion? = nil,
         by requester: Requester? = nil,
         token: ReplyToken,
-        now: Int64
+        now: Uptime
     ) -> GroupEffects {
         let administration = ShareAdministration(token: token, groups: groups, by: requester)
         let caller = Caller(token: token) { .shareOffsetsAltered(.init($0)) }
@@ -68,7 +69,7 @@ package struct ShareCoordinator {
         _ request: DeleteShareGroupOffsetsRequest,
         by requester: Requester? = nil,
         token: ReplyToken,
-        now: Int64
+        now: Uptime
     ) -> GroupEffects {
         let administration = ShareAdministration(token: token, groups: groups, by: requester)
         let caller = Caller(token: token) { .shareOffsetsDeleted(.init($0)) }
@@ -87,7 +88,7 @@ package struct ShareCoordinator {
         _ states: [(topic: KafkaUUID, index: Int32, state: SavedDelivery?)],
         of id: String,
         token: ReplyToken,
-        now: Int64
+        now: Uptime
     ) -> GroupEffects {
         let states = Dictionary(
             states.map { (PartitionID(topic: $0.topic, index: $0.index), $0.state) }
@@ -107,7 +108,7 @@ package struct ShareCoordinator {
         _ intents: [ShareIntent],
         _ codes: [ErrorCode],
         of id: String,
-        now: Int64
+        now: Uptime
     ) -> GroupEffects {
         decide(on: id, for: nil, now: now) { [unowned groups] in
             groups.stateChanged(intents, codes, of: id, now: $1, &$0)
@@ -115,7 +116,7 @@ package struct ShareCoordinator {
     }
 
     /// Partitions were added, topics created or brought back, or mirrors promoted.
-    package func topicsGrew(now: Int64) -> GroupEffects {
+    package func topicsGrew(now: Uptime) -> GroupEffects {
         var effects = GroupEffects()
         groups.startUnattended(now: now, &effects)
         return effects
@@ -149,7 +150,7 @@ package struct ShareCoordinator {
     func decide(
         on id: String,
         for caller: Caller?,
-        now: Int64,
+        now: Uptime,
         _ decision: @escaping DecisionQueue.Decision
     ) -> GroupEffects {
         var effects = GroupEffects()

@@ -1,11 +1,13 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
+import Platform
 
 /// A share group (KIP-932): the newest record of each of its keys, and sums over them.
 struct ShareGroup {
     let id: String
-    private var epochRecord: Int32?
+    private var epochRecord: GroupEpoch?
     private(set) var members: [String: ShareSubscription] = [:]
     private(set) var assignments: [String: ShareAssignment] = [:]
     private(set) var topics: [KafkaUUID: ShareTopic] = [:]
@@ -17,9 +19,9 @@ struct ShareGroup {
     init(id: String) { self.id = id }
 
     /// Raised by every change that needs another target assignment.
-    var epoch: Int32 { epochRecord ?? 0 }
+    var epoch: GroupEpoch { epochRecord ?? 0 }
 
-    var nextEpoch: Int32 { min(max(0, epoch), .max - 1) + 1 }
+    var nextEpoch: GroupEpoch { GroupEpoch(min(max(0, epoch.rawValue), .max - 1) + 1) }
 
     var recordCount: Int {
         (epochRecord == nil ? 0 : 1) + members.count + assignments.count + topics.count
@@ -99,17 +101,19 @@ struct ShareGroup {
 
     func description(
         image: MetadataImage,
-        targetEpoch: Int32
+        targetEpoch: GroupEpoch
     ) -> ShareGroupDescribeResponse.DescribedGroup {
         var description = ShareGroupDescribeResponse.DescribedGroup()
         description.groupId = id
         description.groupState = summary.state.rawValue
-        (description.groupEpoch, description.assignmentEpoch) = (epoch, targetEpoch)
+        (description.groupEpoch, description.assignmentEpoch) = (
+            epoch.rawValue, targetEpoch.rawValue
+        )
         description.assignorName = ShareAssignor.name
         description.members = members.sorted { $0.key < $1.key }.map { id, subscription in
             let assignment = assignments[id] ?? ShareAssignment()
             var member = ShareGroupDescribeResponse.Member()
-            (member.memberId, member.memberEpoch) = (id, assignment.epoch)
+            (member.memberId, member.memberEpoch) = (id, assignment.epoch.rawValue)
             member.rackId = subscription.rackId
             (member.clientId, member.clientHost) = (subscription.clientId, subscription.clientHost)
             member.subscribedTopicNames = subscription.subscribedTopicNames

@@ -1,26 +1,27 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// The share groups of a shard: commits the decisions on them, expires their members, and repeats
 /// their intents to the partitions' leaders until those confirm.
 final class ShareGroups {
-    typealias Completion = (ErrorCode, inout GroupEffects, _ now: Int64) -> Void
+    typealias Completion = (ErrorCode, inout GroupEffects, _ now: Uptime) -> Void
 
     /// The assignment that members get with their next heartbeat.
     ///
     /// It is not in the log: a new coordinator computes it from what the members have.
     struct Target {
-        let epoch: Int32
+        let epoch: GroupEpoch
         let topics: TopicsVersion
-        let computedAt: Int64
+        let computedAt: Uptime
         let members: [String: PartitionSet]
     }
 
     /// A request whose reply waits until none of its partitions is pending.
     struct Waiter {
         let partitions: [PartitionID]
-        let deadline: Int64
+        let deadline: Uptime
         let deletesGroup: Bool
         /// Gets `.requestTimedOut` at the deadline; the intents stay.
         let completion: Completion
@@ -28,7 +29,7 @@ final class ShareGroups {
 
     /// The state of the retries of a group's intents.
     private enum Delivery {
-        case due(at: Int64)
+        case due(at: Uptime)
         /// Until the leaders' responses are committed.
         case inFlight
     }
@@ -40,24 +41,24 @@ final class ShareGroups {
         /// The topics for which every subscribed partition is known to have an intent.
         var checkedTopics: TopicsVersion?
         fileprivate(set) var waiters: [Waiter] = []
-        fileprivate var deadlines: [String: Int64] = [:]
+        fileprivate var deadlines: [String: Uptime] = [:]
         fileprivate var isExpiryQueued = false
         /// When to try again the starts that could not be written.
-        fileprivate var nextStart: Int64?
+        fileprivate var nextStart: Uptime?
         private var delivery = Delivery.due(at: .min)
         private var retryDelay = ShareGroups.retryDelays.lowerBound
 
         fileprivate init(_ group: ShareGroup) { self.group = group }
 
         /// When the intents are to be sent; `nil` while they are in flight, or if there are none.
-        fileprivate var nextAttempt: Int64? {
+        fileprivate var nextAttempt: Uptime? {
             guard group.pendingCount > 0, case .due(let time) = delivery else { return nil }
             return time
         }
 
         fileprivate func beginAttempt() { delivery = .inFlight }
 
-        fileprivate func endAttempt(isComplete: Bool, now: Int64) {
+        fileprivate func endAttempt(isComplete: Bool, now: Uptime) {
             let delays = ShareGroups.retryDelays
             delivery = .due(at: isComplete ? now : now + retryDelay)
             retryDelay = isComplete ? delays.lowerBound : min(2 * retryDelay, delays.upperBound)
@@ -76,7 +77,7 @@ final class ShareGroups {
     private(set) var entries: [String: Entry] = [:]
     private(set) var recordCount = 0
     private let topicMemory: MemoryCharge
-    private var lastStateEpoch: Int64 = 0
+    private var lastStateEpoch: ShareStateEpoch = 0
 
     init(_ context: GroupContext, history: PositionHistory) {
         self.context = context
@@ -110,8 +111,8 @@ final class ShareGroups {
     // MARK: Decisions
 
     /// A state epoch above those of all earlier coordinators: its upper half is the Raft term.
-    func nextStateEpoch() -> Int64 {
-        lastStateEpoch = min(lastStateEpoch, .max - 1) + 1
+    func nextStateEpoch() -> ShareStateEpoch {
+        lastStateEpoch = ShareStateEpoch(min(lastStateEpoch.rawValue, .max - 1) + 1)
         return lastStateEpoch
     }
 
@@ -176,7 +177,7 @@ final class ShareGroups {
         _ changes: [ShareChange],
         saved: [CoordinatorRecord] = [],
         of id: String,
-        now: Int64,
+        now: Uptime,
         _ effects: inout GroupEffects,
         then completion: @escaping Completion = { _, _, _ in }
     ) {
@@ -215,14 +216,14 @@ final class ShareGroups {
     }
 
     /// Calls the waiter once the partitions' leaders have confirmed.
-    func wait(_ waiter: Waiter, in id: String, now: Int64, _ effects: inout GroupEffects) {
+    func wait(_ waiter: Waiter, in id: String, now: Uptime, _ effects: inout GroupEffects) {
         guard let entry = entries[id] else { return waiter.completion(.none, &effects, now) }
         entry.waiters.append(waiter)
         followUp(id, now: now, &effects)
     }
 
     /// Sends the intents that are due, and ends the waits that are over.
-    private func followUp(_ id: String, now: Int64, _ effects: inout GroupEffects) {
+    private func followUp(_ id: String, now: Uptime, _ effects: inout GroupEffects) {
         guard let entry = entries[id] else { return }
         if let time = entry.nextAttempt {
             if time <= now {
@@ -256,7 +257,7 @@ final class ShareGroups {
         _ intents: [ShareIntent],
         _ codes: [ErrorCode],
         of id: String,
-        now: Int64,
+        now: Uptime,
         _ effects: inout GroupEffects
     ) {
         guard let entry = entries[id] else { return }
@@ -296,11 +297,11 @@ final class ShareGroups {
 
     /// Starts the groups in the partitions that need no member; writes nothing for a group that has
     /// none.
-    func startUnattended(now: Int64, _ effects: inout GroupEffects) {
+    func startUnattended(now: Uptime, _ effects: inout GroupEffects) {
         for id in entries.keys.sorted() { startUnattended(id, now: now, &effects) }
     }
 
-    private func startUnattended(_ id: String, now: Int64, _ effects: inout GroupEffects) {
+    private func startUnattended(_ id: String, now: Uptime, _ effects: inout GroupEffects) {
         entries[id]?.nextStart = nil
         context.decisions.submit(on: id, for: nil, now: now, &effects) {
             [unowned self] effects, now in
@@ -317,13 +318,13 @@ final class ShareGroups {
         }
     }
 
-    private func postponeStart(of id: String, now: Int64) {
+    private func postponeStart(of id: String, now: Uptime) {
         entries[id]?.nextStart = now + Self.retryDelays.upperBound
         context.earliest.note(now + Self.retryDelays.upperBound)
     }
 
     /// Forgets the topics that are gone; their delivery state went with their partitions.
-    func forgetDeletedTopics(now: Int64, _ effects: inout GroupEffects) {
+    func forgetDeletedTopics(now: Uptime, _ effects: inout GroupEffects) {
         let image = context.image()
         let affected = entries.filter { !$1.group.removalOfDeletedTopics(in: image).isEmpty }
         for id in affected.keys.sorted() {
@@ -341,7 +342,7 @@ final class ShareGroups {
 
     // MARK: Deadlines
 
-    func renewSession(of member: String, in id: String, now: Int64) {
+    func renewSession(of member: String, in id: String, now: Uptime) {
         guard let entry = entries[id] else { return }
         guard entry.group.members[member] != nil else { return entry.deadlines[member] = nil }
         let deadline = now + Int64(configuration(of: id).timers.sessionTimeout)
@@ -350,7 +351,7 @@ final class ShareGroups {
     }
 
     /// Removes the members whose time is up, follows up on intents, and notes the deadlines that remain.
-    func expire(now: Int64, _ effects: inout GroupEffects) {
+    func expire(now: Uptime, _ effects: inout GroupEffects) {
         let active = entries.filter {
             !$1.deadlines.isEmpty || $1.group.pendingCount > 0 || $1.nextStart != nil
         }
@@ -376,7 +377,7 @@ final class ShareGroups {
     }
 
     /// Also notes the deadlines of the other members.
-    private func overdueMembers(of entry: Entry, now: Int64) -> [String] {
+    private func overdueMembers(of entry: Entry, now: Uptime) -> [String] {
         for deadline in entry.deadlines.values where deadline > now {
             context.earliest.note(deadline)
         }
@@ -385,8 +386,8 @@ final class ShareGroups {
 
     // MARK: Leadership
 
-    func lead(epoch: Int32, now: Int64, _ effects: inout GroupEffects) {
-        lastStateEpoch = max(lastStateEpoch, Int64(epoch) << 32)
+    func lead(epoch: LeaderEpoch, now: Uptime, _ effects: inout GroupEffects) {
+        lastStateEpoch = max(lastStateEpoch, ShareStateEpoch(Int64(epoch.rawValue) << 32))
         for (id, entry) in entries.sorted(by: { $0.key < $1.key }) {
             for member in entry.group.members.keys { renewSession(of: member, in: id, now: now) }
             followUp(id, now: now, &effects)

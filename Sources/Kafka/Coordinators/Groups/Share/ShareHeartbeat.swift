@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// One ShareGroupHeartbeat: a member joins, stays or leaves.
 ///
@@ -21,9 +22,10 @@ struct ShareHeartbeat {
 
     private var id: String { request.groupId }
     private var member: String { request.memberId }
-    private var isJoin: Bool { request.memberEpoch == 0 }
+    private var memberEpoch: GroupEpoch { GroupEpoch(request.memberEpoch) }
+    private var isJoin: Bool { memberEpoch == 0 }
 
-    func run(_ effects: inout GroupEffects, now: Int64) {
+    func run(_ effects: inout GroupEffects, now: Uptime) {
         do throws(GroupRefusal) {
             if let message = invalidField { throw GroupRefusal(.invalidRequest, message) }
             guard isJoin || groups.context.names.contains(id) || groups.entries[id] != nil else {
@@ -54,7 +56,7 @@ struct ShareHeartbeat {
     private func commit(
         _ changes: [ShareChange],
         respondingWith response: ShareGroupHeartbeatResponse,
-        now: Int64,
+        now: Uptime,
         _ effects: inout GroupEffects
     ) {
         groups.commit(changes, of: id, now: now, &effects) { code, effects, _ in
@@ -67,7 +69,7 @@ struct ShareHeartbeat {
     private func subscribe(
         in group: ShareGroup,
         _ effects: inout GroupEffects,
-        now: Int64
+        now: Uptime
     ) throws(GroupRefusal) {
         try checkAdmission(to: group)
         groups.renewSession(of: member, in: id, now: now)
@@ -132,7 +134,7 @@ struct ShareHeartbeat {
             )
         }
         let known = group.assignments[member] ?? ShareAssignment()
-        guard ![0, known.epoch, known.previousEpoch].contains(request.memberEpoch) else { return }
+        guard ![0, known.epoch, known.previousEpoch].contains(memberEpoch) else { return }
         throw GroupRefusal(
             .fencedMemberEpoch,
             "the member is in epoch \(known.epoch), not \(request.memberEpoch); join again"
@@ -141,7 +143,7 @@ struct ShareHeartbeat {
 
     // MARK: The assignment
 
-    private func assign(in entry: ShareGroups.Entry, _ effects: inout GroupEffects, now: Int64) {
+    private func assign(in entry: ShareGroups.Entry, _ effects: inout GroupEffects, now: Uptime) {
         let (group, image) = (entry.group, groups.context.image())
         let timers = groups.configuration(of: id).timers
         var interval = Int64(timers.heartbeatInterval)
@@ -170,7 +172,7 @@ struct ShareHeartbeat {
             changes.append(.epoch(new.epoch))
         }
         if new != old {
-            new.previousEpoch = request.memberEpoch
+            new.previousEpoch = memberEpoch
             changes.append(.assignment(member: member, new))
         }
         if group.pendingCount > 0 {
@@ -209,7 +211,7 @@ struct ShareHeartbeat {
         of group: ShareGroup,
         after previous: ShareGroups.Target?,
         _ image: MetadataImage,
-        now: Int64
+        now: Uptime
     ) -> ShareGroups.Target {
         let members = group.members.sorted { $0.key < $1.key }.map { id, subscription in
             AssignmentInput.Member(
@@ -230,10 +232,10 @@ struct ShareHeartbeat {
     private func response(_ given: ShareAssignment, interval: Int64) -> ShareGroupHeartbeatResponse
     {
         var response = ShareGroupHeartbeatResponse()
-        (response.memberId, response.memberEpoch) = (member, given.epoch)
+        (response.memberId, response.memberEpoch) = (member, given.epoch.rawValue)
         response.heartbeatIntervalMs = Int32(interval)
         // Clients send their subscription again after an error.
-        guard request.memberEpoch != given.epoch || request.subscribedTopicNames != nil else {
+        guard memberEpoch != given.epoch || request.subscribedTopicNames != nil else {
             return response
         }
         var assignment = ShareGroupHeartbeatResponse.Assignment()

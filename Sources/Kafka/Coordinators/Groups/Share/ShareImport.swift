@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// A share group's state in one partition, as a link's source has it.
 package struct ImportedDelivery: Sendable, Equatable {
@@ -27,7 +28,7 @@ extension ShareCoordinator {
     package var groupIDs: [String] { groups.entries.keys.sorted() }
 
     /// Rises when a member joins or leaves, and with each change of state; 0 without such a group.
-    package func epoch(of id: String) -> Int32 { groups[id]?.epoch ?? 0 }
+    package func epoch(of id: String) -> GroupEpoch { groups[id]?.epoch ?? 0 }
 
     /// `nil` if a group of another type has the id.
     package func use(of id: String) -> ShareGroupUse? {
@@ -45,9 +46,9 @@ extension ShareCoordinator {
     package func importDeliveries(
         _ states: [ImportedDelivery],
         of id: String,
-        inEpoch epoch: Int32,
+        inEpoch epoch: GroupEpoch,
         token: ReplyToken,
-        now: Int64
+        now: Uptime
     ) -> GroupEffects {
         let administration = ShareAdministration(token: token, groups: groups, by: nil)
         let caller = Caller(token: token) { .shareOffsetsAltered(.init($0)) }

@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 
 /// The coordinator's view of a share group's delivery state in the partitions of one topic.
 ///
@@ -21,7 +22,7 @@ struct ShareTopic: Equatable, Sendable {
     }
 
     struct Partition: Equatable, Sendable {
-        var stateEpoch: Int64
+        var stateEpoch: ShareStateEpoch
         var stage: Stage
     }
 
@@ -80,12 +81,12 @@ extension ShareTopic {
                 case .deleting: (1, 0)
                 case .starting(.latest): (2, 0)
                 case .starting(.earliest): (3, 0)
-                case .starting(.offset(let offset)): (4, offset)
+                case .starting(.offset(let offset)): (4, offset.rawValue)
                 case .starting(.duration(let milliseconds)): (5, milliseconds)
                 case .restoring: (6, 0)
                 }
             writer.write(index)
-            writer.write(partition.stateEpoch)
+            writer.write(partition.stateEpoch.rawValue)
             writer.write(stage)
             writer.write(number)
             if case .restoring(let state) = partition.stage { state.write(to: &writer) }
@@ -109,12 +110,12 @@ extension ShareTopic {
                 case 1: .deleting
                 case 2: .starting(.latest)
                 case 3: .starting(.earliest)
-                case 4: .starting(.offset(number))
+                case 4: .starting(.offset(Offset(number)))
                 case 5: .starting(.duration(milliseconds: number))
                 case 6: .restoring(try SavedDelivery(from: &reader))
                 default: throw .unsupportedVersion(Int16(code))
                 }
-            partitions[index] = Partition(stateEpoch: epoch, stage: stage)
+            partitions[index] = Partition(stateEpoch: ShareStateEpoch(epoch), stage: stage)
         }
     }
 }
@@ -123,7 +124,7 @@ extension ShareTopic {
 package struct ShareIntent: Sendable, Equatable {
     package let topicID: KafkaUUID
     package let partition: Int32
-    package let stateEpoch: Int64
+    package let stateEpoch: ShareStateEpoch
     /// `nil` deletes the state.
     package let start: ShareStart?
     /// The encoded `ShareProgress` that an undo brings back; `start` is then its start offset.

@@ -1,5 +1,6 @@
 import Bytes
 import KafkaMessages
+import KafkaProtocol
 import Platform
 
 /// One record of a streams group.
@@ -114,21 +115,23 @@ extension TaskAssignment {
         func tasks(
             _ active: [Message.TaskIds],
             _ standby: [Message.TaskIds]
-        ) -> [StreamsTask: Int32] {
-            var tasks: [StreamsTask: Int32] = [:]
+        ) -> [StreamsTask: GroupEpoch] {
+            var tasks: [StreamsTask: GroupEpoch] = [:]
             for (lists, role) in [(active, StreamsTask.Role.active), (standby, .standby)] {
                 for list in lists {
                     let epochs = list.assignmentEpochs ?? []
                     for (index, task) in list.tasks(as: role).enumerated() {
-                        tasks[task] = index < epochs.count ? epochs[index] : message.memberEpoch
+                        tasks[task] = GroupEpoch(
+                            index < epochs.count ? epochs[index] : message.memberEpoch
+                        )
                     }
                 }
             }
             return tasks
         }
         self.init(
-            epoch: message.memberEpoch,
-            previousEpoch: message.previousMemberEpoch,
+            epoch: GroupEpoch(message.memberEpoch),
+            previousEpoch: GroupEpoch(message.previousMemberEpoch),
             // These records number their states from 1. An unknown state is treated conservatively.
             state: State(rawValue: message.state &- 1) ?? .unrevoked,
             assigned: tasks(message.activeTasks, message.standbyTasks),
@@ -140,16 +143,19 @@ extension TaskAssignment {
     }
 
     fileprivate var message: Message {
-        func lists(_ tasks: [StreamsTask: Int32], _ role: StreamsTask.Role) -> [Message.TaskIds] {
+        func lists(
+            _ tasks: [StreamsTask: GroupEpoch],
+            _ role: StreamsTask.Role
+        ) -> [Message.TaskIds] {
             tasks.keys.lists(of: role).map { (list: Message.TaskIds) in
                 var list = list
-                list.assignmentEpochs = list.tasks(as: role).compactMap { tasks[$0] }
+                list.assignmentEpochs = list.tasks(as: role).compactMap { tasks[$0]?.rawValue }
                 return list
             }
         }
         var message = Message()
-        message.memberEpoch = epoch
-        message.previousMemberEpoch = previousEpoch
+        message.memberEpoch = epoch.rawValue
+        message.previousMemberEpoch = previousEpoch.rawValue
         message.state = state.rawValue + 1
         message.activeTasks = lists(assigned, .active)
         message.standbyTasks = lists(assigned, .standby)

@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// One decision on a streams group.
 struct StreamsDraft: GroupDraft {
@@ -110,13 +111,13 @@ struct StreamsDraft: GroupDraft {
         if let layout { offsets.update(from: request, in: group, layout) }
     }
 
-    mutating func remove(_ members: [String], wallTime: Int64) {
+    mutating func remove(_ members: [String], clusterTime: ClusterTime) {
         guard !members.isEmpty else { return }
         for member in members { erase(member) }
         invalidatesTarget = true
         updateEpoch(checksTopics: true)
         // The empty target's time is when the retention of the group's offsets begins.
-        if group.isEmpty { computeTarget(wallTime: wallTime) }
+        if group.isEmpty { computeTarget(clusterTime: clusterTime) }
     }
 
     private mutating func erase(_ member: String) {
@@ -137,7 +138,7 @@ struct StreamsDraft: GroupDraft {
     /// Always checks the topics: the layout has their hash.
     mutating func updateEpoch(checksTopics: Bool) {
         var value = StreamsGroupMetadataValue()
-        value.epoch = group.epoch
+        value.epoch = group.epoch.rawValue
         value.metadataHash = layout?.metadataHash ?? 0
         if let layout, layout.isReady { value.validatedTopologyEpoch = layout.topology.epoch }
         value.lastAssignmentConfigs = assignmentConfigs
@@ -145,7 +146,7 @@ struct StreamsDraft: GroupDraft {
             value.unknownTaggedFields = old.unknownTaggedFields
         }
         guard invalidatesTarget || value != group.epochRecord else { return }
-        value.epoch = group.nextEpoch
+        value.epoch = group.nextEpoch.rawValue
         apply(.epoch(value))
         invalidatesTarget = false
     }
@@ -164,7 +165,7 @@ struct StreamsDraft: GroupDraft {
     }
 
     /// Assigns nothing while the topology is not ready.
-    mutating func computeTarget(wallTime: Int64) {
+    mutating func computeTarget(clusterTime: ClusterTime) {
         let members = group.members.all.sorted { $0.key < $1.key }.map { id, member in
             TaskAssignor.Member(
                 id: id,
@@ -193,7 +194,9 @@ struct StreamsDraft: GroupDraft {
             apply(.target(member: member.id, targets[member.id]))
         }
         var value = StreamsGroupTargetAssignmentMetadataValue()
-        (value.assignmentEpoch, value.assignmentTimestamp) = (group.epoch, wallTime)
+        (value.assignmentEpoch, value.assignmentTimestamp) = (
+            group.epoch.rawValue, clusterTime.rawValue
+        )
         apply(.targetEpoch(value))
     }
 

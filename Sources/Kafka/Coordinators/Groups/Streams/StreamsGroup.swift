@@ -1,4 +1,6 @@
 import KafkaMessages
+import KafkaProtocol
+import Platform
 
 /// The metadata that a member of a streams group, one stream thread, reports.
 typealias StreamsMember = StreamsGroupMemberMetadataValue
@@ -132,9 +134,9 @@ struct StreamsGroup: ReconciledGroup {
 
     // MARK: Reading
 
-    var epoch: Int32 { epochRecord?.epoch ?? 1 }
+    var epoch: GroupEpoch { GroupEpoch(epochRecord?.epoch ?? 1) }
 
-    var targetEpoch: Int32 { targetRecord?.assignmentEpoch ?? 1 }
+    var targetEpoch: GroupEpoch { GroupEpoch(targetRecord?.assignmentEpoch ?? 1) }
 
     /// From the log alone, so a new coordinator finds a stable group stable (KAFKA-19661).
     var state: GroupState {
@@ -143,7 +145,9 @@ struct StreamsGroup: ReconciledGroup {
     }
 
     var usage: GroupUsage {
-        guard !isEmpty else { return .idle(since: targetRecord?.assignmentTimestamp ?? .min) }
+        guard !isEmpty else {
+            return .idle(since: ClusterTime(targetRecord?.assignmentTimestamp ?? .min))
+        }
         return .consuming(topics: topology.map { Set($0.readers.keys) }, isSettled: true)
     }
 

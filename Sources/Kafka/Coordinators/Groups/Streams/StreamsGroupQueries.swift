@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 
 /// Builds the parts of responses that describe a whole streams group.
 struct StreamsGroupQueries {
@@ -65,8 +66,8 @@ struct StreamsGroupQueries {
         var description = Described.DescribedGroup()
         description.groupId = group.id
         description.groupState = group.state.rawValue
-        description.groupEpoch = group.epoch
-        description.assignmentEpoch = group.targetEpoch
+        description.groupEpoch = group.epoch.rawValue
+        description.assignmentEpoch = group.targetEpoch.rawValue
         var topology = Described.Topology()
         topology.epoch = group.topology?.epoch ?? 0
         topology.subtopologies = (group.topology?.record.subtopologies ?? []).map {
@@ -85,7 +86,7 @@ struct StreamsGroupQueries {
     ) -> Described.Member {
         let assignment = group.assignment(of: id)
         var member = Described.Member()
-        (member.memberId, member.memberEpoch) = (id, assignment.epoch)
+        (member.memberId, member.memberEpoch) = (id, assignment.epoch.rawValue)
         (member.clientId, member.clientHost) = (metadata.clientId, metadata.clientHost)
         (member.rackId, member.processId) = (metadata.rackId, metadata.processId)
         (member.instanceId, member.topologyEpoch) = (metadata.instanceId, metadata.topologyEpoch)

@@ -1,13 +1,14 @@
 import ClusterMetadata
 import KafkaMessages
+import Platform
 
 /// The streams groups of a shard.
 final class StreamsGroups: ReconciledGroups {
     struct State: LeaderState {
         /// Kept until the topology or the topics change.
         var layout: TopologyLayout?
-        /// When the initial delay ends; milliseconds of the monotonic clock.
-        var firstAssignment = Int64.min
+        /// When the initial delay ends.
+        var firstAssignment = Uptime.min
         /// Whether each member has reported all the tasks that it was given.
         var confirmations: [String: Bool] = [:]
         var offsets = TaskOffsets()
@@ -45,7 +46,7 @@ final class StreamsGroups: ReconciledGroups {
         configuration(of: id, in: context.image()).timers.sessionTimeout
     }
 
-    func followUp(_ id: String, now: Int64, _ effects: inout GroupEffects) {
+    func followUp(_ id: String, now: Uptime, _ effects: inout GroupEffects) {
         guard let entry = table[id] else { return }
         if entry.group.isEmpty { entry.state.offsets = TaskOffsets() }
         // Forgets removed members, and scans only when there must be some.
@@ -56,7 +57,7 @@ final class StreamsGroups: ReconciledGroups {
     }
 
     /// When the group may be assigned, if the draft is about to take a heartbeat.
-    func firstAssignment(for draft: StreamsDraft, now: Int64) -> Int64 {
+    func firstAssignment(for draft: StreamsDraft, now: Uptime) -> Uptime {
         if draft.group.isEmpty { return now + Int64(draft.configuration.initialRebalanceDelayMs) }
         return table[draft.group.id]?.state.firstAssignment ?? .min
     }
@@ -67,7 +68,7 @@ final class StreamsGroups: ReconciledGroups {
     }
 
     /// Sets the member's timers; `isConfirmed` if it has reported every task that it now has.
-    func noteHeartbeat(of member: String, in id: String, isConfirmed: Bool, now: Int64) {
+    func noteHeartbeat(of member: String, in id: String, isConfirmed: Bool, now: Uptime) {
         guard let entry = table[id] else { return }
         renewSession(of: member, in: id, now: now)
         entry.state.confirmations[member] = isConfirmed

@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// One StreamsGroupHeartbeat: a stream thread joins, reports its tasks, or leaves.
 struct StreamsHeartbeat {
@@ -16,9 +17,10 @@ struct StreamsHeartbeat {
 
     private var id: String { request.groupId }
     private var member: String { request.memberId }
-    private var isJoin: Bool { request.memberEpoch == 0 }
+    private var memberEpoch: GroupEpoch { GroupEpoch(request.memberEpoch) }
+    private var isJoin: Bool { memberEpoch == 0 }
 
-    func run(_ effects: inout GroupEffects, now: Int64) {
+    func run(_ effects: inout GroupEffects, now: Uptime) {
         do {
             try decide(&effects, now: now)
         } catch {
@@ -36,7 +38,7 @@ struct StreamsHeartbeat {
         )
     }
 
-    private func decide(_ effects: inout GroupEffects, now: Int64) throws(GroupRefusal) {
+    private func decide(_ effects: inout GroupEffects, now: Uptime) throws(GroupRefusal) {
         if let message = request.defect { throw GroupRefusal(.invalidRequest, message) }
         var topology: StreamsTopology?
         if let sent = request.topology { topology = try StreamsTopology(validating: sent) }
@@ -76,16 +78,16 @@ struct StreamsHeartbeat {
         }
     }
 
-    private func leave(_ effects: inout GroupEffects, now: Int64) throws(GroupRefusal) {
+    private func leave(_ effects: inout GroupEffects, now: Uptime) throws(GroupRefusal) {
         var draft = groups.draft(of: id)
         _ = try draft.group.identify(member, instance: request.instanceId)
         if request.shutdownApplication { draft.requestShutdown(by: member) }
         // A shutdown stands until the group is empty, and would stop each successor again.
         let isShuttingDown = draft.group.epochRecord?.shutdownRequester != nil
-        if request.memberEpoch == TaskAssignment.pausedEpoch && !isShuttingDown {
+        if memberEpoch == TaskAssignment.pausedEpoch && !isShuttingDown {
             draft.pause(member)
         } else {
-            draft.remove([member], wallTime: groups.context.wallMilliseconds())
+            draft.remove([member], clusterTime: groups.context.clusterTime())
         }
         var response = Response()
         (response.memberId, response.memberEpoch) = (member, request.memberEpoch)
@@ -97,7 +99,7 @@ struct StreamsHeartbeat {
     private func update(
         _ topology: StreamsTopology?,
         _ effects: inout GroupEffects,
-        now: Int64
+        now: Uptime
     ) throws(GroupRefusal) {
         var draft = groups.draft(of: id)
         let firstAssignment = groups.firstAssignment(for: draft, now: now)
@@ -109,7 +111,7 @@ struct StreamsHeartbeat {
         let reported = request.reportedTasks
         if !isJoin {
             _ = try draft.group.identify(member, instance: request.instanceId)
-            try before.checkEpoch(request.memberEpoch, reported: reported)
+            try before.checkEpoch(memberEpoch, reported: reported)
             try check(reported ?? [], of: before, in: draft.layout)
         }
         groups.renewSession(of: member, in: id, now: now)
@@ -141,7 +143,7 @@ struct StreamsHeartbeat {
         let isConfirmed =
             hasAssigned && after.assigned.keys.allSatisfy { before.assigned[$0] != nil }
         let reportsMore = (reported?.count ?? 0) > after.assigned.count
-        let isUnchanged = before == after && request.memberEpoch == after.epoch
+        let isUnchanged = before == after && memberEpoch == after.epoch
         let isInformed = isConfirmed && isUnchanged && after.revoking.isEmpty && !reportsMore
         let response = response(from: draft, delay: delay, withTasks: !isInformed)
         let (missingTopics, offsets) = (draft.layout?.missingTopics ?? [], draft.offsets)
@@ -199,7 +201,7 @@ struct StreamsHeartbeat {
     private func response(from draft: StreamsDraft, delay: Int64?, withTasks: Bool) -> Response {
         let assignment = draft.group.assignment(of: member)
         var response = Response()
-        (response.memberId, response.memberEpoch) = (member, assignment.epoch)
+        (response.memberId, response.memberEpoch) = (member, assignment.epoch.rawValue)
         var interval = Int64(draft.configuration.timers.heartbeatInterval)
         // Streams gives up on missing source topics after two of these intervals.
         if let delay, draft.layout?.failure?.code != .missingSourceTopics {
@@ -278,7 +280,7 @@ extension StreamsGroupHeartbeatRequest {
         if instanceId == "" { return "the instance id must be null or not empty" }
         if rackId == "" { return "the rack id must be null or not empty" }
         let lists = [activeTasks, standbyTasks, warmupTasks]
-        switch memberEpoch {
+        switch GroupEpoch(memberEpoch) {
         case 0 where rebalanceTimeoutMs == -1: return "a join needs a rebalance timeout"
         case 0 where lists.contains { $0?.isEmpty != true }: return "a join needs empty task lists"
         case 0: return topology == nil ? "a join needs a topology" : nil

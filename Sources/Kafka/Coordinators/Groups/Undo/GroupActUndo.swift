@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// What the undo of a ``PositionAct`` would do.
 package struct PositionPlan: Sendable, Equatable {
@@ -10,8 +11,8 @@ package struct PositionPlan: Sendable, Equatable {
         package let topicID: KafkaUUID
         package let partition: Int32
         /// `nil` without an offset, and for a share group, whose partitions know it.
-        package let current: Int64?
-        package let restored: Int64?
+        package let current: Offset?
+        package let restored: Offset?
     }
 
     package let isOfShareGroup: Bool
@@ -48,7 +49,7 @@ package struct GroupActUndo {
     package func plan(_ number: Int64, of group: String) throws(MetadataError) -> PositionPlan {
         let restoration = try restoration(of: number, in: group)
         let changes = restoration.positions.map { partition, position in
-            let restored: Int64? =
+            let restored: Offset? =
                 switch position {
                 case .offset(let offset): offset.offset
                 case .delivery(let delivery): delivery.start
@@ -75,7 +76,7 @@ package struct GroupActUndo {
         of group: String,
         by principal: String?,
         token: ReplyToken,
-        now: Int64
+        now: Uptime
     ) -> GroupEffects {
         var effects = GroupEffects()
         let caller = Caller(token: token, failure: GroupReply.undo(code:))
@@ -97,8 +98,8 @@ package struct GroupActUndo {
     }
 
     /// Per partition, the first job that an undo could still give back to a share group.
-    package func firstKeptJobs(of group: String) -> [PartitionID: Int64] {
-        var starts: [(PartitionID, Int64)] = []
+    package func firstKeptJobs(of group: String) -> [PartitionID: Offset] {
+        var starts: [(PartitionID, Offset)] = []
         for (partition, position) in acts.unexpired(of: group).flatMap(\.positions) {
             switch position {
             case .delivery(let state): starts.append((partition.id, state.start))
@@ -132,7 +133,7 @@ package struct GroupActUndo {
         _ token: ReplyToken,
         _ effects: inout GroupEffects
     ) throws(MetadataError) {
-        let (group, time) = (restoration.act.group, context.wallMilliseconds())
+        let (group, time) = (restoration.act.group, context.clusterTime())
         var own = acts.begin(.undo, of: group, by: requester)
         var records: [CoordinatorRecord] = []
         var growth = 0

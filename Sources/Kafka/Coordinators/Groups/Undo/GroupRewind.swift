@@ -1,10 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
-
-#if CHRONIK_PLANT
 import Platform
-#endif
 
 /// Saves the positions that a log start passes, and takes groups back to them; must not outlive the
 /// shard.
@@ -93,7 +90,7 @@ package struct GroupRewind {
         _ group: String,
         in scope: RewindScope,
         token: ReplyToken,
-        now: Int64
+        now: Uptime
     ) -> GroupEffects {
         var effects = GroupEffects()
         let caller = Caller(token: token, failure: GroupReply.undo(code:))
@@ -175,7 +172,7 @@ package struct GroupRewind {
 
     private func addOffsets(
         in scope: RewindScope,
-        returning ranges: [Range<Int64>],
+        returning ranges: [Range<Offset>],
         to change: inout Change
     ) {
         let (group, id, name) = (change.summary.group, scope.topicID, name(of: scope.topicID))
@@ -198,7 +195,7 @@ package struct GroupRewind {
             }
             guard let slot = current.slots[partition.index] else { continue }
             change.isConcerned = true
-            var target = offset.returning(to: id, at: context.wallMilliseconds())
+            var target = offset.returning(to: id, at: context.clusterTime())
             if target.offset < range.lowerBound {
                 (target.offset, target.leaderEpoch, target.metadata) = (range.lowerBound, -1, "")
             }
@@ -242,7 +239,7 @@ package struct GroupRewind {
         }
         if let deletion {
             let last = slot.entries.map(\.position).max() ?? 0
-            let entry = OffsetTable.Entry(offset: target, position: last &+ 1)
+            let entry = OffsetTable.Entry(offset: target, position: Offset(last.rawValue &+ 1))
             let action = KeptOffsetChange.Action.offset(
                 partition: key.id.index,
                 entry,
@@ -302,7 +299,7 @@ package struct GroupRewind {
     private func removeMembers(
         of id: String,
         for caller: Caller,
-        now: Int64,
+        now: Uptime,
         _ effects: inout GroupEffects,
         then next: @escaping DecisionQueue.Decision
     ) {

@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import Platform
 
 /// One record of ``KeptOffsets``; from feature level 4 on.
 struct KeptOffsetChange {
@@ -19,8 +20,7 @@ struct KeptOffsetChange {
         /// The id of the act that deleted the topic.
         let act: Int64
         let stage: Stage
-        /// Milliseconds since 1970.
-        var time: Int64 = 0
+        var time: ClusterTime = 0
     }
 
     enum Action {

@@ -1,10 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
-
-#if CHRONIK_PLANT
 import Platform
-#endif
 
 /// The offsets in deleted topics that are kept for undo, hidden from clients; they change only by
 /// replay.
@@ -185,7 +182,7 @@ final class KeptOffsets {
 
     /// The records that give the groups their offsets back; a newer one in the topic stays.
     func restoreRecords(of id: KafkaUUID, act: Int64, as name: String) -> [CoordinatorRecord] {
-        let now = context.wallMilliseconds()
+        let now = context.clusterTime()
         var records: [CoordinatorRecord] = []
         for group in returningGroups(in: id) {
             #if CHRONIK_PLANT
@@ -213,7 +210,7 @@ final class KeptOffsets {
 
     /// The records that drop the offsets of final acts.
     var finalRecords: [CoordinatorRecord] {
-        let (image, now) = (context.image(), context.wallMilliseconds())
+        let (image, now) = (context.image(), context.clusterTime())
         return statuses.sortedByTopic.flatMap { id, status -> [CoordinatorRecord] in
             guard image.undo.isFinal(status.act) else { return [] }
             // A leader whose metadata lagged behind an undo may have moved offsets that are in use.

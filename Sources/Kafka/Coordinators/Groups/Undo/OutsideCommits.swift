@@ -1,3 +1,6 @@
+import KafkaProtocol
+import Platform
+
 /// Decides which act saves a commit from outside an empty group; only the leader has this state.
 ///
 /// Tools that reset offsets and consumers that assign their own partitions send the same request. So
@@ -11,7 +14,9 @@ struct OutsideCommits {
         let new: CommittedOffset
 
         var distance: Int64 {
-            let (difference, overflows) = new.offset.subtractingReportingOverflow(old?.offset ?? 0)
+            let (difference, overflows) = new.offset.rawValue.subtractingReportingOverflow(
+                old?.offset.rawValue ?? 0
+            )
             return overflows ? .max : Int64(clamping: difference.magnitude)
         }
     }
@@ -19,7 +24,7 @@ struct OutsideCommits {
     private struct Run {
         /// The numbers of its acts; `nil` once it counts as a consumer's.
         var acts: [Int64]? = []
-        var lastTime: Int64
+        var lastTime: Uptime
     }
 
     /// Forward commits of a run that are acts of their own.
@@ -42,7 +47,7 @@ struct OutsideCommits {
         by requester: Requester,
         isBusy: Bool,
         in acts: PositionActs,
-        now: Int64
+        now: Uptime
     ) -> [CoordinatorRecord] {
         let isBackward = moves.contains { $0.new.offset < $0.old?.offset ?? .min }
         var run = Run(lastTime: now)
@@ -110,7 +115,7 @@ struct OutsideCommits {
         merged[group] = nil
     }
 
-    mutating func removeIdleRuns(now: Int64) {
+    mutating func removeIdleRuns(now: Uptime) {
         runs = runs.mapValues { $0.filter { now - $1.lastTime < Self.runTimeout } }
             .filter { !$1.isEmpty }
         runCount = runs.values.reduce(0) { $0 + $1.count }

@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaMessages
+import Platform
 
 /// The offsets that groups had when an act moved a log start past them; they change only by replay.
 ///

@@ -1,6 +1,8 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
+import Platform
 
 /// The party that changes a group's positions from outside the group.
 package struct Requester: Sendable {
@@ -18,11 +20,11 @@ package struct Requester: Sendable {
 /// A share group's state in one partition, as that partition's leader reports it.
 package struct SavedDelivery: Sendable, Equatable {
     /// The first offset that is not settled.
-    package let start: Int64
+    package let start: Offset
     /// The encoded `ShareProgress`; `nil` if it was too large to save.
     package let progress: ByteSlice?
 
-    package init(start: Int64, progress: ByteSlice?) {
+    package init(start: Offset, progress: ByteSlice?) {
         self.start = start
         self.progress = progress
     }
@@ -67,8 +69,7 @@ package struct PositionAct: Sendable, Equatable {
     package let kind: Kind
     package let isOfShareGroup: Bool
     package let principal: String?
-    /// Milliseconds since 1970.
-    package let time: Int64
+    package let time: ClusterTime
     /// By how many offsets it moved the group; `.max` unless it is the reset of a consumer group.
     var distance = Int64.max
     var positions: [PartitionKey: Position] = [:]
@@ -189,7 +190,7 @@ extension PositionAct.Position: BinaryCodable {
 extension SavedDelivery: BinaryCodable {
     package static let layout = Layout(
         Self.init,
-        fields: Field(\.start, as: .standard.nonNegative),
+        fields: Field(\.start, as: Int64.layout.nonNegative.typed(as: Offset.self)),
         Field(\.progress, as: copy)
     )
 
@@ -211,7 +212,7 @@ extension CommittedOffset: BinaryCodable {
         Field(\.topicID)
     )
 
-    func returning(to topicID: KafkaUUID, at time: Int64) -> CommittedOffset {
+    func returning(to topicID: KafkaUUID, at time: ClusterTime) -> CommittedOffset {
         CommittedOffset(
             offset: offset,
             leaderEpoch: leaderEpoch,

@@ -1,10 +1,8 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
-
-#if CHRONIK_PLANT
+import KafkaProtocol
 import Platform
-#endif
 
 /// The acts on the positions of a shard's groups; they change only by replay.
 ///
@@ -37,7 +35,7 @@ final class PositionActs {
 
     // MARK: The log
 
-    func noteReplay(of offset: Int64) { lastNumber = max(lastNumber, offset) }
+    func noteReplay(of offset: Offset) { lastNumber = max(lastNumber, offset.rawValue) }
 
     func replay(
         _ part: PositionAct?,
@@ -45,7 +43,7 @@ final class PositionActs {
         of group: String,
         current: (PositionAct.PartitionKey) -> CommittedOffset?
     ) {
-        noteReplay(of: number)
+        lastNumber = max(lastNumber, number)
         var acts = self[group]
         let old = acts.firstIndex { $0.number == number }.map { acts.remove(at: $0) }
         if var act = part {
@@ -85,7 +83,7 @@ final class PositionActs {
             kind: kind,
             isOfShareGroup: isShareGroup,
             principal: requester.principal,
-            time: context.wallMilliseconds()
+            time: context.clusterTime()
         )
     }
 
@@ -121,7 +119,7 @@ final class PositionActs {
             retention > 0
         else { return [] }
         guard context.mayExpire(retention) else { return acts }
-        let now = context.wallMilliseconds()
+        let now = context.clusterTime()
         return acts.filter { $0.time > now - retention }
     }
 

@@ -1,4 +1,5 @@
 import Bytes
+import Platform
 import Synchronization
 
 /// Whether a coordinator can keep another act of a group; the raw values are on the wire.
@@ -11,14 +12,13 @@ package enum PositionCapacity: UInt8, Sendable, BinaryCodable {
 
 /// Remembers for the health that a node's coordinators dropped saved positions before their time.
 package final class DroppedPositions: Sendable {
-    private let time = Mutex<Int64?>(nil)
+    private let time = Mutex<ClusterTime?>(nil)
 
     package init() {}
 
-    /// Milliseconds since 1970.
-    package var lastTime: Int64? { time.withLock { $0 } }
+    package var lastTime: ClusterTime? { time.withLock { $0 } }
 
-    func note(at now: Int64) { time.withLock { $0 = now } }
+    func note(at now: ClusterTime) { time.withLock { $0 = now } }
 }
 
 extension GroupSettings {

@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// All that a shard saves for undo, and the records by which it does so.
 ///
@@ -47,7 +48,7 @@ final class PositionHistory {
         before commit: OffsetStore.Commit,
         of group: String,
         by requester: Requester?,
-        now: Int64
+        now: Uptime
     ) -> [CoordinatorRecord] {
         let displaced = commit.displacedTopics
         let records = displaced.isEmpty ? [] : kept.keepRecords(of: group, in: displaced)
@@ -110,7 +111,7 @@ final class PositionHistory {
     // MARK: Limits
 
     /// Drops what has expired or is final; only while the clock can be trusted.
-    func removeExpired(now: Int64, _ effects: inout GroupEffects) {
+    func removeExpired(now: Uptime, _ effects: inout GroupEffects) {
         outsideCommits.removeIdleRuns(now: now)
         let records =
             kept.keepAll() + kept.finalRecords + overtaken.finalRecords + acts.expiredTombstones
@@ -131,7 +132,7 @@ final class PositionHistory {
         records += kept.lossRecords(freeing: bytes)
         guard !records.isEmpty else { return }
         isYielding = true
-        settings.droppedPositions.note(at: context.wallMilliseconds())
+        settings.droppedPositions.note(at: context.clusterTime())
         context.write(records, &effects) { [unowned self, records] code, _, _ in
             isYielding = false
             if code == .none { context.observer?.observe(.yielded(acts: records.count), of: "") }

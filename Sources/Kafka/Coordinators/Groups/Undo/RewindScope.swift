@@ -1,14 +1,15 @@
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 
 /// The log starts that an act is about to give some partitions of its topic.
 package struct StartMove: Sendable, BinaryCodable {
     package let act: Int64
     package let topicID: KafkaUUID
-    package var starts: [Int32: Int64]
+    package var starts: [Int32: Offset]
 
-    package init(act: Int64, topicID: KafkaUUID, starts: [Int32: Int64]) {
+    package init(act: Int64, topicID: KafkaUUID, starts: [Int32: Offset]) {
         (self.act, self.topicID, self.starts) = (act, topicID, starts)
     }
 
@@ -19,7 +20,7 @@ package struct StartMove: Sendable, BinaryCodable {
 package struct RewindScope: Sendable, BinaryCodable {
     package enum Subject: Sendable, BinaryCodable {
         /// The offsets that return, by partition.
-        case records([Range<Int64>])
+        case records([Range<Offset>])
         /// A whole topic, under a name that another topic may have had.
         case topic(name: String)
 

@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// Restores the positions of a shard's groups in a topic that an undo is about to show; must not
 /// outlive the shard.
@@ -61,7 +62,7 @@ package struct TopicPositionUndo {
         }
         for (group, entries) in liveGroups(of: act) { sources[group, default: []] += entries }
         let groups = sources.keys.filter { shard.shareGroups[$0] == nil }.sorted()
-        let time = shard.context.wallMilliseconds()
+        let time = shard.context.clusterTime()
         let records = groups.flatMap { group -> [CoordinatorRecord] in
             guard let copy else { return [] }
             let copied = (sources[group] ?? []).compactMap { index, entry -> CoordinatorRecord? in
@@ -96,7 +97,7 @@ package struct TopicPositionUndo {
         of id: String,
         for act: UndoAct,
         token: ReplyToken,
-        now: Int64
+        now: Uptime
     ) -> GroupEffects {
         var effects = GroupEffects()
         let (groups, caller) = (shard.shareGroups, Caller(token: token) { .undo(code: $0) })

@@ -17,7 +17,7 @@ struct TokenListing: FollowedState {
         switch scope.occasion {
         case .round, .lastStep: detail = nil
         case .copyBack:
-            let now = scope.context.loop.clock.wallMilliseconds
+            let now = ClusterTime(scope.context.loop.clock.wall.rawValue)
             let hasTokens =
                 scope.context.image.delegationTokens.count { !$0.hasExpired(at: now) } > 0
             detail = hasTokens ? "this cluster's delegation tokens do not work on the source" : nil

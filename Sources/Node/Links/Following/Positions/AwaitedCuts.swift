@@ -10,7 +10,7 @@ actor AwaitedCuts<State: Sendable>: LoopActor {
         /// The newest state whose cut is reached, and the partitions that this cut left out.
         var reached: (state: State, leaderless: [TopicPartition])?
         /// The ends of that cut.
-        var ends: [TopicPartition: Int64] = [:]
+        var ends: [TopicPartition: Offset] = [:]
         /// The hold-ups of the newest cut; empty if no cut is waiting.
         var holdUps: [SourceCut.HoldUp] = []
         var reports: [TopicPartition: MirrorReport] = [:]
@@ -19,7 +19,7 @@ actor AwaitedCuts<State: Sendable>: LoopActor {
     private struct Entry {
         var state: State
         let cut: SourceCut
-        let time: Int64
+        let time: MonotonicTime
     }
 
     private static var maxCount: Int { 8 }
@@ -31,7 +31,7 @@ actor AwaitedCuts<State: Sendable>: LoopActor {
     init(on loop: EventLoop) { self.loop = loop }
 
     func add(_ state: State, _ cut: SourceCut) {
-        entries.append(Entry(state: state, cut: cut, time: loop.clock.monotonicNanoseconds))
+        entries.append(Entry(state: state, cut: cut, time: loop.clock.monotonic))
         guard entries.count > Self.maxCount else { return }
         func gap(_ index: Int) -> Int64 { entries[index + 1].time - entries[index - 1].time }
         entries.remove(at: (1..<Self.maxCount).min { gap($0) < gap($1) } ?? 1)

@@ -38,7 +38,7 @@ struct CutReader {
         return try await OffsetLookup(.latest, readCommitted: readCommitted, in: client)
             .results(of: partitions, retryTimeout: 0).mapValues { result in
                 switch result {
-                case .success(let end): .end(end)
+                case .success(let end): .end(Offset(end))
                 case .failure(let error):
                     error.code == .leaderNotAvailable ? .leaderless : .unknown(message(of: error))
                 }

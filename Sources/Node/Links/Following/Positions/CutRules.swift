@@ -6,16 +6,16 @@ import Platform
 struct CutRules {
     /// How far one partition must be copied.
     enum Goal: Sendable, Equatable {
-        case end(Int64)
+        case end(Offset)
         /// A transaction below this end may have committed its offsets, and lack its marker here.
-        case afterTransactions(below: Int64)
+        case afterTransactions(below: Offset)
         /// The source itself reports no leader, so nobody writes to the partition.
         case leaderless
         case unknown(String)
 
         var isFinal: Bool { if case .end = self { true } else { false } }
 
-        var end: Int64? {
+        var end: Offset? {
             switch self {
             case .end(let end), .afterTransactions(let end): end
             case .leaderless, .unknown: nil
@@ -79,7 +79,7 @@ struct CutRules {
         of id: TopicPartition,
         in known: MirroredTopic?,
         _ report: MirrorReport?,
-        _ end: Int64
+        _ end: Offset
     ) -> String? {
         guard let known, let report else { return "\(id) has no leader here" }
         // A source that was truncated writes other records at offsets that the mirror has.

@@ -73,7 +73,7 @@ actor FollowedPositions: LoopActor, FollowedState {
         // The last step of a promotion has the other topics.
         var topics = reading.topics.filter { $0.mirror.state == .mirroring }
         var found = reading.unknowns(in: scope).filter { $0.resolution == .waiting }
-        var (progress, ends) = (Progress(reports: reading.reports), [TopicPartition: Int64]())
+        var (progress, ends) = (Progress(reports: reading.reports), [TopicPartition: Offset]())
         if groups.contains(where: PositionRules(topics: topics).differs) {
             let cut = try await SourceCut(in: scope)
             // Deleting a topic on the source also deletes its offsets.
@@ -109,7 +109,7 @@ actor FollowedPositions: LoopActor, FollowedState {
 
     private func remember(_ reading: PositionReading) async -> [PositionRules.Group] {
         let groups = memory.groups(of: reading)
-        memory.remember(reading, now: loop.clock.monotonicNanoseconds)
+        memory.remember(reading, now: loop.clock.monotonic)
         await cuts.update { PositionMemory.lower(&$0, to: reading.source) }
         return groups
     }

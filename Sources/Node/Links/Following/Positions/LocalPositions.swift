@@ -85,7 +85,7 @@ struct LocalCoordinators: Sendable {
         return found
     }
 
-    private func ask(_ node: Int32, _ query: PositionQuery) async -> ShardPositions? {
+    private func ask(_ node: NodeID, _ query: PositionQuery) async -> ShardPositions? {
         guard node != cluster.nodeID else { return await server.read(query) }
         return try? await cluster.network?.send(
             MirroredPositionServer.readCall,
@@ -139,7 +139,7 @@ struct LocalCoordinators: Sendable {
         return calls.filter { !$0.isEmpty }
     }
 
-    private func send(_ request: PositionImport, to node: Int32) async -> [ErrorCode] {
+    private func send(_ request: PositionImport, to node: NodeID) async -> [ErrorCode] {
         guard node != cluster.nodeID else { return await server.perform(request) }
         guard node >= 0,
             let codes = try? await cluster.network?.send(

@@ -38,7 +38,7 @@ struct PendingStarts: Sendable {
         guard reading.local.unread.isEmpty else { return [] }
         let rules = PositionRules(topics: reading.topics)
         return starts.sorted { $0.key < $1.key }.map { partition, start in
-            let needed = reading.local.groups.compactMap { id, local -> Int64? in
+            let needed = reading.local.groups.compactMap { id, local -> Offset? in
                 guard let here = local.positions[partition]?.offset,
                     rules.follows(local, in: partition)
                 else { return nil }

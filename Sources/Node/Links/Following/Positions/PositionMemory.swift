@@ -10,7 +10,7 @@ struct PositionMemory {
     /// A group's commits here that the link has overwritten.
     private struct Overwrites {
         var count: Int
-        var last: Int64
+        var last: MonotonicTime
     }
 
     /// How long a group is reported after its commits were overwritten twice.
@@ -48,7 +48,7 @@ struct PositionMemory {
         return group
     }
 
-    mutating func remember(_ reading: PositionReading, now: Int64) {
+    mutating func remember(_ reading: PositionReading, now: MonotonicTime) {
         overwrites = overwrites.filter { now - $0.value.last < Self.overwriteTime }
         for group in reading.groups where group.local.use == .neverJoined {
             guard let before = last.local[group.id], last.source.groups[group.id] != nil,
@@ -95,7 +95,7 @@ struct PositionMemory {
     /// Their outputs came after the cut, and the positions of the cut would not produce them again.
     func lacksInput(
         of snapshot: Snapshot,
-        before ends: [TopicPartition: Int64],
+        before ends: [TopicPartition: Offset],
         by reports: [TopicPartition: MirrorReport]
     ) -> Bool {
         guard reports.values.contains(where: { $0.gap != nil }) else { return false }

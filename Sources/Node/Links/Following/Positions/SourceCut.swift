@@ -17,11 +17,11 @@ actor SourceCut: LoopActor {
 
     nonisolated let loop: EventLoop
     /// As first read; without the partitions whose leaders did not respond.
-    nonisolated let ends: [TopicPartition: Int64]
+    nonisolated let ends: [TopicPartition: Offset]
     /// The topics that the link mirrors or is to mirror, as the source listed them after the state
     /// was read.
     nonisolated let topics: [SourceTopic]
-    private let readAt: Int64
+    private let readAt: MonotonicTime
     /// The time from the first reading of the goals to the last.
     private var age: Int64 = 0
     private var goals: [TopicPartition: CutRules.Goal]
@@ -33,7 +33,7 @@ actor SourceCut: LoopActor {
         let reader = CutReader(client: scope.source.client)
         let goals = try await reader.goals(of: topics.flatMap(\.partitionIDs))
         (self.loop, self.topics, self.goals) = (loop, topics, goals)
-        readAt = loop.clock.monotonicNanoseconds
+        readAt = loop.clock.monotonic
         ends = goals.compactMapValues(\.end)
     }
 
@@ -45,7 +45,7 @@ actor SourceCut: LoopActor {
                 .goals(of: open.keys.sorted(), after: open)
         else { return }
         goals.merge(later) { old, new in old.isFinal ? old : new }
-        age = loop.clock.monotonicNanoseconds - readAt
+        age = loop.clock.monotonic - readAt
     }
 
     /// Empty once the mirrors have reached the cut.

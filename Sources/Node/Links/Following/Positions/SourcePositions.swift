@@ -115,7 +115,7 @@ struct SourcePositionReader {
                 try ClientError.check(entry.errorCode, "the offsets in topic \(topic.name)")
                 guard entry.committedOffset >= 0 else { continue }
                 positions[PartitionID(topic: id, index: entry.partitionIndex)] =
-                    GroupOffset(entry.committedOffset, metadata: entry.metadata ?? "")
+                    GroupOffset(Offset(entry.committedOffset), metadata: entry.metadata ?? "")
             }
         }
         return positions

@@ -187,7 +187,7 @@ struct DeliveryImporter: NodeCallHandler {
             }
             var partition = AlterShareGroupOffsetsRequest.AlterShareGroupOffsetsRequestPartition()
             partition.partitionIndex = position.partition.partition
-            partition.startOffset = position.offset
+            partition.startOffset = position.offset.rawValue
             request.topics[request.topics.count - 1].partitions.append(partition)
         }
         guard !request.topics.isEmpty else { return .none }
@@ -203,5 +203,5 @@ struct DeliveryImporter: NodeCallHandler {
 
 extension ShareProgress {
     /// Outside a partition, where a state has no epoch.
-    init(start: Int64) { self.init(stateEpoch: 0, start: start) }
+    init(start: Offset) { self.init(stateEpoch: 0, start: start) }
 }

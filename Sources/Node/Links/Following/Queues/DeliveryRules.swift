@@ -9,7 +9,7 @@ struct QueuePartition: Sendable {
     let name: TopicPartition
     let id: SharePartitionID
     /// The offsets that the mirror holds.
-    let offsets: Range<Int64>
+    let offsets: Range<Offset>
     /// The source's state, within the mirror's end.
     let wanted: ShareProgress
     /// `nil` if the group has not started here.
@@ -204,7 +204,7 @@ struct DeliveryRules {
 
     /// A mirror holds a queue's jobs only while it has their state, so not before the first import,
     /// and not between a reset at the source and its undo.
-    func compacted(_ partition: QueuePartition, before end: Int64) -> Difference? {
+    func compacted(_ partition: QueuePartition, before end: Offset) -> Difference? {
         let start = partition.offsets.lowerBound
         let count = ShareProgress(start: max(start, end)).settledCount(
             aheadOf: partition.wanted,

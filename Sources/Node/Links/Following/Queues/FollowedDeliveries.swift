@@ -33,7 +33,7 @@ actor FollowedDeliveries: LoopActor, FollowedState {
     private let awaited: AwaitedCuts<States>
     /// The state that was last imported, or found to agree.
     private var followed: [String: [SharePartitionID: QueuePartition]] = [:]
-    private var refusedAt: Int64?
+    private var refusedAt: MonotonicTime?
 
     init(on loop: EventLoop) {
         self.loop = loop
@@ -164,7 +164,7 @@ actor FollowedDeliveries: LoopActor, FollowedState {
         )
         var states = SourceDeliveries.States()
         do { states = try await source.read(group) } catch { return .failure(error) }
-        let (now, isRound) = (loop.clock.monotonicNanoseconds, scope.occasion == .round)
+        let (now, isRound) = (loop.clock.monotonic, scope.occasion == .round)
         let isRefused = refusedAt.map { now - $0 < Self.refusalPause } ?? false
         // Asking Kafka takes a connection, which an idle group is not worth in every round.
         guard !isRound || !isRefused && states.values.contains(where: \.mayHideSettledJobs) else {

@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaProtocol
 import Platform
 
 /// Decides what a link makes of the configuration of one group of its source.
@@ -29,7 +30,7 @@ struct GroupConfigRules {
     /// On the source, where a group that has only a configuration has no type.
     let isShareGroup: Bool
     let image: MetadataImage
-    let nodeID: Int32
+    let nodeID: NodeID
     let staticConfigs: [String: String]
 
     private var subject: String { "group \(group.quotedInput)" }

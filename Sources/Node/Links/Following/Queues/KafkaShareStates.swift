@@ -129,14 +129,16 @@ package struct KafkaShareStates: Sendable {
                 let id = SharePartitionID(topicID: topicID, partition: try reader.read())
                 let code = try reader.readInt16()
                 _ = try reader.readString(flexible: true, nullable: true, field: "ErrorMessage")
-                let (_, start) = (try reader.readInt32(), try reader.readInt64())
+                let (_, start) = (try reader.readInt32(), Offset(try reader.readInt64()))
                 let updates = try readBatches(from: &reader)
                 _ = try reader.readTaggedFields()
                 guard code == 0 else {
                     states[id] = .failure(.errorCode(code, "the source's delivery state"))
                     continue
                 }
-                guard start < ShareProgress.offsetLimit else { throw .invalidLength(start) }
+                guard start < ShareProgress.offsetLimit else {
+                    throw .invalidLength(start.rawValue)
+                }
                 var progress = ShareProgress(start: max(0, start))
                 progress.apply(updates)
                 if start >= 0 { states[id] = .success(progress) }
@@ -151,12 +153,12 @@ package struct KafkaShareStates: Sendable {
     ) throws(MalformedBytes) -> [ShareUpdate] {
         var updates: [ShareUpdate] = []
         for _ in 0..<(try count(&reader)) {
-            let (first, last) = (try reader.readInt64(), try reader.readInt64())
+            let (first, last) = (Offset(try reader.readInt64()), Offset(try reader.readInt64()))
             let (state, deliveries) = (try reader.readInt8(), max(0, try reader.readInt16()))
             _ = try reader.readTaggedFields()
             guard first >= updates.last?.offsets.upperBound ?? 0, first <= last,
                 last < ShareProgress.offsetLimit - 1
-            else { throw .invalidLength(first) }
+            else { throw .invalidLength(first.rawValue) }
             // 2 is acknowledged and 4 archived; a record in any other state is delivered again.
             let outcome: ShareUpdate.Outcome =
                 state == 2 || state == 4 ? .accepted : .released(deliveries: deliveries, due: 0)

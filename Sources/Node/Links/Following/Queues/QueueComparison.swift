@@ -113,7 +113,7 @@ struct QueueComparison: Sendable {
                 let count = ShareProgress(start: partition.offsets.lowerBound)
                     .settledCount(
                         aheadOf: partition.wanted,
-                        from: max(0, starts[partition.name] ?? 0)
+                        from: Offset(max(0, starts[partition.name] ?? 0))
                     )
                 return count > 0 ? rules.notMirrored(count, in: partition.name) : nil
             }

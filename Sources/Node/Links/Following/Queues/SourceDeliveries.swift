@@ -9,7 +9,7 @@ import ShareDelivery
 enum SourceDelivery: Sendable, Equatable {
     case whole(ShareProgress)
     /// The source does not say what is settled beyond the start; `lag` is -1 if it is not known.
-    case start(Int64, lag: Int64)
+    case start(Offset, lag: Int64)
     /// The group has subscribed, but Kafka stores a start only with the first acknowledgement.
     case subscribed
     case unreadable(ClientError)
@@ -81,7 +81,7 @@ struct SourceDeliveries: Sendable {
                     }
                     states[id] = .whole(progress)
                 } else {
-                    let start = min(entry.startOffset, ShareProgress.offsetLimit - 1)
+                    let start = min(Offset(entry.startOffset), ShareProgress.offsetLimit - 1)
                     states[id] = start < 0 ? .subscribed : .start(start, lag: entry.lag)
                 }
             }

@@ -17,7 +17,7 @@ final class FollowedStarts: FollowedState {
     }
 
     private struct Excluded: Equatable {
-        let offsets: [Range<Int64>]
+        let offsets: [Range<Offset>]
         let startTime: Int64?
     }
 

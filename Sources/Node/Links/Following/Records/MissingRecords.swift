@@ -20,12 +20,12 @@ struct MissingRecords: Sendable {
 
     struct Finding: Sendable, Equatable {
         /// Ascending, and not empty.
-        var offsets: [Range<Int64>]
+        var offsets: [Range<Offset>]
         var cause: Cause
 
         /// Leaves out the offsets below `first`; if none remains, that is the cause of all.
-        fileprivate mutating func excuse(before first: Int64, as excuse: Cause) {
-            let rest = offsets.map { $0.clamped(to: first..<Int64.max) }.filter { !$0.isEmpty }
+        fileprivate mutating func excuse(before first: Offset, as excuse: Cause) {
+            let rest = offsets.map { $0.clamped(to: first..<Offset.max) }.filter { !$0.isEmpty }
             if rest.isEmpty { cause = excuse } else if excuse == .unwanted { offsets = rest }
         }
     }
@@ -50,7 +50,7 @@ struct MissingRecords: Sendable {
         by reports: [TopicPartition: MirrorReport],
         of link: ClusterLink,
         at source: SourceCluster,
-        now: Int64
+        now: ClusterTime
     ) async throws(ClientError) {
         unknown = Set(partitions.filter { reports[$0] == nil })
         let passed = partitions.filter { reports[$0]?.missing(from: 0).isEmpty == false }
@@ -73,7 +73,7 @@ struct MissingRecords: Sendable {
         }
     }
 
-    private static func finding(in report: MirrorReport, sourceStart: Int64) -> Finding? {
+    private static func finding(in report: MirrorReport, sourceStart: Offset) -> Finding? {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .sourceUndoNotFollowed { return nil }
         #endif
@@ -90,7 +90,7 @@ struct MissingRecords: Sendable {
         by configs: [SourceConfig],
         _ reports: [TopicPartition: MirrorReport],
         at source: SourceCluster,
-        now: Int64
+        now: ClusterTime
     ) async throws(ClientError) {
         func value(_ key: String) -> String { configs.first { $0.key == key }?.value ?? "" }
         guard value("cleanup.policy").firstRange(of: "delete") != nil else { return }
@@ -111,7 +111,7 @@ struct MissingRecords: Sendable {
         _ position: OffsetLookup.Position,
         of partitions: [TopicPartition],
         at source: SourceCluster
-    ) async throws(ClientError) -> [TopicPartition: Int64] {
+    ) async throws(ClientError) -> [TopicPartition: Offset] {
         guard !partitions.isEmpty else { return [:] }
         let offsets = try await OffsetLookup(position, in: source.client)
             .results(of: partitions, retryTimeout: 0).compactMapValues { try? $0.get() }
@@ -119,7 +119,7 @@ struct MissingRecords: Sendable {
             findings[id] = nil
             unknown.insert(id)
         }
-        return offsets.mapValues { $0 < 0 ? .max : $0 }
+        return offsets.mapValues { $0 < 0 ? .max : Offset($0) }
     }
 
     // MARK: Per topic
@@ -153,7 +153,7 @@ struct MissingRecords: Sendable {
     }
 }
 
-extension [Range<Int64>] {
+extension [Range<Offset>] {
     /// As in "offsets 3 to 7, 10 to 12".
     var text: String {
         "offsets "

@@ -139,7 +139,7 @@ struct TopicFollowing: FollowedState {
         let promoted = left.filter { if case .promoted = $1 { true } else { false } }
         let ends = try await scope.source.ends(of: promoted.flatMap(\.0.partitionIDs))
         return left.map { topic, release in
-            let end = topic.partitionIDs.compactMap { ends[$0]?.end }.saturatedSum
+            let end = topic.partitionIDs.compactMap { ends[$0]?.end.rawValue }.saturatedSum
             return TopicDifferences.released(topic.name, release, sourceEnds: end)
         }
     }

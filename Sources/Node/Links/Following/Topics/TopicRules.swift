@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaProtocol
 import KafkaWire
 import Mirroring
 
@@ -40,7 +41,7 @@ struct TopicRules {
 
     let link: ClusterLink
     let image: MetadataImage
-    let nodeID: Int32
+    let nodeID: NodeID
     let staticConfigs: [String: String]
 
     func plan(for source: [SourceTopic]) -> Plan {

@@ -81,7 +81,7 @@ struct LetterRequeue: ConsoleChange {
         if let scope = try ChangePlan.confirmedScope(in: parameters) {
             let ends = try RecordsPage.offsets(in: scope, name: "plan_id")
             for index in chosen.indices {
-                chosen[index].end(at: ends[chosen[index].partition.partition] ?? 0)
+                chosen[index].end(at: ends[chosen[index].partition.partition]?.rawValue ?? 0)
             }
             // The confirmed survey gets twice the budget, because it must get as far as the plan
             // did.
@@ -91,7 +91,7 @@ struct LetterRequeue: ConsoleChange {
         requests.budget = .init(
             records: factor * maxRecords,
             bytes: factor * maxBytes,
-            deadline: client.cluster.loop.clock.monotonicNanoseconds + Int64(factor) * surveyTimeout
+            deadline: client.cluster.loop.clock.monotonic + Int64(factor) * surveyTimeout
         )
         let survey = try await requeue.survey(Array(chosen.prefix(maxPartitions)))
         return .oldest(survey, whole: whole)
@@ -172,7 +172,7 @@ struct LetterRequeue: ConsoleChange {
 
     func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
         let requeue = Requeue(group, skipsMissing: false, over: requests)
-        let now = client.cluster.loop.clock.monotonicNanoseconds
+        let now = client.cluster.loop.clock.monotonic
         requests.budget = .init(deadline: now + Self.sendTimeout)
         var failure: ConsoleError?
         do {

@@ -62,8 +62,8 @@ struct OffsetReset: ConsoleChange {
         let rows = steps.map { step in
             JSONValue.object([
                 "partition": .integer(step.partition.partition),
-                "current_offset": .offset(step.old),
-                "new_offset": .offset(step.new), "lag": .integer(step.lag),
+                "current_offset": .offset(step.old.map(Offset.init(_:))),
+                "new_offset": .offset(Offset(step.new)), "lag": .integer(step.lag),
             ])
         }
         return .object([
@@ -86,7 +86,7 @@ struct OffsetReset: ConsoleChange {
             do throws(ConsoleError) {
                 let id = TopicPartition(topic: topic.name, partition: index)
                 guard let found = try bounds[index]?.get(),
-                    let step = SeekStep(id, in: found, from: current[id], to: target)
+                    let step = SeekStep(id, in: found, from: current[id]?.rawValue, to: target)
                 else { continue }
                 steps.append(step)
             } catch {

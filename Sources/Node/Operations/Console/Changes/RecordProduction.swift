@@ -30,7 +30,7 @@ struct RecordProduction: ConsoleChange {
         let value =
             try await Self.bytes(of: "value", or: source?.value, parameters, topic.name, client)
         let headers = try Self.headers(parameters, source: source)
-        let (now, count) = (client.cluster.loop.clock.wallMilliseconds, topic.partitions.count)
+        let (now, count) = (client.cluster.loop.clock.wall.rawValue, topic.partitions.count)
         // The source's producer may have another partitioner, and a key must stay in its partition.
         let kept = source.flatMap { $0.key == key ? Int($0.partition) : nil }
         let usual =
@@ -66,7 +66,7 @@ struct RecordProduction: ConsoleChange {
             return nil
         }
         return try await StoredRecord.read(
-            offset: Int64(parameters.integer("source_offset")),
+            offset: Offset(Int64(parameters.integer("source_offset"))),
             of: Int32(parameters.integer("source_partition", in: 0...topic.partitions.count - 1)),
             in: topic,
             client: client

@@ -13,11 +13,11 @@ import Security
 struct TopicReassignment: ConsoleChange {
     private struct Move {
         let id: TopicPartition
-        let from: [Int32]
-        let to: [Int32]
+        let from: [NodeID]
+        let to: [NodeID]
 
-        var added: [Int32] { to.filter { !from.contains($0) } }
-        var removed: [Int32] { from.filter { !to.contains($0) } }
+        var added: [NodeID] { to.filter { !from.contains($0) } }
+        var removed: [NodeID] { from.filter { !to.contains($0) } }
     }
 
     private let topic: String
@@ -71,19 +71,19 @@ struct TopicReassignment: ConsoleChange {
         in topic: MetadataImage.Topic,
         _ parameters: ConsoleParameters,
         _ client: ConsoleClient
-    ) async throws(ConsoleError) -> ([Int32: [Int32]], goal: String) {
+    ) async throws(ConsoleError) -> ([Int32: [NodeID]], goal: String) {
         guard parameters.has("nodes") != parameters.has("replication_factor") else {
             throw ConsoleError(400, "give either replication_factor or nodes")
         }
         let known = client.cluster.nodeIDs
         if parameters.has("nodes") {
             let nodes = try parameters.list("nodes", of: "ids among \(list(known))") { value in
-                known.first { Int64($0) == value.integerValue }
+                known.first { Int64($0.rawValue) == value.integerValue }
             }
             guard !nodes.isEmpty, Set(nodes).count == nodes.count else {
                 throw ConsoleError(400, "nodes must name at least one node, and none twice")
             }
-            var targets: [Int32: [Int32]] = [:]
+            var targets: [Int32: [NodeID]] = [:]
             for partition in partitions {
                 // The nodes take turns as the preferred leader.
                 let first = Int(partition) % nodes.count
@@ -146,7 +146,7 @@ struct TopicReassignment: ConsoleChange {
     }
 
     private static func warnings(about moves: [Move], _ client: ConsoleClient) -> [String] {
-        func racks(_ nodes: [Int32]) -> Int {
+        func racks(_ nodes: [NodeID]) -> Int {
             Set(nodes.compactMap { client.image.broker($0)?.rack }).count
         }
         func warning(_ text: String, where applies: (Move) -> Bool) -> String? {
@@ -169,7 +169,7 @@ struct TopicReassignment: ConsoleChange {
         ].compactMap(\.self)
     }
 
-    private static func list(_ nodes: [Int32]) -> String {
+    private static func list(_ nodes: [NodeID]) -> String {
         nodes.map { "\($0)" }.joined(separator: ", ")
     }
 
@@ -183,7 +183,7 @@ struct TopicReassignment: ConsoleChange {
             let added = moves.filter { $0.added.contains(node) }
             let removed = moves.filter { $0.removed.contains(node) }
             return JSONValue.object([
-                "id": .integer(node), "added": .integer(added.count),
+                "id": .node(node), "added": .integer(added.count),
                 "added_bytes": bytes(added.map { statistics[$0.id]?.leader }),
                 "removed": .integer(removed.count),
                 "removed_bytes": bytes(removed.map { statistics[$0.id]?.replicas[node] }),
@@ -199,7 +199,9 @@ struct TopicReassignment: ConsoleChange {
         entry.name = topic
         entry.partitions = moves.map { move in
             var partition = AlterPartitionReassignmentsRequest.ReassignablePartition()
-            (partition.partitionIndex, partition.replicas) = (move.id.partition, move.to)
+            (partition.partitionIndex, partition.replicas) = (
+                move.id.partition, move.to.map(\.rawValue)
+            )
             return partition
         }
         var request = AlterPartitionReassignmentsRequest()

@@ -21,7 +21,7 @@ struct TopicTruncation: ConsoleChange {
 
     private let topic: MetadataImage.Topic
     /// The offsets to delete, by partition; no range is empty.
-    private let deleted: [Int32: Range<Int64>]
+    private let deleted: [Int32: Range<Offset>]
     let plan: ChangePlan
 
     var undoSubject: ActSummary.Subject? { .topic(topic.name) }
@@ -33,12 +33,12 @@ struct TopicTruncation: ConsoleChange {
         let isDryRun = try parameters.flag("dry_run")
         let (target, extent) = try Self.target(parameters)
         var ranges = try await Self.offsets(before: target, in: partitions, of: topic, client)
-        var starts = ranges.map(\.upperBound)
+        var starts = ranges.map(\.upperBound.rawValue)
         var planned = Self.total(ranges)
         if !isDryRun, let scope = try ChangePlan.confirmedScope(in: parameters) {
             starts = scope.split(separator: "-").compactMap { Int64($0) }
             planned = starts.popLast() ?? 0
-            ranges = zip(ranges, starts).map { $0.clamped(to: 0..<$1) }
+            ranges = zip(ranges, starts).map { $0.clamped(to: 0..<Offset($1)) }
         }
         guard Self.total(ranges) <= planned else {
             throw ConsoleError(
@@ -104,7 +104,7 @@ struct TopicTruncation: ConsoleChange {
         in partitions: [Int32],
         of topic: MetadataImage.Topic,
         _ client: ConsoleClient
-    ) async throws(ConsoleError) -> [Range<Int64>] {
+    ) async throws(ConsoleError) -> [Range<Offset>] {
         let time: Int64? = if case .time(let time) = target { time } else { nil }
         let all = await client.bounds(of: partitions, in: topic, time: time)
         return try partitions.map { index throws(ConsoleError) in
@@ -119,7 +119,9 @@ struct TopicTruncation: ConsoleChange {
                         + "partition, or delete all records"
                 )
             }
-            return bounds.start..<max(bounds.start, target.offset(in: bounds) ?? bounds.start)
+            return Offset(
+                bounds.start
+            )..<Offset(max(bounds.start, target.offset(in: bounds) ?? bounds.start))
         }
     }
 
@@ -137,14 +139,14 @@ struct TopicTruncation: ConsoleChange {
 
     /// Warnings about the groups that have not processed the records.
     private static func skips(
-        _ deleted: [Int32: Range<Int64>],
+        _ deleted: [Int32: Range<Offset>],
         of topic: MetadataImage.Topic,
         _ client: ConsoleClient
     ) async -> [String] {
         let (groups, isComplete) = await GroupPages(client: client).readers(of: topic.name)
         let lines = groups.compactMap { group -> String? in
             let unread = group.partitions.filter { $0.id.topic == topic.name }.compactMap {
-                deleted[$0.id.partition]?.clamped(to: $0.committedOffset..<Int64.max)
+                deleted[$0.id.partition]?.clamped(to: $0.committedOffset..<Offset.max)
             }
             return unread.allSatisfy(\.isEmpty)
                 ? nil : "The group \(group.summary.id.wireText) would skip up to \(count(unread))."
@@ -153,12 +155,12 @@ struct TopicTruncation: ConsoleChange {
         return abridged(lines, "group") + (isComplete ? [] : [unknown])
     }
 
-    private static func count(_ ranges: [Range<Int64>]) -> String {
+    private static func count(_ ranges: [Range<Offset>]) -> String {
         counted(total(ranges), "record")
     }
 
-    private static func total(_ ranges: [Range<Int64>]) -> Int64 {
-        ranges.reduce(0) { $0 &+ $1.upperBound &- $1.lowerBound }
+    private static func total(_ ranges: [Range<Offset>]) -> Int64 {
+        ranges.reduce(0) { $0 &+ $1.upperBound.rawValue &- $1.lowerBound.rawValue }
     }
 
     private static func abridged(_ lines: [String], _ noun: String) -> [String] {
@@ -170,7 +172,8 @@ struct TopicTruncation: ConsoleChange {
         let results = await client.askLeaders(of: deleted.keys.sorted(), in: topic) { leader, led in
             var starts: [TopicPartition: Int64] = [:]
             for index in led {
-                starts[.init(topic: topic.name, partition: index)] = deleted[index]?.upperBound
+                starts[.init(topic: topic.name, partition: index)] =
+                    deleted[index]?.upperBound.rawValue
             }
             let request = DeleteRecordsRequest(
                 before: starts,

@@ -4,12 +4,12 @@ import ReplicaPlanning
 /// Tracks which moves of a plan wait, which run, and which start next.
 struct MoveQueue {
     /// The targets of the moves that are under way, including those of an earlier run.
-    private(set) var running: [TopicPartition: [Int32]]
+    private(set) var running: [TopicPartition: [NodeID]]
     private var waiting: [PartitionMove]
     private let limit: Int
     let total: Int
 
-    init(_ moves: [PartitionMove], running: [TopicPartition: [Int32]], limit: Int) {
+    init(_ moves: [PartitionMove], running: [TopicPartition: [NodeID]], limit: Int) {
         self.running = running
         self.limit = limit
         // Reversed, so that the next move is the cheap one to remove.
@@ -35,7 +35,7 @@ struct MoveQueue {
     }
 
     /// Removes the moves that the cluster no longer lists, and returns their targets.
-    mutating func end(allBut listed: some Sequence<TopicPartition>) -> [TopicPartition: [Int32]] {
+    mutating func end(allBut listed: some Sequence<TopicPartition>) -> [TopicPartition: [NodeID]] {
         let listed = Set(listed)
         let ended = running.filter { !listed.contains($0.key) }
         running = running.filter { listed.contains($0.key) }

@@ -36,14 +36,14 @@ struct MoveRun {
     private let context: CommandContext
     private let reassignments: Reassignments
     private var throttle: MoveThrottle
-    private(set) var running: [TopicPartition: [Int32]] = [:]
+    private(set) var running: [TopicPartition: [NodeID]] = [:]
     /// Where the replicas are once the running moves are complete.
     private(set) var partitions: [ReplicaLayout.Partition] = []
     private var sizes: [TopicPartition: Int64] = [:]
     /// They count what the running moves have yet to copy.
-    private var disks: [Int32: DiskCapacity] = [:]
+    private var disks: [NodeID: DiskCapacity] = [:]
     /// The nodes that are up, but did not describe their disks.
-    private var unmeasured: [Int32] = []
+    private var unmeasured: [NodeID] = []
     /// The partitions of the last layout whose traffic is unknown.
     private(set) var unratedCount = 0
 
@@ -66,7 +66,7 @@ struct MoveRun {
         partitions = try await reassignments.partitions(of: nil).map {
             .init(id: $0.id, replicas: running[$0.id] ?? $0.replicas)
         }
-        let nodes = client.routes.brokers.keys.sorted()
+        let nodes = client.routes.brokers.keys.sorted().map(NodeID.init(_:))
         let storage = await reassignments.storage(of: nodes)
         unmeasured = nodes.filter { storage[$0] == nil }
         sizes = storage.values.reduce(into: [:]) { $0.merge($1.sizes, uniquingKeysWith: max) }
@@ -238,16 +238,18 @@ struct MoveRun {
         context.output.endProgress()
     }
 
-    private func waitingFor(_ running: [TopicPartition: [Int32]]) async -> String {
+    private func waitingFor(_ running: [TopicPartition: [NodeID]]) async -> String {
         let text = "waiting for \(abridged(running.keys.sorted()))"
-        guard let up = try? await client.metadata().brokers.map(\.nodeId) else { return text }
+        guard let up = try? await client.metadata().brokers.map({ NodeID($0.nodeId) }) else {
+            return text
+        }
         let down = Set(running.values.joined()).subtracting(up).sorted()
         return down.isEmpty ? text : "\(text); down: node \(abridged(down))"
     }
 
     /// Checks that ended moves reached their targets: a move also ends when it is cancelled or gets
     /// another target.
-    private func check(_ ended: [TopicPartition: [Int32]]) async throws {
+    private func check(_ ended: [TopicPartition: [NodeID]]) async throws {
         guard !ended.isEmpty else { return }
         let topics = Set(ended.keys.map(\.topic)).sorted()
         let misplaced = try await context.readBack {

@@ -11,7 +11,7 @@ struct Reassignments {
     let client: ClusterClient
 
     /// The target of each reassignment that is under way.
-    func running() async throws(ClientError) -> [TopicPartition: [Int32]] {
+    func running() async throws(ClientError) -> [TopicPartition: [NodeID]] {
         Dictionary(try await moves().map { ($0.partition, $0.to) }) { $1 }
     }
 
@@ -29,7 +29,13 @@ struct Reassignments {
                 let id = TopicPartition(topic: topic.name, partition: partition.partitionIndex)
                 let from = partition.replicas.filter { !partition.addingReplicas.contains($0) }
                 let to = partition.replicas.filter { !partition.removingReplicas.contains($0) }
-                moves.append(PartitionMove(partition: id, from: from, to: to))
+                moves.append(
+                    PartitionMove(
+                        partition: id,
+                        from: from.map(NodeID.init(_:)),
+                        to: to.map(NodeID.init(_:))
+                    )
+                )
             }
         }
         return moves.sorted { $0.partition < $1.partition }
@@ -48,7 +54,7 @@ struct Reassignments {
             partitions += topic.partitions.map {
                 .init(
                     id: .init(topic: name, partition: $0.partitionIndex),
-                    replicas: $0.replicaNodes
+                    replicas: $0.replicaNodes.map(NodeID.init(_:))
                 )
             }
         }
@@ -62,11 +68,11 @@ struct Reassignments {
     }
 
     /// Nodes that fail are left out.
-    func storage(of nodes: [Int32]) async -> [Int32: Storage] {
+    func storage(of nodes: [NodeID]) async -> [NodeID: Storage] {
         var request = DescribeLogDirsRequest()
         request.topics = nil
-        let responses = await client.send(each: nodes.map { (request, .broker($0)) })
-        var all: [Int32: Storage] = [:]
+        let responses = await client.send(each: nodes.map { (request, .broker($0.rawValue)) })
+        var all: [NodeID: Storage] = [:]
         for case (let node, .success(let response)) in zip(nodes, responses)
         where response.errorCode == 0 {
             var sizes: [TopicPartition: Int64] = [:]
@@ -91,7 +97,7 @@ struct Reassignments {
     /// Starts reassignments, or cancels those whose target is `nil`.
     ///
     /// A partition that was deleted meanwhile, or has nothing left to cancel, is no error.
-    func alter(_ targets: [(TopicPartition, [Int32]?)]) async throws(ClientError) {
+    func alter(_ targets: [(TopicPartition, [NodeID]?)]) async throws(ClientError) {
         let harmless = [ErrorCode.unknownTopicOrPartition, .noReassignmentInProgress].map(
             \.rawValue
         )
@@ -103,7 +109,9 @@ struct Reassignments {
                     request.topics[request.topics.count - 1].name = id.topic
                 }
                 var partition = AlterPartitionReassignmentsRequest.ReassignablePartition()
-                (partition.partitionIndex, partition.replicas) = (id.partition, replicas)
+                (partition.partitionIndex, partition.replicas) = (
+                    id.partition, replicas?.map(\.rawValue)
+                )
                 request.topics[request.topics.count - 1].partitions.append(partition)
             }
             let response = try await client.send(request) { [$0.errorCode] }
