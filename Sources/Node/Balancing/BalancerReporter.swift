@@ -14,7 +14,7 @@ final class BalancerReporter: Sendable {
     private let forecast = Mutex<HealingForecast?>(nil)
 
     init(_ cluster: ClusterState, metrics: MetricsRegistry) {
-        conditions = cluster.environment.conditions
+        conditions = cluster.localNode.conditions
         started = BalancerMove.Reason.allCases.reduce(into: [:]) {
             $0[$1] = metrics.counter(
                 "chronik_balancer_moves_total",

@@ -70,7 +70,7 @@ struct LoadCollector: NodeCallHandler {
         // Before the disk: bytes that arrive in between then count twice, and never not at all.
         var replicas: [LoadReport.Replica] = []
         for shard in cluster.shards { replicas += await self.replicas(on: shard) }
-        let (files, directory) = (cluster.environment.files, cluster.environment.dataDirectory)
+        let (files, directory) = (cluster.dataDisk.files, cluster.dataDisk.dataDirectory)
         return await disk.run(timeout: Self.timeout) { [replicas] in
             let space = DiskSpace.ofSegments(under: directory, in: files)
             return LoadReport(

@@ -28,7 +28,7 @@ struct ClientLayer: Sendable {
         gate: ProduceGate
     ) {
         let (platform, metrics, budget) = (
-            boot.platform, boot.metrics, partitions.environment.budget
+            boot.platform, boot.metrics, partitions.memory.budget
         )
         var broker = boot.settings.broker
         broker.defaultReplicationFactor = boot.settings.cluster?.defaultReplicationFactor ?? 1
@@ -42,7 +42,8 @@ struct ClientLayer: Sendable {
         )
         apis = SupportedAPIs(
             settings: broker,
-            environment: control.cluster.environment,
+            localNode: control.cluster.localNode,
+            dataDisk: control.cluster.dataDisk,
             cache: control.cache,
             metadata: control.metadata,
             groups: coordination.groups,

@@ -25,7 +25,8 @@ struct ClusterEntry {
     private var settings: Node.Settings { boot.settings }
     private var network: ClusterNetwork? { boot.network }
     private var published: PublishedImage { boot.published }
-    private var environment: ShardEnvironment { partitions.environment }
+    private var localNode: LocalNode { partitions.localNode }
+    private var dataDisk: DataDisk { partitions.dataDisk }
     private var metadata: MetadataService { control.metadata }
 
     init(
@@ -35,7 +36,7 @@ struct ClusterEntry {
         _ coordination: CoordinationLayer
     ) {
         (self.boot, self.partitions, self.control) = (boot, partitions, control)
-        let (shards, environment) = (partitions.shards, partitions.environment)
+        let shards = partitions.shards
         let reclaimer = WALReclaimer(
             wal: boot.wal,
             managers: shards.map(\.manager),
@@ -44,8 +45,8 @@ struct ClusterEntry {
         gate = ProduceGate(
             wal: boot.wal,
             reclaimer: reclaimer,
-            flushes: environment.flushMeter,
-            budget: environment.budget,
+            flushes: partitions.writing.flushMeter,
+            budget: partitions.memory.budget,
             // In a cluster the leaderships move away then, and clients must learn of it.
             stallTimeout: boot.network == nil
                 ? ProduceGate.standaloneStallTimeout : DiskMonitor.stuckTimeout,
@@ -61,7 +62,7 @@ struct ClusterEntry {
                 groups: coordination.groups,
                 transactions: coordination.transactions
             ),
-            leaders: environment.leaders,
+            leaders: partitions.localNode.leaders,
             reclaimer: reclaimer,
             log: boot.log,
             recovered: boot.recovered,
@@ -157,14 +158,15 @@ struct ClusterEntry {
             storage: partitions.features.objectStorage,
             saved: partitions.restorer.saved,
             metadata: metadata,
-            in: environment
+            in: localNode,
+            dataDisk: dataDisk
         )?.run()
         try await applySecurity(of: registration)
         settings.startup.enter(.starting)
         if network == nil {
             settings.startup.enter(.awaitingLeaders)
             // Recovered cached entries wait for free space, which deleting a topic may have to make.
-            await environment.leaders.waitForLeaders(
+            await localNode.leaders.waitForLeaders(
                 of: published.current.allGroups,
                 in: published,
                 needsFreeSpace: boot.wal.journals.pendingBytes > 0
@@ -180,7 +182,7 @@ struct ClusterEntry {
         let voters =
             settings.cluster.map { $0.seeds.isEmpty ? $0.nodes.map(\.id) : [] } ?? [boot.nodeID]
         let remembered = try await follower.takeMetadata(voters: voters)
-        if network == nil, remembered?.hasOtherVoters(than: environment.replicaID) == true {
+        if network == nil, remembered?.hasOtherVoters(than: localNode.replicaID) == true {
             throw NodeError.belongsToCluster(settings.broker.dataDirectory)
         }
         guard remembered != nil || !boot.directory.properties.isRegistered else {
@@ -206,7 +208,7 @@ struct ClusterEntry {
             }
             // Before the node's first vote, the directory records which cluster it has joined.
             if properties != boot.directory.properties {
-                try await properties.write(boot.platform.files, on: environment.segmentWriter)
+                try await properties.write(boot.platform.files, on: dataDisk.segmentWriter)
             }
         }
         try await metadata.start(
@@ -262,7 +264,7 @@ struct ClusterEntry {
             of: registration,
             metadata: metadata,
             network: network,
-            conditions: environment.conditions
+            conditions: localNode.conditions
         ).start()
     }
 
@@ -276,7 +278,7 @@ struct ClusterEntry {
     /// Marks the directory as registered, so that a later start without metadata knows that the log
     /// is lost.
     private func rememberRegistration() async throws(FileError) {
-        let (files, worker) = (boot.platform.files, environment.segmentWriter)
+        let (files, worker) = (boot.platform.files, dataDisk.segmentWriter)
         var properties = boot.directory.properties
         if !properties.isRegistered {
             properties = self.properties

@@ -35,12 +35,11 @@ struct ControlLayer: Sendable {
             nodeID: boot.nodeID,
             clusterName: boot.directory.clusterID,
             published: boot.published,
-            leaders: partitions.environment.leaders,
+            leaders: partitions.localNode.leaders,
             shards: shards
         )
         cluster = ClusterState(
             loop: boot.loop,
-            environment: partitions.environment,
             shards: shards,
             metadata: metadata,
             network: boot.network
@@ -56,7 +55,7 @@ struct ControlLayer: Sendable {
         )
         let hasRestarted = boot.recovered.has(MetadataPartition.groupID)
         partitions.features.configurations.connect(metadata)
-        partitions.environment.deletionActs.connect(metadata)
+        partitions.localNode.deletionActs.connect(metadata)
         if let bucket = partitions.features.objectStorage?.bucket {
             let log = MetadataGenerationLog(
                 metadata: metadata,
@@ -128,7 +127,7 @@ struct ControlLayer: Sendable {
             protection: settings.credentialProtection,
             policy: NodePolicy(settings.broker),
             published: boot.published,
-            clock: shard.environment.clusterClock,
+            clock: shard.localNode.clusterClock,
             generator: platform.makeGenerator()
         )
     }

@@ -18,8 +18,8 @@ struct CoordinationLayer: Sendable {
 
     init(_ boot: NodeBoot, _ partitions: PartitionLayer, _ cluster: ClusterState) async {
         let (settings, platform) = (boot.settings, boot.platform)
-        let (shards, environment, metadata) = (
-            cluster.shards, cluster.environment, cluster.metadata
+        let (shards, localNode, metadata) = (
+            cluster.shards, cluster.localNode, cluster.metadata
         )
         shares = await ShareService(
             cluster,
@@ -27,7 +27,7 @@ struct CoordinationLayer: Sendable {
             calls: boot.calls,
             metrics: boot.metrics
         )
-        var groupSettings = environment.stateMemory.limiting(settings.groups)
+        var groupSettings = cluster.memory.stateMemory.limiting(settings.groups)
         groupSettings.consumer.nodeID = boot.nodeID
         groupSettings.brokerConfigs = settings.broker.brokerConfigs
         let saved = MemoryShare()
@@ -48,13 +48,13 @@ struct CoordinationLayer: Sendable {
             ),
             shards: shards,
             published: boot.published,
-            leaders: environment.leaders,
+            leaders: localNode.leaders,
             generators: shards.map { _ in platform.makeGenerator() }
         )
         markers = MarkerWriter(cluster)
         transactions = TransactionService(
             TransactionDriver(
-                settings: environment.stateMemory.limiting(settings.transactions),
+                settings: cluster.memory.stateMemory.limiting(settings.transactions),
                 monitor: TransactionMonitor(
                     in: boot.metrics,
                     logger: boot.log,
@@ -65,7 +65,7 @@ struct CoordinationLayer: Sendable {
             ),
             shards: shards,
             published: boot.published,
-            leaders: environment.leaders,
+            leaders: localNode.leaders,
             generators: shards.map { _ in platform.makeGenerator() }
         )
         partitions.verifier.connect(transactions)

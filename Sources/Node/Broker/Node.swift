@@ -72,7 +72,7 @@ package final class Node: Sendable {
     package var undo: UndoService { undoLayer.service }
     package var forecasts: ForecastService { undoLayer.forecasts }
     package var remains: RemainsPurge { undoLayer.remains }
-    package var conditions: NodeConditions { partitions.environment.conditions }
+    package var conditions: NodeConditions { partitions.localNode.conditions }
     package var balancer: BalancerService { control.balancer }
     package var audit: AuditLog { clients.audit }
     package var authorizer: Authorizer { control.metadata.authorizer }
@@ -262,7 +262,7 @@ package final class Node: Sendable {
         await control.clock.stop()
         await control.discovery?.stop()
         await control.cluster.network?.close()
-        let wal = partitions.environment.wal
+        let wal = partitions.dataDisk.wal
         guard let failure = wal.journals.sealFailure else { return try await wal.close() }
         try? await wal.close()
         throw CachedWritesNotSynced(cause: failure)

@@ -27,7 +27,10 @@ struct OperationsLayer: Sendable {
         _ control: ControlLayer,
         _ coordination: CoordinationLayer
     ) {
-        let (environment, metrics) = (partitions.environment, boot.metrics)
+        let (localNode, dataDisk, memory) = (
+            partitions.localNode, partitions.dataDisk, partitions.memory
+        )
+        let metrics = boot.metrics
         recoveryPoints = Self.startBackups(boot, partitions, control, coordination)
         statistics = ClusterStatistics(
             control.cluster,
@@ -64,13 +67,13 @@ struct OperationsLayer: Sendable {
         )
         NodeMetrics.register(
             in: metrics,
-            budget: environment.budget,
+            budget: memory.budget,
             published: boot.published,
-            leaders: environment.leaders,
+            leaders: localNode.leaders,
             supportedLevel: boot.settings.broker.maxFeatureLevel
         )
-        NodeMetrics.register(in: metrics, environment.quarantine, on: environment.coldReader)
-        StateMemoryMonitor.start(in: environment, metrics: metrics, on: boot.loop)
+        NodeMetrics.register(in: metrics, dataDisk.quarantine, on: dataDisk.coldReader)
+        StateMemoryMonitor.start(in: localNode, memory: memory, metrics: metrics, on: boot.loop)
         admin.registerCalls(in: boot.calls)
         boot.calls.register(statistics)
         boot.calls.register(clientReports)

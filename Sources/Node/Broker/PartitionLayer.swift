@@ -22,8 +22,11 @@ import WriteCaching
 
 /// The shards, each with the features that observe its partitions.
 struct PartitionLayer: Sendable {
-    /// The environment of the first loop.
-    let environment: ShardEnvironment
+    let localNode: LocalNode
+    /// With the workers of the first loop.
+    let dataDisk: DataDisk
+    let memory: NodeMemory
+    let writing: SegmentWriting
     let features: MaintenanceEnvironment
     let verifier: TransactionVerifier
     let restorer: PartitionRestorer
@@ -34,17 +37,29 @@ struct PartitionLayer: Sendable {
     private(set) var maintenance: [ShardMaintenance] = []
     private var shardMirrors: [ShardMirrors] = []
 
-    var mirrors: NodeMirrors { NodeMirrors(shardMirrors, published: environment.published) }
+    var mirrors: NodeMirrors { NodeMirrors(shardMirrors, published: localNode.published) }
     var shards: [PartitionShard] { maintenance.map(\.shard) }
 
     init(_ boot: NodeBoot) async {
         let (broker, platform) = (boot.settings.broker, boot.platform)
-        environment = ShardEnvironment(boot)
+        localNode = LocalNode(
+            loops: platform.loops.count,
+            leaders: LeaderTable(nodeID: broker.nodeID),
+            published: boot.published,
+            clusterClock: ClusterClock(platform.clock),
+            calls: { [weak network = boot.network] in network },
+            conditions: boot.conditions,
+            log: boot.log
+        )
+        localNode.incoming.report(to: boot.conditions, boot.metrics)
+        dataDisk = DataDisk(broker, wal: boot.wal, on: platform, metrics: boot.metrics)
+        memory = NodeMemory(broker, loops: localNode.loops, metrics: boot.metrics)
+        writing = SegmentWriting(broker.directWrites, metrics: boot.metrics)
         verifier = TransactionVerifier(
             nodeID: boot.nodeID,
             published: boot.published,
             loop: boot.loop,
-            calls: environment.calls
+            calls: localNode.calls
         )
         let storage = boot.settings.objectStorage.map {
             NodeObjectStorage(
@@ -60,45 +75,55 @@ struct PartitionLayer: Sendable {
             metrics: boot.metrics,
             loop: boot.loop
         )
-        restorer = PartitionRestorer(bucket: storage?.bucket, in: environment, on: boot.loop)
-        replication = boot.network.map { [environment] network in
+        restorer = PartitionRestorer(
+            bucket: storage?.bucket,
+            in: localNode,
+            dataDisk: dataDisk,
+            on: boot.loop
+        )
+        replication = boot.network.map { [localNode, memory] network in
             BucketReplication(
                 boot.settings.bucketReplication,
                 storage: storage.map { ($0.settings.store, $0.bucket) },
                 network: network,
-                environment: environment,
+                localNode: localNode,
+                memory: memory,
                 calls: boot.calls,
                 on: platform,
                 metrics: boot.metrics
             )
         }
         elections = boot.network.map { _ in ElectionLog(loop: boot.loop) }
-        boot.settings.startup.watch(boot.network, environment.leaders)
+        boot.settings.startup.watch(boot.network, localNode.leaders)
 
         let count = CodecWorker.count(
             loops: platform.loops.count,
             memoryBytes: broker.options.memoryBytes
         )
-        let codecWorkers =
-            [environment.codecWorker]
-            + (1..<count).map { _ in CodecWorker(platform.makeWorker(name: "codecs")) }
+        let codecWorkers = (0..<count).map { _ in CodecWorker(platform.makeWorker(name: "codecs")) }
+        var raft = ShardRaft(
+            boot.settings.cluster?.raft ?? RaftConfig(),
+            nodeID: broker.nodeID,
+            on: platform,
+            metrics: boot.metrics
+        )
         for loop in platform.loops {
-            var own = environment
-            own.codecWorker = codecWorkers[loop.index % count]
             let transport = replication?.makeTransport()
-            own.transport = transport
-            if loop.index > 0 {
-                own.segmentWriter = SegmentWorker(
-                    on: platform,
-                    writerCount: environment.segmentWriter.writerCount
-                )
-                own.coldReaders = makeColdReaders(on: platform)
-            }
+            raft.transport = transport
+            let disk = loop.index == 0 ? dataDisk : dataDisk.withOwnWorkers(on: platform)
             let shard = await withUnsafeContinuation { continuation in
-                loop.execute { [own] in
-                    continuation.resume(
-                        returning: PartitionShard(loop: loop, environment: own)
+                loop.execute { [localNode, memory, writing, raft] in
+                    let shard = PartitionShard(
+                        loop: loop,
+                        localNode: localNode,
+                        dataDisk: disk,
+                        memory: memory,
+                        writing: writing,
+                        raft: raft,
+                        expiry: ExpirySettings(broker),
+                        codecWorker: codecWorkers[loop.index % count]
                     )
+                    continuation.resume(returning: shard)
                 }
             }
             maintenance.append(await addFeatures(to: shard, transport, on: platform))
@@ -106,7 +131,7 @@ struct PartitionLayer: Sendable {
         }
         ShardMaintenance.registerCalls(
             of: maintenance,
-            environment: environment,
+            localNode: localNode,
             on: boot.loop,
             in: boot.calls
         )
@@ -128,72 +153,5 @@ struct PartitionLayer: Sendable {
         let maintenance = ShardMaintenance(of: shard, in: features)
         shard.startSweeping()
         return maintenance
-    }
-}
-
-private func makeColdReaders(on platform: any HostPlatform) -> [Worker] {
-    (0..<2).map { _ in platform.makeWorker(name: "cold-reads") }
-}
-
-extension ShardEnvironment {
-    fileprivate init(_ boot: NodeBoot) {
-        let (broker, platform) = (boot.settings.broker, boot.platform)
-        var raft = boot.settings.cluster?.raft ?? RaftConfig()
-        // Only the metadata decides who votes.
-        raft.promotesLearners = false
-        self.init(
-            files: platform.files,
-            dataDirectory: broker.dataDirectory,
-            quarantine: Quarantine(dataDirectory: broker.dataDirectory, files: platform.files),
-            wal: boot.wal,
-            segmentWriter: SegmentWorker(
-                on: platform,
-                writerCount: broker.directWrites.parallelWrites
-            ),
-            codecWorker: CodecWorker(platform.makeWorker(name: "codecs")),
-            coldReaders: makeColdReaders(on: platform),
-            replicaID: ReplicaID(node: broker.nodeID),
-            raft: raft,
-            transport: boot.network?.transport,
-            budget: MemoryBudget(limit: broker.options.memoryBytes),
-            cacheBytesPerLoop: broker.cacheBytesPerLoop
-                ?? max(1 << 20, broker.options.memoryBytes / 2 / platform.loops.count),
-            leaders: LeaderTable(nodeID: broker.nodeID),
-            published: boot.published,
-            clusterClock: ClusterClock(platform.clock),
-            retentionNanoseconds: .milliseconds(
-                max(
-                    100,
-                    min(
-                        broker.options.retentionCheckMilliseconds,
-                        broker.options.producerCheckMilliseconds ?? .max
-                    )
-                )
-            ),
-            producerMilliseconds: broker.options.producerExpirationMilliseconds,
-            log: boot.log,
-            makeGenerator: { platform.makeGenerator() }
-        )
-        loops = platform.loops.count
-        conditions = boot.conditions
-        incoming.report(to: conditions, boot.metrics)
-        snapshotLimits = SnapshotLimits(raft)
-        raftMetrics = RaftRuntimeMetrics(in: boot.metrics, nodeID: broker.nodeID.rawValue)
-        openFiles = OpenFileCache(limit: broker.maxOpenSegmentFiles)
-        diskBudget = DiskBudget(bytesPerSecond: broker.options.backgroundBytesPerSecond)
-        calls = { [weak network = boot.network] in network }
-        stateMemory = StateMemory(broker, in: boot.metrics)
-        directWrites = broker.directWrites
-        writeRounds = WriteRoundSwitch(broker.directWrites.rounds)
-        shareWaitingRecords = broker.shareWaitingRecords
-        directWriteMetrics = DirectWriteMetrics(in: boot.metrics)
-        checkedRanges = CheckedRanges(clock: platform.clock, metrics: boot.metrics)
-        segmentDisk = SegmentDisk(
-            broker.segmentWrites,
-            clock: platform.clock,
-            worker: platform.makeWorker(name: "segment-free"),
-            metrics: boot.metrics
-        )
-        quarantine.measure()
     }
 }

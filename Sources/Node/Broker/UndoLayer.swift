@@ -62,7 +62,7 @@ struct UndoLayer: Sendable {
         remains = RemainsPurge(cluster: cluster, parts: parts)
         keeper = UndoKeeper(cluster: cluster, parts: parts)
         saver = PositionSaver(cluster: cluster, parts: parts)
-        cluster.environment.deletionActs.connect(positions: saver)
+        cluster.localNode.deletionActs.connect(positions: saver)
         monitor = KeptSpaceMonitor(
             cluster: cluster,
             droppedPositions: coordination.droppedPositions,

@@ -27,16 +27,17 @@ package struct BucketReplication: Sendable {
         _ settings: BucketReplicationSettings,
         storage: (store: any ObjectStore, bucket: Bucket)?,
         network: ClusterNetwork,
-        environment: ShardEnvironment,
+        localNode: LocalNode,
+        memory: NodeMemory,
         calls: NodeCallRouter,
         on platform: any HostPlatform,
         metrics: MetricsRegistry
     ) {
         self.settings = settings
         wire = network.transport
-        (published, conditions) = (environment.published, environment.conditions)
-        nodeID = environment.leaders.nodeID
-        let (budget, loop) = (environment.budget, platform.loops[0])
+        (published, conditions) = (localNode.published, localNode.conditions)
+        nodeID = localNode.leaders.nodeID
+        let (budget, loop) = (memory.budget, platform.loops[0])
         store = storage.map {
             ReplicationStore(
                 $0.store,
@@ -51,7 +52,7 @@ package struct BucketReplication: Sendable {
             settings,
             store: store,
             wire: wire,
-            calls: environment.calls,
+            calls: localNode.calls,
             budget: budget,
             loop: loop
         )

@@ -33,7 +33,8 @@ package struct SupportedAPIs {
     }
 
     let settings: BrokerSettings
-    let environment: ShardEnvironment
+    let localNode: LocalNode
+    let dataDisk: DataDisk
     let cache: MetadataCache
     let metadata: MetadataService
     let groups: GroupService
@@ -69,7 +70,8 @@ package struct SupportedAPIs {
 
     package init(
         settings: BrokerSettings,
-        environment: ShardEnvironment,
+        localNode: LocalNode,
+        dataDisk: DataDisk,
         cache: MetadataCache,
         metadata: MetadataService,
         groups: GroupService,
@@ -92,7 +94,8 @@ package struct SupportedAPIs {
         on platform: any HostPlatform
     ) {
         self.settings = settings
-        self.environment = environment
+        self.localNode = localNode
+        self.dataDisk = dataDisk
         self.cache = cache
         self.metadata = metadata
         self.groups = groups
@@ -116,7 +119,7 @@ package struct SupportedAPIs {
         delegationTokens = StoredTokens(
             settings.delegationTokens,
             in: published,
-            clock: environment.clusterClock
+            clock: localNode.clusterClock
         )
         tokenHashing = delegationTokens.key.map { _ in
             .init(

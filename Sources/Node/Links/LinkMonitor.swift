@@ -38,7 +38,7 @@ final class LinkMonitor: Sendable {
     func checkIfDue(isLeader: Bool) async {
         let changes = Changes(
             mirrors: await context.mirrors.local.mirrors.changeCount(),
-            metadata: context.cluster.environment.published.version,
+            metadata: context.cluster.localNode.published.version,
             isLeader: isLeader
         )
         let now = context.loop.clock.monotonic
@@ -159,7 +159,7 @@ final class LinkMonitor: Sendable {
             defer { keys = Set(conditions.keys) }
             return keys
         }
-        let health = context.cluster.environment.conditions
+        let health = context.cluster.localNode.conditions
         for key in old.union(conditions.keys) { health.set(key, to: conditions[key]) }
     }
 }

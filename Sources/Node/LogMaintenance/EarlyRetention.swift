@@ -35,7 +35,7 @@ final class EarlyRetention: PartitionObserver, @unchecked Sendable {
         Task(executorPreference: loop) { [self] in
             await loop.sleep(nanoseconds: Self.delay)
             let groups = due.sorted()
-            if shard?.environment.clusterClock.isStarting == false,
+            if shard?.localNode.clusterClock.isStarting == false,
                 let image = await configurations.image()
             {
                 shard?.onLoop { self.apply(to: groups, confirmedBy: image, on: $0) }

@@ -73,14 +73,14 @@ package struct ShardMaintenance: Sendable {
 
     package static func registerCalls(
         of all: [ShardMaintenance],
-        environment: ShardEnvironment,
+        localNode: LocalNode,
         on loop: EventLoop,
         in router: NodeCallRouter
     ) {
         router.register(CleanedOffsets(maintenance: all))
         router.register(RangeService(shards: all.map(\.shard)))
-        router.register(RepackCall(maintenance: all, in: environment))
-        router.register(LostObjectsCall(maintenance: all, in: environment, on: loop))
+        router.register(RepackCall(maintenance: all, in: localNode))
+        router.register(LostObjectsCall(maintenance: all, in: localNode, on: loop))
     }
 
     /// Returns once the bucket has each partition's records below an offset; they share objects.

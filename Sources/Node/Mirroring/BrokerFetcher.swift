@@ -79,7 +79,7 @@ final class BrokerFetcher: @unchecked Sendable {
     }
 
     private var clock: any Clock { shard.loop.clock }
-    private var budget: MemoryBudget { shard.environment.budget }
+    private var budget: MemoryBudget { shard.memory.budget }
 
     // MARK: Fetching
 
@@ -118,7 +118,7 @@ final class BrokerFetcher: @unchecked Sendable {
     /// Waits for commits, memory and the link's rate; returns how much to fetch, `nil` to stop.
     private func waitForTurn() async -> Int? {
         let limits = Self.responseLimits
-        let share = min(budget.limit / 64 / shard.environment.loops, limits.upperBound)
+        let share = min(budget.limit / 64 / shard.localNode.loops, limits.upperBound)
         isWaitingForTurn = true
         defer { isWaitingForTurn = false }
         while let router {
@@ -142,7 +142,7 @@ final class BrokerFetcher: @unchecked Sendable {
 
     private func fetch(_ maxBytes: Int, from connection: BrokerConnection) async throws(ClientError)
     {
-        let level = shard.environment.published.read { $0.featureLevel }
+        let level = shard.localNode.published.read { $0.featureLevel }
         if exchange(&featureLevel, with: level) != level { mirrors.activateAll() }
         let (positions, removed) = mirrors.takeChanges()
         guard
@@ -358,7 +358,7 @@ final class BrokerFetcher: @unchecked Sendable {
     private func check(_ unchecked: [MirrorIntake]) async -> [MirrorIntake] {
         var intakes = unchecked
         while let first = intakes.firstIndex(where: { !$0.isDone }) {
-            intakes = await shard.environment.codecWorker.run { [intakes] decoder in
+            intakes = await shard.codecWorker.run { [intakes] decoder in
                 var (intakes, budget) = (intakes, CodecWorker.bytesPerJob)
                 for index in first..<intakes.count where budget > 0 {
                     intakes[index].advance(with: decoder, budget: &budget)
@@ -429,7 +429,7 @@ final class BrokerFetcher: @unchecked Sendable {
             return "the partition has reached its limit of \(TransactionState.maxAborted) aborted"
                 + " transactions; shorten the topic's retention at the source"
         }
-        let isFull = shard.environment.stateMemory.abortedTransactions.isFull
+        let isFull = shard.memory.stateMemory.abortedTransactions.isFull
         guard isFull, aborted >= Self.guaranteedAborted else { return nil }
         return "this node's memory for aborted transactions is full; raise memory.bytes"
     }

@@ -196,7 +196,7 @@ final class LinkRouter: @unchecked Sendable {
         let given = try await environment.sources.client(for: link, on: shard.loop)
         given.close()
         // New credentials must not be sent to hosts that were learned with the old ones.
-        if let now = shard.environment.published.read({ $0.links[link] }),
+        if let now = shard.localNode.published.read({ $0.links[link] }),
             now.bootstrap != access.bootstrap || now.credentials != access.credentials
         {
             (access, knownBrokers) = ((now.bootstrap, now.credentials), [])

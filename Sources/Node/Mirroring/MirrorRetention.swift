@@ -42,7 +42,7 @@ struct MirrorRetention {
 
     private var log: PartitionLog { partition.log }
 
-    private var clock: ClusterClock { shard.environment.clusterClock }
+    private var clock: ClusterClock { shard.localNode.clusterClock }
 
     /// A node whose clock is in doubt treats no record as expired.
     private var maxAge: Int64 {

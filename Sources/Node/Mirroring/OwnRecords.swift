@@ -45,7 +45,7 @@ struct OwnRecords: @unchecked Sendable {
     ) async -> (overlap: RecordOverlap, ours: [RecordBatch])? {
         let bytes = offsets.count == 1 ? 1 : max(records.count, 16 << 10)
         guard let ours = await batches(from: offsets.lowerBound, bytes: bytes) else { return nil }
-        let overlap = await shard.environment.codecWorker.run { decoder in
+        let overlap = await shard.codecWorker.run { decoder in
             RecordOverlap(ours: ours, theirs: records, in: offsets, decoder: decoder)
         }
         return (overlap, ours)

@@ -37,9 +37,9 @@ final class PartitionMirror: @unchecked Sendable {
         self.topic = topic
         clock = shard.loop.clock
         appendedAt = clock.monotonic
-        retentionCheckMilliseconds = shard.environment.retentionNanoseconds / 1_000_000
+        retentionCheckMilliseconds = shard.expiry.retentionNanoseconds / 1_000_000
         writer = MirrorWriter(partition, linkID: topic.linkID, epoch: epoch, clock: clock)
-        lineage = SourceLineage(writer, published: shard.environment.published)
+        lineage = SourceLineage(writer, published: shard.localNode.published)
         start = StartFollower(writer, lineage, on: shard)
         meter = CopyMeter(at: clock.monotonic)
         if partition.log.mirror?.stage == .copying { CoverageMark.mirrorResumed.hit() }

@@ -68,11 +68,11 @@ final class StartFollower: @unchecked Sendable {
         let target = min(sourceStart, log.logEndOffset)
         guard target > writer.start, loop.clock.monotonic >= retryAt, let shard
         else { return }
-        let undoRetention = shard.environment.published.read { $0.undoRetention }
+        let undoRetention = shard.localNode.published.read { $0.undoRetention }
         if mustKeep(before: target, undoRetention: undoRetention) {
             retryAt = loop.clock.monotonic + Self.retryInterval
             if !hasHidden { delete(before: min(target, retention(on: shard).segmentStart)) }
-        } else if shard.environment.published.read({ $0.featureLevel < .level4 }) {
+        } else if shard.localNode.published.read({ $0.featureLevel < .level4 }) {
             delete(before: target)
         } else if mayMove(on: shard) {
             moving = Task(executorPreference: loop) { [self] in
@@ -93,7 +93,7 @@ final class StartFollower: @unchecked Sendable {
         #endif
         let copied = max(writer.checkpoint?.start ?? 0, history.gap?.upperBound ?? 0)
         let (first, end) = (max(copied, log.hidden.deletedBefore), log.hidden.end)
-        guard first < end, shard?.environment.published.read({ $0.featureLevel >= .level5 }) == true
+        guard first < end, shard?.localNode.published.read({ $0.featureLevel >= .level5 }) == true
         else { return nil }
         return first..<end
     }
@@ -141,7 +141,7 @@ final class StartFollower: @unchecked Sendable {
 
     /// Whether the records stay although the source's start has passed them all.
     var keepsRecords: Bool {
-        let undoRetention = shard?.environment.published.read { $0.undoRetention } ?? 0
+        let undoRetention = shard?.localNode.published.read { $0.undoRetention } ?? 0
         return mustKeep(before: writer.end, undoRetention: undoRetention)
     }
 
@@ -216,11 +216,11 @@ final class StartFollower: @unchecked Sendable {
         // A deletion would also delete the hidden records, so steady retention extends their act.
         var act = isSteady == true ? latestAct(on: shard) : nil
         if act == nil, isSteady != nil, mayMove(on: shard) {
-            act = try? await shard.environment.deletionActs
+            act = try? await shard.localNode.deletionActs
                 .act(for: partition.topicID, isMirror: true)
         }
         if let id = act, id != 0 {
-            let (acts, index) = (shard.environment.deletionActs, partition.id.partition)
+            let (acts, index) = (shard.localNode.deletionActs, partition.id.partition)
             let isSaved = await acts.savePositions(
                 in: partition.topicID,
                 partition: index,
@@ -242,7 +242,7 @@ final class StartFollower: @unchecked Sendable {
     /// A job that the source has settled is settled here only once its outputs are mirrored.
     private func firstNeeded(on shard: PartitionShard) -> Offset {
         let hold = shard.assumeIsolated { $0.features.recordHold }
-        return hold?.firstNeeded(in: partition, by: shard.environment.published.current)
+        return hold?.firstNeeded(in: partition, by: shard.localNode.published.current)
             ?? .max
     }
 
@@ -250,7 +250,7 @@ final class StartFollower: @unchecked Sendable {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .startOutrunsPositions { return .max }
         #endif
-        let link = shard.environment.published.read { $0.links[writer.linkID] }
+        let link = shard.localNode.published.read { $0.links[writer.linkID] }
         return link?.groups.include.isEmpty == false ? allowedStart : .max
     }
 
@@ -258,14 +258,14 @@ final class StartFollower: @unchecked Sendable {
     ///
     /// During an undo, a new act would hide the records that are about to return.
     private func mayMove(on shard: PartitionShard) -> Bool {
-        let acts = shard.environment.published.read { $0.undo.acts(of: partition.topicID) }
+        let acts = shard.localNode.published.read { $0.undo.acts(of: partition.topicID) }
         return writer.leads && writer.checkpoint?.stage == .copying
             && writer.start >= history.divergedAt
             && !acts.contains { $0.movesStart && $0.isUndoing }
     }
 
     private func latestAct(on shard: PartitionShard) -> Int64? {
-        shard.environment.published.read {
+        shard.localNode.published.read {
             $0.undo.acts(of: partition.topicID).last { $0.movesStart && $0.state == .kept }?.id
         }
     }

@@ -159,7 +159,7 @@ final class TombstoneAudit: @unchecked Sendable {
             return !aborted.overlapping(batch.baseOffset..<batch.nextOffset)
                 .contains { $0.producerID == batch.producerID }
         }
-        return await own.shard.environment.codecWorker.run { decoder in
+        return await own.shard.codecWorker.run { decoder in
             var found: [Keyed] = []
             for batch in visible where !batch.isGap {
                 _ = try? BatchRecords(batch, decoder: decoder).firstOffset { record in

@@ -81,7 +81,7 @@ package final class Partition: @unchecked Sendable {
         self.clock = clock
         log = stateMachine.log
         nextOffset = log.logEndOffset
-        memory = PartitionMemory(events.shard.environment.stateMemory, states: stateMachine.states)
+        memory = PartitionMemory(events.shard.memory.stateMemory, states: stateMachine.states)
         memory.charge(for: log)
         fetches.follow(log)
         replica.delegate = self
@@ -591,7 +591,7 @@ extension Partition: ReplicaDelegate {
     }
 
     package func replica(_ replica: PartitionReplica, isStale peer: ReplicaID) -> Bool {
-        events.shard.environment.published.read {
+        events.shard.localNode.published.read {
             $0.partition(ofGroup: groupID)?.assignment.isStale(on: peer.node) == true
         }
     }

@@ -15,7 +15,14 @@ import WriteAheadLog
 package actor PartitionShard: LoopActor {
     package nonisolated let loop: EventLoop
 
-    package nonisolated let environment: ShardEnvironment
+    package nonisolated let localNode: LocalNode
+    package nonisolated let dataDisk: DataDisk
+    package nonisolated let memory: NodeMemory
+    package nonisolated let writing: SegmentWriting
+    package nonisolated let raft: ShardRaft
+    package nonisolated let expiry: ExpirySettings
+    /// The worker that decompresses produced batches; loops may share one.
+    package nonisolated let codecWorker: CodecWorker
     /// The Raft groups of this loop, exposed for node-wide components such as the dispatcher.
     ///
     /// The reference may be passed between loops, but must be used on the shard's loop.
@@ -37,7 +44,7 @@ package actor PartitionShard: LoopActor {
     private var evictor: ProducerEvictor
     private(set) lazy var intake = BatchIntake(
         loop: loop,
-        worker: environment.codecWorker,
+        worker: codecWorker,
         schemas: features.schemaValidator,
         shard: self
     )
@@ -48,7 +55,8 @@ package actor PartitionShard: LoopActor {
     )
     package let features = PartitionFeatures()
     private(set) lazy var reader = PartitionReader(
-        environment: environment,
+        localNode: localNode,
+        dataDisk: dataDisk,
         remote: remoteReads,
         limiter: readLimiter
     )
@@ -57,49 +65,70 @@ package actor PartitionShard: LoopActor {
     private let admission: ReplicaAdmission
     private var sweepTimer: LoopTimer?
 
-    package init(loop: EventLoop, environment: ShardEnvironment) {
+    package init(
+        loop: EventLoop,
+        localNode: LocalNode,
+        dataDisk: DataDisk,
+        memory: NodeMemory,
+        writing: SegmentWriting,
+        raft: ShardRaft,
+        expiry: ExpirySettings,
+        codecWorker: CodecWorker
+    ) {
         self.loop = loop
-        self.environment = environment
-        cache = TailCache(budget: environment.cacheBytesPerLoop)
+        (self.localNode, self.dataDisk, self.memory) = (localNode, dataDisk, memory)
+        (self.writing, self.raft, self.expiry) = (writing, raft, expiry)
+        self.codecWorker = codecWorker
+        cache = TailCache(budget: memory.cacheBytesPerLoop)
         readLimiter = LogLimiter(every: .seconds(10), clock: loop.clock)
-        deletions = DeletionLog(environment.log, clock: loop.clock)
+        deletions = DeletionLog(localNode.log, clock: loop.clock)
         firstCampaigns = FirstCampaigns(loop: loop)
         manager = RaftReplicaManager(
             loop: loop,
-            wal: environment.wal,
-            managers: environment.loops,
-            reader: environment.coldReader,
-            replicaID: environment.replicaID,
-            generator: environment.makeGenerator(),
-            config: environment.raft,
-            transport: environment.transport,
-            snapshotLimits: environment.snapshotLimits,
-            metrics: environment.raftMetrics
+            wal: dataDisk.wal,
+            managers: localNode.loops,
+            reader: dataDisk.coldReader,
+            replicaID: localNode.replicaID,
+            generator: raft.makeGenerator(),
+            config: raft.config,
+            transport: raft.transport,
+            snapshotLimits: raft.snapshotLimits,
+            metrics: raft.metrics
         )
         scheduler = StorageScheduler(
             loop: loop,
-            worker: environment.segmentWriter,
-            budget: environment.diskBudget,
-            wal: environment.wal
+            worker: dataDisk.segmentWriter,
+            budget: dataDisk.diskBudget,
+            wal: dataDisk.wal
         )
         flusher = SegmentFlusher(
             manager: manager,
             scheduler: scheduler,
             cache: cache,
-            environment: environment
+            localNode: localNode,
+            dataDisk: dataDisk,
+            memory: memory,
+            writing: writing
         )
         directWriter = DirectWriter(
             loop: loop,
             scheduler: scheduler,
             flusher: flusher,
-            environment: environment
+            localNode: localNode,
+            dataDisk: dataDisk,
+            writing: writing
         )
-        retention = RetentionCheck(environment: environment)
-        evictor = ProducerEvictor(environment)
-        diskMonitor = DiskMonitor(environment: environment, flusher: flusher, clock: loop.clock)
-        admission = ReplicaAdmission(loop: loop, environment: environment)
+        retention = RetentionCheck(localNode: localNode)
+        evictor = ProducerEvictor(localNode, memory: memory.stateMemory, expiry: expiry)
+        diskMonitor = DiskMonitor(
+            localNode: localNode,
+            dataDisk: dataDisk,
+            flusher: flusher,
+            clock: loop.clock
+        )
+        admission = ReplicaAdmission(loop: loop, localNode: localNode, dataDisk: dataDisk)
         features.add(TrimmedLeaders(loop: loop))
-        manager.memory = ShardMemory(cache: cache, budget: environment.budget)
+        manager.memory = ShardMemory(cache: cache, budget: memory.budget)
     }
 
     // MARK: The coarse clock
@@ -111,7 +140,7 @@ package actor PartitionShard: LoopActor {
 
     /// Starts the periodic sweep for produce timeouts, retention and the handling of a full disk.
     package func startSweeping() {
-        retentionDue = loop.clock.monotonic + environment.retentionNanoseconds
+        retentionDue = loop.clock.monotonic + expiry.retentionNanoseconds
         planSweep(after: Self.sweepInterval)
     }
 
@@ -130,20 +159,20 @@ package actor PartitionShard: LoopActor {
     package nonisolated let readLimiter: LogLimiter
 
     package nonisolated var nodeID: NodeID {
-        environment.replicaID.node
+        localNode.replicaID.node
     }
 
-    nonisolated var coldReader: Worker { environment.coldReader }
+    nonisolated var coldReader: Worker { dataDisk.coldReader }
 
     package nonisolated var directories: ReplicaDirectories {
-        ReplicaDirectories(environment: environment)
+        ReplicaDirectories(localNode: localNode, dataDisk: dataDisk)
     }
 
     package var remoteReads: RemoteLogReader {
         RemoteLogReader(
             loop: loop,
             storage: features.remoteStorage,
-            logger: environment.log,
+            logger: localNode.log,
             limiter: readLimiter
         )
     }
@@ -159,7 +188,7 @@ package actor PartitionShard: LoopActor {
             requestEarlyRetention()
         }
         if now >= retentionDue {
-            retentionDue = now + environment.retentionNanoseconds
+            retentionDue = now + expiry.retentionNanoseconds
             applyRetention()
         }
         evictor.check(partitions.values, at: now)
@@ -167,7 +196,7 @@ package actor PartitionShard: LoopActor {
         diskMonitor.check(self, at: now)
         admission.check(at: now)
         let isDiskFull = status.isDiskFull
-        spareSweep.run(on: partitions.values, in: environment, isDiskFull: isDiskFull, at: now)
+        spareSweep.run(on: partitions.values, in: dataDisk, isDiskFull: isDiskFull, at: now)
         let rests = swept.isEmpty && !status.isFull
         planSweep(
             after: rests
@@ -177,7 +206,7 @@ package actor PartitionShard: LoopActor {
 
     /// Runs the periodic check of retention now.
     package func applyRetention() {
-        if environment.clusterClock.isStarting {
+        if localNode.clusterClock.isStarting {
             retentionDue = min(retentionDue, loop.clock.monotonic + Self.restingInterval)
         }
         applyRetention(to: partitions.values.sorted { $0.groupID < $1.groupID })
@@ -214,7 +243,7 @@ package actor PartitionShard: LoopActor {
     }
 
     private func scheduleFirstRetention() {
-        firstRetention.schedule(on: loop, interval: environment.retentionNanoseconds) {
+        firstRetention.schedule(on: loop, interval: expiry.retentionNanoseconds) {
             [weak self] in
             self?.onLoop { $0.applyRetention() }
         }
@@ -261,11 +290,17 @@ package actor PartitionShard: LoopActor {
 
     /// Opens a partition's log and starts its replica; returns once the replica is started.
     package func start(_ start: PartitionStart) async throws -> Partition {
-        let environment = environment
         let space =
             admission.isIncoming(start.groupID)
-            ? await DiskSpace.measure(in: environment, on: coldReader) : nil
-        let recovery = PartitionRecovery(loop: loop, environment: environment, manager: manager)
+            ? await DiskSpace.measure(in: dataDisk, on: coldReader) : nil
+        let recovery = PartitionRecovery(
+            loop: loop,
+            localNode: localNode,
+            dataDisk: dataDisk,
+            raft: raft,
+            expiry: expiry,
+            manager: manager
+        )
         let (opened, storage) = try await recovery.recover(
             start,
             cache: cache,
@@ -281,10 +316,10 @@ package actor PartitionShard: LoopActor {
             states: features.states,
             context: SnapshotContext(
                 loop: loop,
-                reader: environment.coldReader,
-                writer: environment.segmentWriter,
+                reader: dataDisk.coldReader,
+                writer: dataDisk.segmentWriter,
                 directory: opened.directory,
-                log: environment.log,
+                log: localNode.log,
                 groupID: start.groupID,
                 admission: admission,
                 shard: self
@@ -309,12 +344,12 @@ package actor PartitionShard: LoopActor {
                 shard: self,
                 flusher: flusher,
                 features: features,
-                leaders: environment.leaders,
-                logger: environment.log
+                leaders: localNode.leaders,
+                logger: localNode.log
             ),
-            clock: environment.clusterClock
+            clock: localNode.clusterClock
         )
-        if !partition.isInternal { partition.traffic.nodeRecords = environment.producedRecords }
+        if !partition.isInternal { partition.traffic.nodeRecords = localNode.producedRecords }
         if let hold = features.recordHold {
             log.holdRetention { [weak partition, weak hold] first in
                 partition.flatMap { hold?.firstKept(in: $0, from: first) } ?? first
@@ -347,7 +382,7 @@ package actor PartitionShard: LoopActor {
         guard start.recovered == nil, case .initialVoter(let voters) = start.beginning else {
             return false
         }
-        return voters.first.map { ReplicaID(node: $0) } == environment.replicaID
+        return voters.first.map { ReplicaID(node: $0) } == localNode.replicaID
     }
 
     /// Stops a partition that is deleted and removes its files.
@@ -382,7 +417,7 @@ package actor PartitionShard: LoopActor {
                 payloads: (stale.replica.storage as? WALRaftStorage)?.detachedPayloads ?? [],
                 flushed: stale.log.flushedOffset
             )
-            await records.save(in: environment)
+            await records.save(in: localNode, dataDisk: dataDisk)
         }
         let isDurable = await withUnsafeContinuation { continuation in
             guard let partition = takeOut(groupID) else {
@@ -400,7 +435,7 @@ package actor PartitionShard: LoopActor {
     private func takeOut(_ groupID: UInt64) -> Partition? {
         guard let partition = partitions.removeValue(forKey: groupID) else { return nil }
         releaseName(of: partition)
-        environment.leaders.remove(partition.groupID)
+        localNode.leaders.remove(partition.groupID)
         partition.log.discard()
         admission.endWait(of: groupID)
         deletions.forget(partition)
@@ -446,7 +481,8 @@ package actor PartitionShard: LoopActor {
         partition.log.configuration = LogConfiguration(
             configuration,
             of: id,
-            in: environment,
+            in: localNode,
+            expiry: expiry,
             remoteStorage: features.remoteStorage
         )
         for observer in features.observers { observer.configurationChanged(of: partition) }
@@ -494,7 +530,7 @@ package actor PartitionShard: LoopActor {
             // The trims are begun and queued in one step, so that no later flush overtakes them.
             let releases = mostFirst.flatMap { $0.log.releaseSpares(all: true) }
             let trims = releases + mostFirst.compactMap { $0.log.beginTrim() }
-            environment.segmentWriter.execute {
+            dataDisk.segmentWriter.execute {
                 for trim in trims { trim() }
                 continuation.resume()
             }

@@ -24,7 +24,7 @@ extension PartitionStateMachine: LogStateMachine {
     var appendedBytes: Int { log.appendedBytes }
 
     var pipelinesSnapshots: Bool {
-        (context.shard?.environment.featureLevel() ?? .initial) >= .level4
+        (context.shard?.localNode.featureLevel() ?? .initial) >= .level4
     }
 }
 
@@ -95,7 +95,7 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
         limiter = LogLimiter(every: .seconds(10), clock: context.loop.clock)
         (index, began) = (metadata.index, context.loop.clock.monotonic)
         oldBytes = stateMachine.log.segments.reduce(0) { $0 + $1.size }
-        let isVoter = context.shard.map { metadata.membership.isVoter($0.environment.replicaID) }
+        let isVoter = context.shard.map { metadata.membership.isVoter($0.localNode.replicaID) }
         priority = context.admission.priority(of: context.groupID, isVoter: isVoter ?? false)
         // A replicated state is loaded from all of the new log, so no part of it may be unchecked.
         let keepsPrefix = !stateMachine.wantsWholeSnapshots && stateMachine.replicatedLog == nil

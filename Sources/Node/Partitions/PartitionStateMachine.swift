@@ -41,7 +41,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
         self.log = log
         self.states = states
         self.context = context
-        clusterClock = context.shard?.environment.clusterClock
+        clusterClock = context.shard?.localNode.clusterClock
         lastApplied = .zero
     }
 
@@ -130,7 +130,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
     /// Opens a snapshot of the segments; the Raft log has the later entries.
     func openSnapshot(lastIndex: LogIndex, lastTerm: Term) throws -> any SnapshotSource {
         guard log.trimmed == nil || sharesTrimmedLog else { throw SnapshotWithheld() }
-        let format = context.shard?.environment.logFormat() ?? .initial
+        let format = context.shard?.localNode.logFormat() ?? .initial
         return PartitionSnapshotSource(log.snapshot(format: format), context)
     }
 

@@ -99,7 +99,7 @@ extension Partition {
     /// Removes the segments below the log's start now, instead of at the next check of retention.
     package func dropDeletedSegments() {
         guard !isRemoved, let oldest = log.segments.first, oldest.nextOffset <= log.logStartOffset,
-            log.applyRetention(now: events.shard.environment.clusterClock.now, expires: false)
+            log.applyRetention(now: events.shard.localNode.clusterClock.now, expires: false)
         else { return }
         chargeMemory()
         events.flusher.requestFlush(self)

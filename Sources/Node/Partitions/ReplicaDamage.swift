@@ -18,7 +18,7 @@ extension PartitionShard {
     /// response.
     package func damagedOffsets(of partition: Partition, on node: NodeID) async -> Int64? {
         let request = PartitionReference(partition.id, groupID: partition.groupID)
-        guard environment.logFormat() != .initial, let calls = environment.calls(),
+        guard localNode.logFormat() != .initial, let calls = localNode.calls(),
             calls.livePeers[node] != nil
         else { return nil }
         return try? await calls.send(Self.damageCall, request, to: node, within: .seconds(1))

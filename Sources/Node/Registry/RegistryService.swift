@@ -84,10 +84,10 @@ package actor RegistryService: LoopActor {
             adopts: settings.schemaRegistryURL != nil,
             configuredNodes: configuredNodes
         )
-        log = SchemaLog(shards: cluster.shards, in: cluster.environment)
+        log = SchemaLog(shards: cluster.shards, in: cluster.localNode)
         monitor = RegistryMonitor(
             metrics: metrics,
-            conditions: cluster.environment.conditions,
+            conditions: cluster.localNode.conditions,
             memoryBytes: memoryBytes
         )
         workers = SchemaWorkers(clock: metadata.loop.clock, make: makeWorker)

@@ -72,12 +72,12 @@ package final class SchemaLog: NodeCallHandler {
     private static let readBytes = 1 << 20
 
     private let shards: [PartitionShard]
-    private let environment: ShardEnvironment
+    private let localNode: LocalNode
     private let isContended = Atomic(false)
 
-    init(shards: [PartitionShard], in environment: ShardEnvironment) {
+    init(shards: [PartitionShard], in localNode: LocalNode) {
         self.shards = shards
-        self.environment = environment
+        self.localNode = localNode
     }
 
     /// With `confirms`, the end is at least that of every append acknowledged before.
@@ -88,7 +88,7 @@ package final class SchemaLog: NodeCallHandler {
         }
         #endif
         guard let leader else { return Self.noLeader }
-        guard leader != environment.leaders.nodeID else {
+        guard leader != localNode.leaders.nodeID else {
             return await Self.read(from: position, confirms: confirms, on: shard(of: position))
         }
         return await send(Self.readCall, (position, confirms), to: leader)
@@ -97,16 +97,16 @@ package final class SchemaLog: NodeCallHandler {
     /// Appends only if the log ends at `position`, so that a decision holds for the state it was made on.
     func append(_ batch: RecordBatch, at position: Position) async -> Response {
         guard let leader else { return Self.noLeader }
-        guard leader != environment.leaders.nodeID else {
+        guard leader != localNode.leaders.nodeID else {
             return await appendHere(batch.bytes, at: position)
         }
         return await send(Self.appendCall, (position, batch.bytes), to: leader)
     }
 
     private var leader: NodeID? {
-        let image = environment.published.current
+        let image = localNode.published.current
         return image.topic(SchemasTopic.name)?.partitions.first.flatMap {
-            environment.leaders.leader(of: $0, in: image)
+            localNode.leaders.leader(of: $0, in: image)
         }
     }
 
@@ -120,7 +120,7 @@ package final class SchemaLog: NodeCallHandler {
         to leader: NodeID
     ) async -> Response {
         let timeout = Int64.milliseconds(Int64(Self.timeoutMilliseconds) + 500)
-        let response = try? await environment.calls()?.send(
+        let response = try? await localNode.calls()?.send(
             call,
             request,
             to: leader,

@@ -23,19 +23,19 @@ package final class ShareService: Sendable {
         calls: NodeCallRouter,
         metrics: MetricsRegistry
     ) async {
-        let (environment, metadata) = (cluster.environment, cluster.metadata)
+        let (localNode, metadata) = (cluster.localNode, cluster.metadata)
         let sink = DeadLetterSink(cluster, staticConfigs: settings.brokerConfigs, metrics: metrics)
         let hold = ArchiveHold(clock: cluster.loop.clock)
         let samples = ShareMetrics(in: metrics, maxSeries: settings.options.maxMetricSeries)
         configurations = ShareConfigurations(
-            published: environment.published,
+            published: localNode.published,
             staticConfigs: settings.brokerConfigs
         )
         inspector = QueueInspector(
             authorizer: metadata.authorizer,
             staticConfigs: settings.brokerConfigs
         )
-        let monitor = QueueMonitor(inspector, conditions: environment.conditions)
+        let monitor = QueueMonitor(inspector, conditions: localNode.conditions)
         var shards: [ShareShard] = []
         var retentions: [QueueRetention] = []
         for shard in cluster.shards {
@@ -61,12 +61,12 @@ package final class ShareService: Sendable {
         archiveHold = hold
         sessions = ShareSessions(
             limit: settings.options.maxShareSessions,
-            memory: environment.stateMemory.shareDelivery,
+            memory: cluster.memory.stateMemory.shareDelivery,
             shards: shards,
             metrics: metrics
         )
         let server = ShareStateServer(shards: shards, metadata: metadata)
-        state = ShareStateClient(local: server, in: environment)
+        state = ShareStateClient(local: server, in: localNode)
         waitingJobs = WaitingJobsCall(shards: shards)
         calls.register(server)
         calls.register(waitingJobs)

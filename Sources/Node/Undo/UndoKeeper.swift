@@ -62,7 +62,7 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
         timer?.cancel()
         let image = cluster.image
         guard isLeader, !isStopped, image.undo.count > 0 else { return }
-        let clock = cluster.environment.clusterClock
+        let clock = cluster.localNode.clusterClock
         let (mayExpire, now) = (clock.mayExpire(after: image.undoRetention), clock.now)
         var delay = Self.maxInterval
         for act in image.undo.inProgress {

@@ -16,9 +16,9 @@ final class LossRecorder: LeadershipGate {
     private let logger: Logger
     private let clock: ClusterClock
 
-    init(in environment: ShardEnvironment) {
-        logger = environment.log
-        clock = environment.clusterClock
+    init(in localNode: LocalNode) {
+        logger = localNode.log
+        clock = localNode.clusterClock
     }
 
     func defersServing(_ partition: Partition, in term: Term, on loop: EventLoop) -> Bool {

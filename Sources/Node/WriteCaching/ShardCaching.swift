@@ -37,7 +37,7 @@ package final class ShardCaching: PartitionObserver, @unchecked Sendable {
     package static func register(with shard: isolated PartitionShard, on platform: any HostPlatform)
     {
         shard.features.add(ShardCaching(of: shard, on: platform))
-        shard.features.leadershipGates.append(LossRecorder(in: shard.environment))
+        shard.features.leadershipGates.append(LossRecorder(in: shard.localNode))
     }
 
     package func started(_ partition: Partition, isReopened: Bool) {
@@ -78,7 +78,7 @@ package final class ShardCaching: PartitionObserver, @unchecked Sendable {
     }
 
     private func beginJournal(of manager: RaftReplicaManager) {
-        guard manager.journal == nil, let environment = shard?.environment else { return }
+        guard manager.journal == nil, let shard else { return }
         let limiter = LogLimiter(every: .seconds(60), clock: loop.clock)
         var generator = platform.makeGenerator()
         // A file stays until all its entries are flushed, so the journal holds more than memory does.
@@ -86,8 +86,8 @@ package final class ShardCaching: PartitionObserver, @unchecked Sendable {
             of: manager,
             id: generator.next(),
             worker: platform.makeWorker(name: "cache-journal"),
-            maxBytes: 2 * environment.budget.limit / platform.loops.count
-        ) { [log = environment.log] error in
+            maxBytes: 2 * shard.memory.budget.limit / platform.loops.count
+        ) { [log = shard.localNode.log] error in
             limiter.limited { _ in
                 log.warning(
                     "write.caching is suspended, and its topics are synced; check the WAL's disk"

@@ -265,7 +265,7 @@ struct CopyTests {
         let fetches = cluster.source.fetches
         cluster.run(seconds: 5)
         expectEqual(cluster.source.fetches, fetches)
-        expectEqual(cluster.nodes.map { $0.shard?.environment.budget.heldBytes }, [0, 0, 0])
+        expectEqual(cluster.nodes.map { $0.shard?.memory.budget.heldBytes }, [0, 0, 0])
     }
 
     @Test func `a mirror does not remember the source's many producers`() throws {

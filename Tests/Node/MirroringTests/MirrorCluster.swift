@@ -198,12 +198,21 @@ final class MirrorNode: RaftTransport, @unchecked Sendable {
         let platform = SimulatedPlatform(cluster.simulation, host: "node\(id)", files: disk)
         (self.platform, incarnations) = (platform, incarnations + 1)
         let recovered = RecoveredGroups(replica: id)
-        let environment = try environment(on: platform, recovered)
-        environment.deletionActs.connect(cluster.acts)
-        environment.deletionActs.connect(positions: cluster.acts)
+        let wal = try GroupCommitWAL.open(
+            WALConfiguration(directory: "/data/wal", fileBytes: 256 << 10, totalBytes: 8 << 20),
+            files: disk,
+            worker: platform.makeWorker(name: "wal"),
+            preparer: platform.makeWorker(name: "files"),
+            clock: platform.clock,
+            generator: platform.makeGenerator()
+        ) { record, payload, position in try recovered.take(record, payload, at: position) }
+        let published = PublishedImage()
+        published.publish(try MetadataImage(log: [.featureLevel(cluster.level)]))
         let loop = platform.loops[0]
         loop.execute { [self] in
-            let shard = PartitionShard(loop: loop, environment: environment)
+            let shard = makeShard(on: platform, wal, published)
+            shard.localNode.deletionActs.connect(cluster.acts)
+            shard.localNode.deletionActs.connect(positions: cluster.acts)
             let maintenance = MaintenanceEnvironment(
                 BrokerSettings(),
                 objectStorage: nil,
@@ -247,40 +256,40 @@ final class MirrorNode: RaftTransport, @unchecked Sendable {
         }
     }
 
-    private func environment(
+    private func makeShard(
         on platform: SimulatedPlatform,
-        _ recovered: RecoveredGroups
-    ) throws -> ShardEnvironment {
-        let wal = try GroupCommitWAL.open(
-            WALConfiguration(directory: "/data/wal", fileBytes: 256 << 10, totalBytes: 8 << 20),
-            files: disk,
-            worker: platform.makeWorker(name: "wal"),
-            preparer: platform.makeWorker(name: "files"),
-            clock: platform.clock,
-            generator: platform.makeGenerator()
-        ) { record, payload, position in try recovered.take(record, payload, at: position) }
-        let published = PublishedImage()
-        published.publish(try MetadataImage(log: [.featureLevel(cluster.level)]))
-        return ShardEnvironment(
-            files: disk,
-            dataDirectory: "/data",
-            quarantine: Quarantine(dataDirectory: "/data", files: disk),
-            wal: wal,
-            segmentWriter: SegmentWorker(on: platform),
-            codecWorker: CodecWorker(platform.makeWorker(name: "codecs")),
-            coldReaders: [platform.makeWorker(name: "cold-reads")],
-            replicaID: id,
-            raft: RaftConfig(),
-            transport: self,
-            budget: MemoryBudget(limit: 16 << 20),
-            cacheBytesPerLoop: 4 << 20,
-            leaders: LeaderTable(nodeID: id.node),
-            published: published,
-            clusterClock: ClusterClock(trusting: platform.clock),
-            retentionNanoseconds: cluster.retentionCheck,
-            producerMilliseconds: 86_400_000,
-            log: Logger("test"),
-            makeGenerator: { platform.makeGenerator() }
+        _ wal: GroupCommitWAL,
+        _ published: PublishedImage
+    ) -> PartitionShard {
+        PartitionShard(
+            loop: platform.loops[0],
+            localNode: LocalNode(
+                loops: 1,
+                leaders: LeaderTable(nodeID: id.node),
+                published: published,
+                clusterClock: ClusterClock(trusting: platform.clock),
+                log: Logger("test")
+            ),
+            dataDisk: DataDisk(
+                files: disk,
+                dataDirectory: "/data",
+                quarantine: Quarantine(dataDirectory: "/data", files: disk),
+                wal: wal,
+                segmentWriter: SegmentWorker(on: platform),
+                coldReaders: [platform.makeWorker(name: "cold-reads")]
+            ),
+            memory: NodeMemory(budget: MemoryBudget(limit: 16 << 20), cacheBytesPerLoop: 4 << 20),
+            writing: SegmentWriting(),
+            raft: ShardRaft(
+                config: RaftConfig(),
+                transport: self,
+                makeGenerator: { platform.makeGenerator() }
+            ),
+            expiry: ExpirySettings(
+                retentionNanoseconds: cluster.retentionCheck,
+                producerMilliseconds: 86_400_000
+            ),
+            codecWorker: CodecWorker(platform.makeWorker(name: "codecs"))
         )
     }
 

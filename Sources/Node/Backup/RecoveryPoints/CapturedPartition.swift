@@ -108,7 +108,7 @@ struct ShardCut: Sendable {
                 targets = targets.filter(needsUpload)
             }
         }
-        let now = shard.environment.clusterClock.now
+        let now = shard.localNode.clusterClock.now
         return captures.compactMap { capture in
             let partition = capture.partition
             guard capture.jobs?.areKept(in: partition.log) != false else { return nil }

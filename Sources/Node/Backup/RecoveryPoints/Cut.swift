@@ -41,7 +41,7 @@ actor Cut: LoopActor {
     private let sources: CutSession.Sources
     private let metadata: MetadataService
     private let participant: CutParticipant
-    private let environment: ShardEnvironment
+    private let localNode: LocalNode
     private let omittable: OmittableTopics?
     /// The nodes that still take part, and the Raft groups that each last vouched for.
     private var nodes: [NodeID: [UInt64]]
@@ -62,8 +62,8 @@ actor Cut: LoopActor {
         self.participant = participant
         loop = sources.cluster.loop
         nodeID = sources.cluster.nodeID
-        environment = sources.cluster.environment
-        nodes = (environment.calls()?.livePeers ?? [:]).mapValues { _ in [] }
+        localNode = sources.cluster.localNode
+        nodes = (localNode.calls()?.livePeers ?? [:]).mapValues { _ in [] }
         nodes[nodeID] = []
     }
 
@@ -75,7 +75,7 @@ actor Cut: LoopActor {
                 _ = await self.loop.mapInTasks(everyone) { await self.ask($0, .end) }
             }
         }
-        let time = ClusterTime(sources.cluster.environment.clusterClock.timestamp)
+        let time = ClusterTime(sources.cluster.localNode.clusterClock.timestamp)
         let before = try await capture()
         let references = await perform(.writeParts)
         let confirmed = vouched
@@ -153,7 +153,7 @@ actor Cut: LoopActor {
     }
 
     private var isLeading: Bool {
-        environment.leaders.epoch(of: MetadataPartition.groupID) == id.term
+        localNode.leaders.epoch(of: MetadataPartition.groupID) == id.term
     }
 
     // MARK: Coverage
@@ -216,7 +216,7 @@ actor Cut: LoopActor {
     private func ask(_ node: NodeID, _ step: CutRequest.Step) async -> CutResponse {
         let request = CutRequest(cut: id, step: step)
         guard node != nodeID else { return await participant.serve(request) }
-        guard let calls = environment.calls() else { return .failed("it cannot be reached") }
+        guard let calls = localNode.calls() else { return .failed("it cannot be reached") }
         do {
             let call = RecoveryPointService.cutCall
             return try await calls.send(call, request, to: node, within: Self.callTimeout)

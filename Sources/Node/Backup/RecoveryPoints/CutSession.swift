@@ -49,7 +49,7 @@ package actor CutSession: LoopActor {
 
         var bucket: Bucket { storage.bucket }
         var lostObjects: LostObjectsCall {
-            LostObjectsCall(maintenance: maintenance, in: cluster.environment, on: cluster.loop)
+            LostObjectsCall(maintenance: maintenance, in: cluster.localNode, on: cluster.loop)
         }
         var published: PublishedImage { cluster.published }
     }

@@ -52,6 +52,6 @@ struct HeldPoints {
                     + " once they are not needed, delete \(sources.bucket.reader.url)/\($0.key)"
             )
         }
-        sources.cluster.environment.conditions.set(Self.conditionKind, to: condition)
+        sources.cluster.localNode.conditions.set(Self.conditionKind, to: condition)
     }
 }

@@ -66,7 +66,7 @@ actor PointScheduler: LoopActor {
 
     private var now: MonotonicTime { loop.clock.monotonic }
 
-    private var leaders: LeaderTable { sources.cluster.environment.leaders }
+    private var leaders: LeaderTable { sources.cluster.localNode.leaders }
 
     /// Adopts the metadata leader's status; a new leader may know less than its predecessor did.
     func adopt(_ reported: PointStatus) {
@@ -231,7 +231,7 @@ actor PointScheduler: LoopActor {
     private func remember(_ point: RecoveryPoint) {
         // A restored cluster is due for a point of its own, however young the last one is.
         guard point.id.incarnation == sources.bucket.claim?.incarnation else { return }
-        let time = sources.cluster.environment.clusterClock.now
+        let time = sources.cluster.localNode.clusterClock.now
         let age = min(max(0, time.rawValue &- point.time.rawValue), Self.maxAgeMilliseconds)
         status.newest = .init(
             cut: CutID(term: 0, number: 0),
@@ -264,7 +264,7 @@ actor PointScheduler: LoopActor {
             metrics.collectedObjects.increment(by: report.deletedObjects)
             metrics.collectedBytes.increment(by: report.deletedBytes)
             (failure, missing) = (report.failures.first, report.missing)
-            let call = RepackCall(maintenance: sources.maintenance, in: sources.cluster.environment)
+            let call = RepackCall(maintenance: sources.maintenance, in: sources.cluster.localNode)
             await call.send(report.sparse)
         } catch {
             failure = error

@@ -109,7 +109,7 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
         guard sources.published.current.featureLevel >= .level2, let leader = await metadata.leader
         else { return nil }
         guard leader != sources.cluster.nodeID else { return await scheduler.serve(request) }
-        guard let calls = sources.cluster.environment.calls(),
+        guard let calls = sources.cluster.localNode.calls(),
             let status = try? await calls.send(
                 Self.pointCall,
                 request,

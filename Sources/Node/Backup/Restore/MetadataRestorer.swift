@@ -51,7 +51,8 @@ package struct MetadataRestorer: Sendable {
         storage: NodeObjectStorage?,
         saved: SavedClusterCache?,
         metadata: MetadataService,
-        in environment: ShardEnvironment
+        in localNode: LocalNode,
+        dataDisk: DataDisk
     ) {
         guard let storage, let saved else { return nil }
         self.settings = settings
@@ -62,11 +63,11 @@ package struct MetadataRestorer: Sendable {
         self.saved = saved
         bucket = storage.bucket
         key = storage.settings.encryptionKey
-        published = environment.published
-        leaders = environment.leaders
-        clusterClock = environment.clusterClock
-        files = environment.files
-        worker = environment.segmentWriter
+        published = localNode.published
+        leaders = localNode.leaders
+        clusterClock = localNode.clusterClock
+        files = dataDisk.files
+        worker = dataDisk.segmentWriter
     }
 
     /// Returns once the topics are committed; the rest of the restore is followed in the background.

@@ -26,11 +26,11 @@ package final class PartitionRestorer: LeadershipGate {
     /// `nil` on a node without an object store.
     package let saved: SavedClusterCache?
 
-    package init(bucket: Bucket?, in environment: ShardEnvironment, on loop: EventLoop) {
-        published = environment.published
-        leaders = environment.leaders
+    package init(bucket: Bucket?, in localNode: LocalNode, dataDisk: DataDisk, on loop: EventLoop) {
+        published = localNode.published
+        leaders = localNode.leaders
         saved = bucket.map {
-            SavedClusterCache(source: $0.reader, loop: loop, worker: environment.coldReader)
+            SavedClusterCache(source: $0.reader, loop: loop, worker: dataDisk.coldReader)
         }
     }
 

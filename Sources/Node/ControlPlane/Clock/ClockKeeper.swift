@@ -25,7 +25,8 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
     }
 
     package nonisolated let loop: EventLoop
-    private let environment: ShardEnvironment
+    private let localNode: LocalNode
+    private let dataDisk: DataDisk
     private let shards: [PartitionShard]
     /// `nil` on a standalone node.
     private weak var network: ClusterNetwork?
@@ -42,13 +43,13 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
 
     /// Reads the record; this blocks.
     package init(_ cluster: ClusterState, worker: Worker) {
-        (loop, environment) = (cluster.loop, cluster.environment)
+        (loop, localNode, dataDisk) = (cluster.loop, cluster.localNode, cluster.dataDisk)
         (shards, network, self.worker) = (cluster.shards, cluster.network, worker)
         isStandalone = cluster.network == nil
         file = RecordFile(
-            environment.dataDirectory + "/" + DirectoryLayout.clockName,
+            dataDisk.dataDirectory + "/" + DirectoryLayout.clockName,
             slotBytes: 4 << 10,
-            files: environment.files
+            files: dataDisk.files
         )
         var reader = ByteReader((try? file.read()) ?? ByteSlice())
         let stored = try? TrustedTime(from: &reader)
@@ -56,7 +57,7 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
         comparedAt = loop.clock.uptime
         guard var estimate = stored else { return }
         estimate.resume(at: loop.clock.wall)
-        environment.clusterClock.set(to: estimate, systemClock: .isUncompared)
+        localNode.clusterClock.set(to: estimate, systemClock: .isUncompared)
     }
 
     private var uptime: Uptime { loop.clock.uptime }
@@ -114,7 +115,7 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
         }
         applyAcceptance(to: &trusted)
         state = .running(trusted, at: uptime)
-        environment.clusterClock.set(to: trusted, systemClock: systemClock)
+        localNode.clusterClock.set(to: trusted, systemClock: systemClock)
         let skew = loop.clock.wall - trusted.reference
         let isCompared = uptime - comparedAt < Self.comparisonTimeout
         report(ClockIssue(trusted, skew: skew, isCompared: isCompared))
@@ -125,7 +126,7 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
     // MARK: The other nodes
 
     private var isComparisonDue: Bool {
-        !environment.clusterClock.mayExpire || uptime - comparedAt >= Self.comparisonInterval
+        !localNode.clusterClock.mayExpire || uptime - comparedAt >= Self.comparisonInterval
     }
 
     private func compare(in network: ClusterNetwork) async -> ClockAgreement? {
@@ -145,7 +146,7 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
             ClockAgreement.Peer(reading, age: now - at, ownWall: wall)
         }
         // Older releases do not report their time, and a rolling upgrade must not stop retention.
-        let isUpgraded = environment.published.read { $0.featureLevel >= .level4 }
+        let isUpgraded = localNode.published.read { $0.featureLevel >= .level4 }
         let others = isUpgraded ? voters.count { $0 != network.nodeID } : asked.count
         let ownVotes = voters.contains(network.nodeID) || others == 0
         return ClockAgreement(of: peers, nodeCount: others + (ownVotes ? 1 : 0), ownVotes: ownVotes)
@@ -173,9 +174,9 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
 
     private func applyAcceptance(to trusted: inout TrustedTime) {
         let wasSettled = trusted.isSettled
-        guard let stated = environment.published.read({ $0.acceptedClockTime }) else { return }
+        guard let stated = localNode.published.read({ $0.acceptedClockTime }) else { return }
         guard trusted.accept(stated) || wasSettled else {
-            return environment.log.warning(
+            return localNode.log.warning(
                 "the accepted time is more than an hour from the clock's, and is ignored",
                 [
                     "accepted": "\(stated.rawValue / 1_000)",
@@ -187,16 +188,16 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
 
     private func report(_ found: ClockIssue?) {
         let message = found?.message(isStandalone: isStandalone)
-        environment.conditions.set(
+        localNode.conditions.set(
             ClockIssue.kind,
             to: message.map { .init(severity: .warning, kind: ClockIssue.kind, message: $0) }
         )
         defer { issue = found }
         guard (found == nil) != (issue == nil) else { return }
         if let message {
-            environment.log.warning("expiry by time is paused", ["reason": message])
+            localNode.log.warning("expiry by time is paused", ["reason": message])
         } else {
-            environment.log.info("the clock is trusted again; expiry by time resumes")
+            localNode.log.info("the clock is trusted again; expiry by time resumes")
         }
     }
 
@@ -234,7 +235,7 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
             written += times.values.compactMap(\.0).filter { $0 >= 0 }.map(ClusterTime.init(_:))
             uploaded += times.values.compactMap(\.1)
         }
-        return [written.max(), uploaded.max(), environment.clusterClock.restoredPointTime]
+        return [written.max(), uploaded.max(), localNode.clusterClock.restoredPointTime]
             .compactMap { $0 }.min()
     }
 }

@@ -8,15 +8,14 @@ import RaftRuntime
 
 /// Reads what this node knows of its cluster: the metadata, the heartbeats and its own replicas.
 ///
-/// A standalone node is a cluster of one. This is a class because most services hold it: as a
-/// struct, each copy of a service would also copy the whole environment.
+/// A standalone node is a cluster of one.
 package final class ClusterState: Sendable {
     private static let statusTimeout = Int64.seconds(1)
 
     package let nodeID: NodeID
     /// The first event loop, on which everything runs that exists once per node.
     package let loop: EventLoop
-    package let environment: ShardEnvironment
+    package let localNode: LocalNode
     package let shards: [PartitionShard]
     package let published: PublishedImage
     package let metadata: MetadataService
@@ -25,19 +24,22 @@ package final class ClusterState: Sendable {
 
     package init(
         loop: EventLoop,
-        environment: ShardEnvironment,
         shards: [PartitionShard],
         metadata: MetadataService,
         network: ClusterNetwork?
     ) {
-        nodeID = environment.leaders.nodeID
+        localNode = shards[0].localNode
+        nodeID = localNode.leaders.nodeID
         self.loop = loop
-        self.environment = environment
         self.shards = shards
-        published = environment.published
+        published = localNode.published
         self.metadata = metadata
         self.network = network
     }
+
+    /// With the workers of the first loop.
+    package var dataDisk: DataDisk { shards[0].dataDisk }
+    package var memory: NodeMemory { shards[0].memory }
 
     /// The committed metadata as this node has it.
     package var image: MetadataImage { published.current }
@@ -78,7 +80,7 @@ package final class ClusterState: Sendable {
 
     package func status() async -> NodeStatus {
         var status = NodeStatus()
-        let (image, offline) = (image, environment.leaders.groups.abandoned)
+        let (image, offline) = (image, localNode.leaders.groups.abandoned)
         status.hasOffline = offline.contains { !image.isKept(group: $0) }
         for shard in shards {
             let part = await shard.status

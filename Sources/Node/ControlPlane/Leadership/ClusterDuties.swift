@@ -41,7 +41,7 @@ package final class ClusterDuties: Sendable {
         self.shards = shards
         throttle = ReassignmentThrottle(
             nodeID: nodeID,
-            config: cluster.environment.raft,
+            config: cluster.shards[0].raft.config,
             published: published
         )
         let reports = LeadershipReports(loop: loop, nodeID: nodeID, metadata: metadata)

@@ -95,9 +95,9 @@ package actor MemberDiscovery: LoopActor {
     }
 
     private func write(_ description: ClusterDescription) async {
-        let environment = shard.environment
-        let (directory, files) = (environment.dataDirectory, environment.files)
-        let result = await environment.coldReader.run {
+        let dataDisk = shard.dataDisk
+        let (directory, files) = (dataDisk.dataDirectory, dataDisk.files)
+        let result = await dataDisk.coldReader.run {
             Result { try description.write(in: directory, files) }
         }
         guard case .failure(let error) = result else { return }

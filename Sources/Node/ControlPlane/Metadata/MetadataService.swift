@@ -442,7 +442,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
             return .refused(.init(.kafkaStorageError, "the disk is full"))
         }
         if case .undo(.expire) = command.request, case let age = image.undoRetention, age > 0,
-            !shard.environment.clusterClock.mayExpire(after: age)
+            !shard.localNode.clusterClock.mayExpire(after: age)
         {
             return .refused(.init(.invalidRequest, "the metadata leader's clock is not trusted"))
         }

@@ -268,7 +268,8 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         let payloads = waiting[groupID]?.detachedPayloads ?? recovered.detachedPayloads(of: groupID)
         guard !payloads.isEmpty, savedStale.insert(groupID).inserted else { return }
         await UnflushedRecords(id: id, payloads: payloads, flushed: .zero).save(
-            in: shard.environment
+            in: shard.localNode,
+            dataDisk: shard.dataDisk
         )
     }
 

@@ -121,7 +121,7 @@ extension SurvivingReplica {
         _ groups: [UInt64],
         in shard: isolated PartitionShard
     ) -> [SurvivingReplica] {
-        let offline = shard.environment.leaders.groups.abandoned
+        let offline = shard.localNode.leaders.groups.abandoned
         var all: [SurvivingReplica] = []
         for group in groups {
             if let partition = shard.partition(ofGroup: group) {

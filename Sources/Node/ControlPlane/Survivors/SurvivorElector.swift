@@ -91,7 +91,7 @@ package actor SurvivorElector: LoopActor {
                 guard await follower.hasReleased(group) else { continue }
                 if let command = await steps.discard(group, on: shard) { commands.append(command) }
             } else if assignment.election != nil
-                || shard.environment.leaders.leader(of: group)?.id == nil
+                || shard.localNode.leaders.leader(of: group)?.id == nil
             {
                 if let command = await steps.lead(group, on: shard) { commands.append(command) }
             }
@@ -136,7 +136,7 @@ private struct ReplicaSteps: Sendable {
                     && partition.configuration.cachesWrites
             )
         {
-            shard.environment.log.warning(
+            shard.localNode.log.warning(
                 "a partition without a majority goes on from this node's replica",
                 [
                     "partition": "\(partition.id)", "complete": "\(replica.state == .complete)",

@@ -46,7 +46,7 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
         self.generator = generator
         driver = runtime.driver
         loop = runtime.loop
-        clock = runtime.partitionShard.environment.clusterClock
+        clock = runtime.partitionShard.localNode.clusterClock
         replicatedLog = ReplicatedLog(
             shard: runtime.partitionShard,
             snapshots: runtime.driver.snapshots

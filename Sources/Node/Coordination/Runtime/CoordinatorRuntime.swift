@@ -131,7 +131,7 @@ package actor CoordinatorRuntime<Driver: CoordinatorDriver>: LoopActor {
     private func removeExpired() {
         let led = led
         guard !led.isEmpty else { return }
-        let clock = partitionShard.environment.clusterClock
+        let clock = partitionShard.localNode.clusterClock
         guard !clock.isStarting else { return scheduleFirstCheck() }
         guard clock.mayExpire(after: driver.expiryAge) else { return }
         for partition in led {

@@ -58,7 +58,7 @@ package struct MarkerAppender: NodeCallHandler {
         var results: [(index: Int, error: ErrorCode)] = []
         var indexes: [Int] = []
         var confirmations: [(index: Int, leads: Task<Bool, Never>)] = []
-        let now = shard.environment.clusterClock.timestamp
+        let now = shard.localNode.clusterClock.timestamp
         let appended = await shard.append(
             appends.compactMap { entry in
                 if let error = markerError(for: entry.target, on: shard) {

@@ -32,14 +32,14 @@ package final class MarkerWriter: Sendable {
         nodeID = cluster.nodeID
         loop = cluster.loop
         appender = MarkerAppender(shards: cluster.shards)
-        leaders = cluster.environment.leaders
-        log = cluster.environment.log
+        leaders = cluster.localNode.leaders
+        log = cluster.localNode.log
         batcher = CallBatcher(
             loop: cluster.loop,
             // The leader's own timeout comes first: it still reports the other partitions.
             timeout: .milliseconds(Int64(MarkerAppender.timeoutMilliseconds) + 500),
             failure: .requestTimedOut,
-            calls: cluster.environment.calls
+            calls: cluster.localNode.calls
         )
     }
 

@@ -12,14 +12,14 @@ struct AlterReplicaLogDirsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 1...2
 
     let cache: MetadataCache
-    let environment: ShardEnvironment
+    let dataDisk: DataDisk
 
     func handle(
         _ request: AlterReplicaLogDirsRequest,
         _ context: RequestContext
     ) async -> AlterReplicaLogDirsResponse? {
-        let (files, directory) = (environment.files, environment.dataDirectory)
-        let own = await environment.coldReader.run { try? files.absolutePath(directory) }
+        let (files, directory) = (dataDisk.files, dataDisk.dataDirectory)
+        let own = await dataDisk.coldReader.run { try? files.absolutePath(directory) }
         let image = cache.image
         return request.response { path, name, index in
             guard let own else { return .kafkaStorageError }

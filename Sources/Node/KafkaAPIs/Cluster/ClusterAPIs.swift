@@ -25,8 +25,8 @@ extension SupportedAPIs {
                 schemaRegistryURL: $0.settings.schemaRegistryURL
             )
         },
-        API { AlterReplicaLogDirsHandler(cache: $0.cache, environment: $0.environment) },
-        API { DescribeLogDirsHandler(cache: $0.cache, environment: $0.environment) },
+        API { AlterReplicaLogDirsHandler(cache: $0.cache, dataDisk: $0.dataDisk) },
+        API { DescribeLogDirsHandler(cache: $0.cache, dataDisk: $0.dataDisk) },
         API { DescribeQuorumHandler(cache: $0.cache, metadata: $0.metadata) },
         API {
             ElectLeadersHandler(

@@ -13,7 +13,7 @@ struct DescribeLogDirsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 1...5
 
     let cache: MetadataCache
-    let environment: ShardEnvironment
+    let dataDisk: DataDisk
 
     private typealias Directory = DescribeLogDirsResponse.DescribeLogDirsResult
 
@@ -21,8 +21,8 @@ struct DescribeLogDirsHandler: RequestHandler {
         _ request: DescribeLogDirsRequest,
         _ context: RequestContext
     ) async -> DescribeLogDirsResponse? {
-        let (files, path) = (environment.files, environment.dataDirectory)
-        var directory = await environment.coldReader.run { Self.volume(path, files) }
+        let (files, path) = (dataDisk.files, dataDisk.dataDirectory)
+        var directory = await dataDisk.coldReader.run { Self.volume(path, files) }
         if directory.errorCode == ErrorCode.none.rawValue {
             directory.topics = await topics(request.topics)
         }

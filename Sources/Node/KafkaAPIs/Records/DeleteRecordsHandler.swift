@@ -67,7 +67,7 @@ struct DeleteRecordsHandler: RequestHandler {
         switch act {
         case .success(let act):
             guard
-                await shard.environment.deletionActs.savePositions(
+                await shard.localNode.deletionActs.savePositions(
                     in: topic.id,
                     partition: id.partition,
                     below: end,
@@ -89,7 +89,7 @@ struct DeleteRecordsHandler: RequestHandler {
         _ context: RequestContext
     ) async -> Result<Int64, MetadataError> {
         do {
-            let acts = shard.environment.deletionActs
+            let acts = shard.localNode.deletionActs
             return .success(
                 try await acts.act(for: topic.id, isMirror: false, client: context.identity)
             )

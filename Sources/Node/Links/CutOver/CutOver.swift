@@ -149,7 +149,7 @@ struct CutOver: Sendable {
                 by: reports,
                 of: link,
                 at: source,
-                now: context.cluster.environment.clusterClock.now
+                now: context.cluster.localNode.clusterClock.now
             )
             found.look.withLock { $0.missing = missing }
         }

@@ -168,7 +168,7 @@ struct LastBatches: Sendable {
         for part in items.batches(of: partitionsPerRead) {
             var outcomes: [ReadOutcome] = []
             await shard.read(part, into: &outcomes)
-            results += await shard.environment.coldReader.run { [outcomes] in
+            results += await shard.dataDisk.coldReader.run { [outcomes] in
                 outcomes.map { read -> Result<BatchFingerprint?, LinkError> in
                     guard read.error == .none || read.error == .offsetOutOfRange else {
                         return .failure(

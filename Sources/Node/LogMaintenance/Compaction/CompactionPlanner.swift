@@ -30,7 +30,7 @@ final class CompactionPlanner {
     }
 
     private let clock: ClusterClock
-    private let environment: ShardEnvironment
+    private let localNode: LocalNode
     private let manager: RaftReplicaManager
     private let flusher: SegmentFlusher
     private let features: PartitionFeatures
@@ -40,7 +40,7 @@ final class CompactionPlanner {
     weak var gate: (any CompactionGate)?
 
     init(
-        environment: ShardEnvironment,
+        localNode: LocalNode,
         manager: RaftReplicaManager,
         flusher: SegmentFlusher,
         features: PartitionFeatures,
@@ -48,8 +48,8 @@ final class CompactionPlanner {
         configurations: CurrentConfigurations
     ) {
         self.configurations = configurations
-        clock = environment.clusterClock
-        self.environment = environment
+        clock = localNode.clusterClock
+        self.localNode = localNode
         self.manager = manager
         self.flusher = flusher
         self.features = features
@@ -58,7 +58,7 @@ final class CompactionPlanner {
 
     /// Decides for the partitions that this node leads; true if that calls for another check soon.
     func plan(_ partitions: [Partition]) async -> Bool {
-        guard environment.logFormat() != .initial else { return false }
+        guard localNode.logFormat() != .initial else { return false }
         let reports = await reports(on: partitions.filter(needsReports))
         let image = await currentImage(for: partitions)
         var isBusy = false
@@ -75,7 +75,7 @@ final class CompactionPlanner {
     /// Reads current metadata if a record is due to be removed, since the node's own image may lack
     /// a copy, or a setting that holds records.
     private func currentImage(for partitions: [Partition]) async -> MetadataImage? {
-        let own = environment.published.current
+        let own = localNode.published.current
         guard own.featureLevel >= .level4 || partitions.contains(where: \.hasFeatureState) else {
             return own
         }
@@ -240,7 +240,7 @@ final class CompactionPlanner {
     }
 
     private func ask(_ peer: ReplicaID, about groups: ArraySlice<UInt64>) async -> [Offset]? {
-        let offsets = try? await environment.calls()?.send(
+        let offsets = try? await localNode.calls()?.send(
             CleanedOffsets.call,
             Array(groups),
             to: peer.node,

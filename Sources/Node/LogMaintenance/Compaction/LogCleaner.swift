@@ -20,7 +20,8 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
 
     private weak var shard: PartitionShard?
     private let loop: EventLoop
-    private let environment: ShardEnvironment
+    private let localNode: LocalNode
+    private let memory: NodeMemory
     private let settings: CleanerSettings
     private let metrics: CleanerMetrics
     private let backlog: CompactionBacklog
@@ -50,11 +51,12 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
         backlog = maintenance.backlog
         self.shard = shard
         loop = shard.loop
-        environment = shard.environment
+        localNode = shard.localNode
+        memory = shard.memory
         limiter = LogLimiter(every: .seconds(60), clock: shard.loop.clock)
         downloader = PrefixDownloader(of: shard, in: maintenance)
         planner = CompactionPlanner(
-            environment: shard.environment,
+            localNode: shard.localNode,
             manager: shard.manager,
             flusher: shard.flusher,
             features: shard.features,
@@ -64,7 +66,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
     }
 
     private var backoff: Int64 {
-        guard let dynamic = environment.dynamicValue(of: .cleanerBackoff) else {
+        guard let dynamic = localNode.dynamicValue(of: .cleanerBackoff) else {
             return .milliseconds(settings.backoffMilliseconds)
         }
         return .milliseconds(Int64(Int32(clamping: max(100, dynamic))))
@@ -72,8 +74,8 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
 
     /// A dynamic value may have been meant for nodes with more memory.
     private var keyMapBytes: Int {
-        let most = max(settings.keyMapBytes, environment.budget.limit / 4)
-        return min(environment.dynamicValue(of: .cleanerKeyMapBytes) ?? settings.keyMapBytes, most)
+        let most = max(settings.keyMapBytes, memory.budget.limit / 4)
+        return min(localNode.dynamicValue(of: .cleanerKeyMapBytes) ?? settings.keyMapBytes, most)
     }
 
     /// Sets the gate, which the cleaner holds weakly.
@@ -140,7 +142,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
         let partitions = compacted.sorted { $0.groupID < $1.groupID }
         let now = loop.clock.monotonic
         let due = partitions.compactMap { progress.backlog(of: $0, at: now) }
-        backlog.update(due, of: loop.index, in: environment.conditions, log: environment.log)
+        backlog.update(due, of: loop.index, in: localNode.conditions, log: localNode.log)
         enqueue(partitions.filter { !$0.hasFailed && $0.log.needsPass })
         downloader?.enqueue(partitions, for: self)
         rewriter?.clean(partitions)
@@ -194,7 +196,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
         defer { progress[partition].cleanBeforePass = nil }
         var pass = CleaningPass(
             partition.log,
-            keyMapBytes: keyMapBytes / environment.loops,
+            keyMapBytes: keyMapBytes / localNode.loops,
             host: host
         )
         do {
@@ -216,7 +218,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
         metrics.abortedRecords.increment(by: counts.abortedRecords)
         metrics.droppedMarkers.increment(by: counts.droppedMarkers)
         guard counts.keylessRecords > 0 || counts.unreadableBatches > 0 else { return }
-        environment.log.warning(
+        localNode.log.warning(
             "compaction keeps records that have no key or cannot be read, and all tombstones after"
                 + " an unreadable batch; to remove them, use DeleteRecords under"
                 + " cleanup.policy=compact,delete, and then `chronik undo purge`",
@@ -242,7 +244,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
         }
         metrics.failures.increment()
         limiter.limited { suppressed in
-            environment.log.error(
+            localNode.log.error(
                 "a partition could not be compacted; the next check tries again",
                 [
                     "partition": "\(partition.id)", "error": "\(error)",

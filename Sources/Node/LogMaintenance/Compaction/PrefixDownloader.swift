@@ -28,7 +28,7 @@ final class PrefixDownloader: @unchecked Sendable {
         self.storage = storage
         loop = shard.loop
         metrics = maintenance.cleanerMetrics
-        logger = shard.environment.log
+        logger = shard.localNode.log
         limiter = LogLimiter(every: .seconds(60), clock: loop.clock)
     }
 

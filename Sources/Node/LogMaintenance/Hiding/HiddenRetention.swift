@@ -39,7 +39,7 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
         self.shard = shard
         self.configurations = configurations
         loop = shard.loop
-        published = shard.environment.published
+        published = shard.localNode.published
         dropLimiter = LogLimiter(every: .seconds(10), clock: shard.loop.clock)
     }
 
@@ -68,7 +68,7 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
         if staysFull {
             drop(in: partition, before: configuration.start(of: partition.log, now: now, expires))
         }
-        guard let epoch = partition.leaderEpoch, let acts = shard?.environment.deletionActs else {
+        guard let epoch = partition.leaderEpoch, let acts = shard?.localNode.deletionActs else {
             return
         }
         // Hidden records are deleted later, so neither this node's settings nor its image may
@@ -147,7 +147,7 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
     private func drop(in partition: Partition, before offset: Offset) {
         guard partition.log.dropKeptRecords(before: offset) else { return }
         dropLimiter.limited { suppressed in
-            shard?.environment.log.warning(
+            shard?.localNode.log.warning(
                 "the disk is full; this replica has dropped records that were kept for undo",
                 [
                     "partition": "\(partition.id)", "before": "\(offset)",

@@ -11,7 +11,7 @@ struct PartitionFileRepair: Sendable {
     func verify(_ partition: Partition, on shard: isolated PartitionShard) async {
         guard !partition.isRemoved, let check = PartitionFileCheck(partition.log) else { return }
         // After the directory's removal, the check would create it again.
-        let result = await shard.environment.segmentWriter.run(if: !partition.isRemoved) {
+        let result = await shard.dataDisk.segmentWriter.run(if: !partition.isRemoved) {
             Result { try check.perform() }
         }
         switch result {
@@ -26,14 +26,14 @@ struct PartitionFileRepair: Sendable {
             for path in described.compactMap({ $0 }) + lists {
                 CoverageMark.partitionFileRestored.hit(partition.groupID)
                 metrics.filesRestored.increment()
-                shard.environment.log.warning(
+                shard.localNode.log.warning(
                     "a partition's file was damaged or missing; it is written again",
                     ["partition": "\(partition.id)", "file": path]
                 )
             }
         case .failure(let error):
             shard.readLimiter.limited { suppressed in
-                shard.environment.log.warning(
+                shard.localNode.log.warning(
                     "a partition's checkpoint and partition.metadata could not be verified",
                     [
                         "partition": "\(partition.id)", "error": "\(error)",

@@ -57,7 +57,7 @@ actor PartitionRepair: LoopActor {
         for segment in damaged {
             await reportingFailure(shard) { try await survey(segment, shard) }
         }
-        for segment in damagedSegments where shard.environment.mayRepair {
+        for segment in damagedSegments where shard.localNode.mayRepair {
             if await repair(segment, shard) { hasProgressed = true }
         }
         for segment in log.segments where segment.files.isIndexDamaged {
@@ -81,7 +81,7 @@ actor PartitionRepair: LoopActor {
     private func logFailure(_ error: String, _ shard: PartitionShard) {
         guard !partition.isRemoved else { return }
         limiter.limited { suppressed in
-            shard.environment.log.warning(
+            shard.localNode.log.warning(
                 "a repair failed; it is tried again",
                 ["partition": "\(partition.id)", "error": error, "suppressed": "\(suppressed)"]
             )
@@ -118,7 +118,7 @@ actor PartitionRepair: LoopActor {
         announce(ranges.filter { !old.contains($0.offsets) }, in: path, shard)
         guard ranges.isEmpty else { return }
         shard.readLimiter.limited { suppressed in
-            shard.environment.log.warning(
+            shard.localNode.log.warning(
                 "a segment that could not be read is intact now; the disk may be failing",
                 ["partition": "\(partition.id)", "file": path, "suppressed": "\(suppressed)"]
             )
@@ -160,11 +160,11 @@ actor PartitionRepair: LoopActor {
             isInBucket
             ? "none needed while the object store has these offsets"
             : Self.remedy(
-                isStandalone: shard.environment.transport == nil,
+                isStandalone: shard.raft.transport == nil,
                 isAlone: partition.replica.isAlone,
-                mayRepair: shard.environment.mayRepair
+                mayRepair: shard.localNode.mayRepair
             )
-        shard.environment.log.error(
+        shard.localNode.log.error(
             "a segment is damaged; this replica cannot serve the offsets until they are repaired",
             [
                 "partition": "\(partition.id)", "file": path,
@@ -203,7 +203,7 @@ actor PartitionRepair: LoopActor {
         case .repaired:
             CoverageMark.rangeRepaired.hit()
             maintenance.repairMetrics.segmentsRepaired.increment()
-            shard.environment.log.info(
+            shard.localNode.log.info(
                 "a damaged segment was repaired",
                 ["partition": "\(partition.id)", "file": path]
             )
@@ -232,7 +232,7 @@ actor PartitionRepair: LoopActor {
             guard log.current(segment) != nil else { return false }
         }
         // After the segment's removal, this would leave indexes without their log.
-        let written = await shard.environment.segmentWriter.run(if: log.current(segment) != nil) {
+        let written = await shard.dataDisk.segmentWriter.run(if: log.current(segment) != nil) {
             Result { try rebuild.write() }
         }
         guard let written else { return false }
@@ -241,7 +241,7 @@ actor PartitionRepair: LoopActor {
         await shard.requestFlush(partition)
         CoverageMark.indexRebuilt.hit()
         maintenance.repairMetrics.indexesRebuilt.increment()
-        shard.environment.log.warning(
+        shard.localNode.log.warning(
             "the indexes of a segment were damaged or incomplete, and were rebuilt",
             ["partition": "\(partition.id)", "file": segment.files.logPath]
         )

@@ -106,7 +106,7 @@ actor RepairCoordinator: LoopActor, PartitionObserver {
     }
 
     private func handOver(_ partition: Partition, _ shard: PartitionShard) async {
-        let isBlind = !shard.environment.repairPeers.mayBeCalled
+        let isBlind = !shard.localNode.repairPeers.mayBeCalled
         let hasBegun = await beginTransfer(of: partition, shard, isBlind: isBlind)
         guard var entry = entries[partition.groupID] else { return }
         var delay = min(entry.handoverDelay, Self.longestHandoverDelay)

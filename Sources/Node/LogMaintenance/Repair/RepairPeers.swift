@@ -39,7 +39,7 @@ struct RepairPeers: Sendable {
     }
 }
 
-extension ShardEnvironment {
+extension LocalNode {
     /// Repairs write data that release 0.1.0 cannot read.
     var mayRepair: Bool { logFormat() != .initial }
 

@@ -43,7 +43,8 @@ package actor Scrubber: LoopActor {
         limiter = LogLimiter(every: .seconds(60), clock: loop.clock)
     }
 
-    private var environment: ShardEnvironment { cursorShard.environment }
+    private var localNode: LocalNode { cursorShard.localNode }
+    private var dataDisk: DataDisk { cursorShard.dataDisk }
 
     package func start() {
         guard intervalMilliseconds > 0 else { return }
@@ -78,7 +79,7 @@ package actor Scrubber: LoopActor {
 
     private func loadedCursor() async -> ScrubCursor {
         if let cursor { return cursor }
-        let (directory, files) = (environment.dataDirectory, environment.files)
+        let (directory, files) = (dataDisk.dataDirectory, dataDisk.files)
         let stored = try? await cursorShard.step(.scrubbing) {
             (ScrubCursor.read(from: directory, files), 0)
         }
@@ -95,7 +96,7 @@ package actor Scrubber: LoopActor {
     private func save(_ new: ScrubCursor) async {
         cursor = new
         savedAt = loop.clock.monotonic
-        let (directory, files) = (environment.dataDirectory, environment.files)
+        let (directory, files) = (dataDisk.dataDirectory, dataDisk.files)
         do {
             try await cursorShard.step(.scrubbing) { (try new.write(to: directory, files), 0) }
         } catch {
@@ -149,7 +150,7 @@ package actor Scrubber: LoopActor {
 
     private func logFailure(_ error: any Error) {
         limiter.limited { suppressed in
-            environment.log.warning(
+            localNode.log.warning(
                 "the scrubber skips a file that it cannot read now",
                 ["error": "\(error)", "suppressed": "\(suppressed)"]
             )

@@ -127,7 +127,7 @@ actor SegmentRepair: LoopActor {
             epochs: log.epochs,
             marks: log.cleaningMarks,
             from: others.filter { $0 != shard.nodeID }.sorted(),
-            shard.environment.repairPeers
+            shard.localNode.repairPeers
         )
     }
 
@@ -298,7 +298,7 @@ actor SegmentRepair: LoopActor {
         guard !partition.isRemoved, offset <= log.logEndOffset else { throw .interrupted }
         CoverageMark.damageExpired.hit()
         log.deleteRecords(before: offset)
-        shard.environment.log.warning(
+        shard.localNode.log.warning(
             "damaged records have expired on the other replicas; the log's start moves past them",
             ["partition": "\(partition.id)", "log-start": "\(offset)"]
         )

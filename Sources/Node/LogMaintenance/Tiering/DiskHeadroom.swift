@@ -10,15 +10,15 @@ final class DiskHeadroom: @unchecked Sendable {
     private static let checkInterval = Int64.milliseconds(100)
 
     private let loop: EventLoop
-    private let environment: ShardEnvironment
+    private let dataDisk: DataDisk
     private let storage: NodeObjectStorage
     private var isWatching = false
     /// Uploads are behind, and the disk has less than the headroom free.
     private(set) var isUsedUp = false
 
-    init(loop: EventLoop, environment: ShardEnvironment, storage: NodeObjectStorage) {
+    init(loop: EventLoop, dataDisk: DataDisk, storage: NodeObjectStorage) {
         self.loop = loop
-        self.environment = environment
+        self.dataDisk = dataDisk
         self.storage = storage
     }
 
@@ -37,7 +37,7 @@ final class DiskHeadroom: @unchecked Sendable {
     }
 
     private func freeBytes() async -> Int? {
-        let (files, root) = (environment.files, environment.dataDirectory)
+        let (files, root) = (dataDisk.files, dataDisk.dataDirectory)
         return await storage.uploadWorker.run {
             // It may be a volume of its own, and is made by the first flush.
             let topics = root + "/topics"

@@ -67,7 +67,7 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
         self.storage = storage
         loop = shard.loop
         lost = LostObjects(storage)
-        logger = shard.environment.log
+        logger = shard.localNode.log
         limiter = LogLimiter(every: .seconds(60), clock: shard.loop.clock)
     }
 

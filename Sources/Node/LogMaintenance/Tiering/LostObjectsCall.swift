@@ -34,16 +34,16 @@ package struct LostObjectsCall: NodeCallHandler {
     private static let timeout = Int64.seconds(1)
 
     let maintenance: [ShardMaintenance]
-    let environment: ShardEnvironment
+    let localNode: LocalNode
     let loop: EventLoop
 
     package init(
         maintenance: [ShardMaintenance],
-        in environment: ShardEnvironment,
+        in localNode: LocalNode,
         on loop: EventLoop
     ) {
         self.maintenance = maintenance
-        self.environment = environment
+        self.localNode = localNode
         self.loop = loop
     }
 
@@ -51,11 +51,11 @@ package struct LostObjectsCall: NodeCallHandler {
     @discardableResult
     package func send(_ objects: Set<ObjectName> = []) async -> Message {
         var sum = await respond(to: objects)
-        guard environment.logFormat() >= .level3, let calls = environment.calls() else {
+        guard localNode.logFormat() >= .level3, let calls = localNode.calls() else {
             return sum
         }
         let request = Message(objects: objects)
-        let others = calls.livePeers.keys.sorted().filter { $0 != environment.leaders.nodeID }
+        let others = calls.livePeers.keys.sorted().filter { $0 != localNode.leaders.nodeID }
         let responses = await loop.mapInTasks(others) { node in
             try? await calls.send(Self.call, request, to: node, within: Self.timeout)
         }

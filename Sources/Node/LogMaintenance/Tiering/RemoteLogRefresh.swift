@@ -35,11 +35,11 @@ final class RemoteLogRefresh: @unchecked Sendable {
     private func refresh(_ partition: Partition, on shard: isolated PartitionShard) async {
         let reference = PartitionReference(partition.id, groupID: partition.groupID)
         guard let leader = partition.knownLeader?.id,
-            let remote = await shard.environment.repairPeers.remoteLog(of: reference, on: leader),
+            let remote = await shard.localNode.repairPeers.remoteLog(of: reference, on: leader),
             !partition.isRemoved, !partition.usesCompaction
         else { return }
         partition.log.adopt(remote)
-        if partition.log.applyDeferredRetention(now: shard.environment.clusterClock.now) {
+        if partition.log.applyDeferredRetention(now: shard.localNode.clusterClock.now) {
             shard.requestFlush(partition)
         }
     }

@@ -15,19 +15,19 @@ package struct RepackCall: NodeCallHandler {
     private static let timeout = Int64.seconds(1)
 
     let maintenance: [ShardMaintenance]
-    let environment: ShardEnvironment
+    let localNode: LocalNode
 
-    package init(maintenance: [ShardMaintenance], in environment: ShardEnvironment) {
+    package init(maintenance: [ShardMaintenance], in localNode: LocalNode) {
         self.maintenance = maintenance
-        self.environment = environment
+        self.localNode = localNode
     }
 
     /// Asks this node and all live peers; the next collection asks again.
     package func send(_ objects: [ObjectName]) async {
         guard !objects.isEmpty else { return }
         await repack(Set(objects))
-        guard let calls = environment.calls() else { return }
-        for node in calls.livePeers.keys.sorted() where node != environment.leaders.nodeID {
+        guard let calls = localNode.calls() else { return }
+        for node in calls.livePeers.keys.sorted() where node != localNode.leaders.nodeID {
             try? await calls.send(Self.call, objects, to: node, within: Self.timeout)
         }
     }

@@ -48,7 +48,7 @@ struct ReplicaCopy {
             epochs: partition.log.epochs,
             marks: partition.log.cleaningMarks,
             from: members.filter { $0 != shard.nodeID }.sorted(),
-            shard.environment.repairPeers
+            shard.localNode.repairPeers
         )
         let end = extent.offsets.upperBound
         let start = await firstOffset(in: download)

@@ -33,7 +33,8 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
     private let refresh = RemoteLogRefresh()
     private weak var shard: PartitionShard?
     private let loop: EventLoop
-    private let environment: ShardEnvironment
+    private let localNode: LocalNode
+    private let dataDisk: DataDisk
     private let storage: NodeObjectStorage
     private let limiter: LogLimiter
     private let firstCheck = FirstCheck()
@@ -60,8 +61,9 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
         self.storage = storage
         self.shard = shard
         loop = shard.loop
-        environment = shard.environment
-        headroom = DiskHeadroom(loop: loop, environment: environment, storage: storage)
+        localNode = shard.localNode
+        dataDisk = shard.dataDisk
+        headroom = DiskHeadroom(loop: loop, dataDisk: dataDisk, storage: storage)
         limiter = LogLimiter(every: .seconds(60), clock: shard.loop.clock)
     }
 
@@ -184,7 +186,7 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
         }
         let missing = settings.uploadBytes - log.estimatedBytes(from: uploads.nextOffset)
         uploads.checksAt = log.appendedBytes + (missing > 0 ? missing : settings.uploadBytes)
-        uploads.applyCopyLag(now: environment.clusterClock.now)
+        uploads.applyCopyLag(now: localNode.clusterClock.now)
         guard uploads.scheduling == .idle, isDue(uploads) else { return }
         uploads.scheduling = .queued
         queue.append(uploads)
@@ -235,7 +237,7 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
 
     private func buildObject() async -> (ObjectName, ObjectBody, [PartitionUploads])? {
         guard state == .building else { return nil }
-        guard environment.logFormat() != .initial, let name = storage.bucket.makeName() else {
+        guard localNode.logFormat() != .initial, let name = storage.bucket.makeName() else {
             backOff(after: .unclaimed)
             return nil
         }
@@ -264,7 +266,7 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
     /// The next object waits for as long as this one's reads have delayed the WAL's commits.
     private func build(_ upload: PackedUpload) async -> ([PackedUpload.Outcome], ObjectBody?) {
         let worker = storage.buildWorkers[loop.index]
-        let step = BackgroundStep(beside: environment.wal, clock: loop.clock)
+        let step = BackgroundStep(beside: dataDisk.wal, clock: loop.clock)
         let built = await worker.run { upload.build() }
         if upload.parts.contains(where: \.batches.readsSegments), !headroom.isUsedUp {
             let pause = min(step.commitDelay, Self.longestPause)
@@ -279,7 +281,7 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
             name: name,
             maxBytes: settings.uploadBytes,
             blockBytes: settings.blockBytes,
-            now: environment.clusterClock.now
+            now: localNode.clusterClock.now
         )
         var members: [PartitionUploads] = []
         var bytes = 0
@@ -408,7 +410,7 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
         CoverageMark.uploadFailed.hit()
         metrics.failures.increment()
         limiter.limited { suppressed in
-            environment.log.warning(
+            localNode.log.warning(
                 "an upload failed; its records stay on the local disk and it is tried again",
                 ["error": "\(error)", "suppressed": "\(suppressed)"]
             )

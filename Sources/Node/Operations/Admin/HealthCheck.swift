@@ -33,7 +33,7 @@ final class HealthCheck: NodeCallHandler {
         self.recoveryPoints = recoveryPoints
         self.limits = limits
         self.worker = worker
-        wal = cluster.environment.wal
+        wal = cluster.dataDisk.wal
     }
 
     /// Makes the node report that it is not ready.
@@ -130,10 +130,10 @@ final class HealthCheck: NodeCallHandler {
     private func replicaReport() async -> ReplicaReport {
         await limits.refresh()
         let damage = await DamagedRecords.all(on: cluster.shards)
-        let groups = cluster.environment.leaders.groups
+        let groups = cluster.localNode.leaders.groups
         var report = ReplicaReport(led: groups.led, offline: groups.abandoned, damage: damage)
         report.objectStore = await objectStore.failures(in: cluster.image)
-        report.conditions = cluster.environment.conditions.all
+        report.conditions = cluster.localNode.conditions.all
         let cached = await CachedWritesReport(of: cluster.shards)
         report.conditions += cached.conditions
         report.lackingCachedWrites = cached.lacking

@@ -36,7 +36,7 @@ final class MetricsSampler: Sendable {
         self.clientSeries = clientSeries
         topicsAndGroups = TopicAndGroupMetrics(in: metrics, maxSeries: maxSeries)
         samples.register(in: metrics, nodeID: cluster.nodeID)
-        NodeMetrics.register(in: metrics, cluster.environment.conditions)
+        NodeMetrics.register(in: metrics, cluster.localNode.conditions)
     }
 
     func sample() async {

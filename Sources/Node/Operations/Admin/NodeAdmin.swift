@@ -47,7 +47,7 @@ package final class NodeAdmin: AdminView {
         self.metrics = metrics
         bucket = storage?.bucket
         points = recoveryPoints
-        limits = LimitMonitor(conditions: cluster.environment.conditions, metrics: metrics)
+        limits = LimitMonitor(conditions: cluster.localNode.conditions, metrics: metrics)
         healthCheck = HealthCheck(
             cluster,
             objectStore: ObjectStoreHealth(maintenance: maintenance, storage: storage),
@@ -149,7 +149,7 @@ package final class NodeAdmin: AdminView {
     }
 
     package func takeOverBucket() async -> BucketTakeover {
-        let conditions = cluster.environment.conditions
+        let conditions = cluster.localNode.conditions
         return await BucketMonitor.requestTakeover(of: bucket, conditions: conditions)
     }
 

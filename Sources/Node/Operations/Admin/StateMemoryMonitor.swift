@@ -14,11 +14,12 @@ package struct StateMemoryMonitor: Sendable {
     let limiter: LogLimiter
 
     package static func start(
-        in environment: ShardEnvironment,
+        in localNode: LocalNode,
+        memory: NodeMemory,
         metrics: MetricsRegistry,
         on loop: EventLoop
     ) {
-        let memory = environment.stateMemory
+        let memory = memory.stateMemory
         let monitors = [
             ("producers", memory.producers, "reuse producers, lower producer.id.eviction.idle.ms"),
             ("aborted_transactions", memory.abortedTransactions, "shorten their topics' retention"),
@@ -35,7 +36,7 @@ package struct StateMemoryMonitor: Sendable {
             )
         }
         for monitor in monitors { monitor.register(in: metrics) }
-        check(monitors, environment.conditions, environment.log, on: loop)
+        check(monitors, localNode.conditions, localNode.log, on: loop)
     }
 
     private static func check(

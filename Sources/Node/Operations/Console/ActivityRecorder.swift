@@ -40,7 +40,7 @@ package final class ActivityRecorder: Sendable {
     ) {
         self.router = router
         self.server = server
-        records = cluster.environment.producedRecords
+        records = cluster.localNode.producedRecords
         loop = cluster.loop
         self.statistics = statistics
         self.history = history

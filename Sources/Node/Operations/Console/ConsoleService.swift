@@ -55,7 +55,7 @@ package final class ConsoleService: NodeCallHandler {
         metrics: MetricsRegistry
     ) {
         self.listeners = listeners
-        reader = cluster.environment.coldReader
+        reader = cluster.dataDisk.coldReader
         self.router = router
         self.history = history
         loop = cluster.loop

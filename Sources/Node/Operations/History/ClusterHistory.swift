@@ -54,7 +54,7 @@ package final class ClusterHistory: NodeCallHandler {
         self.cluster = cluster
         self.statistics = statistics
         self.worker = worker
-        let limit = cluster.environment.budget.limit / Self.memoryDivisor
+        let limit = cluster.memory.budget.limit / Self.memoryDivisor
         traffic = TrafficHistory(
             shards: cluster.shards,
             clock: cluster.loop.clock,

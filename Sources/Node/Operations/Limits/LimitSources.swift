@@ -39,7 +39,8 @@ package struct LimitSources: Sendable {
         self.maxPartitions = maxPartitions
     }
 
-    private var environment: ShardEnvironment { cluster.environment }
+    private var localNode: LocalNode { cluster.localNode }
+    private var dataDisk: DataDisk { cluster.dataDisk }
 
     /// Leaves out the limits whose usage is unknown here.
     func read() async -> [(limit: Limit, usage: Limit.Usage)] {
@@ -53,11 +54,11 @@ package struct LimitSources: Sendable {
     }
 
     private func usage(of limit: Limit, _ image: MetadataImage?) async -> Limit.Usage? {
-        let memory = environment.stateMemory
+        let (memory, budget) = (cluster.memory.stateMemory, cluster.memory.budget)
         return switch limit {
         case .connections: await server.usage
-        case .memoryBytes: (environment.budget.heldBytes, environment.budget.heldLimit)
-        case .walBytes: (environment.wal.liveBytes, environment.wal.totalBytes)
+        case .memoryBytes: (budget.heldBytes, budget.heldLimit)
+        case .walBytes: (dataDisk.wal.liveBytes, dataDisk.wal.totalBytes)
         case .quarantineBytes: quarantine()
         case .shareSessions: sessions.usage
         case .shareSessionBytes: sessions.byteUsage
@@ -73,7 +74,7 @@ package struct LimitSources: Sendable {
         case .securityBytes: image.map { ($0.securityByteCount, SecurityLimits.maxBytes) }
         case .quotaEntities: image.map { ($0.quotas.count, QuotaTable.maxEntities) }
         case .delegationTokens:
-            image.map { [now = environment.clusterClock.present] in
+            image.map { [now = localNode.clusterClock.present] in
                 (
                     $0.delegationTokens.count { !$0.hasExpired(at: now) },
                     DelegationTokenTable.maxCount
@@ -101,11 +102,11 @@ package struct LimitSources: Sendable {
 
     /// Never waits for the disk, so a deletion shows at the next reading.
     private func quarantine() -> Limit.Usage? {
-        let quarantine = environment.quarantine
+        let quarantine = dataDisk.quarantine
         guard let usage = quarantine.usage else { return nil }
         // Measuring visits every file, so it is repeated here only to end a warning.
         if Limit.quarantineBytes.warning(at: usage) != nil {
-            environment.coldReader.execute { quarantine.measure() }
+            dataDisk.coldReader.execute { quarantine.measure() }
         }
         return usage
     }

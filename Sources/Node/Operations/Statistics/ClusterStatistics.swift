@@ -31,7 +31,8 @@ package final class ClusterStatistics: NodeCallHandler {
     private static let coordinatorTimeout = Int64.seconds(2)
 
     private let nodeID: NodeID
-    private let environment: ShardEnvironment
+    private let localNode: LocalNode
+    private let dataDisk: DataDisk
     private let shards: [PartitionShard]
     private let coordinators: GroupService
     private let published: PublishedImage
@@ -52,7 +53,8 @@ package final class ClusterStatistics: NodeCallHandler {
         diskWorker: Worker
     ) {
         nodeID = cluster.nodeID
-        environment = cluster.environment
+        localNode = cluster.localNode
+        dataDisk = cluster.dataDisk
         shards = cluster.shards
         coordinators = groups
         published = cluster.published
@@ -66,7 +68,7 @@ package final class ClusterStatistics: NodeCallHandler {
 
     /// The volume of this node's data directory; the last reading while the disk is slow.
     func diskSpace() async -> DiskSpace? {
-        let (files, path) = (environment.files, environment.dataDirectory)
+        let (files, path) = (dataDisk.files, dataDisk.dataDirectory)
         _ = await disk.run(timeout: .milliseconds(50)) { [self] in
             let found = try? DiskSpace(at: path, in: files)
             space.withLock { $0 = found }
@@ -216,7 +218,7 @@ package final class ClusterStatistics: NodeCallHandler {
     /// The lag of groups, from the leaders of their partitions.
     func lag(of groups: [GroupOffsets]) async -> [GroupLag] {
         let image = published.current
-        let leaders = environment.leaders
+        let leaders = localNode.leaders
         async let asked = shares.lags(of: groups.filter { $0.summary.type == .share }, in: image)
         let wanted = await worker.run {
             var wanted: [NodeID: [OffsetReference]] = [:]

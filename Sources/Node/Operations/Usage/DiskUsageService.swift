@@ -92,15 +92,18 @@ package final class DiskUsageService: NodeCallHandler {
     }
 
     private func scan(_ logs: LogSizes, in image: MetadataImage) -> Reading {
-        let (environment, clock) = (cluster.environment, cluster.loop.clock)
+        let (dataDisk, clock) = (cluster.dataDisk, cluster.loop.clock)
         let began = clock.monotonic
-        var scan = UsageScan(of: environment.dataDirectory, files: environment.files)
+        var scan = UsageScan(of: dataDisk.dataDirectory, files: dataDisk.files)
         let reading: Reading
         do {
             reading = .measured(try scan.run(logs, in: image, at: clock.wall))
         } catch {
             // The path may name a topic that the caller must not see.
-            environment.log.warning("the data directory cannot be measured", ["error": "\(error)"])
+            cluster.localNode.log.warning(
+                "the data directory cannot be measured",
+                ["error": "\(error)"]
+            )
             reading = .unknown(reason: "it cannot read all of its data directory; see its log")
         }
         let now = clock.monotonic

@@ -25,21 +25,23 @@ final class ReplicaAdmission: @unchecked Sendable {
     private static let maxBackoff = Int64.seconds(600)
 
     private let loop: EventLoop
-    private let environment: ShardEnvironment
+    private let localNode: LocalNode
+    private let dataDisk: DataDisk
     private let limiter: LogLimiter
     private var waits: [UInt64: (partition: Partition, wait: Wait)] = [:]
     private var nextCheck = MonotonicTime.min
 
-    init(loop: EventLoop, environment: ShardEnvironment) {
+    init(loop: EventLoop, localNode: LocalNode, dataDisk: DataDisk) {
         self.loop = loop
-        self.environment = environment
+        self.localNode = localNode
+        self.dataDisk = dataDisk
         limiter = LogLimiter(every: .seconds(60), clock: loop.clock)
     }
 
-    private var nodeID: NodeID { environment.leaders.nodeID }
+    private var nodeID: NodeID { localNode.leaders.nodeID }
 
     private func assignment(of groupID: UInt64) -> ReplicaAssignment? {
-        environment.published.read { $0.partition(ofGroup: groupID)?.assignment }
+        localNode.published.read { $0.partition(ofGroup: groupID)?.assignment }
     }
 
     func priority(of groupID: UInt64, isVoter: Bool) -> SpaceClaims.Priority {
@@ -48,7 +50,7 @@ final class ReplicaAdmission: @unchecked Sendable {
         guard !isVoter else { return isIncoming(groupID) ? .refill : .voter }
         guard let assignment = assignment(of: groupID), assignment.adding.contains(nodeID)
         else { return .refill }
-        let image = environment.published.current
+        let image = localNode.published.current
         let working = assignment.removing.count {
             image.broker($0)?.isFenced == false && !assignment.renewing.contains($0)
         }
@@ -58,13 +60,13 @@ final class ReplicaAdmission: @unchecked Sendable {
     private func begin(_ wait: Wait, of partition: Partition, because cause: String) {
         waits[partition.groupID] = (partition, wait)
         let canCancel = assignment(of: partition.groupID)?.adding.contains(nodeID) ?? false
-        environment.incoming.waits(partition, because: cause, canCancel: canCancel)
+        localNode.incoming.waits(partition, because: cause, canCancel: canCancel)
     }
 
     func endWait(of groupID: UInt64) {
         guard let partition = waits.removeValue(forKey: groupID)?.partition else { return }
         partition.replica.messenger.ignoresPeers = false
-        environment.incoming.endWait(of: groupID)
+        localNode.incoming.endWait(of: groupID)
     }
 
     // MARK: Empty replicas
@@ -80,7 +82,7 @@ final class ReplicaAdmission: @unchecked Sendable {
         let id = partition.groupID
         let claim = SpaceClaims.Claim(groupID: id, priority: priority(of: id, isVoter: false))
         guard partition.replica.lastIndex == .zero,
-            let shortage = environment.incoming.claims.withLock({
+            let shortage = localNode.incoming.claims.withLock({
                 $0.shortage(for: claim, in: space)
             })
         else { return endWait(of: id) }
@@ -93,7 +95,7 @@ final class ReplicaAdmission: @unchecked Sendable {
         guard !waits.isEmpty, now >= nextCheck else { return }
         nextCheck = .max
         Task(executorPreference: loop) { [self] in
-            let space = await DiskSpace.measure(in: environment, on: environment.coldReader)
+            let space = await DiskSpace.measure(in: dataDisk, on: dataDisk.coldReader)
             nextCheck = now + .seconds(1)
             for (id, (partition, wait)) in waits.sorted(by: { $0.key < $1.key }) {
                 switch wait {
@@ -115,11 +117,11 @@ final class ReplicaAdmission: @unchecked Sendable {
 
     /// Claims the space for the rest of a snapshot; blocks.
     func claim(_ claim: SpaceClaims.Claim) throws {
-        let space = DiskSpace.ofSegments(under: environment.dataDirectory, in: environment.files)
-        try environment.incoming.claims.withLock { try $0.grant(claim, in: space) }
+        let space = DiskSpace.ofSegments(under: dataDisk.dataDirectory, in: dataDisk.files)
+        try localNode.incoming.claims.withLock { try $0.grant(claim, in: space) }
     }
 
-    func release(_ groupID: UInt64) { environment.incoming.claims.withLock { $0.release(groupID) } }
+    func release(_ groupID: UInt64) { localNode.incoming.claims.withLock { $0.release(groupID) } }
 
     func snapshotFits(_ groupID: UInt64, received: UInt64) {
         switch waits[groupID]?.wait {
@@ -147,7 +149,7 @@ final class ReplicaAdmission: @unchecked Sendable {
             begin(wait, of: partition, because: "\(error)")
         default:
             limiter.limited { suppressed in
-                environment.log.warning(
+                localNode.log.warning(
                     "a snapshot could not be received; its leader sends it again",
                     [
                         "partition": "\(partition.id)", "error": "\(error)",

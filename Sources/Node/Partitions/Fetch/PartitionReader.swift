@@ -10,11 +10,13 @@ import RaftRuntime
 /// The steps of reading one partition for a fetch: from memory, from segments or from the bucket.
 final class PartitionReader {
     let remote: RemoteLogReader
-    private let environment: ShardEnvironment
+    private let localNode: LocalNode
+    private let dataDisk: DataDisk
     private let limiter: LogLimiter
 
-    init(environment: ShardEnvironment, remote: RemoteLogReader, limiter: LogLimiter) {
-        self.environment = environment
+    init(localNode: LocalNode, dataDisk: DataDisk, remote: RemoteLogReader, limiter: LogLimiter) {
+        self.localNode = localNode
+        self.dataDisk = dataDisk
         self.remote = remote
         self.limiter = limiter
     }
@@ -115,12 +117,12 @@ final class PartitionReader {
         _ charge: RecordsCharge?
     ) -> SegmentFetch {
         var cold = cold
-        (cold.copies, cold.checkedRanges) = (item.copies, environment.checkedRanges)
+        (cold.copies, cold.checkedRanges) = (item.copies, dataDisk.checkedRanges)
         let fetch = SegmentFetch(cold, at: cursor, of: partition, for: item)
         charge?.add(bytes: fetch.chargedBytes)
         fetch.start(
-            on: environment.coldReader(of: item.groupID),
-            beside: environment.wal,
+            on: dataDisk.coldReader(of: item.groupID, loops: localNode.loops),
+            beside: dataDisk.wal,
             clock: remote.loop.clock
         )
         return fetch
@@ -215,7 +217,7 @@ final class PartitionReader {
             return .kafkaStorageError
         }
         limiter.limited { suppressed in
-            environment.log.error(
+            localNode.log.error(
                 "a partition's segments cannot be read",
                 [
                     "partition": "\(partition.id)", "error": "\(error)",

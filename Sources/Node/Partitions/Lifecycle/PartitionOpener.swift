@@ -40,7 +40,10 @@ struct PartitionOpener: Sendable {
 
     let loop: EventLoop
     let start: PartitionStart
-    let environment: ShardEnvironment
+    let localNode: LocalNode
+    let dataDisk: DataDisk
+    let raft: ShardRaft
+    let expiry: ExpirySettings
     let cache: TailCache
     let remoteStorage: (any RemoteStorage)?
     /// Whether another replica has everything that this one has committed.
@@ -48,7 +51,7 @@ struct PartitionOpener: Sendable {
 
     var isInternal: Bool { InternalTopic(rawValue: start.id.topic) != nil }
 
-    private var place: PartitionDirectory { environment.directory(of: start.directory) }
+    private var place: PartitionDirectory { dataDisk.directory(of: start.directory) }
 
     func open() async throws -> OpenedPartition {
         do {
@@ -63,7 +66,7 @@ struct PartitionOpener: Sendable {
         } catch let foreign as ForeignDirectory where start.recovered == nil {
             // If the earlier WAL was lost, an existing replica looks like a new one.
             guard case .topic(let owner) = foreign.owner, let topicID = KafkaUUID(owner),
-                start.deletedTopics.contains(topicID), !environment.wal.isNew
+                start.deletedTopics.contains(topicID), !dataDisk.wal.isNew
             else {
                 return try await startOver(because: "\(foreign)")
             }
@@ -84,13 +87,13 @@ struct PartitionOpener: Sendable {
         PartitionStartError(
             partition: start.id,
             finding: finding,
-            isStandalone: environment.transport == nil
+            isStandalone: raft.transport == nil
         )
     }
 
     /// Moves the whole directory to the quarantine, and opens an empty log.
     func startOver(because finding: String) async throws -> OpenedPartition {
-        let directories = ReplicaDirectories(environment: environment)
+        let directories = ReplicaDirectories(localNode: localNode, dataDisk: dataDisk)
         if let error = await directories.quarantine(
             start.directory,
             .unusable(finding, group: start.groupID)
@@ -113,7 +116,7 @@ struct PartitionOpener: Sendable {
             case .obsolete: (found.obsolete, found.unflushed + found.unknown)
             case .obsoleteAndUnflushed: (found.obsolete + found.unflushed, found.unknown)
             }
-        let entry: String? = try await onWriter { [place, quarantine = environment.quarantine] in
+        let entry: String? = try await onWriter { [place, quarantine = dataDisk.quarantine] in
             for path in deleted { try place.files.removeTree(path) }
             // Sync, so that a crash cannot bring back another topic's id next to this topic's
             // checkpoint.
@@ -121,7 +124,7 @@ struct PartitionOpener: Sendable {
             return kept.isEmpty ? nil : try quarantine.move(kept)
         }
         guard let entry else { return }
-        environment.log.warning(
+        localNode.log.warning(
             "files that a partition's checkpoint does not name were moved to the quarantine",
             ["partition": "\(start.id)", "files": "\(kept.count)", "quarantine": entry]
         )
@@ -132,7 +135,8 @@ struct PartitionOpener: Sendable {
         let configuration = LogConfiguration(
             start.configuration,
             of: start.id,
-            in: environment,
+            in: localNode,
+            expiry: expiry,
             remoteStorage: remoteStorage
         )
         let log = try await onWriter { [cache] in
@@ -145,7 +149,7 @@ struct PartitionOpener: Sendable {
         }
         let loader = start.state?.makeLoader()
         if let loader, !log.replay.isEmpty {
-            let read: Result<Void, any Error> = await environment.coldReader.run {
+            let read: Result<Void, any Error> = await dataDisk.coldReader.run {
                 [replay = log.replay] in
                 Result { try loader.load(replay) }
             }
@@ -157,7 +161,7 @@ struct PartitionOpener: Sendable {
     func onWriter<T: Sendable>(
         _ work: @escaping @Sendable () throws -> T
     ) async throws -> T {
-        let result: Result<T, any Error> = await environment.segmentWriter.run {
+        let result: Result<T, any Error> = await dataDisk.segmentWriter.run {
             Result { try work() }
         }
         return try result.get()

@@ -11,10 +11,16 @@ import WriteAheadLog
 /// How a replica starts when the node has no stored state for it.
 package typealias PartitionBeginning = MetadataImage.Partition.Beginning
 
+/// A group's state as recovered from the WAL, before it is handed to its loop.
+package typealias RecoveredGroup = WALRaftStorage
+
 /// Reconciles a partition's directory with its group's state in the WAL; runs on the shard's loop.
 struct PartitionRecovery: Sendable {
     let loop: EventLoop
-    let environment: ShardEnvironment
+    let localNode: LocalNode
+    let dataDisk: DataDisk
+    let raft: ShardRaft
+    let expiry: ExpirySettings
     let manager: RaftReplicaManager
 
     /// Returns the partition's log, and the Raft log to start it with.
@@ -40,7 +46,10 @@ struct PartitionRecovery: Sendable {
         let opener = PartitionOpener(
             loop: loop,
             start: start,
-            environment: environment,
+            localNode: localNode,
+            dataDisk: dataDisk,
+            raft: raft,
+            expiry: expiry,
             cache: cache,
             remoteStorage: remoteStorage,
             hasPeers: hasPeers(start)
@@ -50,7 +59,7 @@ struct PartitionRecovery: Sendable {
         if start.recovered == nil {
             // The files remain from a removal, unless the WAL that knew the replica was lost.
             let explained: PartitionOpener.Explained =
-                environment.wal.isNew ? .nothing : .obsoleteAndUnflushed
+                dataDisk.wal.isNew ? .nothing : .obsoleteAndUnflushed
             try await opener.clear(log, explained: explained)
         }
         let storage = takeStorage(for: start, log)
@@ -111,7 +120,7 @@ struct PartitionRecovery: Sendable {
         // again.
         try await opener.clear(found.log, explained: .nothing)
         found.storage.loseEntries(from: loss.index)
-        environment.log.error(
+        localNode.log.error(
             "a partition's newest records are damaged; its replica abstains until it is refilled",
             ["partition": "\(opener.start.id)", "reason": loss.finding]
         )

@@ -17,23 +17,28 @@ package enum QuarantineReason: Sendable {
     case contradicted(String)
 
     /// `entry` is `nil` if there were no files.
-    func report(_ id: TopicPartition, keptIn entry: String?, to environment: ShardEnvironment) {
+    func report(
+        _ id: TopicPartition,
+        keptIn entry: String?,
+        to localNode: LocalNode,
+        dataDisk: DataDisk
+    ) {
         switch self {
         case .unusable(let finding, let group):
             if entry != nil { CoverageMark.replicaQuarantined.hit(group) }
-            environment.log.warning(
+            localNode.log.warning(
                 "a partition's directory cannot be used; its replica is refilled",
                 ["partition": "\(id)", "reason": finding, "quarantine": entry ?? "nothing"]
             )
         case .unknown:
-            environment.log.warning(
+            localNode.log.warning(
                 "a directory that belongs to no partition was moved to the quarantine",
-                ["directory": environment.directory(of: id).path, "quarantine": entry ?? "nothing"]
+                ["directory": dataDisk.directory(of: id).path, "quarantine": entry ?? "nothing"]
             )
         case .stale:
-            environment.conditions.set("stale_replica", to: nil)
+            localNode.conditions.set("stale_replica", to: nil)
             guard let entry else { return }
-            environment.log.warning(
+            localNode.log.warning(
                 "a partition went on without this replica, which was moved to the quarantine",
                 ["partition": "\(id)", "quarantine": entry]
             )
@@ -42,38 +47,42 @@ package enum QuarantineReason: Sendable {
             CoverageMark.replicaQuarantined.hit(.max)
             reportUnexplained(
                 "\(id): \(finding). Its records are kept in \(entry)",
-                to: environment
+                to: localNode
             )
         }
     }
 
-    func report(_ id: TopicPartition, failedWith error: FileError, to environment: ShardEnvironment)
-    {
+    func report(
+        _ id: TopicPartition,
+        failedWith error: FileError,
+        to localNode: LocalNode,
+        dataDisk: DataDisk
+    ) {
         switch self {
         // The partition's start fails with the error.
         case .unusable: break
         case .unknown:
-            environment.log.warning("a directory belongs to no partition", ["error": "\(error)"])
+            localNode.log.warning("a directory belongs to no partition", ["error": "\(error)"])
         case .stale:
             let message =
                 "\(id) is not refilled until its old copy can be quarantined; fix the disk: \(error)"
-            environment.conditions.set(
+            localNode.conditions.set(
                 "stale_replica",
                 to: NodeCondition(severity: .warning, kind: "stale_replica", message: message)
             )
         case .contradicted(let finding):
-            let path = environment.directory(of: id).path
+            let path = dataDisk.directory(of: id).path
             reportUnexplained(
                 "\(id): \(finding). Its records are only in \(path) (\(error))",
-                to: environment
+                to: localNode
             )
         }
     }
 
-    private func reportUnexplained(_ finding: String, to environment: ShardEnvironment) {
+    private func reportUnexplained(_ finding: String, to localNode: LocalNode) {
         let message = "\(finding); save what you need of them"
-        environment.log.error(message)
-        environment.conditions.set(
+        localNode.log.error(message)
+        localNode.conditions.set(
             "unexplained-data",
             to: NodeCondition(
                 severity: .error,

@@ -39,7 +39,7 @@ struct ReferenceRecovery: Sendable {
         let scan = log.beginScan(
             of: try entries.map { (try BatchLocation(decoding: $0.locator), LeaderEpoch($0.term)) },
             cutsRest: cutsRest,
-            now: opener.environment.clusterClock.now
+            now: opener.localNode.clusterClock.now
         )
         guard !entries.isEmpty else {
             // No acknowledged record depends on this scan, and repair handles an unreadable

@@ -9,42 +9,43 @@ import Platform
 ///
 /// Each `id` is a ``Partition/directory``, which need not be the partition's name.
 package struct ReplicaDirectories: Sendable {
-    let environment: ShardEnvironment
+    let localNode: LocalNode
+    let dataDisk: DataDisk
 
     /// The partitions that have a directory here, whether they run or not.
     package func list() async -> [TopicPartition] {
-        await environment.segmentWriter.run {
-            let topics = environment.dataDirectory + "/topics"
-            guard environment.files.exists(topics),
-                let names = try? environment.files.list(topics)
+        await dataDisk.segmentWriter.run {
+            let topics = dataDisk.dataDirectory + "/topics"
+            guard dataDisk.files.exists(topics),
+                let names = try? dataDisk.files.list(topics)
             else { return [] }
             return names.compactMap { name in
                 guard let id = TopicPartition(directory: name) else { return nil }
-                return environment.directory(of: id).isClaimed ? id : nil
+                return dataDisk.directory(of: id).isClaimed ? id : nil
             }
         }
     }
 
     /// Makes the names in all directories durable with one sync; `nil` if that is not possible.
     package func syncVolume() async -> (any Volume)? {
-        await environment.segmentWriter.run {
-            let topics = environment.dataDirectory + "/topics"
-            guard let volume = environment.files.openVolume(of: topics) else { return nil }
+        await dataDisk.segmentWriter.run {
+            let topics = dataDisk.dataDirectory + "/topics"
+            guard let volume = dataDisk.files.openVolume(of: topics) else { return nil }
             return (try? volume.sync()) == nil ? nil : volume
         }
     }
 
     /// Whether the election of a survivor excluded this node's replica.
     package func isStale(_ id: TopicPartition) -> Bool {
-        let partition = environment.published.current.partition(inDirectory: id)
-        return partition?.assignment.isStale(on: environment.replicaID.node) == true
+        let partition = localNode.published.current.partition(inDirectory: id)
+        return partition?.assignment.isStale(on: localNode.replicaID.node) == true
     }
 
     /// Puts a partition's files into the quarantine; returns the error if that failed.
     @discardableResult
     package func quarantine(_ id: TopicPartition, _ reason: QuarantineReason) async -> FileError? {
-        let (place, quarantine) = (environment.directory(of: id), environment.quarantine)
-        return await environment.segmentWriter.run { () -> FileError? in
+        let (place, quarantine) = (dataDisk.directory(of: id), dataDisk.quarantine)
+        return await dataDisk.segmentWriter.run { () -> FileError? in
             do throws(FileError) {
                 var entry: String?
                 switch reason {
@@ -57,10 +58,10 @@ package struct ReplicaDirectories: Sendable {
                     entry = quarantine.entry(linking: place.path, filesEndingWith: ".log")
                     if entry == nil { entry = try quarantine.preserve([place.path]) }
                 }
-                reason.report(id, keptIn: entry, to: environment)
+                reason.report(id, keptIn: entry, to: localNode, dataDisk: dataDisk)
                 return nil
             } catch {
-                reason.report(id, failedWith: error, to: environment)
+                reason.report(id, failedWith: error, to: localNode, dataDisk: dataDisk)
                 return error
             }
         }
@@ -72,11 +73,11 @@ package struct ReplicaDirectories: Sendable {
             await quarantine(id, .stale)
             return
         }
-        let removed: Result<Void, FileError> = await environment.segmentWriter.run {
-            Result { () throws(FileError) in try environment.directory(of: id).remove() }
+        let removed: Result<Void, FileError> = await dataDisk.segmentWriter.run {
+            Result { () throws(FileError) in try dataDisk.directory(of: id).remove() }
         }
         if case .failure(let error) = removed {
-            environment.log.warning("files of a removed partition are left", ["error": "\(error)"])
+            localNode.log.warning("files of a removed partition are left", ["error": "\(error)"])
         }
     }
 
@@ -85,8 +86,8 @@ package struct ReplicaDirectories: Sendable {
     /// A committed record must explain it: one that deleted its topic id, or that places the
     /// partition elsewhere. A directory that the metadata merely does not name is quarantined.
     package func removeLeft(_ id: TopicPartition, in image: MetadataImage) async {
-        let place = environment.directory(of: id)
-        let owner = await environment.segmentWriter.run { try? place.owner() }
+        let place = dataDisk.directory(of: id)
+        let owner = await dataDisk.segmentWriter.run { try? place.owner() }
         guard let owner else { return }
         var isExplained = owner == .unnamed
         if case .topic(let text) = owner, let topicID = KafkaUUID(text) {
@@ -99,7 +100,7 @@ package struct ReplicaDirectories: Sendable {
             await quarantine(id, .unknown)
             return
         }
-        environment.log.info(
+        localNode.log.info(
             "files of a partition that is not on this node any more are removed",
             ["partition": "\(id)"]
         )
@@ -113,8 +114,8 @@ package struct ReplicaDirectories: Sendable {
 
     /// Whether the partition's directory belongs, or may belong, to another topic of the same name.
     package func belongsToOtherTopic(_ id: TopicPartition, than topicID: KafkaUUID) async -> Bool {
-        let directory = ClaimedDirectory(environment.directory(of: id), topicID: "\(topicID)")
-        return await environment.segmentWriter.run {
+        let directory = ClaimedDirectory(dataDisk.directory(of: id), topicID: "\(topicID)")
+        return await dataDisk.segmentWriter.run {
             (try? directory.belongsToOtherTopic()) ?? true
         }
     }

@@ -25,13 +25,13 @@ package struct UnflushedRecords: Sendable {
         self.flushed = flushed
     }
 
-    package func save(in environment: ShardEnvironment) async {
+    package func save(in localNode: LocalNode, dataDisk: DataDisk) async {
         guard !payloads.isEmpty else { return }
-        await environment.segmentWriter.run { () -> Void in
+        await dataDisk.segmentWriter.run { () -> Void in
             do {
-                try write(to: environment.directory(of: id), from: environment.wal)
+                try write(to: dataDisk.directory(of: id), from: dataDisk.wal)
             } catch {
-                environment.log.error(
+                localNode.log.error(
                     "the unflushed records of a stale replica could not all be saved for the quarantine",
                     ["partition": "\(id)", "error": "\(error)"]
                 )

@@ -16,22 +16,25 @@ struct ProducerEvictor {
     /// The time that producers get to retry after an outage, during which they only seemed idle.
     private static let reconnectMilliseconds: Int64 = 30_000
 
-    private let environment: ShardEnvironment
+    private let localNode: LocalNode
+    private let memory: StateMemory
+    private let expiry: ExpirySettings
     private var idleMilliseconds: Int64
     private var nextRound = MonotonicTime.min
 
-    init(_ environment: ShardEnvironment) {
-        self.environment = environment
-        idleMilliseconds = environment.producerMilliseconds
+    init(_ localNode: LocalNode, memory: StateMemory, expiry: ExpirySettings) {
+        self.localNode = localNode
+        self.memory = memory
+        self.expiry = expiry
+        idleMilliseconds = expiry.producerMilliseconds
     }
 
-    private var clock: ClusterClock { environment.clusterClock }
-    private var memory: StateMemory { environment.stateMemory }
+    private var clock: ClusterClock { localNode.clusterClock }
 
     mutating func check(_ partitions: some Sequence<Partition>, at now: MonotonicTime) {
         guard now >= nextRound else { return }
         guard memory.producers.bytes > memory.producers.limit / 2 else {
-            idleMilliseconds = environment.producerMilliseconds
+            idleMilliseconds = expiry.producerMilliseconds
             return
         }
         let least = memory.evictionIdleMilliseconds
@@ -50,7 +53,7 @@ struct ProducerEvictor {
 
     private func evict(from partition: Partition) {
         let (log, now) = (partition.log, clock.now)
-        if partition.leaderEpoch != nil, environment.featureLevel() >= .level3 {
+        if partition.leaderEpoch != nil, localNode.featureLevel() >= .level3 {
             guard
                 let eviction = log.producers.eviction(
                     before: now - idleMilliseconds,

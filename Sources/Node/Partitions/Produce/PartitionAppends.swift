@@ -68,7 +68,7 @@ extension PartitionShard {
     /// Appends a call's batches; others may overtake a batch that waits for its transaction's
     /// verification.
     func append(_ call: AppendCall) {
-        call.arrival = (loop.clock.wall, environment.clusterClock.now)
+        call.arrival = (loop.clock.wall, localNode.clusterClock.now)
         var inlineBatches = BatchIntake.inlineBatchesPerRequest
         var unverified: [VerificationQueue.Backlog] = []
         for slot in call.items.indices {
@@ -159,8 +159,8 @@ extension PartitionShard {
         }
         let growth = batch.bytes.count - entry.item.batch.bytes.count
         if growth > 0 {
-            guard !environment.budget.isOverLimit else { return refuseForNow(Self.memoryFull) }
-            entry.wait.charge(growth, to: environment.budget)
+            guard !memory.budget.isOverLimit else { return refuseForNow(Self.memoryFull) }
+            entry.wait.charge(growth, to: memory.budget)
         }
         partition.append(
             batch,
@@ -190,7 +190,7 @@ extension PartitionShard {
         _ isAdmitted: Bool
     ) -> AppendError? {
         var kind: WriteKind = partition.replica.writeKind == .metadata ? .metadata : .internalRecord
-        var pressure = environment.wal.pressure
+        var pressure = dataDisk.wal.pressure
         // Markers are small, and consumers wait for them: they count as the broker's own records.
         if !partition.isInternal, !isMarker {
             if partition.isUploading, let refusal = features.remoteStorage?.appendRefusal {

@@ -46,7 +46,9 @@ final class DirectWriter: @unchecked Sendable {
     private let loop: EventLoop
     private let scheduler: StorageScheduler
     private let flusher: SegmentFlusher
-    private let environment: ShardEnvironment
+    private let localNode: LocalNode
+    private let dataDisk: DataDisk
+    private let writing: SegmentWriting
     private let limiter: LogLimiter
     private var policy: DirectWritePolicy
     private var rounds: WriteRounds
@@ -64,15 +66,19 @@ final class DirectWriter: @unchecked Sendable {
         loop: EventLoop,
         scheduler: StorageScheduler,
         flusher: SegmentFlusher,
-        environment: ShardEnvironment
+        localNode: LocalNode,
+        dataDisk: DataDisk,
+        writing: SegmentWriting
     ) {
         self.loop = loop
         self.scheduler = scheduler
         self.flusher = flusher
-        self.environment = environment
+        self.localNode = localNode
+        self.dataDisk = dataDisk
+        self.writing = writing
         limiter = LogLimiter(every: .seconds(5), clock: loop.clock)
-        policy = DirectWritePolicy(environment.directWrites, loops: environment.loops)
-        rounds = WriteRounds(environment)
+        policy = DirectWritePolicy(writing.directWrites, loops: localNode.loops)
+        rounds = WriteRounds(localNode, dataDisk: dataDisk, writing: writing)
         flusher.directWriter = self
     }
 
@@ -85,7 +91,7 @@ final class DirectWriter: @unchecked Sendable {
         let store = PartitionEntryStore(partition, writer: self, leastEntryBytes: least)
         stores[partition.groupID] = store
         // Without syncs, a reference could survive a crash that loses the record that replaces it.
-        if environment.wal.syncs { partition.replica.writer.entryStore = store }
+        if dataDisk.wal.syncs { partition.replica.writer.entryStore = store }
         noteHold(of: store)
     }
 
@@ -108,7 +114,7 @@ final class DirectWriter: @unchecked Sendable {
     func enqueue(_ store: PartitionEntryStore, _ offer: EntryOffer) -> Bool {
         if queue.isEmpty { updateRounds() }
         guard store.state != .writing, rounds.state != .off || isWorthOwnWrite(offer),
-            isAvailable(at: now), environment.logFormat() >= .level2
+            isAvailable(at: now), localNode.logFormat() >= .level2
         else { return false }
         // After a term change the replica may offer entries again while it is still queued.
         if store.state == .idle {
@@ -121,7 +127,7 @@ final class DirectWriter: @unchecked Sendable {
 
     private func isWorthOwnWrite(_ offer: EntryOffer) -> Bool {
         guard policy.limits.mayTake(offer) else { return false }
-        let (now, costs) = (now, environment.wal.diskCosts)
+        let (now, costs) = (now, dataDisk.wal.diskCosts)
         policy.count(offer, costs: costs, now: now)
         return policy.takes(offer, costs: costs, now: now)
     }
@@ -132,7 +138,7 @@ final class DirectWriter: @unchecked Sendable {
 
     private func isAvailable(at now: MonotonicTime) -> Bool {
         !isStopped && now >= lowOnSpaceUntil && !flusher.isDiskFull
-            && environment.wal.pressure < .diskLow && !isWorkerStalled(at: now)
+            && dataDisk.wal.pressure < .diskLow && !isWorkerStalled(at: now)
     }
 
     /// On a saturated disk every flush and round takes long, and the WAL would be no quicker.
@@ -198,12 +204,12 @@ final class DirectWriter: @unchecked Sendable {
 
     private func cancelQueued(where isCancelled: (PartitionEntryStore) -> Bool) {
         let cancelled = queue.filter(isCancelled)
-        environment.directWriteMetrics.fallbacks.increment(by: cancelled.count)
+        writing.directWriteMetrics.fallbacks.increment(by: cancelled.count)
         release(cancelled)
     }
 
     private func fallBack(_ store: PartitionEntryStore) {
-        environment.directWriteMetrics.fallbacks.increment()
+        writing.directWriteMetrics.fallbacks.increment()
         release([store])
     }
 
@@ -278,8 +284,8 @@ final class DirectWriter: @unchecked Sendable {
                 unappliedNewestFirst: store.unappliedBatches(downFrom: range.upperBound).lazy
                     .map(\.batch),
                 // On a nearly full disk, the WAL must not lose its space to uncommitted batches.
-                reserveBytes: 2 * environment.wal.fileBytes,
-                now: environment.clusterClock.now
+                reserveBytes: 2 * dataDisk.wal.fileBytes,
+                now: localNode.clusterClock.now
             )
         else {
             fallBack(store)
@@ -321,8 +327,8 @@ final class DirectWriter: @unchecked Sendable {
             stored.append(StoredEntry(index: entry.index, term: entry.term, locator: locator))
             bytes += entry.batch.bytes.count
         }
-        environment.directWriteMetrics.writes.increment()
-        environment.directWriteMetrics.bytes.increment(by: bytes)
+        writing.directWriteMetrics.writes.increment()
+        writing.directWriteMetrics.bytes.increment(by: bytes)
         CoverageMark.directWritten.hit(partition.groupID)
         partition.replica.endStoreWrite(stored)
     }
@@ -332,11 +338,11 @@ final class DirectWriter: @unchecked Sendable {
         case .lowOnSpace:
             lowOnSpaceUntil = now + Self.lowSpacePause
             flushOverdue(at: now)
-        case .noSharedSync: environment.writeRounds.giveUp(now: now)
+        case .noSharedSync: writing.writeRounds.giveUp(now: now)
         case .file(let error):
             guard !partition.isRemoved else { return }
             limiter.limited { suppressed in
-                environment.log.warning(
+                localNode.log.warning(
                     "a direct write to a segment failed; its batches go through the write-ahead log",
                     [
                         "partition": "\(partition.id)", "error": "\(error)",

@@ -18,7 +18,8 @@ package final class DiskMonitor {
     /// Checks come every 100 ms while the disk is full.
     private static let checksBeforeRefusing = 10
 
-    private let environment: ShardEnvironment
+    private let localNode: LocalNode
+    private let dataDisk: DataDisk
     private let flusher: SegmentFlusher
     private let diskFull: LastingCondition
     private var checks = 0
@@ -30,15 +31,16 @@ package final class DiskMonitor {
     private var isWALStuck = false
     private var stepDown = DiskFullStepDown()
 
-    init(environment: ShardEnvironment, flusher: SegmentFlusher, clock: any Clock) {
-        self.environment = environment
+    init(localNode: LocalNode, dataDisk: DataDisk, flusher: SegmentFlusher, clock: any Clock) {
+        self.localNode = localNode
+        self.dataDisk = dataDisk
         self.flusher = flusher
         diskFull = LastingCondition(clock: clock)
     }
 
     var status: NodeStatus {
         NodeStatus(
-            isDiskFull: flusher.isDiskFull || environment.wal.pressure >= .diskLow,
+            isDiskFull: flusher.isDiskFull || dataDisk.wal.pressure >= .diskLow,
             isLogStuck: isWALStuck
         )
     }
@@ -51,10 +53,10 @@ package final class DiskMonitor {
     }
 
     private func checkFreeSpace(_ shard: isolated PartitionShard) {
-        fullChecks = environment.wal.pressure >= .diskLow ? fullChecks + 1 : 0
+        fullChecks = dataDisk.wal.pressure >= .diskLow ? fullChecks + 1 : 0
         if fullChecks == 0 {
             diskFull.ended {
-                environment.log.info(
+                localNode.log.info(
                     "the disk has free space for the write-ahead log again",
                     ["seconds": $0]
                 )
@@ -62,17 +64,17 @@ package final class DiskMonitor {
         }
         guard fullChecks > Self.checksBeforeRefusing else { return }
         diskFull.holds {
-            environment.log.error(
+            localNode.log.error(
                 "the disk has no free space for the write-ahead log; produces are refused. "
                     + "Free some space, delete a topic or shorten its retention"
             )
         }
         for partition in shard.partitionsWithProduces() { partition.refuseProduces() }
-        environment.leaders.diskIsFull()
+        localNode.leaders.diskIsFull()
     }
 
     private func checkWALProgress(at now: MonotonicTime) {
-        let wal = environment.wal
+        let wal = dataDisk.wal
         let oldest = wal.oldestFile
         if wal.pressure.admission(of: .produce) != .wait || oldest != oldestFile {
             lastProgress = now

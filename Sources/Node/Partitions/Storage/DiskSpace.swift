@@ -38,8 +38,8 @@ package struct DiskSpace: Sendable, Equatable {
     package var refillHeadroom: Int { min(total / 20, 256 << 20) }
 
     /// Measures the volume that has the segments.
-    package static func measure(in environment: ShardEnvironment, on worker: Worker) async -> Self {
-        let (files, directory) = (environment.files, environment.dataDirectory)
+    package static func measure(in dataDisk: DataDisk, on worker: Worker) async -> Self {
+        let (files, directory) = (dataDisk.files, dataDisk.dataDirectory)
         return await worker.run { ofSegments(under: directory, in: files) }
     }
 

@@ -5,9 +5,9 @@ import Platform
 
 /// The periodic check that drops deleted, excess or expired records from one loop's partitions.
 struct RetentionCheck {
-    let environment: ShardEnvironment
+    let localNode: LocalNode
 
-    private var clock: ClusterClock { environment.clusterClock }
+    private var clock: ClusterClock { localNode.clusterClock }
 
     func run(
         on partitions: [Partition],
@@ -30,7 +30,7 @@ struct RetentionCheck {
                 log.deleteRecords(before: log.tieredStart(now: now, expires: expires))
             }
             apply(to: partition, now: now, expires: expires, flusher)
-            guard partition.applyOwnRetention(in: environment) else { continue }
+            guard partition.applyOwnRetention(in: localNode) else { continue }
             apply(to: partition, now: now, expires: expires, flusher)
             flusher.requestFlush(partition)
         }

@@ -84,7 +84,10 @@ package final class SegmentFlusher: @unchecked Sendable {
     private let loop: EventLoop
     private let scheduler: StorageScheduler
     private let cache: TailCache
-    private let environment: ShardEnvironment
+    private let localNode: LocalNode
+    private let dataDisk: DataDisk
+    private let memory: NodeMemory
+    private let writing: SegmentWriting
     private let limiter: LogLimiter
     private let recoveryLimiter: LogLimiter
     private var entries: [UInt64: Entry] = [:]
@@ -109,15 +112,21 @@ package final class SegmentFlusher: @unchecked Sendable {
         manager: RaftReplicaManager,
         scheduler: StorageScheduler,
         cache: TailCache,
-        environment: ShardEnvironment
+        localNode: LocalNode,
+        dataDisk: DataDisk,
+        memory: NodeMemory,
+        writing: SegmentWriting
     ) {
         self.manager = manager
         loop = manager.loop
         self.scheduler = scheduler
         self.cache = cache
-        self.environment = environment
+        self.localNode = localNode
+        self.dataDisk = dataDisk
+        self.memory = memory
+        self.writing = writing
         retained = RetainedEntries(
-            limit: environment.keptBytesPerLoop ?? environment.cacheBytesPerLoop / 8
+            limit: memory.keptBytesPerLoop ?? memory.cacheBytesPerLoop / 8
         )
         limiter = LogLimiter(every: .seconds(5), clock: loop.clock)
         recoveryLimiter = LogLimiter(every: .seconds(5), clock: loop.clock)
@@ -148,7 +157,7 @@ package final class SegmentFlusher: @unchecked Sendable {
             request(entry)
         }
         if partition.log.isRetentionDue,
-            partition.log.applyDeferredRetention(now: environment.clusterClock.now)
+            partition.log.applyDeferredRetention(now: localNode.clusterClock.now)
         {
             requestFlush(partition)
         }
@@ -313,12 +322,12 @@ package final class SegmentFlusher: @unchecked Sendable {
     /// The pace that the free memory and the WAL's free space allow.
     private var pace: FlushPace {
         guard !isDiskFull, manager.waitingReplays == 0 else { return .full }
-        let wal = environment.wal
+        let wal = dataDisk.wal
         return FlushPace(
             pressure: wal.pressure,
             walShare: Double(wal.liveBytes) / Double(wal.totalBytes),
             cacheShare: Double(cache.unflushedBytes) / Double(cache.budget),
-            isSaturated: environment.writeRounds.isSaturated(wal.backlog, pressure: wal.pressure)
+            isSaturated: writing.writeRounds.isSaturated(wal.backlog, pressure: wal.pressure)
         )
     }
 
@@ -352,7 +361,7 @@ package final class SegmentFlusher: @unchecked Sendable {
         var members: [Entry] = []
         var work: [FlushWork] = []
         var bytes = 0
-        let (now, format) = (environment.clusterClock.now, environment.logFormat())
+        let (now, format) = (localNode.clusterClock.now, localNode.logFormat())
         // Other flushes would delay the urgent ones, but must not starve while space is short.
         let takesOthers = urgent.isEmpty || self.pace == .full
         while bytes < pace.roundBytes, work.count < pace.roundPartitions,
@@ -374,14 +383,14 @@ package final class SegmentFlusher: @unchecked Sendable {
             bytes += flush.byteCount
         }
         guard !work.isEmpty else { return }
-        let step = BackgroundStep(beside: environment.wal, clock: loop.clock)
+        let step = BackgroundStep(beside: dataDisk.wal, clock: loop.clock)
         let sizes = work.map(\.byteCount)
         scheduler.flush(work, isPaced: pace != .full) { [self, members] results in
             let duration = step.duration / Int64(members.count)
             pause(for: pace.pause(afterDelayingCommitsBy: step.commitDelay))
             for (entry, result) in zip(members, results) { finish(entry, result, duration) }
             let written = zip(sizes, results).reduce(0) { $0 + ($1.1.error == nil ? $1.0 : 0) }
-            environment.flushMeter.record(bytes: written, at: loop.clock.monotonic)
+            writing.flushMeter.record(bytes: written, at: loop.clock.monotonic)
             reportMemory()
             // Check here, because there may be no later commit to notice that the cache is over
             // budget.
@@ -440,7 +449,7 @@ package final class SegmentFlusher: @unchecked Sendable {
         guard case .flushing(let isRequestedAgain) = entry.state else { return }
         if let failure { return fail(entry, failure, duration) }
         if let error = result.removalError {
-            environment.log.warning("old segments could not be removed", ["error": "\(error)"])
+            localNode.log.warning("old segments could not be removed", ["error": "\(error)"])
         }
         enter(.idle, entry)
         entry.retryDelay = Self.firstRetry
@@ -449,7 +458,7 @@ package final class SegmentFlusher: @unchecked Sendable {
         if probe === entry { endDiskFull() }
         updatePressure(entry)
         let hasDropped = entry.partition.log.applyDeferredRetention(
-            now: environment.clusterClock.now
+            now: localNode.clusterClock.now
         )
         if hasDropped {
             requestFlush(entry.partition)
@@ -481,7 +490,7 @@ package final class SegmentFlusher: @unchecked Sendable {
     private func reportMemory() {
         let now = cache.unflushedBytes
         looksFrom = min(looksFrom, now + cache.budget / 16)
-        environment.budget.addBatches(now - reportedUnflushed)
+        memory.budget.addBatches(now - reportedUnflushed)
         reportedUnflushed = now
     }
 
@@ -489,7 +498,7 @@ package final class SegmentFlusher: @unchecked Sendable {
 
     private func fail(_ entry: Entry, _ error: FileError, _ duration: Int64) {
         limiter.limited { suppressed in
-            environment.log.error(
+            localNode.log.error(
                 "a partition could not be written to its segments; it is tried again",
                 [
                     "partition": "\(entry.partition.id)", "error": "\(error)",
@@ -508,7 +517,7 @@ package final class SegmentFlusher: @unchecked Sendable {
             return
         }
         guard probe == nil || probe === entry else { return enter(.waitingForSpace, entry) }
-        if probe == nil { environment.budget.setStuck(true) }
+        if probe == nil { memory.budget.setStuck(true) }
         probe = entry
         backOff(entry, entry.retryDelay)
         // A full disk stays full for a while, whereas other errors are often transient.
@@ -527,13 +536,13 @@ package final class SegmentFlusher: @unchecked Sendable {
     /// Retries all partitions that waited for free space.
     private func endDiskFull() {
         probe = nil
-        environment.budget.setStuck(false)
+        memory.budget.setStuck(false)
         for entry in entries.values.sorted(by: { $0.partition.groupID < $1.partition.groupID }) {
             if entry.partition.replica.flushPressure == .segmentDiskFull { updatePressure(entry) }
             if entry.state == .waitingForSpace { enter(.queued(.everything), entry) }
         }
         recoveryLimiter.limited { _ in
-            environment.log.info("the disk may have free space for segments again")
+            localNode.log.info("the disk may have free space for segments again")
         }
     }
 

@@ -9,22 +9,22 @@ struct SpareSweep {
 
     mutating func run(
         on partitions: some Sequence<Partition>,
-        in environment: ShardEnvironment,
+        in dataDisk: DataDisk,
         isDiskFull: Bool,
         at now: MonotonicTime
     ) {
-        guard now >= due, let budget = environment.segmentDisk?.spareBudget,
+        guard now >= due, let budget = dataDisk.segmentDisk?.spareBudget,
             budget.reservedBytes > 0
         else { return }
         due = now + Self.interval
-        let (files, topics) = (environment.files, environment.dataDirectory + "/topics")
-        environment.coldReader.execute {
+        let (files, topics) = (dataDisk.files, dataDisk.dataDirectory + "/topics")
+        dataDisk.coldReader.execute {
             budget.observe(freeBytes: (try? files.availableBytes(topics)) ?? 0)
         }
         let holders = partitions.filter { $0.log.hasSpares }.sorted { $0.groupID < $1.groupID }
         for partition in holders {
             for job in partition.log.releaseSpares(all: isDiskFull) {
-                environment.segmentWriter.execute(job)
+                dataDisk.segmentWriter.execute(job)
             }
         }
     }

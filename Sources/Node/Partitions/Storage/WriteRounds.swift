@@ -19,19 +19,23 @@ struct WriteRounds {
         case writing(Round)
     }
 
-    private let environment: ShardEnvironment
+    private let localNode: LocalNode
+    private let dataDisk: DataDisk
+    private let writing: SegmentWriting
     private var policy: WriteRoundPolicy
     private(set) var state = State.off
 
-    init(_ environment: ShardEnvironment) {
-        self.environment = environment
-        policy = WriteRoundPolicy(environment.directWrites.rounds, loops: environment.loops)
+    init(_ localNode: LocalNode, dataDisk: DataDisk, writing: SegmentWriting) {
+        self.localNode = localNode
+        self.dataDisk = dataDisk
+        self.writing = writing
+        policy = WriteRoundPolicy(writing.directWrites.rounds, loops: localNode.loops)
     }
 
     /// Follows the node's switch, unless a round is under way; true if that has turned rounds off.
     mutating func followSwitch(now: MonotonicTime) -> Bool {
         guard state == .off || state == .idle else { return false }
-        let (wal, node) = (environment.wal, environment.writeRounds)
+        let (wal, node) = (dataDisk.wal, writing.writeRounds)
         let isOn =
             node.mayBeOn(backlogNanoseconds: wal.backlogNanoseconds)
             && node.update(wal.backlog, pressure: wal.pressure, now: now)
@@ -47,7 +51,7 @@ struct WriteRounds {
         after waited: Int64,
         canWrite: Bool
     ) -> [WriteRoundPolicy.Choice]? {
-        let backlog = environment.wal.backlogNanoseconds
+        let backlog = dataDisk.wal.backlogNanoseconds
         let isGathered =
             candidates.isEmpty
             || canWrite && policy.isGathered(candidates, after: waited, walBacklog: backlog)
@@ -57,19 +61,19 @@ struct WriteRounds {
 
     mutating func begin(_ round: Round) {
         state = .writing(round)
-        environment.writeRounds.beginRound()
-        environment.directWriteMetrics.rounds.increment()
+        writing.writeRounds.beginRound()
+        writing.directWriteMetrics.rounds.increment()
     }
 
     /// Ends the round that is being written, behind which `waitingBytes` have queued.
     mutating func end(writtenBytes: Int, waitingBytes: Int, now: MonotonicTime) {
         guard case .writing(let round) = state else { preconditionFailure("no round is under way") }
-        environment.writeRounds.endRound(
+        writing.writeRounds.endRound(
             bytes: writtenBytes,
             gatherTime: round.gatherTime,
             writeTime: now - round.began
         )
-        environment.flushMeter.record(bytes: writtenBytes, at: now)
+        writing.flushMeter.record(bytes: writtenBytes, at: now)
         policy.expectedBytes = round.gatheredBytes + waitingBytes
         state = .idle
     }

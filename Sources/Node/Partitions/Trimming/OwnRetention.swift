@@ -15,8 +15,8 @@ extension Partition {
     package var startRefusal: ErrorCode? { log.trimmed == nil ? nil : .notLeaderOrFollower }
 
     /// Applies the node's own retention, after the cluster's; returns whether a checkpoint is due.
-    func applyOwnRetention(in environment: ShardEnvironment) -> Bool {
-        let clock = environment.clusterClock
+    func applyOwnRetention(in localNode: LocalNode) -> Bool {
+        let clock = localNode.clusterClock
         let hasCaughtUp = log.trimmed.map { clusterHasDeleted($0, by: clock) } ?? false
         if hasCaughtUp { log.unmarkTrimmed() }
         // A starting node has not yet declared its settings, which may become the cluster's through
@@ -30,7 +30,7 @@ extension Partition {
             now: clock.now
         )
         guard start > log.logStartOffset else { return hasCaughtUp }
-        if !replica.isAlone, environment.featureLevel() >= .level4 {
+        if !replica.isAlone, localNode.featureLevel() >= .level4 {
             log.markTrimmed(now: clock.now)
         }
         log.deleteRecords(before: start)

@@ -47,7 +47,7 @@ extension PartitionShard {
 
     /// The log start of another node's replica; `nil` without a response.
     func start(of group: UInt64, on node: NodeID) async -> ReplicaStart? {
-        guard environment.featureLevel() >= .level4, let calls = environment.calls(),
+        guard localNode.featureLevel() >= .level4, let calls = localNode.calls(),
             calls.livePeers[node] != nil
         else { return nil }
         return try? await calls.send(ReplicaStartService.call, group, to: node, within: .seconds(1))

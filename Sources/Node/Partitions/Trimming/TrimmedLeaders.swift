@@ -33,7 +33,7 @@ final class TrimmedLeaders: PartitionObserver {
         guard log.trimmed == nil, log.hidden.droppedBefore > log.hidden.end,
             log.hidden.droppedBefore == log.logStartOffset
         else { return }
-        log.markTrimmed(now: partition.events.shard.environment.clusterClock.now)
+        log.markTrimmed(now: partition.events.shard.localNode.clusterClock.now)
         startComparing(partition)
     }
 
@@ -70,7 +70,7 @@ extension Partition {
 extension PartitionShard {
     /// Warns for a day, because nothing shows the loss once all replicas have the same start.
     private func warnOfTrimmedSource(_ partition: Partition) {
-        let (kind, conditions) = ("trimmed_source", environment.conditions)
+        let (kind, conditions) = ("trimmed_source", localNode.conditions)
         let warning = NodeCondition(
             severity: .warning,
             kind: kind,
@@ -99,7 +99,7 @@ extension PartitionShard {
         // Until its first commit, a leader may not have applied the addition of a replica.
         let knowsAllPeers = partition.isElected(in: term)
         let peers = Set(members.voters + members.outgoingVoters).sorted()
-            .filter { $0 != environment.replicaID }
+            .filter { $0 != localNode.replicaID }
         var starts: [(peer: ReplicaID, start: ReplicaStart)] = []
         for peer in peers {
             if let start = await start(of: partition.groupID, on: peer.node) {
@@ -123,7 +123,7 @@ extension PartitionShard {
         let isHarmless = fuller.isEmpty && !starts.isEmpty
         let isOverdue = now - since >= TrimmedLeaders.handoverTimeout
         if isOverdue, !isHarmless, !partition.sharesTrimmedLog {
-            environment.log.error(
+            localNode.log.error(
                 "no replica with more of the log has taken over; one that needs a snapshot now"
                     + " loses the records that this replica lacks",
                 ["partition": "\(partition.id)", "before": "\(own)"]
@@ -134,7 +134,7 @@ extension PartitionShard {
         for (peer, _) in fuller.sorted(by: {
             ($0.start.offset, $0.peer) < ($1.start.offset, $1.peer)
         }) {
-            let broker = environment.published.current.broker(peer.node)
+            let broker = localNode.published.current.broker(peer.node)
             guard broker?.isFenced == false, broker?.isStopping == false,
                 await !isMoreDamaged(peer.node, of: partition.id), isDue,
                 partition.replica.status.followersThatKeepUp.contains(where: { $0.id == peer })

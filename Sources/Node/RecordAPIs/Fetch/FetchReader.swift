@@ -164,7 +164,7 @@ struct FetchReader {
 
     /// Ends such records with a ``GapMarker``.
     mutating func markGaps() async {
-        let worker = cache.shards[client.loop.index].environment.coldReader
+        let worker = cache.shards[client.loop.index].dataDisk.coldReader
         for index in reading {
             let outcome = results.found[index].outcome
             guard outcome.thinnedTailBytes > 0, !outcome.records.isEmpty,

@@ -17,11 +17,11 @@ package final class ShareStateClient: Sendable {
     private static let timeout = Int64.seconds(5)
 
     private let local: ShareStateServer
-    private let environment: ShardEnvironment
+    private let localNode: LocalNode
 
-    init(local: ShareStateServer, in environment: ShardEnvironment) {
+    init(local: ShareStateServer, in localNode: LocalNode) {
         self.local = local
-        self.environment = environment
+        self.localNode = localNode
     }
 
     /// After any error but `fencedStateEpoch` the change may be repeated; it may have been committed.
@@ -44,7 +44,7 @@ package final class ShareStateClient: Sendable {
             }
             let request = ShareStateServer.Request(group: group, items: items)
             return Task(executorPreference: loop) { [self] in
-                node == environment.leaders.nodeID
+                node == localNode.leaders.nodeID
                     ? await local.change(request)
                     : await send(ShareStateServer.changeCall, request, to: node)
             }
@@ -59,7 +59,7 @@ package final class ShareStateClient: Sendable {
         await callLeaders(of: partitions, failure: { .init(error: $0) }) { node, targets in
             let request = ShareStateServer.Request(group: group, items: targets.map(\.groupID))
             return Task(executorPreference: loop) { [self] in
-                node == environment.leaders.nodeID
+                node == localNode.leaders.nodeID
                     ? await local.describe(request)
                     : await send(ShareStateServer.describeCall, request, to: node)
             }
@@ -75,7 +75,7 @@ package final class ShareStateClient: Sendable {
         await callLeaders(of: partitions, failure: { ($0, SavedDelivery?.none) }) { node, targets in
             let request = ShareStateServer.Request(group: group, items: targets.map(\.groupID))
             return Task(executorPreference: loop) { [self] in
-                node == environment.leaders.nodeID
+                node == localNode.leaders.nodeID
                     ? await local.read(request)
                     : await send(ShareStateServer.readCall, request, to: node)
             }
@@ -115,11 +115,11 @@ package final class ShareStateClient: Sendable {
     ) async -> [Value] {
         var results = partitions.map { _ in failure(.requestTimedOut) }
         var byNode: [NodeID: [ShareTarget]] = [:]
-        let image = environment.published.current
+        let image = localNode.published.current
         for (index, id) in partitions.enumerated() {
             do throws(ShareError) {
                 let partition = try image.partition(id, in: image.storedTopic(id.topicID))
-                guard let node = environment.leaders.leader(of: partition, in: image) else {
+                guard let node = localNode.leaders.leader(of: partition, in: image) else {
                     throw ShareError(.leaderNotAvailable)
                 }
                 byNode[node, default: []].append(
@@ -149,7 +149,7 @@ package final class ShareStateClient: Sendable {
         _ request: Request,
         to node: NodeID
     ) async -> Response? {
-        try? await environment.calls()?.send(call, request, to: node, within: Self.timeout)
+        try? await localNode.calls()?.send(call, request, to: node, within: Self.timeout)
     }
 }
 

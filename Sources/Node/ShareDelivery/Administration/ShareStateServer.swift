@@ -202,7 +202,7 @@ struct ShareStateServer: NodeCallHandler {
         if case .restore = action, partition.configuration.mirror.isUnpromoted { return false }
         return partition.log.shares.groups[group] != nil
             && context.configurations[group].usesQueueSettings
-            && context.environment.published.read {
+            && context.localNode.published.read {
                 $0.featureLevel >= .level5 && $0.undoRetention > 0
             }
     }

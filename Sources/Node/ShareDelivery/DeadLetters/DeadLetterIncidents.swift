@@ -25,8 +25,8 @@ final class DeadLetterIncidents: Sendable {
     /// When each warning ends; a warning has a timer exactly while it has an entry.
     private let ends = Mutex<[DeadLetterIncident: MonotonicTime]>([:])
 
-    init(_ environment: ShardEnvironment, clock: any Clock, metrics: MetricsRegistry) {
-        (conditions, log) = (environment.conditions, environment.log)
+    init(_ localNode: LocalNode, clock: any Clock, metrics: MetricsRegistry) {
+        (conditions, log) = (localNode.conditions, localNode.log)
         limiter = LogLimiter(every: .seconds(60), clock: clock)
         incomplete = metrics.counter(
             "chronik_dead_letters_incomplete_total",

@@ -55,13 +55,13 @@ final class DeadLetterSink: NodeCallHandler {
     let incidents: DeadLetterIncidents
     /// A round holds about 3 MiB, unless a record is larger.
     let rounds = RoundLimit(8)
-    private let environment: ShardEnvironment
+    private let localNode: LocalNode
     private let shards: [PartitionShard]
     private let staticConfigs: [String: String]
 
     init(_ cluster: ClusterState, staticConfigs: [String: String], metrics: MetricsRegistry) {
-        environment = cluster.environment
-        incidents = DeadLetterIncidents(environment, clock: cluster.loop.clock, metrics: metrics)
+        localNode = cluster.localNode
+        incidents = DeadLetterIncidents(localNode, clock: cluster.loop.clock, metrics: metrics)
         shards = cluster.shards
         metadata = cluster.metadata
         self.staticConfigs = staticConfigs
@@ -69,10 +69,10 @@ final class DeadLetterSink: NodeCallHandler {
 
     /// Where the letters of a source partition go; creates the topic if the cluster allows that.
     func target(named name: String, forPartition source: Int32) async throws(ShareError) -> Target {
-        if environment.published.read({ $0.topic(name) == nil && $0.createsDeadLetterTopics }) {
+        if localNode.published.read({ $0.topic(name) == nil && $0.createsDeadLetterTopics }) {
             try await create(name)
         }
-        let image = environment.published.current
+        let image = localNode.published.current
         guard let topic = image.topic(name), !topic.partitions.isEmpty else {
             throw ShareError(
                 .unknownTopicOrPartition,
@@ -81,7 +81,7 @@ final class DeadLetterSink: NodeCallHandler {
         }
         let configuration = ConfigurationLookup(
             topic: topic.configs,
-            on: environment.leaders.nodeID,
+            on: localNode.leaders.nodeID,
             in: image,
             staticBroker: staticConfigs
         ).effective
@@ -99,7 +99,7 @@ final class DeadLetterSink: NodeCallHandler {
             )
         }
         let partition = topic.partitions[Int(source) % topic.partitions.count]
-        let leader = environment.leaders.leader(of: partition, in: image)
+        let leader = localNode.leaders.leader(of: partition, in: image)
         guard leader != nil else {
             throw ShareError(.leaderNotAvailable, "a partition of the topic \(name) has no leader")
         }
@@ -107,7 +107,7 @@ final class DeadLetterSink: NodeCallHandler {
             topic: name,
             partition: partition,
             configuration: configuration,
-            maxBatchBytes: leader == environment.leaders.nodeID
+            maxBatchBytes: leader == localNode.leaders.nodeID
                 ? RecordRules.longestBatch : QueueWarning.maxRemoteLetterBytes
         )
     }
@@ -129,14 +129,14 @@ final class DeadLetterSink: NodeCallHandler {
 
     /// Returns once the batch is committed; after an error it may still be committed.
     func append(_ batch: RecordBatch, to target: Target) async throws(ShareError) {
-        let (leaders, groupID) = (environment.leaders, target.partition.groupID)
+        let (leaders, groupID) = (localNode.leaders, target.partition.groupID)
         var error = ErrorCode.leaderNotAvailable
-        let leader = leaders.leader(of: target.partition, in: environment.published.current)
+        let leader = leaders.leader(of: target.partition, in: localNode.published.current)
         if leader == leaders.nodeID {
             error = await append(batch, toGroup: groupID)
         } else if let leader {
             let timeout = Int64.milliseconds(Int64(Self.timeoutMilliseconds) + 500)
-            let response = try? await environment.calls()?.send(
+            let response = try? await localNode.calls()?.send(
                 Self.call,
                 (groupID, batch),
                 to: leader,

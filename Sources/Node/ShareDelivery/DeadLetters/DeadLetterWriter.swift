@@ -111,9 +111,9 @@ final class DeadLetterWriter: @unchecked Sendable {
             compressor: Compressor(setting: target.configuration.compression),
             copiesRecords: configuration.copiesDeadLetters,
             copiesExpiredJobs: configuration.copiesExpiredJobs,
-            timestamp: context.environment.clusterClock.timestamp,
+            timestamp: context.localNode.clusterClock.timestamp,
             maxBatchBytes: target.maxBatchBytes,
-            isReadByOldReleases: context.environment.published.current.featureLevel < .level4
+            isReadByOldReleases: context.localNode.published.current.featureLevel < .level4
         )
         let settled = try await write(ranges, format, to: target, through: sink)
         while context.archiveHold.isHeld {
@@ -187,7 +187,7 @@ final class DeadLetterWriter: @unchecked Sendable {
         let covered = ranges.prefix { $0.offsets.lowerBound < end }.map {
             ShareUpdate($0.offsets.clamped(to: first..<end), $0.outcome)
         }
-        return await context.environment.codecWorker.run { [batches, preserved] in
+        return await context.codecWorker.run { [batches, preserved] in
             DeadLetterRound.batches(
                 for: covered,
                 from: batches,

@@ -23,7 +23,7 @@ struct QueueSource {
         context.memory.isFull || partition.log.shares.byteCount > Self.maxCommittedBytes
     }
 
-    private var isLevel4: Bool { context.environment.published.read { $0.featureLevel >= .level4 } }
+    private var isLevel4: Bool { context.localNode.published.read { $0.featureLevel >= .level4 } }
 
     /// Compaction may have removed records below this offset; 0 while a group's start does not
     /// record that.
@@ -44,7 +44,7 @@ struct QueueSource {
     ) -> QueueLimits {
         let isShort = isShortOfMemory
         let waiting = min(
-            context.environment.shareWaitingRecords,
+            context.waitingRecords,
             isShort ? Self.leastRecords / 2 : .max
         )
         return QueueLimits(
@@ -81,7 +81,7 @@ struct QueueSource {
         if isBounded { excerpt.end(at: offsets.upperBound) }
         let fields = RecordIndex.Fields(configuration)
         guard excerpt.needsIndex(for: fields) else { return excerpt }
-        return await context.environment.codecWorker.run { [excerpt] decoder in
+        return await context.codecWorker.run { [excerpt] decoder in
             var indexed = excerpt
             indexed.index(fields, with: decoder)
             return indexed

@@ -12,7 +12,11 @@ import Platform
 final class ShareContext: @unchecked Sendable {
     // Unchecked: only the weak references ever change.
     let loop: EventLoop
-    let environment: ShardEnvironment
+    let localNode: LocalNode
+    let dataDisk: DataDisk
+    let codecWorker: CodecWorker
+    let memory: MemoryShare
+    let waitingRecords: Int
     let configurations: ShareConfigurations
     let archiveHold: ArchiveHold
     private(set) weak var shard: PartitionShard?
@@ -29,14 +33,16 @@ final class ShareContext: @unchecked Sendable {
         self.deadLetters = deadLetters
         self.archiveHold = archiveHold
         loop = shard.loop
-        environment = shard.environment
+        localNode = shard.localNode
+        dataDisk = shard.dataDisk
+        codecWorker = shard.codecWorker
+        memory = shard.memory.stateMemory.shareDelivery
+        waitingRecords = shard.memory.shareWaitingRecords
     }
-
-    var memory: MemoryShare { environment.stateMemory.shareDelivery }
 
     var now: ClockReading {
         ClockReading(
-            clusterTime: environment.clusterClock.present,
+            clusterTime: localNode.clusterClock.present,
             monotonic: loop.clock.uptime
         )
     }

@@ -69,7 +69,7 @@ final class SharePartition: @unchecked Sendable {
         self.leaderEpoch = leaderEpoch
         self.context = context
         stateEpoch = progress.stateEpoch
-        imageVersion = context.environment.published.version
+        imageVersion = context.localNode.published.version
         let configuration = context.configurations[group]
         source = QueueSource(partition: partition, context: context)
         queue = ShareQueue(progress, configuration, source.limits(for: configuration))
@@ -114,7 +114,7 @@ final class SharePartition: @unchecked Sendable {
     /// Follows the leadership, the log's start and the group's configuration.
     func refresh() {
         guard let progress else { return retire() }
-        let version = context.environment.published.version
+        let version = context.localNode.published.version
         if version != imageVersion {
             imageVersion = version
             let configuration = context.configurations[group]
@@ -167,7 +167,7 @@ final class SharePartition: @unchecked Sendable {
         _ slot: AcknowledgementWait.Slot
     ) {
         guard state == .serving else { return slot.finish(.notAcquired) }
-        guard context.environment.wal.pressure.admission(of: .internalRecord) != .refuse else {
+        guard context.dataDisk.wal.pressure.admission(of: .internalRecord) != .refuse else {
             return slot.finish(ShareError(.kafkaStorageError, "the disk is full"))
         }
         lastUse = clock

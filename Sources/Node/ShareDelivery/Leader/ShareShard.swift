@@ -155,13 +155,13 @@ package actor ShareShard: LoopActor {
         report("share_group_refused", refusals)
         guard let first = refusals.first else { return }
         refusalLog.limited { _ in
-            context.environment.log.warning("a share group cannot start", ["detail": first])
+            context.localNode.log.warning("a share group cannot start", ["detail": first])
         }
     }
 
     private func report(_ kind: String, _ issues: [String]) {
         let others = issues.count > 1 ? " (and \(issues.count - 1) more)" : ""
-        context.environment.conditions.set(
+        context.localNode.conditions.set(
             "\(kind).\(loop.index)",
             to: issues.first.map {
                 NodeCondition(severity: .warning, kind: kind, message: $0 + others)
@@ -172,7 +172,7 @@ package actor ShareShard: LoopActor {
     private func sample() async {
         var samples = ShareMetrics.Samples()
         var readings: [QueueMonitor.Reading] = []
-        let now = context.environment.clusterClock.now
+        let now = context.localNode.clusterClock.now
         for led in sorted {
             var expired: [String: Int64] = [:]
             let inUse = Set(led.active.filter(\.isInUse).map(\.group))
@@ -184,7 +184,7 @@ package actor ShareShard: LoopActor {
                 guard samples[keyPath: list].count < metrics.maxSamples else { continue }
                 samples[keyPath: list].append(.init(group, led.partition.id, summary, ready: ready))
             }
-            JobLosses.record(expired, in: led.partition, context.environment)
+            JobLosses.record(expired, in: led.partition, context.localNode)
         }
         metrics.set(samples, of: loop.index)
         monitor.update(readings, of: loop.index, now: loop.clock.monotonic)

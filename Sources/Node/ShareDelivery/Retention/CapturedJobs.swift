@@ -20,7 +20,7 @@ package final class CapturedJobs: Sendable {
         guard !partition.log.shares.groups.isEmpty,
             let retention = shard.features.recordHold as? QueueRetention
         else { return nil }
-        let needed = retention.firstJob(in: partition, by: shard.environment.published.current)
+        let needed = retention.firstJob(in: partition, by: shard.localNode.published.current)
         guard needed < partition.log.logEndOffset else { return nil }
         first = needed
         retention.keep(self, in: partition)

@@ -23,13 +23,13 @@ struct RemovalDemand {
     /// The part of ``localRetention`` that exceeds a size limit, regardless of age.
     private(set) var bySize: Offset = 0
 
-    init(of partition: Partition, in environment: ShardEnvironment) {
+    init(of partition: Partition, in localNode: LocalNode) {
         let configuration = partition.configuration
-        (log, clock) = (partition.log, environment.clusterClock)
+        (log, clock) = (partition.log, localNode.clusterClock)
         now = clock.now
         limits = [(configuration.retentionBytes, configuration.retentionMilliseconds)]
         // Under an act, the leader hides by the cluster's limits even if this node keeps more.
-        if configuration.undo.retention != nil, case let image = environment.published.current,
+        if configuration.undo.retention != nil, case let image = localNode.published.current,
             let topic = image.storedTopic(partition.topicID)
         {
             let cluster = image.clusterConfiguration(of: topic)
@@ -110,7 +110,7 @@ struct HeldJobs {
     init(_ hold: PartitionHold, _ context: ShareContext) {
         let (partition, log) = (hold.partition, hold.partition.log)
         (self.hold, configuration) = (hold, partition.configuration)
-        let demand = RemovalDemand(of: partition, in: context.environment)
+        let demand = RemovalDemand(of: partition, in: context.localNode)
         let leads = partition.leaderEpoch != nil
         // A follower does not know what is due for compaction; any closed segment could be.
         let compactable = leads ? hold.compactionEnd : log.segments.last?.baseOffset ?? 0

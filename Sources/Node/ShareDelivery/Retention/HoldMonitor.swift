@@ -115,8 +115,8 @@ final class HoldMonitor: @unchecked Sendable {
 
     /// - Returns: Whether the next check should come soon.
     private func check() async -> Bool {
-        let environment = context.environment
-        let space = await DiskSpace.measure(in: environment, on: environment.coldReader)
+        let dataDisk = context.dataDisk
+        let space = await DiskSpace.measure(in: dataDisk, on: dataDisk.coldReader)
         // The WAL may have a disk of its own, on which dropping jobs would free nothing.
         let lacksSpace = space.free < space.reserve / 2
         let isFull =
@@ -157,7 +157,7 @@ final class HoldMonitor: @unchecked Sendable {
         let current = image.storedTopic(partition.topicID).map {
             image.configuration(
                 of: $0,
-                on: context.environment.leaders.nodeID,
+                on: context.localNode.leaders.nodeID,
                 staticBroker: staticConfigs
             )
         }
@@ -211,7 +211,7 @@ final class HoldMonitor: @unchecked Sendable {
         // A full disk drops only enough for letters to be written again.
         let bytes =
             staysFull ? space.reserve / 16 : min(space.reserve / 2 - space.free, space.free / 4)
-        var left = max(1, bytes / context.environment.loops)
+        var left = max(1, bytes / context.localNode.loops)
         for held in all where staysFull {
             for group in held.groups where group.policy == .nothing {
                 held.hold.release(group, before: group.bound)
@@ -245,7 +245,7 @@ final class HoldMonitor: @unchecked Sendable {
         if held.configuration.hasOwnRetention { markIncomplete(held.partition) }
         report.noteYield(in: held.partition)
         yieldLimiter.limited { suppressed in
-            context.environment.log.warning(
+            context.localNode.log.warning(
                 "the disk is low on free space; this replica gives up jobs that were kept for undo",
                 [
                     "partition": "\(held.partition.id)", "before": "\(held.hold.yieldedBefore)",
@@ -262,7 +262,7 @@ final class HoldMonitor: @unchecked Sendable {
         CoverageMark.heldJobsDropped.hit(hold.partition.groupID)
         markIncomplete(hold.partition)
         dropLimiter.limited { suppressed in
-            context.environment.log.error(
+            context.localNode.log.error(
                 "the disk is full; this replica drops unsettled jobs that are beyond their retention",
                 [
                     "partition": "\(hold.partition.id)", "before": "\(offset)",
@@ -274,12 +274,12 @@ final class HoldMonitor: @unchecked Sendable {
 
     /// A follower is about to drop jobs that others may keep; should it lead, it hands over to one of them.
     private func markIncomplete(_ partition: Partition) {
-        let (environment, log, replica) = (context.environment, partition.log, partition.replica)
-        guard !replica.isAlone, replica.info.leader != environment.replicaID, !log.remote.isTiered,
-            environment.published.read({ $0.featureLevel >= .level4 }),
-            RemovalDemand(of: partition, in: environment).localRetention
+        let (localNode, log, replica) = (context.localNode, partition.log, partition.replica)
+        guard !replica.isAlone, replica.info.leader != localNode.replicaID, !log.remote.isTiered,
+            localNode.published.read({ $0.featureLevel >= .level4 }),
+            RemovalDemand(of: partition, in: localNode).localRetention
                 > log.logStartOffset
         else { return }
-        log.markTrimmed(now: environment.clusterClock.now)
+        log.markTrimmed(now: localNode.clusterClock.now)
     }
 }

@@ -30,8 +30,8 @@ final class HoldReport {
             "chronik_share_retention_held_bytes",
             "Size of the records that this node keeps from retention or compaction for unsettled jobs."
         )
-        let (clock, published) = (context.environment.clusterClock, context.environment.published)
-        context.environment.conditions.sample { [yielded] in
+        let (clock, published) = (context.localNode.clusterClock, context.localNode.published)
+        context.localNode.conditions.sample { [yielded] in
             guard let (partition, time) = yielded.last.withLock({ $0 }),
                 clock.now - time < published.read({ $0.undoRetention })
             else { return nil }
@@ -47,7 +47,7 @@ final class HoldReport {
     }
 
     func noteYield(in partition: Partition) {
-        let (id, now) = (partition.id, context.environment.clusterClock.now)
+        let (id, now) = (partition.id, context.localNode.clusterClock.now)
         yielded.last.withLock { $0 = (id, now) }
     }
 
@@ -66,7 +66,7 @@ final class HoldReport {
         heldBytes.add(bytes - reportedBytes)
         reportedBytes = bytes
         let others = warnings.count > 1 ? " (and \(warnings.count - 1) more)" : ""
-        context.environment.conditions.set(
+        context.localNode.conditions.set(
             "\(Self.kind).\(context.loop.index)",
             to: warnings.first.map {
                 NodeCondition(severity: .warning, kind: Self.kind, message: $0 + others)
@@ -77,7 +77,7 @@ final class HoldReport {
     /// Each node reports its own disk, and the leader the age of the jobs.
     private func warning(for held: HeldJobs, space: DiskSpace?) -> String? {
         let (partition, queues) = (held.partition, held.queues.sorted { $0.first < $1.first })
-        let isLevel4 = context.environment.published.read { $0.featureLevel >= .level4 }
+        let isLevel4 = context.localNode.published.read { $0.featureLevel >= .level4 }
         let isMirror = held.configuration.mirror.isUnpromoted
         let (group, cause, remedy): (HeldGroup, String, String)
         if let space, held.needsDisk, let oldest = queues.first {

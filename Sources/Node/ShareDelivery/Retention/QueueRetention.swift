@@ -115,7 +115,7 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
     private func mayLackStarts(_ partition: Partition) -> Bool {
         guard partition.leaderEpoch == nil, !partition.replica.isAlone, !partition.isInternal
         else { return false }
-        let published = context.environment.published
+        let published = context.localNode.published
         if case let version = published.version, queuesExist?.version != version {
             let image = published.current
             let exist = image.configuredGroups.contains {
@@ -134,7 +134,7 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
         let hold = hold(of: partition)
         if hasGroups { monitor.watch(hold) }
         guard mayLag else { return }
-        let demand = RemovalDemand(of: partition, in: context.environment)
+        let demand = RemovalDemand(of: partition, in: context.localNode)
         // Size grows only by applied entries, so a group's start that is not applied yet comes
         // after them.
         hold.caughtUpBefore = max(hold.caughtUpBefore, demand.bySize)
@@ -142,11 +142,11 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
         guard wanted > max(hold.caughtUpBefore, partition.log.logStartOffset) else {
             return
         }
-        Task(executorPreference: context.loop) { [monitor, environment = context.environment] in
+        Task(executorPreference: context.loop) { [monitor, dataDisk = context.dataDisk] in
             if (try? await partition.replica.readIndex()) == nil {
                 // The follower may need the space in order to catch up. The groups that it knows
                 // keep their holds.
-                let space = await DiskSpace.measure(in: environment, on: environment.coldReader)
+                let space = await DiskSpace.measure(in: dataDisk, on: dataDisk.coldReader)
                 guard space.free < space.reserve || monitor.isDiskFull else { return }
             }
             hold.caughtUpBefore = max(hold.caughtUpBefore, wanted)

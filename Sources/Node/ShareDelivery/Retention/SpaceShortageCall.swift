@@ -46,9 +46,9 @@ struct SpaceShortageCall: NodeCallHandler {
 
     /// Does nothing on the leader.
     static func send(for held: HeldJobs, _ context: ShareContext) {
-        let environment = context.environment
-        guard let leader = held.partition.knownLeader?.id, let calls = environment.calls(),
-            environment.published.read({ $0.featureLevel >= .level4 })
+        let localNode = context.localNode
+        guard let leader = held.partition.knownLeader?.id, let calls = localNode.calls(),
+            localNode.published.read({ $0.featureLevel >= .level4 })
         else { return }
         let request = Request(groupID: held.partition.groupID, before: held.shortBefore)
         Task(executorPreference: context.loop) {

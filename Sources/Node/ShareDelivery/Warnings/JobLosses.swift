@@ -89,14 +89,14 @@ package struct JobLosses: PartitionState, Equatable {
     static func record(
         _ counts: [String: Int64],
         in partition: Partition,
-        _ environment: ShardEnvironment
+        _ localNode: LocalNode
     ) {
-        guard environment.published.read({ $0.featureLevel >= .level5 }),
+        guard localNode.published.read({ $0.featureLevel >= .level5 }),
             partition.leaderEpoch != nil,
             !partition.configuration.mirror.isUnpromoted
         else { return }
         let known = partition.log.features[Self.self]
-        for change in known.changes(to: counts, now: environment.clusterClock.now) {
+        for change in known.changes(to: counts, now: localNode.clusterClock.now) {
             _ = try? partition.replica.propose(RaftPayload(change.entry))
         }
     }

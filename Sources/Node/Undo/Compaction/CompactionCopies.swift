@@ -21,7 +21,7 @@ package struct CompactionCopies: Sendable {
         calls router: NodeCallRouter
     ) async {
         self.cluster = cluster
-        calls = CopyCalls(cluster.environment)
+        calls = CopyCalls(cluster.localNode)
         var shards: [ShardCopies] = []
         for each in maintenance {
             shards.append(await Self.attach(to: each.shard, each.cleaner, calls))

@@ -22,10 +22,10 @@ final class CopyCalls: NodeCallHandler {
         weak var copies: ShardCopies?
     }
 
-    private let environment: ShardEnvironment
+    private let localNode: LocalNode
     private let members = Mutex<[Member]>([])
 
-    init(_ environment: ShardEnvironment) { self.environment = environment }
+    init(_ localNode: LocalNode) { self.localNode = localNode }
 
     /// In the order of their loops.
     func connect(_ shards: [ShardCopies]) { members.withLock { $0 = shards.map(Member.init) } }
@@ -37,14 +37,14 @@ final class CopyCalls: NodeCallHandler {
         partition index: Int32,
         offset: Offset = 0
     ) async -> CopyReport? {
-        let image = environment.published.current
+        let image = localNode.published.current
         guard let partitions = image.storedTopic(topicID)?.partitions,
             partitions.indices.contains(Int(index)), case let partition = partitions[Int(index)],
-            let leader = environment.leaders.leader(of: partition, in: image)
+            let leader = localNode.leaders.leader(of: partition, in: image)
         else { return nil }
         let call = CopyCall(step: step, group: partition.groupID, offset: offset)
-        guard leader != environment.leaders.nodeID else { return await perform(call) }
-        return try? await environment.calls()?.send(
+        guard leader != localNode.leaders.nodeID else { return await perform(call) }
+        return try? await localNode.calls()?.send(
             Self.call,
             call,
             to: leader,

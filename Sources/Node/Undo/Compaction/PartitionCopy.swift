@@ -85,7 +85,7 @@ final class PartitionCopy: @unchecked Sendable {
     }
 
     private func copy(on shard: isolated PartitionShard) async throws {
-        let budget = shard.environment.budget
+        let budget = shard.memory.budget
         try checkSpace(on: shard)
         let end = writer.end
         let source = try await ask(.read)
@@ -93,7 +93,7 @@ final class PartitionCopy: @unchecked Sendable {
         budget.add(bytes)
         defer { budget.add(-bytes) }
         await shard.scheduler.run(.cleaning) { ((), bytes) }
-        let intake = await shard.environment.codecWorker.run { decoder in
+        let intake = await shard.codecWorker.run { decoder in
             var intake = MirrorIntake(
                 source.records,
                 logEnd: end,
@@ -121,7 +121,7 @@ final class PartitionCopy: @unchecked Sendable {
         if let failure = shard.refusal(by: partition, isMarker: false, false) {
             throw Delay(description: failure.message ?? "it takes no records")
         }
-        guard !shard.environment.budget.isExhausted else {
+        guard !shard.memory.budget.isExhausted else {
             throw Delay(description: "the node is short of memory; raise memory.bytes")
         }
         // The remainder at the finish is bounded by the source's own limit.

@@ -128,7 +128,7 @@ final class ShardCopies: PartitionObserver, @unchecked Sendable {
                 queue.append((copy, 0))
             } catch {
                 // An election explains the first few failures.
-                if failures >= 20 { warn(of: partition, error, in: shard.environment) }
+                if failures >= 20 { warn(of: partition, error, in: shard.localNode) }
                 _ = loop.schedule(after: Self.retryInterval) { [weak self] in
                     self?.enqueue(copy, failures: failures + 1)
                 }
@@ -136,7 +136,7 @@ final class ShardCopies: PartitionObserver, @unchecked Sendable {
         }
     }
 
-    private func warn(of partition: Partition, _ error: any Error, in node: ShardEnvironment) {
+    private func warn(of partition: Partition, _ error: any Error, in node: LocalNode) {
         let source = partition.configuration.undo.copyOf
         let topic = node.published.read { image in source.flatMap { image.storedTopic($0)?.name } }
         limiter.limited { _ in

@@ -85,13 +85,13 @@ struct ErasedNode: Sendable {
     let isSettled: @Sendable () async -> Bool
 
     var name: String { "node \(cluster.nodeID)" }
-    var environment: ShardEnvironment { cluster.environment }
+    var dataDisk: DataDisk { cluster.dataDisk }
 
     func withFiles<Value: Sendable>(
         _ body: @escaping @Sendable (StrayFiles) throws -> Value
     ) async throws -> Value {
-        let files = StrayFiles(environment)
-        return try await environment.coldReader.run { Result { try body(files) } }.get()
+        let files = StrayFiles(dataDisk)
+        return try await dataDisk.coldReader.run { Result { try body(files) } }.get()
     }
 }
 
@@ -159,7 +159,7 @@ private actor TopicErasure: LoopActor {
     }
 
     private func step() async throws -> [String] {
-        let wal = node.environment.wal
+        let wal = node.dataDisk.wal
         for shard in shards where await !shard.isErased(on: shard.shard) { stage = .files }
         if case .files = stage {
             var deletions: Set<ShardErasure.Deletion> = []

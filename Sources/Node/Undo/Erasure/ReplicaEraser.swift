@@ -117,7 +117,7 @@ final class ReplicaEraser: @unchecked Sendable {
         // The rewrite must leave space for producers.
         let needed =
             log.estimatedBytes(from: start) - log.estimatedBytes(from: segment.nextOffset)
-            + shard.environment.wal.fileBytes
+            + shard.dataDisk.wal.fileBytes
         let free = try await shard.step(.repair) {
             (try directory.files.availableBytes(directory.path), 0)
         }
@@ -143,7 +143,7 @@ final class ReplicaEraser: @unchecked Sendable {
 
     func removeFiles(on shard: isolated PartitionShard) async {
         guard awaited == nil, let partition, let end = deletion?.end else { return }
-        let (log, writer) = (partition.log, shard.environment.segmentWriter)
+        let (log, writer) = (partition.log, shard.dataDisk.segmentWriter)
         guard end > .zero else {
             hasFinished = true
             return
@@ -160,9 +160,9 @@ final class ReplicaEraser: @unchecked Sendable {
             await shard.flusher.flushAndWait(partition)
         }
         guard !log.hasSpares else { return wait(for: "is being flushed") }
-        let files = StrayFiles(shard.environment)
+        let files = StrayFiles(shard.dataDisk)
         let (directory, checked) = (files.path(of: partition.directory), checkedPath)
-        let found = await shard.environment.coldReader.run {
+        let found = await shard.dataDisk.coldReader.run {
             Result { try files.syncedRecordFiles(in: directory, below: end) }
         }
         switch found.map({ $0.first { $0 != checked } }) {

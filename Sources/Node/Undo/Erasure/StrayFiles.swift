@@ -32,10 +32,10 @@ struct StrayFiles: Sendable {
     private let dataDirectory: String
     private let quarantine: Quarantine
 
-    init(_ environment: ShardEnvironment) {
-        files = environment.files
-        dataDirectory = environment.dataDirectory
-        quarantine = environment.quarantine
+    init(_ dataDisk: DataDisk) {
+        files = dataDisk.files
+        dataDirectory = dataDisk.dataDirectory
+        quarantine = dataDisk.quarantine
     }
 
     private var topics: String { dataDirectory + "/topics" }

@@ -69,7 +69,7 @@ struct CapacitySurvey: NodeCallHandler {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .smallActsYield { return capacity }
         #endif
-        let space = await DiskSpace.measure(in: cluster.environment, on: worker)
+        let space = await DiskSpace.measure(in: cluster.dataDisk, on: worker)
         capacity.isDiskLow = space.free < space.reserve
         capacity.isDiskFull = await cluster.status().isDiskFull
         let copies = request.acts.filter { $0.priority == .copy }

@@ -84,7 +84,7 @@ package struct KeptRecords: NodeCallHandler {
         _ partitions: [MetadataImage.Partition],
         _ request: Request
     ) async -> [UInt64: KeptPartition] {
-        let (image, leaders) = (cluster.image, cluster.environment.leaders)
+        let (image, leaders) = (cluster.image, cluster.localNode.leaders)
         var byNode: [NodeID: [UInt64]] = [:]
         for partition in partitions {
             guard let node = leaders.leader(of: partition, in: image) else { continue }

@@ -28,7 +28,7 @@ package actor DiskWarning: LoopActor {
         self.cluster = cluster
         self.worker = worker
         lasting = LastingCondition(clock: loop.clock)
-        let trend = DiskTrend(retentionNanoseconds: cluster.environment.retentionNanoseconds)
+        let trend = DiskTrend(retentionNanoseconds: cluster.shards[0].expiry.retentionNanoseconds)
         (data, topics) = (trend, trend)
         metrics.collected(
             "chronik_disk_full_in_seconds",
@@ -57,7 +57,7 @@ package actor DiskWarning: LoopActor {
     /// Returns false once it is stopped.
     private func check() async -> Bool {
         guard !isStopped else { return false }
-        let (files, path) = (cluster.environment.files, cluster.environment.dataDirectory)
+        let (files, path) = (cluster.dataDisk.files, cluster.dataDisk.dataDirectory)
         let spaces = await worker.run {
             (try? DiskSpace(at: path, in: files), DiskSpace.ofSegments(under: path, in: files))
         }
@@ -96,7 +96,7 @@ package actor DiskWarning: LoopActor {
     }
 
     private func report(_ trend: DiskTrend, at path: String) async {
-        let (conditions, log) = (cluster.environment.conditions, cluster.environment.log)
+        let (conditions, log) = (cluster.localNode.conditions, cluster.localNode.log)
         guard trend.level > .normal else {
             conditions.set("disk", to: nil)
             return lasting.ended {

@@ -62,7 +62,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         log = EventLog(Logger("undo"), clock: loop.clock)
         lastLogged = cluster.image.undo.recentlyEnded.last?.act.id
         let (figures, published) = (figures, cluster.published)
-        cluster.environment.conditions.sample { [clock = loop.clock] in
+        cluster.localNode.conditions.sample { [clock = loop.clock] in
             published.current.warning(of: droppedPositions, at: ClusterTime(clock.wall.rawValue))
         }
         metrics.sampled(
@@ -166,7 +166,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
             let deadline = (lastProgress ?? loop.clock.monotonic) + Self.maxHold
             timer = loop.schedule(after: delay) { [gate] in gate.hold(until: deadline) }
         }
-        let space = await DiskSpace.measure(in: cluster.environment, on: worker)
+        let space = await DiskSpace.measure(in: cluster.dataDisk, on: worker)
         timer?.cancel()
         lastFree = space.free
         return space
@@ -205,7 +205,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         sizes = kept?.byAct ?? [:]
         figures.keptBytes.store(kept?.total ?? 0, ordering: .relaxed)
         let warning = cluster.image.warning(ofIncomplete: kept?.incomplete ?? [])
-        cluster.environment.conditions.set("undo", to: warning)
+        cluster.localNode.conditions.set("undo", to: warning)
     }
 
     private func finalize(_ acts: [Int64]) async {

@@ -33,7 +33,7 @@ import Testing
     }
 
     private func severities(of machine: Machine) throws -> [NodeCondition.Severity] {
-        try unwrap(machine.node).admin.shards[0].environment.conditions.all
+        try unwrap(machine.node).admin.shards[0].localNode.conditions.all
             .filter { $0.kind == "unequal_settings" }.map(\.severity)
     }
 
@@ -203,8 +203,7 @@ import Testing
             expectEqual(cluster.machine(1).partition(name)?.replicas.count, replicas)
         }
         try restart(cluster.machine(1)) { $0.protection.offsetsReplicas = 4 }
-        let conditions = try unwrap(cluster.machine(1).node).admin.shards[0].environment
-            .conditions
+        let conditions = try unwrap(cluster.machine(1).node).admin.shards[0].localNode.conditions
         #expect(
             conditions.all.contains {
                 $0.message.hasPrefix("__consumer_offsets has a replication factor of 3")
@@ -229,7 +228,7 @@ import Testing
         find.key = "key"
         _ = try cluster.ask(find, version: 1)
         expectEqual(first.partition("__consumer_offsets")?.replicas.count, 1)
-        let conditions = try unwrap(first.node).admin.shards[0].environment.conditions
+        let conditions = try unwrap(first.node).admin.shards[0].localNode.conditions
         #expect(conditions.all.isEmpty)
         late.start()
         try cluster.eventually("health warns") {

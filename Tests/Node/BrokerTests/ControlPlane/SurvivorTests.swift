@@ -35,7 +35,7 @@ import Testing
         let group = try unwrap(cluster.up[0].partition("t")).groupID
         var leader: Machine? {
             cluster.up.first {
-                $0.node?.admin.shards[0].environment.leaders.epoch(of: group) != nil
+                $0.node?.admin.shards[0].localNode.leaders.epoch(of: group) != nil
             }
         }
         try cluster.eventually("t has a leader") { leader != nil }

@@ -67,7 +67,7 @@ import Testing
     }
 
     private func total(_ counter: KeyPath<RaftRuntimeMetrics, Counter>) -> Int {
-        cluster.up.compactMap { $0.node?.admin.shards[0].environment.raftMetrics }
+        cluster.up.compactMap { $0.node?.admin.shards[0].raft.metrics }
             .reduce(0) { $0 + Int($1[keyPath: counter].current) }
     }
 

@@ -53,9 +53,9 @@ import WriteAheadLog
         _ published: PublishedImage
     ) -> TopologyFollower {
         let log = Logger("test")
-        let wal = shard.environment.wal
-        let leaders = shard.environment.leaders
-        let recovered = RecoveredGroups(replica: shard.environment.replicaID)
+        let wal = shard.dataDisk.wal
+        let leaders = shard.localNode.leaders
+        let recovered = RecoveredGroups(replica: shard.localNode.replicaID)
         recovered.opened(isNew: false)
         return TopologyFollower(
             loop: shard.loop,

@@ -123,7 +123,7 @@ import WriteAheadLog
         }
         try expectEqual(world.produce(World.request(), node: 1), [.appended(0)])
         let machine = world.cluster.machine(1)
-        let wal = try unwrap(machine.node).admin.shards[0].environment.wal
+        let wal = try unwrap(machine.node).admin.shards[0].dataDisk.wal
         try unwrap(machine.platform).holdUp(workers: "segments", for: .seconds(60))
         let filler = ProduceRequest(ByteSlice([UInt8](repeating: 7, count: 32 << 10)), to: "t", 0)
         // One at a time: a burst that passes the gate within one sync takes the WAL over its limit.

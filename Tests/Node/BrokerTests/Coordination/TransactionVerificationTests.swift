@@ -185,7 +185,7 @@ import Testing
 
     @Test func `held batches count against the memory budget until their response`() throws {
         let world = try World()
-        let budget = try unwrap(world.cluster.machine(2).node).admin.shards[0].environment.budget
+        let budget = try unwrap(world.cluster.machine(2).node).admin.shards[0].memory.budget
         let before = budget.heldBytes
         (world.script, world.isHolding) = ([.transactionAbortable], true)
         let requests = (0..<5).map { World.request(sequence: $0) }

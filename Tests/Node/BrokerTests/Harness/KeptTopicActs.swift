@@ -56,7 +56,7 @@ extension NodeCluster {
                 guard let topic = machine.topic(name), let node = machine.node else { return false }
                 return topic.partitions.allSatisfy { partition in
                     // A standalone node reports no leaderships.
-                    let own = node.admin.shards[0].environment.leaders.epoch(of: partition.groupID)
+                    let own = node.admin.shards[0].localNode.leaders.epoch(of: partition.groupID)
                     let epoch = node.admin.cluster.network == nil ? own : partition.leadership.epoch
                     return epoch ?? -1 > topic.epochFloor
                 }

@@ -7,7 +7,7 @@ import Platform
 extension Machine {
     /// The message of the condition of this kind that the node reports to the health.
     func condition(_ kind: String) -> String? {
-        node?.partitions.environment.conditions.all.first { $0.kind == kind }?.message
+        node?.partitions.localNode.conditions.all.first { $0.kind == kind }?.message
     }
 
     /// The value of a series.

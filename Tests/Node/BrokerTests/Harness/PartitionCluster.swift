@@ -181,10 +181,9 @@ final class PartitionNode: @unchecked Sendable {
         let wal = try openLog(platform, recovered)
         (self.wal, self.recovered) = (wal, recovered)
         let transport = PartitionWireEnd(cluster.wire, from: replicaID)
-        let environment = environment(platform, wal, transport)
         let loop = platform.loops[0]
         loop.execute { [self] in
-            let shard = PartitionShard(loop: loop, environment: environment)
+            let shard = makeShard(platform, wal, transport)
             self.shard = shard
             let maintenance = MaintenanceEnvironment(
                 BrokerSettings(),
@@ -198,7 +197,7 @@ final class PartitionNode: @unchecked Sendable {
                     GroupDriver(
                         settings: GroupSettings(),
                         published: PublishedImage(),
-                        patternWorker: environment.segmentWriter
+                        patternWorker: shard.dataDisk.segmentWriter
                     ),
                     shard: shard,
                     published: PublishedImage(),
@@ -282,41 +281,52 @@ final class PartitionNode: @unchecked Sendable {
         }
     }
 
-    private func environment(
+    private func makeShard(
         _ platform: SimulatedPlatform,
         _ wal: GroupCommitWAL,
         _ transport: PartitionWireEnd
-    ) -> ShardEnvironment {
+    ) -> PartitionShard {
         var raft = RaftConfig()
         raft.snapshotChunkBytes = 4 << 10
         raft.snapshotBytesPerSecond = cluster.snapshotBytesPerSecond
         if cluster.sendsPieces { (raft.maxMessageBytes, raft.maxInflightMessages) = (200, 1) }
-        var environment = ShardEnvironment(
-            files: platform.files,
-            dataDirectory: "/data",
-            quarantine: Quarantine(dataDirectory: "/data", files: disk),
-            wal: wal,
-            segmentWriter: SegmentWorker(on: platform),
-            codecWorker: CodecWorker(platform.makeWorker(name: "codecs")),
-            coldReaders: [platform.makeWorker(name: "cold-reads")],
-            replicaID: replicaID,
-            raft: raft,
-            transport: transport,
-            budget: MemoryBudget(limit: 64 << 20),
-            cacheBytesPerLoop: 8 << 20,
-            leaders: leaders,
-            published: published,
-            clusterClock: ClusterClock(trusting: platform.clock),
-            retentionNanoseconds: .seconds(1),
-            producerMilliseconds: 86_400_000,
-            log: Logger("test"),
-            makeGenerator: { platform.makeGenerator() }
-        )
-        environment.keptBytesPerLoop = cluster.keptBytes
         let limits = SnapshotLimits(raft)
         snapshotLimits = limits
-        environment.snapshotLimits = limits
-        return environment
+        return PartitionShard(
+            loop: platform.loops[0],
+            localNode: LocalNode(
+                loops: 1,
+                leaders: leaders,
+                published: published,
+                clusterClock: ClusterClock(trusting: platform.clock),
+                log: Logger("test")
+            ),
+            dataDisk: DataDisk(
+                files: platform.files,
+                dataDirectory: "/data",
+                quarantine: Quarantine(dataDirectory: "/data", files: disk),
+                wal: wal,
+                segmentWriter: SegmentWorker(on: platform),
+                coldReaders: [platform.makeWorker(name: "cold-reads")]
+            ),
+            memory: NodeMemory(
+                budget: MemoryBudget(limit: 64 << 20),
+                cacheBytesPerLoop: 8 << 20,
+                keptBytesPerLoop: cluster.keptBytes
+            ),
+            writing: SegmentWriting(),
+            raft: ShardRaft(
+                config: raft,
+                transport: transport,
+                makeGenerator: { platform.makeGenerator() },
+                snapshotLimits: limits
+            ),
+            expiry: ExpirySettings(
+                retentionNanoseconds: .seconds(1),
+                producerMilliseconds: 86_400_000
+            ),
+            codecWorker: CodecWorker(platform.makeWorker(name: "codecs"))
+        )
     }
 
     func cutPower() {
@@ -457,7 +467,7 @@ final class PartitionNode: @unchecked Sendable {
                 payload: ByteSlice([UInt8](repeating: 0, count: 200 << 10))
             )
             await withUnsafeContinuation { continuation in
-                shard.environment.wal.submit(
+                shard.dataDisk.wal.submit(
                     WALBatch(records: [filler, filler], loop: shard.loop) { _ in
                         continuation.resume()
                     }

@@ -156,7 +156,7 @@ final class TieredCluster {
             found =
                 nodes.up.first { machine in
                     guard let group = machine.partition(topic, index)?.groupID else { return false }
-                    return machine.node?.admin.shards[0].environment.leaders.epoch(of: group) != nil
+                    return machine.node?.admin.shards[0].localNode.leaders.epoch(of: group) != nil
                 }?.id
             return found != nil
         }

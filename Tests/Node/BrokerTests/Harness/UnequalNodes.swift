@@ -48,7 +48,7 @@ extension TieredCluster {
     /// The nodes that are up and report their clock to the health.
     var nodesWithClockWarning: [NodeID] {
         nodes.up.filter { machine in
-            machine.node?.admin.shards[0].environment.conditions.all
+            machine.node?.admin.shards[0].localNode.conditions.all
                 .contains { $0.kind == "clock" } == true
         }
         .map(\.id)

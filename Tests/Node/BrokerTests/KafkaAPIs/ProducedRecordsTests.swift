@@ -165,7 +165,7 @@ import Testing
 
     @Test func `batches that grow when they are recompressed count as memory`() throws {
         let cluster = try start(["compression.type": "uncompressed"], nodes: 3)
-        let budget = try unwrap(cluster.machine(1).node).admin.shards[0].environment.budget
+        let budget = try unwrap(cluster.machine(1).node).admin.shards[0].memory.budget
         let value = ByteSlice([UInt8](repeating: 0, count: 1_000_000))
         var request = Self.request(Self.batch([0], .zstd, value: value).bytes)
         request.topicData[0].partitionData = Array(

@@ -168,7 +168,7 @@ extension ShareAcknowledgeRequest {
                 guard machine !== old, let group = machine.partition(topic)?.groupID else {
                     return false
                 }
-                return machine.node?.partitions.environment.leaders.epoch(of: group) != nil
+                return machine.node?.partitions.localNode.leaders.epoch(of: group) != nil
             }
             return found != nil
         }
@@ -429,7 +429,7 @@ extension ShareAcknowledgeRequest {
         try expectEqual(member.acknowledge(0...2, 1, 3, 1), [])
         old.kill()
         let new = try leader(of: "jobs", in: cluster)
-        let conditions = try unwrap(new.node).partitions.environment.conditions
+        let conditions = try unwrap(new.node).partitions.localNode.conditions
         try cluster.eventually("the health names the target") {
             conditions.all.contains {
                 $0.kind == "dead_letters" && $0.message.contains("dlq.jobs does not exist")

@@ -175,7 +175,7 @@ import WriteAheadLog
         try rig.set(.producerByteRate, 250, of: Self.greedy)
         let request = ProduceRequest(Self.value, to: "t", 0)
         _ = try rig.call(request, as: "greedy")
-        let budget = try unwrap(rig.machine.node).admin.shards[0].environment.budget
+        let budget = try unwrap(rig.machine.node).admin.shards[0].memory.budget
         let isCompleted = try rig.withClient { client in
             try await client.post(request, version: 9, as: "greedy")
             await rig.loop.sleep(nanoseconds: .milliseconds(500))

@@ -28,7 +28,7 @@ import WriteAheadLog
         for _ in 0..<Self.batches {
             _ = try cluster.ask(ProduceRequest(Self.value, to: "t", 0), version: 9)
         }
-        budget = try unwrap(cluster.machine(1).node).admin.shards[0].environment.budget
+        budget = try unwrap(cluster.machine(1).node).admin.shards[0].memory.budget
         address = cluster.machine(1).address
     }
 
@@ -212,7 +212,7 @@ import WriteAheadLog
     @Test(arguments: [false, true])
     func `large requests that wait for a rebalance give their memory up`(isBehind: Bool) throws {
         let cluster = try NodeCluster(1, seed: 31)
-        let budget = try unwrap(cluster.machine(1).node).admin.shards[0].environment.budget
+        let budget = try unwrap(cluster.machine(1).node).admin.shards[0].memory.budget
         let address = cluster.machine(1).address
         var range = JoinGroupRequest.JoinGroupRequestProtocol()
         range.name = "range"

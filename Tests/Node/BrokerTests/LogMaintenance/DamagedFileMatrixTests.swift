@@ -115,7 +115,7 @@ import Testing
     /// beginnings of its partitions.
     private func stop(_ stored: StoredCluster, for target: Target, attempts: Int = 20) throws {
         let machine = stored.victim
-        let wal = try unwrap(machine.node).admin.shards[0].environment.wal
+        let wal = try unwrap(machine.node).admin.shards[0].dataDisk.wal
         let newest = try Self.filesInUse(machine.disk).upperBound
         while try wal.oldestFile <= newest || Self.filesInUse(machine.disk).count < 3 {
             try stored.produce()

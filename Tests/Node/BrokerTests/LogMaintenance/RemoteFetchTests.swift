@@ -64,7 +64,7 @@ import Testing
         var mixed = remote
         mixed.maxWaitMs = 30_000
         mixed.topics += (0...1).flatMap { FetchRequest("local", $0, from: 0).topics }
-        let budget = try unwrap(cluster[1].node).admin.shards[0].environment.budget
+        let budget = try unwrap(cluster[1].node).admin.shards[0].memory.budget
 
         var (parts, time) = try cluster.timedFetch(mixed)
         #expect(parts.map(\.errorCode) == [0, 0, 0] && time < .milliseconds(50))

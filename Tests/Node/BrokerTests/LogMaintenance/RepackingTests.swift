@@ -105,7 +105,7 @@ import Testing
     @Test func `a malformed request is refused`() throws {
         let cluster = try TieredCluster(1)
         let layer = try unwrap(cluster[1].node).partitions
-        let handler = RepackCall(maintenance: layer.maintenance, in: layer.environment)
+        let handler = RepackCall(maintenance: layer.maintenance, in: layer.localNode)
         let requests: [[UInt8]] = [[], [0, 1, 7], [0, 0, 7], [0, 0]]
         let served = try requests.map { request in
             try cluster.nodes.perform { _ in

@@ -47,7 +47,7 @@ import Testing
     @Test func `every node's conditions show on every node`() throws {
         let cluster = try makeCluster(seed: 77, replicas: [1, 2])
         let node = try unwrap(cluster.machine(3).node)
-        let conditions = node.admin.shards[0].environment.conditions
+        let conditions = node.admin.shards[0].localNode.conditions
         let shown = ClusterHealth.Issue.condition(node: 3, kind: "odd", message: "m")
         conditions.set("a", to: NodeCondition(severity: .error, kind: "odd", message: "m"))
         try waitForAll(cluster, "it is an issue") { $0.issues == [shown] }

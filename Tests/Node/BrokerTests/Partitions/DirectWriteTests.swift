@@ -143,7 +143,7 @@ import WriteAheadLog
         let (machine, clock) = (cluster[1], cluster.nodes.simulation.clock)
         machine.platform?.holdUp(workers: "segments", for: .seconds(3))
         for shard in try unwrap(machine.node).admin.shards {
-            shard.environment.segmentWriter.execute {}
+            shard.dataDisk.segmentWriter.execute {}
         }
         let start = clock.monotonicNanoseconds
         try cluster.produce()
@@ -156,7 +156,7 @@ import WriteAheadLog
     @Test func `failed rounds and flushes add nothing to the rate that paces produces`() throws {
         let cluster = try makeClusterInRounds()
         let (machine, clock) = (cluster[1], cluster.nodes.simulation.clock)
-        let meter = try unwrap(machine.node).admin.shards[0].environment.flushMeter
+        let meter = try unwrap(machine.node).admin.shards[0].writing.flushMeter
         machine.disk.failure = { operation, path in
             operation == .write && path.hasPrefix("/data/topics/t-0/") ? .inputOutput : nil
         }

@@ -113,7 +113,7 @@ import Testing
             expectEqual(response.responses.first?.partitionResponses.first?.errorCode, 0)
         }
         let shard = try unwrap(follower.node?.admin.shards.first)
-        #expect(shard.environment.budget.heldBytes < 24 << 20)
+        #expect(shard.memory.budget.heldBytes < 24 << 20)
         try cluster.eventually("it lags") { led()?.inSync.sorted() == [1, 2] }
         follower.disk.failure = nil
         try cluster.eventually("it has everything") { led()?.inSync.sorted() == [1, 2, 3] }

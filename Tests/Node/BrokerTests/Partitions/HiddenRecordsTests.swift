@@ -183,7 +183,7 @@ import Testing
         #expect(try cluster.on(3) { KeptPartition($0.log).hasDroppedEarly })
         cluster[3].disk.failure = nil
         try cluster.wait("the health says so") {
-            shard.environment.conditions.all.contains { $0.kind == "undo_ended_early" }
+            shard.localNode.conditions.all.contains { $0.kind == "undo_ended_early" }
         }
         try cluster.nodes.undoHiding(try unwrap(cluster.nodes.hidingActs().first))
         cluster.run(seconds: 5)

@@ -17,7 +17,7 @@ import Testing
         let log = try Changelog(seed: 1, [:], isStandalone: true)
         let machine = log.cluster.machine(1)
         func warns() -> Bool {
-            machine.node?.partitions.environment.conditions.all.contains { $0.kind == "jobs_lost" }
+            machine.node?.partitions.localNode.conditions.all.contains { $0.kind == "jobs_lost" }
                 == true
         }
         func propose(_ command: some FeatureCommand) throws {

@@ -223,11 +223,11 @@ import WriteAheadLog
         cluster.run(100)
         try empty.flush()
         try empty.on { shard in
-            let wal = shard.environment.wal
+            let wal = shard.dataDisk.wal
             shard.manager.reclaim(below: 2) { wal.release(before: $0) }
         }
         cluster.run(1_000)
-        expectEqual(empty.shard?.environment.wal.oldestFile, 2)
+        expectEqual(empty.shard?.dataDisk.wal.oldestFile, 2)
         empty.cutPower()
         empty.damage = { try $0.removeTree("/data/topics/orders-0") }
         for node in [empty, leader, other] { try node.start() }

@@ -123,7 +123,7 @@ import Testing
         try fill(kilobytes: kilobytes)
         expectEqual(late.logEnd, 0)
         try cluster.settle()
-        expectEqual(late.shard?.environment.raftMetrics.snapshotsReceived.current, snapshots)
+        expectEqual(late.shard?.raft.metrics.snapshotsReceived.current, snapshots)
         try expectEqual(late.content(), leader.content())
     }
 }

@@ -39,7 +39,7 @@ import WriteAheadLog
         try cluster.waitPlaced("t", on: [1, 2, 3])
         // A replica is opened on the worker that is about to be held up.
         let (group, leaders) = (
-            try unwrap(slow.partition("t")).groupID, try environment(of: slow).leaders
+            try unwrap(slow.partition("t")).groupID, try shard(of: slow).localNode.leaders
         )
         try cluster.eventually("it follows") { leaders.leader(of: group)?.id == leader.id }
         try unwrap(slow.platform).holdUp(workers: "segments", for: .seconds(20))
@@ -55,8 +55,8 @@ import WriteAheadLog
         try expectEqual(cluster.content(of: "t", on: slow), Self.values)
     }
 
-    private func environment(of machine: Machine) throws -> ShardEnvironment {
-        try unwrap(machine.node).admin.shards[0].environment
+    private func shard(of machine: Machine) throws -> PartitionShard {
+        try unwrap(machine.node).admin.shards[0]
     }
 
     @Test func `its log stays near its limit, and it catches up afterwards`() throws {
@@ -65,7 +65,7 @@ import WriteAheadLog
             $0.broker.directWrites = .never
         }
         try overrun(cluster) { slow in
-            let bytes = try environment(of: slow).wal.liveBytes
+            let bytes = try shard(of: slow).dataDisk.wal.liveBytes
             #expect((Self.limit...Self.limit * 3 / 2).contains(bytes))
         }
     }
@@ -77,7 +77,7 @@ import WriteAheadLog
             $0.broker.directWrites = .never
         }
         try overrun(cluster) { slow in
-            let bytes = try environment(of: slow).budget.heldBytes
+            let bytes = try shard(of: slow).memory.budget.heldBytes
             #expect((Self.limit * 3 / 4...Self.limit).contains(bytes))
         }
     }
@@ -88,7 +88,7 @@ import WriteAheadLog
             $0.broker.directWrites = .fixed(threshold: Self.batchBytes)
         }
         try overrun(cluster) { slow in
-            let bytes = try environment(of: slow).budget.heldBytes
+            let bytes = try shard(of: slow).memory.budget.heldBytes
             #expect(bytes <= Self.limit)
         }
     }

@@ -74,12 +74,12 @@ import Testing
         }
     }
 
-    private func environment(_ cluster: NodeCluster) throws -> ShardEnvironment {
-        try unwrap(cluster.machine(1).node).admin.shards[0].environment
+    private func shard(_ cluster: NodeCluster) throws -> PartitionShard {
+        try unwrap(cluster.machine(1).node).admin.shards[0]
     }
 
     private func warns(_ cluster: NodeCluster) throws -> Bool {
-        try environment(cluster).conditions.all.contains { $0.kind == "state_memory" }
+        try shard(cluster).localNode.conditions.all.contains { $0.kind == "state_memory" }
     }
 
     @Test func `new producers wait until all replicas have forgotten the idle ones`() throws {
@@ -105,7 +105,7 @@ import Testing
         try expectEqual(open.stableLog(of: "t").first, "first")
         try cluster.keepNothingForUndo()
         for topic in ["t", "other"] { try cluster.deleteTopic(topic) }
-        let share = try environment(cluster).stateMemory.producers
+        let share = try shard(cluster).memory.stateMemory.producers
         try cluster.eventually("the memory is free") { share.bytes == 0 }
     }
 
@@ -160,7 +160,7 @@ import Testing
     @Test func `a dynamic expiration applies to the producers of open partitions`() throws {
         let cluster = try makeCluster(1)
         try produce(cluster, as: 9_000)
-        let memory = try environment(cluster).stateMemory
+        let memory = try shard(cluster).memory.stateMemory
         #expect(memory.producers.bytes > 0)
         var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
         (resource.resourceType, resource.configs) = (4, [.init()])
@@ -195,7 +195,7 @@ import Testing
             cluster.machine(1).start()
             try cluster.machine(1).waitReady()
             run(cluster, seconds: 35)
-            let memory = try environment(cluster).stateMemory
+            let memory = try shard(cluster).memory.stateMemory
             for share in [memory.producers, memory.groups, memory.transactionalIDs] {
                 expectEqual((share.bytes > 0), isKept)
             }

@@ -218,7 +218,7 @@ import Testing
         try send([Self.secret], to: "private", in: cluster)
         try cluster.flush()
         let (disk, directory) = (cluster[1].disk, "/data/topics/private-0")
-        let quarantine = try unwrap(cluster[1].node).admin.shards[0].environment.quarantine
+        let quarantine = try unwrap(cluster[1].node).admin.shards[0].dataDisk.quarantine
         let segment = directory + "/00000000000000000000.log"
         let (own, unnamed) = (
             try quarantine.preserve([directory]), try quarantine.preserve([segment])
@@ -286,7 +286,7 @@ import Testing
         try cluster.flush()
         try takePoint(in: cluster)
         let (admin, id) = (try unwrap(cluster[1].node).admin, try unwrap(cluster[1].topic("t")).id)
-        _ = try admin.shards[0].environment.quarantine.preserve(["/data/topics/t-0"])
+        _ = try admin.shards[0].dataDisk.quarantine.preserve(["/data/topics/t-0"])
         try cluster.nodes.perform { _ in
             await admin.metadata.commitIfLeading { $0.add([.removeTopic(id: id)]) }
         }

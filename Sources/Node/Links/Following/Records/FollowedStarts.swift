@@ -82,7 +82,7 @@ final class FollowedStarts: FollowedState {
             by: reports,
             of: scope.link,
             at: scope.source,
-            now: scope.context.cluster.environment.clusterClock.now
+            now: scope.context.cluster.localNode.clusterClock.now
         )
         let settled = seen.filter { known[$0] == $1 || missing.findings[$0]?.cause == .unwanted }
         excluded.withLock { $0 = settled }
