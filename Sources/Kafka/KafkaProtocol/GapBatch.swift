@@ -11,7 +11,7 @@ extension RecordBatch {
 
     package var isGap: Bool { recordCount == 0 }
 
-    /// Whether a fetch has made it up, to stand for an offset without a record (decision 119).
+    /// Whether a fetch has made it up, to stand for an offset without a record (decision 31).
     package var isGapMarker: Bool { isControl && !hasProducer }
 
     /// A copy without the offsets after `last`, which must have no records.

@@ -10,7 +10,7 @@ import Platform
 /// | remove retired segments | files that the next start removes |
 ///
 /// A round of few partitions syncs file by file at each step: the volume's sync also waits for the
-/// unsynced writes of other programs (docs/decisions/0036-flushes-share-their-syncs.md).
+/// unsynced writes of other programs (docs/decisions/0006-segments-are-written-later.md).
 package struct FlushRound: Sendable {
     /// The most partitions that are synced file by file.
     package static let mostSyncedAlone = 8

@@ -8,7 +8,7 @@ import Synchronization
 /// with the next fdatasync. Blocking work runs on the given worker, except that on a fast disk a
 /// small group is written by the thread of the event loop that submits it (decision 14). Another
 /// worker, the preparer, creates and recycles files. On a disk with a high latency several commits
-/// are in flight, in a ``CommitPipeline`` (decision 102).
+/// are in flight, in a ``CommitPipeline`` (decision 14).
 ///
 /// | state | batches | left when |
 /// |---|---|---|

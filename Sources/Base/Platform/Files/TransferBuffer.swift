@@ -4,7 +4,7 @@ import Synchronization
 /// A buffer for large direct reads and writes, borrowed from a process-wide pool.
 ///
 /// It uses huge pages if the kernel has them, so that the disk gets one segment instead of one per
-/// 4 KiB (docs/decisions/0029-direct-io-goes-through-huge-pages.md). The pool keeps as many buffers
+/// 4 KiB (docs/decisions/0001-one-wal-for-all-groups.md). The pool keeps as many buffers
 /// as were ever borrowed at once. A buffer still holds its previous borrower's bytes.
 package struct TransferBuffer: ~Copyable, Sendable {
     /// The size of each buffer; each of its huge pages uses memory only once it is touched.

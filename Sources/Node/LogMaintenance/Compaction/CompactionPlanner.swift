@@ -133,7 +133,7 @@ final class CompactionPlanner {
         return (try? partition.replica.propose(payload)) != nil
     }
 
-    /// The last record stays until another follows, since readers wait for it (decision 119).
+    /// The last record stays until another follows, since readers wait for it (decision 31).
     private func dropBefore(in partition: Partition, _ policy: CompactionPolicy) -> Offset {
         let state = partition.log.compactionState
         let expired = policy.dropBefore(state: state, now: clock.now)

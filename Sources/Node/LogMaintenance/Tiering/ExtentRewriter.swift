@@ -7,7 +7,7 @@ import Platform
 import RaftRuntime
 
 /// Replaces committed extents of the partitions that one loop leads, one new object at a time
-/// (docs/decisions/0050-the-bucket-is-a-replica-for-compaction.md).
+/// (docs/decisions/0037-the-leader-decides-compaction.md).
 ///
 /// | reason | the batches come from | asked for by |
 /// |---|---|---|

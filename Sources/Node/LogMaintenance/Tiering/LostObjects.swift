@@ -5,7 +5,7 @@ import Partitions
 import Platform
 
 /// The objects of one loop's replicas that the bucket may have lost
-/// (docs/decisions/0070-lost-objects-are-uploaded-again.md).
+/// (docs/decisions/0049-recovery-points.md).
 ///
 /// An object is listed from a report until it is read intact or no replica here names it. Meanwhile
 /// local retention spares its records, and ``ExtentRewriter`` has the leaders upload them again.

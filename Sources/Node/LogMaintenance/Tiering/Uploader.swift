@@ -7,7 +7,7 @@ import Platform
 import WriteAheadLog
 
 /// Uploads the committed batches of the partitions that one loop leads
-/// (docs/decisions/0048-leaders-upload-and-raft-says-what-counts.md).
+/// (docs/decisions/0048-tiering.md).
 ///
 /// A partition is due once it has `object.store.upload.bytes` that are not uploaded, and with
 /// whatever it has at each `object.store.upload.interval.ms`. Partitions that are due together share

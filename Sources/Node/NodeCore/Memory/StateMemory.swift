@@ -3,7 +3,7 @@ import Platform
 import ServerDefaults
 
 /// The shares of `memory.bytes` for the state that a node keeps about its clients
-/// (docs/decisions/0074).
+/// (docs/decisions/0034).
 package struct StateMemory: Sendable {
     package let producers: MemoryShare
     package let abortedTransactions: MemoryShare

@@ -11,7 +11,7 @@ import Platform
 import ShareDelivery
 import Synchronization
 
-/// The rates of topics and groups, now and over the last minutes: docs/decisions/0114.
+/// The rates of topics and groups, now and over the last minutes: docs/decisions/0087.
 ///
 /// Each node records its own part, and a request sums the parts. The part of a node that does not
 /// respond in time is unknown, and so is the history of a release before feature level 4. Nothing

@@ -7,7 +7,7 @@ import Raft
 import RaftRuntime
 import Synchronization
 
-/// Makes one loop's incoming replicas wait while they do not fit the disk (decision 122).
+/// Makes one loop's incoming replicas wait while they do not fit the disk (decision 20).
 final class ReplicaAdmission: @unchecked Sendable {
     // Unchecked: confined to the shard's loop, except `claim` and `release`.
     private enum Wait: Equatable {

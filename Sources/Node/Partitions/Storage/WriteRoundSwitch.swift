@@ -7,7 +7,7 @@ import WriteAheadLog
 ///
 /// Rounds trade latency for rate, so they begin only once writes queue in front of the WAL. They end
 /// when they carry less than the WAL could, or leave the disk mostly idle
-/// (docs/decisions/0125-rounds-write-once-when-the-disk-is-the-limit.md). All loops switch together,
+/// (docs/decisions/0060-large-batches-are-written-once.md). All loops switch together,
 /// because the first ones would shorten the queue that the others go by.
 package final class WriteRoundSwitch: Sendable {
     /// Sums over the rounds that have ended since `began`.

@@ -8,7 +8,7 @@ import Platform
 /// The partitions of a fetch session, or of one fetch without a session, and which of them are due.
 ///
 /// A partition is quiet while a read would find nothing new for the client, until its watch fires.
-/// All other partitions are due, and a fetch reads only those (decision 99).
+/// All other partitions are due, and a fetch reads only those (decision 78).
 final class FetchSession: @unchecked Sendable {
     // Unchecked: confined to the loop of its connection.
 

@@ -6,7 +6,7 @@ import Platform
 /// A control record that a fetch response has in place of its last offset's missing record.
 ///
 /// Only a record advances librdkafka's position; a batch's header does not. The marker commits for
-/// no producer, and is never stored (docs/decisions/0119-every-reader-reaches-the-end.md).
+/// no producer, and is never stored (docs/decisions/0031-gaps-are-explicit-in-segments.md).
 enum GapMarker {
     /// Older clients, such as kafka-go's reader, pass control records on to the application.
     private static let firstVersion: Int16 = 11

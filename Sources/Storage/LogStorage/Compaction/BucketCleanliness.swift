@@ -6,7 +6,7 @@ import Platform
 
 // For compaction the bucket is one more replica, which is never stale: every extent is clean below
 // `cleanEverywhere`. So no extent holds an older value of a dropped tombstone, or a record of a
-// forgotten aborted transaction (docs/decisions/0050-the-bucket-is-a-replica-for-compaction.md).
+// forgotten aborted transaction (docs/decisions/0037-the-leader-decides-compaction.md).
 
 extension Sequence<RemoteExtent> {
     /// Below this offset, no record from `start` on is aborted or superseded by one below it.

@@ -12,7 +12,7 @@ package struct AbortedTransaction: Sendable, Equatable {
 /// A partition's aborted transactions, in the order of their markers.
 ///
 /// Full chunks never change, so each is written once, as a file next to the segments, and a
-/// checkpoint holds only the entries after them (docs/decisions/0044).
+/// checkpoint holds only the entries after them (docs/decisions/0043).
 package struct AbortedIndex: Sendable, Equatable {
     /// Exactly ``AbortedIndex/chunkEntries`` entries.
     struct Chunk: Sendable, Equatable {

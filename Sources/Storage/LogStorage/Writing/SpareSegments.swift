@@ -7,7 +7,7 @@ import Synchronization
 ///
 /// A spare never leaves its log's directory. So its batches have lower offsets than any that a
 /// reader of the new segment accepts, it is deleted with its topic, and startup removes it like any
-/// `.tmp` file (docs/decisions/0077-the-disk-decides-how-segments-are-written.md).
+/// `.tmp` file (docs/decisions/0060-large-batches-are-written-once.md).
 final class SpareSegments: Sendable {
     private struct Spare {
         let path: String

@@ -4,7 +4,7 @@ import Synchronization
 /// The files of a node's cache journals, which lie beside those of the WAL.
 ///
 /// A journal holds the entries that replicas acknowledge without a sync, so that they outlive the
-/// process (docs/decisions/0117-cached-writes-go-to-the-kernel.md).
+/// process (docs/decisions/0104-write-caching.md).
 package final class JournalDirectory: Sendable {
     private struct State {
         /// Each existing file with records, by name, and the number of erasures before its creation.
