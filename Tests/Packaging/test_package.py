@@ -57,6 +57,7 @@ def test_a_program_is_stripped_and_has_its_manual_page_and_completion(root, prog
 def test_the_package_has_the_guides_and_the_manual_page_has_examples(root):
     guide = root / "usr/share/doc/chronik/guides/secure/security.md"
     assert "chronik user create" in guide.read_text()
+    assert (guide.parents[1] / "concepts/commit.svg").exists()
     assert "chronik produce greetings" in run("zcat", root / "usr/share/man/man1/chronik.1.gz")
 
 
