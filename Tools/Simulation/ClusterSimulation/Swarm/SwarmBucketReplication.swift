@@ -125,7 +125,9 @@ final class SwarmBucketReplication: @unchecked Sendable {
                 let id = TopicPartition(topic: topic.name, partition: partition.index)
                 var preferred: [NodeID] = []
                 for node in partition.replicas where plan.rack(of: node.rawValue) == rack {
-                    if excusingTrimmed, await start(of: id, on: node) > start(of: id, on: leader) {
+                    if excusingTrimmed, let own = await start(of: id, on: node),
+                        let led = await start(of: id, on: leader), own > led
+                    {
                         continue
                     }
                     preferred.append(node)
@@ -139,9 +141,9 @@ final class SwarmBucketReplication: @unchecked Sendable {
         return nil
     }
 
-    private func start(of partition: TopicPartition, on id: NodeID) async -> Int64 {
+    private func start(of partition: TopicPartition, on id: NodeID) async -> Offset? {
         let admin = site.world.nodes.first { $0.id == id.rawValue }?.node?.admin
-        return await admin?.storageOfReplicas()[partition]?.start.rawValue ?? .max
+        return await admin?.storageOfReplicas()[partition]?.start
     }
 }
 
