@@ -122,6 +122,10 @@ struct ClientTable: Sendable {
         ) {
             bytes -= counters.removeValue(forKey: clientID)?.keys.reduce(0) { $0 + $1.bytes } ?? 0
         }
+        precondition(
+            instances.isEmpty ? bytes == 0 && counters.isEmpty : bytes > 0,
+            "\(instances.count) instances and \(counters.count) client ids take \(bytes) bytes"
+        )
     }
 }
 

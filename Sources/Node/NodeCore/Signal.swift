@@ -28,15 +28,24 @@ package final class Signal: Sendable {
     /// Resets the signal for the next wait; call it only while no task waits.
     ///
     /// A late `fire` for the earlier wait ends the next one, so check the awaited condition.
-    package func reset() { state.withLock { $0 = .idle } }
+    package func reset() {
+        state.withLock { state in
+            if case .waiting = state { preconditionFailure("a signal is reset while a task waits") }
+            state = .idle
+        }
+    }
 
     /// Returns once `fire` has been called, whether before or after this call.
     package func wait() async {
         await withUnsafeContinuation { continuation in
             let hasFired = state.withLock { state in
-                if case .fired = state { return true }
-                state = .waiting(continuation)
-                return false
+                switch state {
+                case .fired: return true
+                case .waiting: preconditionFailure("two tasks wait for one signal")
+                case .idle:
+                    state = .waiting(continuation)
+                    return false
+                }
             }
             if hasFired { continuation.resume() }
         }

@@ -50,12 +50,16 @@ struct AlterPartitionReassignmentsHandler: RequestHandler {
             response.errorMessage = error.message
             outcomes = MetadataChanges.refusal(error, count: asked.count)
         }
+        precondition(
+            outcomes.count == asked.count,
+            "\(outcomes.count) outcomes for \(asked.count) partitions"
+        )
         var rest = outcomes[...]
         response.responses = request.topics.map { topic in
             var reply = AlterPartitionReassignmentsResponse.ReassignableTopicResponse()
             reply.name = topic.name
             reply.partitions = topic.partitions.map {
-                let outcome = rest.popFirst() ?? .init(.unknownServerError)
+                let outcome = rest.removeFirst()
                 var result = AlterPartitionReassignmentsResponse.ReassignablePartitionResponse()
                 result.partitionIndex = $0.partitionIndex
                 result.errorCode = outcome.code.rawValue

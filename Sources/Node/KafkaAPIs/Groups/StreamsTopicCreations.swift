@@ -58,7 +58,12 @@ final class StreamsTopicCreations: Sendable {
         Task(executorPreference: context.client.loop) { [self] in
             let failure = await create(topics, for: context)
             let until = clock.monotonic + Self.retryDelay
-            attempts.withLock { $0[group] = failure.map { .failed($0, until: until) } }
+            attempts.withLock { attempts in
+                guard case .running = attempts[group] else {
+                    preconditionFailure("the topics of a group were created twice at once")
+                }
+                attempts[group] = failure.map { .failed($0, until: until) }
+            }
         }
         return nil
     }

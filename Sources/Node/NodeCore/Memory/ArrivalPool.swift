@@ -44,6 +44,10 @@ package final class ArrivalPool: Sendable {
     /// count against an address-space limit, so only requests within the pool's limit, or a single
     /// request, get their whole length.
     package func firstCapacity(for arrival: Arrival) -> Int {
+        precondition(
+            arrival.reserved == 0,
+            "a request reserves again after \(arrival.reserved) bytes"
+        )
         let length = arrival.length
         guard length > Self.leastRead else { return length }
         let isReserved = arrivals.withLock { arrivals in
@@ -61,6 +65,10 @@ package final class ArrivalPool: Sendable {
     /// Counts received bytes of a request, waits until more may be read, and returns how many.
     package func received(_ bytes: Int, of arrival: Arrival) async -> Int {
         arrival.bytes += bytes
+        precondition(
+            arrival.bytes <= arrival.length,
+            "\(arrival.bytes) bytes of a request of \(arrival.length) have arrived"
+        )
         let (remainingBytes, signal): (Int, Signal?) = arrivals.withLock { arrivals in
             arrivals.bytes += bytes
             let remainingBytes = limit - arrivals.bytes
@@ -93,6 +101,10 @@ package final class ArrivalPool: Sendable {
         let ready: [Signal] = arrivals.withLock { arrivals in
             arrivals.bytes -= arrival.bytes
             arrivals.reserved -= arrival.reserved
+            precondition(
+                arrivals.bytes >= 0 && arrivals.reserved >= 0,
+                "the pool counts \(arrivals.bytes) received and \(arrivals.reserved) reserved bytes"
+            )
             if arrivals.privileged == identity { arrivals.privileged = nil }
             guard arrivals.bytes >= limit else {
                 defer { arrivals.waiting = [] }

@@ -81,7 +81,8 @@ package final class MemoryBudget: Sendable {
     /// Meanwhile no connection waits for memory: no batch is accepted anyway, and consumers'
     /// requests need none.
     package func setStuck(_ isStuck: Bool) {
-        stuck.add(isStuck ? 1 : -1, ordering: .relaxed)
+        let loops = stuck.add(isStuck ? 1 : -1, ordering: .relaxed).newValue
+        precondition(loops >= 0, "\(loops) loops are stuck")
         if isStuck { open() }
     }
 

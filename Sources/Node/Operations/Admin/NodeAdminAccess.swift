@@ -47,7 +47,7 @@ package final class NodeAdminAccess: AdminAccess {
         }
         switch verdict ?? .rejected(reason: "the admin port takes no passwords") {
         case .accepted: return .accepted(Principal(user: user))
-        case .abandoned: return .busy
+        case .abandoned: preconditionFailure("a password check without `hasLeft` was abandoned")
         case .rejected(let reason):
             audit.loginFailed(client, user: user, mechanism: "Basic", reason: reason)
             await delayRejection()

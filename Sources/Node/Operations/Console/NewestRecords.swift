@@ -112,6 +112,11 @@ struct NewestRecords: Sendable {
         for index in partitions.indices {
             var partition = partitions[index]
             guard let window = byIndex[partition.index] else { continue }
+            // A gap between two windows would hide its records from every page.
+            precondition(
+                window.end == nil || window.end == partition.floor,
+                "a window ends at \(window.end ?? -1), but the scanned offsets begin at \(partition.floor)"
+            )
             partition.isReadable = window.end != nil
             let isComplete = window.end.map { window.position >= $0 } ?? false
             if let limit = window.countLimit {

@@ -82,6 +82,10 @@ struct RecentValues<Key: Hashable & Sendable, Value: Equatable & Sendable>: Send
             for (key, value) in step.changes { oldest[key] = value }
             bytes -= step.bytes
         }
+        precondition(
+            steps.count > 1 || bytes == size,
+            "the only interval has \(size) bytes, not \(bytes)"
+        )
     }
 
     /// The values of some keys in each interval, oldest first.
