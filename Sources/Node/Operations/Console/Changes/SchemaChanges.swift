@@ -32,21 +32,16 @@ struct SubjectRegistration: ConsoleChange {
         // Only a dry run checks compatibility here. Registering makes the same check, and accepts a
         // schema that the subject already has.
         guard try parameters.flag("dry_run") else { return }
-        let verdict = try await registry.find(
-            ["compatibility", "subjects", subject, "versions"],
-            ["verbose": "true"],
-            posting: body
+        // A verbose verdict would call an invalid schema incompatible; a plain one throws its error.
+        let path = ["compatibility", "subjects", subject, "versions"]
+        guard try await registry.find(path, posting: body)?["is_compatible"]?.boolValue == false
+        else { return }
+        let verdict = try await registry.find(path, ["verbose": "true"], posting: body)
+        let reasons = (verdict?["messages"]?.arrayValue ?? []).compactMap(\.stringValue)
+        throw ConsoleError(
+            409,
+            "the schema is not compatible: " + reasons.prefix(10).joined(separator: "; ")
         )
-        if verdict?["is_compatible"]?.boolValue == false {
-            let reasons = (verdict?["messages"]?.arrayValue ?? []).compactMap(\.stringValue)
-            if let reason = reasons.first, reason.hasPrefix("Invalid schema") {
-                throw ConsoleError(400, reason)
-            }
-            throw ConsoleError(
-                409,
-                "the schema is not compatible: " + reasons.prefix(10).joined(separator: "; ")
-            )
-        }
     }
 
     func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
