@@ -264,6 +264,7 @@ package final class Node: Sendable {
         await control.cluster.network?.close()
         let wal = partitions.dataDisk.wal
         guard let failure = wal.journals.sealFailure else { return try await wal.close() }
+        // The possible loss is reported in place of an error of closing.
         try? await wal.close()
         throw CachedWritesNotSynced(cause: failure)
     }

@@ -30,6 +30,7 @@ package enum DirectoryLayout {
         return ["wal", metadata, Quarantine.directoryName, "topics/" + Quarantine.directoryName]
     }
 
+    /// Also true for a directory with Kafka's files whose `wal` cannot be listed.
     package static func isOfKafka(_ path: String, _ files: FileSystem) -> Bool {
         (try? DataDirectory.refuseKafkaDirectory(path, files)) == nil
     }

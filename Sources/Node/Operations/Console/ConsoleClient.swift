@@ -346,6 +346,8 @@ struct ConsoleClient: Sendable {
     }
 
     /// The offsets that open transactions hide from a `read_committed` consumer.
+    ///
+    /// A partition whose leader does not respond is left out; the scan of its records reports it.
     func openTransactions(
         in partitions: [Int32],
         of topic: MetadataImage.Topic

@@ -130,6 +130,8 @@ package final class ConsoleService: NodeCallHandler {
     }
 
     /// Reads a response into memory; it blocks, because a fetch may respond with regions of files.
+    ///
+    /// `nil` if a file cannot be read; the console then reports an unreadable response.
     private static func read(_ rope: ByteRope) -> ByteSlice? {
         var whole = ByteRope()
         for piece in rope.pieces {

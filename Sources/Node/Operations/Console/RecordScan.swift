@@ -105,6 +105,7 @@ struct RecordScan: Sendable {
         var rest = data.records?.joined() ?? ByteSlice()
         var aborted = (data.abortedTransactions ?? []).sorted { $0.firstOffset > $1.firstOffset }
         var abortedProducers: Set<Int64> = []
+        // A fetch may end within a batch; the next fetch begins with that batch.
         while wantsMore(partitions[index]), let batch = try? RecordBatch.framed(rest) {
             rest = rest.dropFirst(batch.bytes.count)
             if let end = partitions[index].end, batch.baseOffset >= end {

@@ -67,6 +67,8 @@ package final class ClusterStatistics: NodeCallHandler {
     }
 
     /// The volume of this node's data directory; the last reading while the disk is slow.
+    ///
+    /// `nil` if it cannot be read, which the metrics and the console show as unknown.
     func diskSpace() async -> DiskSpace? {
         let (files, path) = (dataDisk.files, dataDisk.dataDirectory)
         _ = await disk.run(timeout: .milliseconds(50)) { [self] in

@@ -35,6 +35,7 @@ struct GroupReconfiguration: ConsoleChange {
         var configs = client.image.configs(of: .group(id))
         for edit in update.edits {
             let key = GroupConfigurationKey.all.first { $0.definition.name == edit.name }
+            // `update` has refused invalid values, so this only normalizes them.
             configs[edit.name] = edit.value.flatMap {
                 try? key?.validated(
                     $0.asWireString,
