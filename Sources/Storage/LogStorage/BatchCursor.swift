@@ -71,12 +71,14 @@ struct BatchCursor {
         offset = header.nextOffset
     }
 
-    func damage(_ reason: String) -> SegmentDamage {
+    func damage(_ reason: String) -> SegmentDamage { damage(.mismatch(reason)) }
+
+    func damage(_ cause: SegmentDamage.Cause) -> SegmentDamage {
         SegmentDamage(
             path: segment.files.logPath,
             offsets: min(offset, segment.nextOffset)..<segment.nextOffset,
             position: position,
-            reason: reason
+            cause: cause
         )
     }
 }

@@ -3,6 +3,13 @@ import Platform
 
 /// A part of a segment that differs from what was written, or cannot be read.
 package struct SegmentDamage: Error, Equatable, Sendable, CustomStringConvertible {
+    package enum Cause: Equatable, Sendable {
+        /// The device returned an error, which may be transient.
+        case readError
+        /// The file is missing, or differs as the text describes.
+        case mismatch(String)
+    }
+
     /// The segment's log file.
     package let path: String
     /// The damaged offsets; a read reports all from the first that it could not return to the
@@ -10,13 +17,24 @@ package struct SegmentDamage: Error, Equatable, Sendable, CustomStringConvertibl
     package let offsets: Range<Offset>
     /// The file position at which the first damaged offset begins.
     package let position: Int
-    package let reason: String
+    package let cause: Cause
 
     package init(path: String, offsets: Range<Offset>, position: Int, reason: String) {
+        self.init(path: path, offsets: offsets, position: position, cause: .mismatch(reason))
+    }
+
+    init(path: String, offsets: Range<Offset>, position: Int, cause: Cause) {
         self.path = path
         self.offsets = offsets
         self.position = position
-        self.reason = reason
+        self.cause = cause
+    }
+
+    package var reason: String {
+        switch cause {
+        case .readError: "an input/output error"
+        case .mismatch(let text): text
+        }
     }
 
     package var description: String {
@@ -24,10 +42,7 @@ package struct SegmentDamage: Error, Equatable, Sendable, CustomStringConvertibl
             + "\(reason), at byte \(position)"
     }
 
-    static let readError = "an input/output error"
-
-    /// Whether the device returned a read error, which may be transient.
-    package var isReadError: Bool { reason == Self.readError }
+    package var isReadError: Bool { cause == .readError }
 
     /// Whether an error concerns the file itself, and not the process or the machine.
     static func isDamage(_ error: FileError) -> Bool {

@@ -171,7 +171,7 @@ package struct SegmentReader {
         } catch {
             guard SegmentDamage.isDamage(error) else { throw error }
             throw cursor.damage(
-                error.reason == .notFound ? "the file is missing" : SegmentDamage.readError
+                error.reason == .notFound ? .mismatch("the file is missing") : .readError
             )
         }
     }

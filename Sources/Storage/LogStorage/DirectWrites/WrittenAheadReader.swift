@@ -78,7 +78,15 @@ struct WrittenAheadReader {
             return damage("the file is missing", offsets, range)
         }
         let isShort = file.exists && range.upperBound > file.size
-        return damage(isShort ? "the file ends too early" : SegmentDamage.readError, offsets, range)
+        if isShort { return damage("the file ends too early", offsets, range) }
+        return .failure(
+            SegmentDamage(
+                path: path,
+                offsets: offsets,
+                position: range.lowerBound,
+                cause: .readError
+            )
+        )
     }
 
     private func damage(

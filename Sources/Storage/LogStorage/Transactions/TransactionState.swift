@@ -6,7 +6,9 @@ package struct TransactionState: Sendable, Equatable {
     package struct Open: Sendable, Equatable {
         package let producerID: Int64
         package let firstOffset: Offset
-        /// When this replica got the first batch; for metrics only.
+        /// When this replica got the first batch; replicas differ in it.
+        ///
+        /// Metrics report it, and a mirror judges by it whether its source may have dropped the marker.
         package let since: ClusterTime
     }
 
