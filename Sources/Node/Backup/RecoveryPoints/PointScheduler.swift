@@ -10,15 +10,16 @@ import Platform
 
 /// While this node leads the metadata: takes recovery points one at a time, and collects after each.
 actor PointScheduler: LoopActor {
-    private static let longestBackoff = Int64.seconds(30)
-    /// The backoff while a request waits.
-    private static let requestedBackoff = Int64.seconds(1)
+    private enum State {
+        case idle
+        /// The task takes a point, and collects after it.
+        case attempting(Task<Void, Never>)
+    }
+
     /// A point's age is capped at this, so that no arithmetic overflows.
     private static let maxAgeMilliseconds: Int64 = 1 << 40
     /// Failed attempts before partitions are omitted; they outlast an election.
     private static let attemptsWithAllPartitions = 5
-    /// A purge does not wait for the rounds to go through a large bucket.
-    private static let pagesOfPurge = 100 * Collector.maxPages
 
     nonisolated let loop: EventLoop
     private(set) var status = PointStatus()
@@ -30,20 +31,13 @@ actor PointScheduler: LoopActor {
     private let metrics: RecoveryPointMetrics
     private let log = Logger("recovery-points")
     private let unsavedUsersLimiter: LogLimiter
-    private var attempt: Task<Void, Never>?
-    /// Set while a request needs a cut that has not begun.
-    private var isRequested = false
-    /// Attempts since the last point, and when the last of them ended.
-    private var failures: (count: Int, time: MonotonicTime)?
-    /// Kept over failed attempts at one point: an earlier listing is as safe as a later one.
-    private var collector: Collector?
-    private var listingToken: String?
     private let objectCheck: PointObjectCheck
     private let heldPoints: HeldPoints
+    private let collection: PointCollection
+    private var state = State.idle
+    private var schedule: PointSchedule
     /// Whether the last cut omitted partitions; the next does not wait for them again.
     private var omitsPartitions = false
-    /// During a purge: the next whole point does not keep the points that name these objects.
-    private var suspects: SuspectObjects?
 
     init(
         clusterID: String,
@@ -59,6 +53,10 @@ actor PointScheduler: LoopActor {
         self.participant = participant
         self.metrics = metrics
         loop = sources.cluster.loop
+        schedule = PointSchedule(
+            interval: .milliseconds(sources.storage.settings.recoveryIntervalMilliseconds)
+        )
+        collection = PointCollection(sources, metrics: metrics)
         objectCheck = PointObjectCheck(sources)
         heldPoints = HeldPoints(sources: sources, metadata: metadata)
         unsavedUsersLimiter = LogLimiter(every: .seconds(3_600), clock: loop.clock)
@@ -74,7 +72,9 @@ actor PointScheduler: LoopActor {
         let known = status.newest
         status = reported
         status.newest = reported.newest ?? known
-        (failures, collector, isRequested, suspects) = (nil, nil, false, nil)
+        schedule.reset()
+        collection.dropListing()
+        collection.suspects = nil
         heldPoints.report(nil)
     }
 
@@ -86,97 +86,93 @@ actor PointScheduler: LoopActor {
         status.lastCut = max(status.lastCut, CutID(term: term, number: 0))
         switch request {
         case .status: return status
-        case .newPoint: isRequested = true
+        case .newPoint: schedule.request()
         case .point(let ticket):
             let hasPoint = status.newest.map { $0.cut > ticket } ?? false
-            let isUnderWay = attempt != nil && status.lastCut > ticket
-            if !hasPoint, !isUnderWay { isRequested = true }
+            let isUnderWay = isAttempting && status.lastCut > ticket
+            if !hasPoint, !isUnderWay { schedule.request() }
         }
         let reported = status
         startIfDue()
         return reported
     }
 
-    func expirePoints(naming suspects: SuspectObjects?) { self.suspects = suspects }
+    func expirePoints(naming suspects: SuspectObjects?) { collection.suspects = suspects }
 
-    func waitForAttempt() async { await attempt?.value }
+    func waitForAttempt() async { if case .attempting(let task) = state { await task.value } }
 
-    // MARK: Scheduling
+    // MARK: Attempts
+
+    private var isAttempting: Bool { if case .attempting = state { true } else { false } }
 
     func startIfDue() {
-        guard attempt == nil, let term = leaders.epoch(of: MetadataPartition.groupID),
-            now >= dueTime
+        guard !isAttempting, let term = leaders.epoch(of: MetadataPartition.groupID),
+            now >= schedule.dueTime(after: status.newest)
         else { return }
         let cut = CutID(term: term, number: status.lastCut.number + 1)
-        let wasRequested = isRequested
-        (status.lastCut, isRequested) = (cut, false)
-        attempt = Task(executorPreference: loop) { await self.run(cut, wasRequested: wasRequested) }
+        let trigger = schedule.beginAttempt()
+        status.lastCut = cut
+        state = .attempting(Task(executorPreference: loop) { await self.run(cut, for: trigger) })
     }
 
-    private var interval: Int64 { .milliseconds(settings.recoveryIntervalMilliseconds) }
-
-    private var regularTime: MonotonicTime { status.newest.map { $0.began + interval } ?? .min }
-
-    private var dueTime: MonotonicTime {
-        let regular = isRequested ? MonotonicTime.min : regularTime
-        guard let failures else { return regular }
-        let limit = min(interval, isRequested ? Self.requestedBackoff : Self.longestBackoff)
-        let backoff = min(.milliseconds(50) << min(failures.count, 16), limit)
-        return max(regular, failures.time + backoff)
-    }
-
-    private func run(_ cut: CutID, wasRequested: Bool) async {
-        defer { attempt = nil }
+    private func run(_ cut: CutID, for trigger: PointSchedule.Trigger) async {
+        defer { state = .idle }
         let began = now
         if let obstacle = await obstacle() { return fail(cut, obstacle) }
         do {
             let plan = try await heldPoints.plan(keeping: settings.keptRecoveryPoints)
             if status.newest == nil, let previous = plan.previous { remember(previous) }
             // Repeated restarts must not push the older points out.
-            guard wasRequested || now >= regularTime else {
-                (status.failure, failures) = (nil, nil)
-                return
+            guard trigger == .request || now >= schedule.regularTime(after: status.newest) else {
+                return clearFailure()
             }
-            let collector = try await collector(for: plan)
-            let taken = try await Cut(
-                cut,
-                sources: sources,
-                metadata: metadata,
-                participant: participant,
-                omittable: omittable(after: plan.previous)
-            ).take(plan, clusterID: clusterID)
-            omitsPartitions = taken.omitsPartitions
-            var point = taken.point
-            let verdict = try await objectCheck.verdict(on: taken.objects)
-            if case .outdated = verdict {
-                isRequested = true
-                return
-            }
-            if case .complete = verdict, !omitsPartitions, let suspects,
-                sources.bucket.ownership.deletionScope != .nothing
-            {
-                point.predecessors = try await suspects.unaffected(
-                    of: point.predecessors,
-                    in: sources.bucket
-                )
-            }
-            let published = try await PublishedPoint(writing: point, to: sources.bucket)
-            status.newest = .init(cut: cut, began: began, summary: .init(point))
-            (status.failure, failures, self.collector) = (nil, nil, nil)
-            if case .lacks(let first, let count) = verdict { report(point, lacking: count, first) }
-            metrics.written.increment()
-            CoverageMark.recoveryPointWritten.hit()
-            log.info("a recovery point was written", ["id": "\(point.id)"])
-            reportUnsavedUsers()
-            // Only its leader could confirm that an omitted partition names no object.
-            if !omitsPartitions { await collect(with: collector, after: published) }
+            try await takePoint(plan, at: cut, began: began)
         } catch {
             fail(cut, "\(error)")
         }
     }
 
+    private func takePoint(_ plan: PointPlan, at cut: CutID, began: MonotonicTime) async throws {
+        let collector = try await collection.list(for: plan)
+        let taken = try await Cut(
+            cut,
+            sources: sources,
+            metadata: metadata,
+            participant: participant,
+            omittable: omittable(after: plan.previous)
+        ).take(plan, clusterID: clusterID)
+        omitsPartitions = taken.omitsPartitions
+        var point = taken.point
+        let verdict = try await objectCheck.verdict(on: taken.objects)
+        if case .outdated = verdict { return schedule.request() }
+        if case .complete = verdict, !omitsPartitions, let suspects = collection.suspects,
+            sources.bucket.ownership.deletionScope != .nothing
+        {
+            point.predecessors = try await suspects.unaffected(
+                of: point.predecessors,
+                in: sources.bucket
+            )
+        }
+        let published = try await PublishedPoint(writing: point, to: sources.bucket)
+        status.newest = .init(cut: cut, began: began, summary: .init(point))
+        clearFailure()
+        collection.dropListing()
+        if case .lacks(let first, let count) = verdict { report(point, lacking: count, first) }
+        metrics.written.increment()
+        CoverageMark.recoveryPointWritten.hit()
+        log.info("a recovery point was written", ["id": "\(point.id)"])
+        reportUnsavedUsers()
+        // Only its leader could confirm that an omitted partition names no object.
+        guard !omitsPartitions else { return }
+        let found = await collection.collect(with: collector, after: published)
+        if let found, found != status.collectionFailure {
+            log.error("the bucket needs attention", ["reason": found])
+        }
+        status.collectionFailure = found
+    }
+
     private func omittable(after previous: RecoveryPoint?) -> OmittableTopics? {
-        guard omitsPartitions || failures?.count ?? 0 >= Self.attemptsWithAllPartitions else {
+        guard omitsPartitions || schedule.failures >= Self.attemptsWithAllPartitions else {
             return nil
         }
         return OmittableTopics(after: previous, staticConfigs: sources.staticConfigs)
@@ -216,15 +212,18 @@ actor PointScheduler: LoopActor {
 
     private func fail(_ cut: CutID, _ reason: String) {
         // A leader election costs an attempt or two, which is not worth a warning.
-        if let failures,
-            failures.count == 3 || (failures.count > 3 && status.failure?.reason != reason)
-        {
+        if schedule.failures == 3 || (schedule.failures > 3 && status.failure?.reason != reason) {
             log.warning("no recovery point can be written; retrying", ["reason": reason])
         }
         status.failure = .init(cut: cut, reason: reason)
-        failures = ((failures?.count ?? 0) + 1, now)
+        schedule.fail(at: now)
         metrics.failures.increment()
         CoverageMark.recoveryPointSkipped.hit()
+    }
+
+    private func clearFailure() {
+        status.failure = nil
+        schedule.endBackoff()
     }
 
     /// After a restart the newest point's age is known only by the wall clock.
@@ -240,55 +239,6 @@ actor PointScheduler: LoopActor {
         )
     }
 
-    // MARK: Collection
-
-    private func collector(for plan: PointPlan) async throws -> Collector {
-        if let collector, collector.pointID == plan.id { return collector }
-        // A token that the store no longer accepts must not fail every later round.
-        let token = suspects == nil ? listingToken : nil
-        listingToken = nil
-        let listed = try await Collector(
-            listing: sources.bucket,
-            after: token,
-            for: plan,
-            pages: suspects == nil ? Collector.maxPages : Self.pagesOfPurge
-        )
-        (collector, listingToken) = (listed, listed.nextToken)
-        return listed
-    }
-
-    private func collect(with collector: Collector, after published: PublishedPoint) async {
-        var (failure, missing): (ObjectStoreError?, [ObjectName]) = (nil, [])
-        do {
-            let report = try await collector.collect(after: published)
-            metrics.collectedObjects.increment(by: report.deletedObjects)
-            metrics.collectedBytes.increment(by: report.deletedBytes)
-            (failure, missing) = (report.failures.first, report.missing)
-            let call = RepackCall(maintenance: sources.maintenance, in: sources.cluster.localNode)
-            await call.send(report.sparse)
-        } catch {
-            failure = error
-        }
-        var reasons: [String] = []
-        if let first = missing.first {
-            reasons.append(
-                "kept recovery points name \(missing.count) objects that are missing, such as"
-                    + " \(sources.bucket.reader.url)/\(first.key); check the bucket's lifecycle rules"
-            )
-        }
-        if let failure {
-            metrics.collectionFailures.increment()
-            // The store's own health covers an outage, and ends with it.
-            if failure.reason != .unavailable {
-                reasons.append("unused objects are not being deleted: \(failure)")
-            }
-        }
-        let found = reasons.isEmpty ? nil : reasons.joined(separator: "; ")
-        if let found, found != status.collectionFailure {
-            log.error("the bucket needs attention", ["reason": found])
-        }
-        status.collectionFailure = found
-    }
 }
 
 extension MetadataImage {
