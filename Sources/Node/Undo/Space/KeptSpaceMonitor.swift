@@ -16,6 +16,24 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         let yielded = Atomic(0)
     }
 
+    private enum State {
+        /// There is no act, and no space is being freed.
+        case idle
+        /// One task checks the disk.
+        case watching(Watch)
+    }
+
+    private struct Watch {
+        /// Since when produces could be waiting for an act to yield; `nil` if none is about to.
+        var lastProgress: MonotonicTime?
+        /// The free space when acts were last chosen; `nil` without a shortage.
+        var examinedFree: Int?
+        /// The bytes of acts that have become final, and whose space may not be free yet.
+        var freeing: (bytes: Int, until: MonotonicTime)?
+
+        var freeingBytes: Int { freeing?.bytes ?? 0 }
+    }
+
     /// The range for the time between checks, which is how soon the fastest producers could use up
     /// the free space.
     private static let intervals = Int64.milliseconds(10)...Int64.milliseconds(500)
@@ -34,19 +52,24 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
     private let figures = Figures()
     private let log: EventLog
     private var lastLogged: Int64?
-    private var isWatching = false
+    private var state = State.idle
+    /// Commands that make acts final are under way; they may outlast the watch.
     private var isYielding = false
     private var isStopped = false
-    /// Since when produces could be waiting for an act to yield; `nil` if none is about to.
-    private var lastProgress: MonotonicTime?
-    /// The free space when acts were last chosen; `nil` without a shortage.
-    private var examinedFree: Int?
     private var lastFree = Int.max
     /// The last measured ``KeptBytes/byAct``.
     private var sizes: [Int64: Int] = [:]
     private var nextMeasuring = MonotonicTime.min
-    /// The bytes of acts that have become final, and whose space may not be free yet.
-    private var freeing: (bytes: Int, until: MonotonicTime) = (0, .min)
+
+    private var watch: Watch {
+        get {
+            guard case .watching(let watch) = state else {
+                preconditionFailure("the disk is checked without a watch")
+            }
+            return watch
+        }
+        set { state = .watching(newValue) }
+    }
 
     package init(
         cluster: ClusterState,
@@ -96,14 +119,18 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
     private func actsChanged(final: [Int64]) {
         logEndings()
         let now = loop.clock.monotonic
-        // Also what another node has ended, or each low disk would end an act of its own.
+        if case .idle = state { beginWatch() }
+        // Acts that other nodes have ended count too, or each low disk would end one of its own.
         let freed = final.reduce(0) { $0 + (sizes.removeValue(forKey: $1) ?? 0) }
         if freed > 0 {
-            (freeing, lastProgress) = ((freeing.bytes + freed, now + Self.settlingTime), now)
+            watch.freeing = (watch.freeingBytes + freed, now + Self.settlingTime)
+            watch.lastProgress = now
         }
         nextMeasuring = min(nextMeasuring, now + Self.intervals.upperBound)
-        guard !isWatching else { return }
-        isWatching = true
+    }
+
+    private func beginWatch() {
+        state = .watching(Watch())
         Task(executorPreference: loop) { [weak self, loop] in
             while let delay = await self?.check() { await loop.sleep(nanoseconds: delay) }
         }
@@ -132,25 +159,28 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
     /// Returns the time until the next check; `nil` if there is nothing to watch.
     private func check() async -> Int64? {
         let now = loop.clock.monotonic
-        if now >= freeing.until, freeing.bytes > 0 { (freeing.bytes, nextMeasuring) = (0, now) }
-        guard !isStopped, cluster.image.undo.count > 0 || freeing.bytes > 0 else {
+        if let freeing = watch.freeing, now >= freeing.until {
+            watch.freeing = nil
+            nextMeasuring = now
+        }
+        guard !isStopped, cluster.image.undo.count > 0 || watch.freeing != nil else {
             report(nil)
             gate.hold(until: nil)
-            (isWatching, lastProgress, examinedFree) = (false, nil, nil)
+            state = .idle
             return nil
         }
         let space = await measureDisk()
         let (free, reserve) = (space.free, space.reserve)
-        if free >= reserve { (freeing.bytes, examinedFree) = (0, nil) }
+        if free >= reserve { watch = Watch(lastProgress: watch.lastProgress) }
         // What could not help a moment ago may help now: an act may be new, or have grown.
-        let hasFallen = free < reserve && free < (examinedFree ?? .max) / 8 * 7
+        let hasFallen = free < reserve && free < (watch.examinedFree ?? .max) / 8 * 7
         if hasFallen || now >= nextMeasuring, !isYielding {
             // Measuring waits for every loop, and producers would not.
             if hasFallen { holdProduces(at: space, now: now) }
             await examine(space, at: now)
         }
-        guard isYielding || freeing.bytes > 0 else {
-            lastProgress = nil
+        guard isYielding || watch.freeing != nil else {
+            watch.lastProgress = nil
             gate.hold(until: nil)
             return Self.time(toUse: free >= reserve ? free - reserve : free / 4)
         }
@@ -163,7 +193,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         let delay = max(Int64(lastFree / 4 / Self.bytesPerNanosecond), Self.intervals.lowerBound)
         var timer: LoopTimer?
         if delay < Self.maxHold {
-            let deadline = (lastProgress ?? loop.clock.monotonic) + Self.maxHold
+            let deadline = (watch.lastProgress ?? loop.clock.monotonic) + Self.maxHold
             timer = loop.schedule(after: delay) { [gate] in gate.hold(until: deadline) }
         }
         let space = await DiskSpace.measure(in: cluster.dataDisk, on: worker)
@@ -178,8 +208,8 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
 
     /// Produces wait once a quarter of the reserve is used too.
     private func holdProduces(at space: DiskSpace, now: MonotonicTime) {
-        let since = lastProgress ?? now
-        lastProgress = since
+        let since = watch.lastProgress ?? now
+        watch.lastProgress = since
         gate.hold(until: space.free < space.reserve / 4 * 3 ? since + Self.maxHold : nil)
     }
 
@@ -187,16 +217,17 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
     private func examine(_ space: DiskSpace, at now: MonotonicTime) async {
         let isLow = space.free < space.reserve
         nextMeasuring = now + (isLow ? Self.intervals.upperBound : Self.measuringInterval)
-        examinedFree = isLow ? space.free : nil
+        watch.examinedFree = isLow ? space.free : nil
         report(await KeptBytes(on: cluster.shards, in: cluster.image))
         guard isLow else { return }
         let acts = ActYield(
             of: cluster.image.undo.all,
             bytes: sizes,
-            free: space.free + freeing.bytes,
+            free: space.free + watch.freeingBytes,
             reserve: space.reserve
         ).ending
         guard !acts.isEmpty else { return }
+        precondition(!isYielding, "acts \(acts) are chosen while earlier ones still yield")
         isYielding = true
         Task(executorPreference: loop) { await self.finalize(acts) }
     }
@@ -213,6 +244,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         for act in acts {
             let command = MetadataCommand(.undo(.yield(act: act)))
             guard (try? await cluster.metadata.write(command).requireDone()) != nil else {
+                // The next check chooses again, and the disk's own warning reports the shortage.
                 return await loop.sleep(nanoseconds: Self.intervals.upperBound)
             }
         }
