@@ -10,13 +10,15 @@ final class GroupContext {
     typealias Writes = PendingWrites<GroupReply, GroupAction>
 
     let settings: GroupSettings
+    /// The time for what goes into the log.
     let clusterTime: () -> ClusterTime
     /// False while `clusterTime` cannot be trusted to measure the age.
     let mayExpire: (_ age: Int64) -> Bool
-    /// Returns a new random string on each call.
+    /// Returns a new random string on each call, for member ids.
     let memberSuffix: () -> String
     /// The node's current metadata; not for replay.
     let image: () -> MetadataImage
+    /// Receives the events of groups while this coordinator leads.
     let observer: (any GroupObserver)?
     let earliest = EarliestDeadline()
     let memory: MemberMemory
@@ -29,10 +31,10 @@ final class GroupContext {
     init(
         settings: GroupSettings,
         clusterTime: @escaping () -> ClusterTime,
-        mayExpire: @escaping (_ age: Int64) -> Bool = { _ in true },
+        mayExpire: @escaping (_ age: Int64) -> Bool,
         memberSuffix: @escaping () -> String,
         image: @escaping () -> MetadataImage,
-        observer: (any GroupObserver)? = nil
+        observer: (any GroupObserver)?
     ) {
         self.observer = observer
         self.settings = settings
@@ -80,13 +82,12 @@ final class GroupContext {
             || memory.bytes + bytes <= settings.memberBytes && settings.memberShare.admits(bytes)
     }
 
-    @discardableResult
     func write(
         _ records: [CoordinatorRecord],
         kind: CoordinatorWrite.Kind = .timed,
         _ effects: inout GroupEffects,
         then completion: @escaping Writes.Completion = { _, _, _ in }
-    ) -> UInt64 {
+    ) {
         writes.add(records, kind: kind, to: &effects, then: completion)
     }
 }

@@ -31,15 +31,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         (context.memory.bytes, context.settings.memberBytes)
     }
 
-    /// Makes a coordinator without groups.
-    ///
-    /// - Parameters:
-    ///   - settings: limits and times.
-    ///   - clusterTime: the time for what goes into the log.
-    ///   - mayExpire: whether that time can be trusted to measure an age.
-    ///   - image: the node's current metadata, for the topics and configurations of groups.
-    ///   - observer: receives the events of groups while this coordinator leads.
-    ///   - memberSuffix: returns a new random string on each call, for member ids.
+    /// Makes a coordinator without groups; ``GroupContext`` describes the parameters.
     package init(
         settings: GroupSettings,
         clusterTime: @escaping () -> ClusterTime,
@@ -115,10 +107,9 @@ package final class GroupCoordinatorShard: CoordinatorShard {
 
     private func reportChange(of id: String, since before: GroupEpoch?) {
         guard let observer = context.observer else { return }
-        guard let epoch = epoch(of: id) else {
-            return before == nil ? () : observer.observe(.removed, of: id)
-        }
-        guard epoch > 0, epoch != before, let group = summary(of: id) else { return }
+        let epoch = epoch(of: id)
+        if epoch == nil, before != nil { observer.observe(.removed, of: id) }
+        guard let epoch, epoch > 0, epoch != before, let group = summary(of: id) else { return }
         observer.observe(.rebalanced(group.type, epoch: epoch, members: group.members), of: id)
     }
 

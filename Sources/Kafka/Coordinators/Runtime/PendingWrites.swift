@@ -9,19 +9,16 @@ final class PendingWrites<Reply: Sendable, Action: Sendable> {
     private var completions: [UInt64: Completion] = [:]
     private var nextID: UInt64 = 1
 
-    /// Adds a write to `effects`, and returns its id.
-    @discardableResult
     func add(
         _ records: [CoordinatorRecord],
-        kind: CoordinatorWrite.Kind = .timed,
+        kind: CoordinatorWrite.Kind,
         to effects: inout Effects,
         then completion: @escaping Completion
-    ) -> UInt64 {
+    ) {
         let id = nextID
         nextID += 1
         completions[id] = completion
         effects.writes.append(CoordinatorWrite(id: id, records: records, kind: kind))
-        return id
     }
 
     /// Does nothing for a write that was already failed by ``failAll(with:into:)``.

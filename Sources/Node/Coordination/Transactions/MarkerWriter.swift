@@ -144,6 +144,8 @@ package final class MarkerWriter: Sendable {
 
     /// True only once this node's metadata has the marker, so that the producer's next one sees it.
     private func store(_ marker: DeferredMarker, with act: UndoAct) async -> Bool {
+        // The image decides, since a write that failed may have been committed. The coordinator
+        // retries a marker that is not stored, and warns if that goes on.
         _ = try? await metadata.write(MetadataCommand(.undo(.deferMarker(act: act.id, marker))))
         let stored = published.current.undo.deferredMarkers(of: act.id)
         if stored.first == marker {
@@ -235,6 +237,8 @@ package final class MarkerWriter: Sendable {
     }
 
     /// This node's image may lag behind the creation of a partition that has an open transaction.
+    ///
+    /// So without a current image none counts as deleted, and the coordinator retries their markers.
     private func deleted(
         among missing: [TopicPartition],
         in known: MetadataImage

@@ -42,14 +42,13 @@ package struct TransactionDriver: CoordinatorDriver {
         clock: ClusterClock,
         generator: SeededGenerator
     ) -> TransactionCoordinatorShard {
-        TransactionCoordinatorShard(settings: settings, observer: monitor) {
-            clock.now
-        }
+        TransactionCoordinatorShard(settings: settings, observer: monitor) { clock.now }
     }
 
     package func perform(_ action: TransactionAction, for leader: CoordinatorLeader<Self>) async {
         switch action {
         case .allocateProducerID(let id):
+            // Without an id, clients get an error that they retry, and a timeout's abort backs off.
             let producerID = try? await metadata?.nextProducerID()
             await leader.run { $0.producerIDAllocated(producerID, for: id, now: $1) }
         case .writeMarkers(let id, let marker, let spoken, let partitions):

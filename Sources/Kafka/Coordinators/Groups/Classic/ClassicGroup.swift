@@ -78,6 +78,21 @@ final class ClassicGroup {
         var unaware: Set<String>
     }
 
+    /// The write of the new ids of static members; one is in flight at a time.
+    enum ReplacementWrite {
+        case idle
+        case inFlight
+        /// More members have been replaced since the write began.
+        case outdated
+    }
+
+    /// The wait of a group that was empty for its first members.
+    struct InitialDelay {
+        /// The milliseconds by which the wait may still be extended.
+        let remaining: Int64
+        var hasNewMember = false
+    }
+
     /// The clients' default session timeout, in milliseconds.
     static let removalNoticeTime: Int64 = 45_000
 
@@ -87,9 +102,7 @@ final class ClassicGroup {
     var stateSince: ClusterTime
     /// The group as committed to the log; the members and the generation may be ahead of it.
     var committed: GroupMetadataValue?
-    /// Whether new ids of static members are being written, and whether more have arrived since.
-    var isWritingReplacements = false
-    var hasMoreReplacements = false
+    var replacementWrite = ReplacementWrite.idle
     var generation: GroupEpoch = 0
     var protocolType: String?
     var protocolName: String?
@@ -99,13 +112,11 @@ final class ClassicGroup {
     private var pendingMembers: [String: Uptime] = [:]
     /// When the join phase ends whether all have joined or not.
     var joinDeadline: Uptime? { didSet { note(joinDeadline) } }
-    /// The remaining initial delay, while a group that was empty waits for its first members.
-    var initialDelayLeft: Int64?
-    var hasNewMember = false
+    var initialDelay: InitialDelay?
     /// When members that have not sent SyncGroup are removed.
     var syncDeadline: Uptime? { didSet { note(syncDeadline) } }
-    /// The write of the assignment under way, if any.
-    var assignmentWrite: UInt64?
+    /// Whether the assignment of this generation is in flight.
+    var isWritingAssignment = false
     var topicReturn: TopicReturn?
     private let earliest: EarliestDeadline
     private let memory: MemberMemory

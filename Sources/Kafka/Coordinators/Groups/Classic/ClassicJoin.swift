@@ -135,7 +135,7 @@ struct ClassicJoin {
     ) {
         if group.isEmpty { group.protocolType = joining.request.protocolType }
         group.add(joining.member(id))
-        group.hasNewMember = true
+        group.initialDelay?.hasNewMember = true
         if group.state == .preparingRebalance {
             rebalance.tryCompleteJoin(group, joining.now, &effects)
         } else {
@@ -172,10 +172,8 @@ struct ClassicJoin {
         id: String,
         _ effects: inout GroupEffects
     ) {
-        for token in [old.awaitingJoin].compactMap({ $0 }) {
-            effects.replies.append(
-                (token, .joinFailure(.fencedInstanceId, memberID: old.id))
-            )
+        if let token = old.awaitingJoin {
+            effects.replies.append((token, .joinFailure(.fencedInstanceId, memberID: old.id)))
         }
         if let token = old.awaitingSync {
             effects.replies.append((token, .syncFailure(.fencedInstanceId)))

@@ -55,7 +55,7 @@ struct ClassicMembership {
                 member.awaitingSync = token
                 member.hasSynced = true
             }
-            if group.leader == id && group.assignmentWrite == nil {
+            if group.leader == id && !group.isWritingAssignment {
                 writeAssignment(request.assignments, group, &effects)
             }
         }
@@ -78,15 +78,16 @@ struct ClassicMembership {
             assignments: assignments,
             level: context.featureLevel
         )
-        let id = context.write([record], &effects) { code, effects, now in
+        group.isWritingAssignment = true
+        context.write([record], &effects) { code, effects, now in
             guard group.state == .completingRebalance, group.generation == generation else {
                 // Static members may have restarted since.
-                if code == .none && group.assignmentWrite == nil {
+                if code == .none && !group.isWritingAssignment {
                     rebalance.writeReplacements(in: group, &effects)
                 }
                 return
             }
-            group.assignmentWrite = nil
+            group.isWritingAssignment = false
             guard code == .none else {
                 rebalance.failSyncs(of: group, code, now, &effects)
                 rebalance.prepareRebalance(group, now, &effects)
@@ -106,7 +107,6 @@ struct ClassicMembership {
                 effects.replies.append((token, .sync(Self.synced(group, assignment))))
             }
         }
-        group.assignmentWrite = id
     }
 
     private func assignment(of id: String, in group: ClassicGroup) -> SyncGroupResponse {

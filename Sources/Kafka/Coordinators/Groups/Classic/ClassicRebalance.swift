@@ -15,8 +15,8 @@ struct ClassicRebalance {
     func writeReplacements(in group: ClassicGroup, _ effects: inout GroupEffects) {
         // A whole group may restart, so one write is in flight at a time and batches the waiting
         // changes.
-        guard !group.isWritingReplacements else {
-            group.hasMoreReplacements = true
+        guard group.replacementWrite == .idle else {
+            group.replacementWrite = .outdated
             return
         }
         guard group.state != .dead, var value = group.committed else { return }
@@ -34,18 +34,14 @@ struct ClassicRebalance {
             hasChanged = true
         }
         guard hasChanged else { return }
-        group.isWritingReplacements = true
-        context.write([GroupRecords.group(group.id, value, level: context.featureLevel)], &effects)
-        {
-            code,
-            effects,
-            now in
-            group.isWritingReplacements = false
-            let hasMore = group.hasMoreReplacements
-            group.hasMoreReplacements = false
+        group.replacementWrite = .inFlight
+        let record = GroupRecords.group(group.id, value, level: context.featureLevel)
+        context.write([record], &effects) { code, effects, now in
+            let isOutdated = group.replacementWrite == .outdated
+            group.replacementWrite = .idle
             if code != .none {
                 refuseUnwritten(in: group, code, now, &effects)
-            } else if hasMore && group.assignmentWrite == nil {
+            } else if isOutdated && !group.isWritingAssignment {
                 // An assignment write in flight includes all members anyway.
                 writeReplacements(in: group, &effects)
             }
@@ -112,17 +108,16 @@ struct ClassicRebalance {
         guard group.state != .preparingRebalance, group.state != .dead else { return }
         failSyncs(of: group, .rebalanceInProgress, now, &effects)
         if group.state == .completingRebalance { group.updateAll { $0.assignment = ByteSlice() } }
-        group.assignmentWrite = nil
+        group.isWritingAssignment = false
         group.syncDeadline = nil
         let wasEmpty = group.state == .empty
         group.transition(to: .preparingRebalance)
         if wasEmpty && context.settings.options.initialRebalanceDelay > 0 {
             let delay = context.settings.options.initialRebalanceDelay
-            group.initialDelayLeft = max(0, group.longestRebalanceTimeout - delay)
+            group.initialDelay = .init(remaining: max(0, group.longestRebalanceTimeout - delay))
             group.joinDeadline = now + delay
-            group.hasNewMember = false
         } else {
-            group.initialDelayLeft = nil
+            group.initialDelay = nil
             group.joinDeadline = now + group.longestRebalanceTimeout
         }
         tryCompleteJoin(group, now, &effects)
@@ -151,7 +146,8 @@ struct ClassicRebalance {
             failRequests(of: member, &effects)
         }
         _ = group.removePending(dueAt: .max)
-        (group.assignmentWrite, group.syncDeadline) = (nil, nil)
+        group.isWritingAssignment = false
+        group.syncDeadline = nil
         let name = group.protocolName
         beginGeneration(of: group)
         // See `expectsRemovedMembers`.
@@ -170,7 +166,7 @@ struct ClassicRebalance {
 
     private func beginGeneration(of group: ClassicGroup) {
         group.joinDeadline = nil
-        group.initialDelayLeft = nil
+        group.initialDelay = nil
         group.generation = group.generation == .max ? 1 : GroupEpoch(group.generation.rawValue + 1)
         guard group.isEmpty else { return }
         group.protocolName = nil
@@ -196,8 +192,8 @@ struct ClassicRebalance {
     }
 
     func tryCompleteJoin(_ group: ClassicGroup, _ now: Uptime, _ effects: inout GroupEffects) {
-        guard group.state == .preparingRebalance, group.initialDelayLeft == nil, group.hasAllJoined,
-            !group.isWritingReplacements
+        guard group.state == .preparingRebalance, group.initialDelay == nil, group.hasAllJoined,
+            group.replacementWrite == .idle
         else { return }
         completeJoin(group, now, &effects)
     }
@@ -207,20 +203,16 @@ struct ClassicRebalance {
 
     /// Ends or extends the join phase at its deadline.
     func joinDeadlinePassed(_ group: ClassicGroup, _ now: Uptime, _ effects: inout GroupEffects) {
-        if group.isWritingReplacements {
+        if group.replacementWrite != .idle {
             group.joinDeadline = now + Self.writePause
             return
         }
-        if let left = group.initialDelayLeft {
-            // A member joined during the delay, so wait for more.
-            if group.hasNewMember && left > 0 {
-                let extra = min(context.settings.options.initialRebalanceDelay, left)
-                group.initialDelayLeft = left - extra
-                group.hasNewMember = false
-                group.joinDeadline = now + extra
-                return
-            }
-            group.initialDelayLeft = nil
+        // A member joined during the delay, so wait for more.
+        if let delay = group.initialDelay.take(), delay.hasNewMember, delay.remaining > 0 {
+            let extra = min(context.settings.options.initialRebalanceDelay, delay.remaining)
+            group.initialDelay = .init(remaining: delay.remaining - extra)
+            group.joinDeadline = now + extra
+            return
         }
         completeJoin(group, now, &effects)
     }
@@ -241,7 +233,7 @@ struct ClassicRebalance {
         beginGeneration(of: group)
         guard !group.isEmpty else {
             let record = GroupRecords.group(group, assignments: [:], level: context.featureLevel)
-            context.write([record], &effects) { _, _, _ in }
+            context.write([record], &effects)
             return
         }
         group.protocolName = group.selectProtocol()

@@ -144,9 +144,8 @@ struct ConsumerDraft: GroupDraft {
             apply(.target(member: member.id, targets[member.id]))
         }
         var value = ConsumerGroupTargetAssignmentMetadataValue()
-        (value.assignmentEpoch, value.assignmentTimestamp) = (
-            group.epoch.rawValue, clusterTime.rawValue
-        )
+        value.assignmentEpoch = group.epoch.rawValue
+        value.assignmentTimestamp = clusterTime.rawValue
         apply(.targetEpoch(value))
     }
 

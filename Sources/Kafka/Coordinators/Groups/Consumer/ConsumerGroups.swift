@@ -79,6 +79,7 @@ final class ConsumerGroups: ReconciledGroups {
         for (pattern, topics) in matches.sorted(by: { $0.key < $1.key }) {
             draft.resolve(pattern, to: topics, clusterTime: context.clusterTime())
         }
+        // The member's next heartbeat resolves the patterns again.
         guard (try? checkMemory(for: draft)) != nil else {
             table[id]?.state.patterns.invalidate()
             return

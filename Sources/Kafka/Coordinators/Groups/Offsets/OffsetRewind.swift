@@ -11,7 +11,7 @@ package struct OffsetRewind {
 
     package init() {}
 
-    /// Skips unreadable records, as a coordinator does.
+    /// Skips unreadable records, from which no coordinator gets an offset either.
     package mutating func replay(_ batch: RecordBatch) {
         guard !batch.isControl else {
             if let marker = TransactionMarker(batch) { _ = table.end(marker) }
@@ -55,12 +55,7 @@ package struct OffsetRewind {
                 offset?.offset = log.end
                 offset?.leaderEpoch = -1
             }
-            return GroupRecords.offset(
-                group: key.group,
-                topic: key.topic,
-                partition: key.partition,
-                offset
-            )
+            return OffsetStore.record(offset, at: key)
         }
     }
 }

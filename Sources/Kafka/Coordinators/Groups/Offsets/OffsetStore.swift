@@ -223,12 +223,12 @@ final class OffsetStore {
                     topicID: topicIDs[topic.name] ?? .zero,
                     expireTimestamp: expiry
                 )
-                let record = GroupRecords.offset(
+                let key = OffsetTable.Key(
                     group: request.groupId,
-                    topic: topic.name,
-                    partition: partition.partitionIndex,
-                    offset
+                    topic: id.topic,
+                    partition: id.partition
                 )
+                let record = Self.record(offset, at: key)
                 bytes += record.byteCount
                 guard bytes <= Self.maxCommitBytes else { return nil }
                 commit.records.append(record)
@@ -236,7 +236,7 @@ final class OffsetStore {
                 commit.note(offset, in: id, replacing: slot, listsMove: listsMoves)
                 if let advance = activity?.advance(
                     to: offset,
-                    at: .init(group: request.groupId, topic: id.topic, partition: id.partition),
+                    at: key,
                     from: slot,
                     isFromOutside: isFromOutside,
                     followsCommit: followsCommit
@@ -327,27 +327,22 @@ final class OffsetStore {
             reply.name = topic.name
             // Consumers whose subscriptions are not known may read any topic.
             let isSubscribed = subscribed?.contains(topic.name) ?? true
-            for partition in topic.partitions {
+            for index in topic.partitions.map(\.partitionIndex) {
+                let key = OffsetTable.Key(
+                    group: request.groupId,
+                    topic: topic.name,
+                    partition: index
+                )
                 var entry = OffsetDeleteResponse.OffsetDeleteResponsePartition()
-                entry.partitionIndex = partition.partitionIndex
-                if !exists(topic.name, partition.partitionIndex) {
+                entry.partitionIndex = index
+                if !exists(topic.name, index) {
                     entry.errorCode = ErrorCode.unknownTopicOrPartition.rawValue
                 } else if isSubscribed {
                     entry.errorCode = ErrorCode.groupSubscribedToTopic.rawValue
-                } else if table.groups[request.groupId]?[topic.name]?[partition.partitionIndex]
-                    != nil,
-                    deleted.insert(
-                        TopicPartition(topic: topic.name, partition: partition.partitionIndex)
-                    ).inserted
+                } else if table[key] != nil,
+                    deleted.insert(TopicPartition(topic: topic.name, partition: index)).inserted
                 {
-                    records.append(
-                        GroupRecords.offset(
-                            group: request.groupId,
-                            topic: topic.name,
-                            partition: partition.partitionIndex,
-                            nil
-                        )
-                    )
+                    records.append(Self.record(nil, at: key))
                 }
                 reply.partitions.append(entry)
             }

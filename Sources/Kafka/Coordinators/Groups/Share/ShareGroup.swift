@@ -12,7 +12,6 @@ struct ShareGroup {
     private(set) var assignments: [String: ShareAssignment] = [:]
     private(set) var topics: [KafkaUUID: ShareTopic] = [:]
 
-    private(set) var memberBytes = 0
     /// Partitions that are starting or being deleted.
     private(set) var pendingCount = 0
 
@@ -28,7 +27,6 @@ struct ShareGroup {
     }
 
     mutating func apply(_ change: ShareChange) {
-        memberBytes += growth(by: change).members
         switch change {
         case .epoch(let value): epochRecord = value
         case .subscription(let member, let value): members[member] = value

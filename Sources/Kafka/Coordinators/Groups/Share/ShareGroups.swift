@@ -305,6 +305,7 @@ final class ShareGroups {
         entries[id]?.nextStart = nil
         context.decisions.submit(on: id, for: nil, now: now, &effects) {
             [unowned self] effects, now in
+            // A group that is gone, or being deleted, needs no starts.
             guard let group = try? group(id, creating: false) else { return }
             let changes = ShareStarts(group: group, image: context.image(), groups: self)
                 .unattended()

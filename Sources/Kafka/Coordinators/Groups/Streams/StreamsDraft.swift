@@ -194,9 +194,8 @@ struct StreamsDraft: GroupDraft {
             apply(.target(member: member.id, targets[member.id]))
         }
         var value = StreamsGroupTargetAssignmentMetadataValue()
-        (value.assignmentEpoch, value.assignmentTimestamp) = (
-            group.epoch.rawValue, clusterTime.rawValue
-        )
+        value.assignmentEpoch = group.epoch.rawValue
+        value.assignmentTimestamp = clusterTime.rawValue
         apply(.targetEpoch(value))
     }
 

@@ -164,9 +164,8 @@ package struct GroupRewind {
         case .records(let ranges): addOffsets(in: scope, returning: ranges, to: &change)
         }
         guard change.removesMembers else { return change }
-        (change.isConcerned, change.summary.members) = (
-            true, shard.summary(of: group)?.members ?? 0
-        )
+        change.isConcerned = true
+        change.summary.members = shard.summary(of: group)?.members ?? 0
         return change
     }
 
