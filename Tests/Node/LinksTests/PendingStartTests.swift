@@ -13,13 +13,13 @@ import Testing
     private let place = PartitionID(topic: Mirrors.id(2), index: 0)
 
     /// The source has deleted the first 500 records of topic b.
-    private func allowed(_ change: (inout PositionReading) -> Void) -> [Offset] {
+    private func allowed(_ change: (inout ObservedPositions) -> Void) -> [Offset] {
         var reports = mirrors.reports(endingAt: 1_000)
         reports[TopicPartition(topic: "b", partition: 0)]?.sourceStart = 500
-        var reading = PositionReading()
-        reading.topics = mirrors.topics
-        change(&reading)
-        return PendingStarts(of: mirrors.topics, reports: reports).allowed(by: reading)
+        var observed = ObservedPositions()
+        observed.topics = mirrors.topics
+        change(&observed)
+        return PendingLogStarts(of: mirrors.topics, reports: reports).limited(by: observed)
             .map(\.offset)
     }
 

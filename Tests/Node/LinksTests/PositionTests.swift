@@ -26,11 +26,11 @@ private func positions(_ offset: Offset?) -> GroupPositions {
     private func group(
         here: Offset?,
         source: Offset?,
-        settled: Offset? = nil,
+        safe: Offset? = nil,
         _ use: LocalGroup.Use = .neverJoined
     ) -> PositionRules.Group {
         let local = LocalGroup(use, positions: positions(here))
-        return .init(id: "g", source: positions(source), local: local, settled: positions(settled))
+        return .init(id: "g", source: positions(source), local: local, safe: positions(safe))
     }
 
     /// Where the group is after the update.
@@ -41,22 +41,22 @@ private func positions(_ offset: Offset?) -> GroupPositions {
         return update.changes[0].new?.offset
     }
 
-    private func reading(
+    private func observed(
         here: Offset?,
         source: Offset?,
         _ use: LocalGroup.Use = .neverJoined
-    ) -> PositionReading {
-        var reading = PositionReading()
-        reading.topics = mirrors.topics
-        reading.local.groups["g"] = LocalGroup(use, positions: positions(here))
-        reading.source.groups["g"] = source.map(positions)
-        return reading
+    ) -> ObservedPositions {
+        var observed = ObservedPositions()
+        observed.topics = mirrors.topics
+        observed.local.groups["g"] = LocalGroup(use, positions: positions(here))
+        observed.source.groups["g"] = source.map(positions)
+        return observed
     }
 
     @Test func `a position advances only as far as its cut is reached`() {
         expectEqual(result(group(here: 100, source: 900)), 100)
-        expectEqual(result(group(here: 100, source: 900, settled: 500)), 500)
-        expectEqual(result(group(here: 800, source: 900, settled: 500)), 500)
+        expectEqual(result(group(here: 100, source: 900, safe: 500)), 500)
+        expectEqual(result(group(here: 800, source: 900, safe: 500)), 500)
     }
 
     @Test func `a rewind, a trial's commit and a deletion need no cut`() {
@@ -71,7 +71,7 @@ private func positions(_ offset: Offset?) -> GroupPositions {
     }
 
     @Test func `input that is deleted before its output is here is named as skipped`() {
-        let held = group(here: 40, source: 900, settled: 10)
+        let held = group(here: 40, source: 900, safe: 10)
         let effects = [0, 40].map {
             PositionDifferences(rules: rules(start: $0), group: held)
                 .heldBack(by: .init(detail: "d"))?.effect
@@ -80,12 +80,12 @@ private func positions(_ offset: Offset?) -> GroupPositions {
     }
 
     @Test func `scenario 71: no position lies beyond our end`() {
-        expectEqual(result(group(here: nil, source: .max, settled: .max)), 1_000)
+        expectEqual(result(group(here: nil, source: .max, safe: .max)), 1_000)
     }
 
     @Test func `positions in other topics do not follow`() {
         let own = [PartitionID(topic: Mirrors.id(3), index: 0): GroupOffset(1)]
-        let group = PositionRules.Group(id: "g", source: own, local: LocalGroup(), settled: own)
+        let group = PositionRules.Group(id: "g", source: own, local: LocalGroup(), safe: own)
         expectNil(rules().update(of: group) { _ in true })
     }
 
@@ -94,38 +94,38 @@ private func positions(_ offset: Offset?) -> GroupPositions {
         use: LocalGroup.Use
     ) {
         for source: Offset? in [2, 9, nil] {
-            expectEqual(result(group(here: 6, source: source, settled: source, use)), 6)
+            expectEqual(result(group(here: 6, source: source, safe: source, use)), 6)
         }
-        expectEqual(result(group(here: nil, source: 9, settled: 9, use)), 9)
+        expectEqual(result(group(here: nil, source: 9, safe: 9, use)), 9)
     }
 
     @Test func `former members were a trial's once the group commits on the source after them`() {
         var memory = PositionMemory()
-        memory.remember(reading(here: 200, source: 200), now: 0)
+        memory.remember(observed(here: 200, source: 200), now: 0)
         // An application that has moved may have committed last on either side.
-        let moved = reading(here: 800, source: 250, .hadMembers)
+        let moved = observed(here: 800, source: 250, .hadMembers)
         expectEqual(memory.groups(of: moved).map { result($0) }, [800])
         memory.remember(moved, now: 0)
-        let later = reading(here: 800, source: 300, .hadMembers)
+        let later = observed(here: 800, source: 300, .hadMembers)
         expectEqual(memory.groups(of: later).map { result($0) }, [300])
     }
 
     @Test func `a cut from before a rewind does not cover the work that is done again`() {
         var memory = PositionMemory()
-        memory.settle(["g": positions(900)])
-        memory.remember(reading(here: 900, source: 100), now: 0)
-        expectEqual(result(memory.limited(group(here: 100, source: 500))), 100)
+        memory.markSafe(["g": positions(900)])
+        memory.remember(observed(here: 900, source: 100), now: 0)
+        expectEqual(result(memory.limitedToSafe(group(here: 100, source: 500))), 100)
     }
 
     @Test func `only what a promotion would leave skipped stops it`() {
-        func effects(_ reading: PositionReading) -> [Difference.Effect] {
-            reading.differences.filter { $0.resolution == .decision }.map(\.effect)
+        func effects(_ observed: ObservedPositions) -> [Difference.Effect] {
+            observed.differences.filter { $0.resolution == .decision }.map(\.effect)
         }
-        #expect(effects(reading(here: 800, source: 300)).isEmpty)
-        expectEqual(effects(reading(here: 800, source: nil)), [.differs])
-        expectEqual(effects(reading(here: 100, source: 300, .hadMembers)), [.repeats])
-        expectEqual(effects(reading(here: nil, source: 300, .shareGroup)), [.skips])
-        var trial = reading(here: 800, source: 300, .hadMembers)
+        #expect(effects(observed(here: 800, source: 300)).isEmpty)
+        expectEqual(effects(observed(here: 800, source: nil)), [.differs])
+        expectEqual(effects(observed(here: 100, source: 300, .hadMembers)), [.repeats])
+        expectEqual(effects(observed(here: nil, source: 300, .shareGroup)), [.skips])
+        var trial = observed(here: 800, source: 300, .hadMembers)
         expectEqual(effects(trial), [.differs])
         trial.source.withMembers = ["g"]
         expectEqual(effects(trial), [.skips])
@@ -134,7 +134,7 @@ private func positions(_ offset: Offset?) -> GroupPositions {
     @Test func `a job that keeps committing here is named`() {
         var memory = PositionMemory()
         for (here, count): (Offset, Int) in [(300, 0), (800, 0), (900, 1)] {
-            memory.remember(reading(here: here, source: 300), now: 0)
+            memory.remember(observed(here: here, source: 300), now: 0)
             expectEqual(memory.overwritten.count, count)
         }
     }
@@ -236,16 +236,16 @@ private func positions(_ offset: Offset?) -> GroupPositions {
         isSpoiled: Bool
     ) {
         let id = TopicPartition(topic: "a", partition: 0)
-        var (reading, memory) = (PositionReading(), PositionMemory())
-        (reading.topics, reading.source.groups["g"]) = (
+        var (observed, memory) = (ObservedPositions(), PositionMemory())
+        (observed.topics, observed.source.groups["g"]) = (
             mirrors.topics, positions(Offset(Int64(now)))
         )
-        memory.remember(reading, now: 0)
+        memory.remember(observed, now: 0)
         var reports = mirrors.reports(endingAt: 10)
         reports[id]?.gap = 4..<6
         let snapshot = ["g": positions(Offset(Int64(then)))]
         expectEqual(
-            memory.lacksInput(of: snapshot, before: [id: Offset(Int64(end))], by: reports),
+            memory.lacksInput(after: snapshot, before: [id: Offset(Int64(end))], by: reports),
             isSpoiled
         )
     }

@@ -52,12 +52,12 @@ private func open(_ progress: ShareProgress?, below end: Offset = 10) -> [Offset
     @Test func `no job is settled here before its outputs are, but a rewind is at once`() {
         let source = progress(accepted(1..<3), retried, accepted(4..<9))
         let earlier = progress(accepted(0..<2), accepted(5..<7))
-        let target = partition(source, local: nil).target(verified: earlier)
+        let target = partition(source, local: nil).target(safe: earlier)
         expectEqual(open(target), [0, 2, 3, 4, 7, 8, 9])
         expectEqual(Array(target.unsettled(in: 3..<4)), [retried])
-        expectEqual(partition(source, local: earlier).target(verified: nil), target)
-        expectEqual(partition(source, local: earlier).target(verified: source), source)
-        expectEqual(open(partition(source, local: nil).target(verified: nil)), Array(0..<10))
+        expectEqual(partition(source, local: earlier).target(safe: nil), target)
+        expectEqual(partition(source, local: earlier).target(safe: source), source)
+        expectEqual(open(partition(source, local: nil).target(safe: nil)), Array(0..<10))
     }
 
     @Test func `every pair of states is limited and counted job by job`() {

@@ -3,10 +3,11 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 
-/// Reads from a source how far its partitions must be copied; a broker that is down delays nothing.
+/// Reads the end offsets of a ``SourceCut``; a broker that is down delays no other's partitions.
 ///
-/// A transaction's offsets become visible with one of its markers, maybe before the others are
-/// written. So an end counts only if it was read after every such transaction had all its markers.
+/// A transaction's committed offsets become visible once `__consumer_offsets` has its commit marker,
+/// which may be before its output partitions have theirs. A failover would abort those outputs. So an
+/// end is final only if it was read while no transaction below it was in the middle of its commit.
 struct CutReader {
     typealias Goals = [TopicPartition: CutRules.Goal]
 
@@ -20,12 +21,18 @@ struct CutReader {
         guard !partitions.isEmpty else { return [:] }
         var goals = try await ends(of: partitions)
         let bounds = goals.compactMapValues(\.end).merging(earlier.compactMapValues(\.end)) { $1 }
-        let known = partitions.filter { goals[$0]?.isFinal == true }
-        let stable = try await ends(of: known, readCommitted: true)
-        let open = known.filter { stable[$0]?.end ?? -1 < bounds[$0] ?? 0 }
-        let committing = await mayBeCommitting(open)
-        // Markers may have been written since the first reading.
-        goals.merge(try await ends(of: known.filter { !committing.contains($0) })) { $1 }
+        let responded = partitions.filter { goals[$0]?.isFinal == true }
+        let stable = try await ends(of: responded, readCommitted: true)
+        let withOpenTransaction = responded.filter { id in
+            guard let bound = bounds[id] else {
+                preconditionFailure("\(id) is final without an end")
+            }
+            let lastStable = stable[id]?.end ?? -1
+            return lastStable < bound
+        }
+        let committing = await mayBeCommitting(withOpenTransaction)
+        // Markers may have been written since the ends were first read.
+        goals.merge(try await ends(of: responded.filter { !committing.contains($0) })) { $1 }
         for id in committing { goals[id] = bounds[id].map { .afterTransactions(below: $0) } }
         return goals
     }
@@ -45,10 +52,10 @@ struct CutReader {
             }
     }
 
-    /// Returns the partitions except those whose open transactions are known to be undecided.
+    /// Returns the partitions in which an open transaction may be writing its commit markers.
     ///
-    /// So a long transaction holds nothing back. A source hides the transactional ids that the link
-    /// may not describe.
+    /// A transaction that is merely long holds nothing back. One whose state is unknown does: its
+    /// broker did not respond, or the link may not describe its transactional id.
     private func mayBeCommitting(_ partitions: [TopicPartition]) async -> Set<TopicPartition> {
         guard !partitions.isEmpty else { return [] }
         let producers = await openProducers(in: partitions)
@@ -60,9 +67,9 @@ struct CutReader {
             try await client.sendOnce(request, to: .broker(broker))
         }
         let listed = responses.compactMap { try? $0.get() }.flatMap(\.transactionStates)
-        let harmless = Set(listed.map(\.producerId))
+        let notCommitting = Set(listed.map(\.producerId))
             .subtracting(listed.filter { $0.transactionState == "PrepareCommit" }.map(\.producerId))
-        return Set(partitions.filter { producers[$0]?.allSatisfy(harmless.contains) != true })
+        return Set(partitions.filter { producers[$0]?.allSatisfy(notCommitting.contains) != true })
     }
 
     /// The producers with an open transaction, for the partitions whose leaders respond.

@@ -7,7 +7,8 @@ struct CutRules {
     /// How far one partition must be copied.
     enum Goal: Sendable, Equatable {
         case end(Offset)
-        /// A transaction below this end may have committed its offsets, and lack its marker here.
+        /// A transaction below this end may have committed its offsets, but not yet have its marker
+        /// in this partition. The end must be read again.
         case afterTransactions(below: Offset)
         /// The source itself reports no leader, so nobody writes to the partition.
         case leaderless
@@ -31,11 +32,11 @@ struct CutRules {
     let link: ClusterLink
     let image: MetadataImage
 
-    /// Any topic may hold a group's output, except for records that the source gets after a
-    /// promotion.
+    /// Whether a cut must wait for the topic; the link cannot know which topics hold outputs.
     ///
-    /// A topic whose name is taken here is never copied, and a difference of its own reports that.
-    /// Only an operator can know that a failed mirror holds no outputs, and excludes it then.
+    /// It does not wait for a topic that is no longer copied after its promotion, nor for one whose
+    /// name is taken here, which has a difference of its own. It waits for a failed mirror until the
+    /// operator excludes that from the link.
     func covers(_ topic: SourceTopic) -> Bool {
         if let known = mirror(named: topic.name) {
             guard case .failed = known.mirror.state else { return known.mirror.isReadOnly }
@@ -82,7 +83,7 @@ struct CutRules {
         _ end: Offset
     ) -> String? {
         guard let known, let report else { return "\(id) has no leader here" }
-        // A source that was truncated writes other records at offsets that the mirror has.
+        // After a truncation, the source writes new records at offsets that the mirror already has.
         let hasFailed = if case .failed = known.mirror.state { true } else { false }
         if hasFailed || report.isBeingVerified, report.mirroredEnd > end {
             return "the copy of \(id) may have other records than the source"
@@ -90,7 +91,7 @@ struct CutRules {
         return report.mirroredEnd < end ? "the copy of \(id) is behind" : nil
     }
 
-    /// Why a topic that is behind may stay so.
+    /// Why a topic that is behind does not simply catch up; `nil` if it does.
     private func obstacle(of topic: SourceTopic, _ known: MirroredTopic?) -> SourceCut.HoldUp? {
         let subject = "topic \(topic.name.quotedInput)"
         switch known?.mirror.state {

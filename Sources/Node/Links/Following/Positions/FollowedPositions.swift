@@ -6,6 +6,10 @@ import NodeCore
 import Platform
 
 /// Makes the committed offsets of consumer and streams groups follow the source.
+///
+/// A round reads the positions on both sides, then a ``SourceCut``, which explains why. It imports
+/// the newest positions whose cut is reached, which may be those of an earlier round. The last step of
+/// a planned promotion needs no cut, because the source has stopped and the mirrors have all of it.
 actor FollowedPositions: LoopActor, FollowedState {
     /// A link that keeps up reaches a cut in this time, and need not wait for the next round.
     private static let copyTime = Int64.milliseconds(100)
@@ -15,7 +19,7 @@ actor FollowedPositions: LoopActor, FollowedState {
     nonisolated let loop: EventLoop
     nonisolated let kind = StateKind.positions
     nonisolated let effectIfUnknown = Difference.Effect.skips
-    private let cuts: AwaitedCuts<PositionMemory.Snapshot>
+    private let cuts: AwaitedCuts<PositionsByGroup>
     private var memory = PositionMemory()
 
     init(on loop: EventLoop) {
@@ -25,121 +29,132 @@ actor FollowedPositions: LoopActor, FollowedState {
 
     func compare(
         in scope: ComparisonScope
-    ) async throws -> (differences: [Difference], changes: PositionReading) {
-        let topics = PositionReading.topics(in: scope, earlier: memory.last.topics)
+    ) async throws -> (differences: [Difference], changes: ObservedPositions) {
+        let topics = ObservedPositions.topics(in: scope, earlier: memory.lastRound.topics)
         guard !scope.link.groups.include.isEmpty, !topics.isEmpty || scope.occasion == .check else {
-            return ([], PositionReading())
+            return ([], ObservedPositions())
         }
-        let starts = await PendingStarts(in: scope)
-        var reading = try await PositionReading(of: topics, followed: memory.followed, in: scope)
-        reading.starts = starts
-        var found = reading.unknowns(in: scope)
+        let logStarts = await PendingLogStarts(in: scope)
+        var observed = try await ObservedPositions(of: topics, followed: memory.followed, in: scope)
+        observed.logStarts = logStarts
+        var found = observed.unknowns(in: scope)
         let canCompare = LocalCoordinators(context: scope.context, link: scope.link).canCompare
-        if scope.occasion == .copyBack { return (canCompare ? reading.notCopiedBack : [], reading) }
-        found += canCompare ? reading.differences : [Self.onlyForward]
-        return (found + (scope.occasion == .round ? [] : reading.stillConsuming), reading)
+        if scope.occasion == .copyBack {
+            return (canCompare ? observed.notCopiedBack : [], observed)
+        }
+        found += canCompare ? observed.differences : [Self.onlyForward]
+        return (found + (scope.occasion == .round ? [] : observed.stillConsuming), observed)
     }
 
-    func apply(_ reading: PositionReading, in scope: ComparisonScope) async throws -> [Difference] {
-        guard scope.occasion == .lastStep else { return try await round(reading, in: scope) }
+    func apply(
+        _ observed: ObservedPositions,
+        in scope: ComparisonScope
+    ) async throws -> [Difference] {
+        guard scope.occasion == .lastStep else { return try await round(observed, in: scope) }
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .lastPositionsSkipped { return [] }
         #endif
-        let rules = PositionRules(topics: reading.topics, reports: reading.reports)
-        let groups = memory.groups(of: reading)
+        let rules = PositionRules(topics: observed.topics, reports: observed.reports)
+        let groups = memory.groups(of: observed)
         let updates = groups.compactMap { rules.update(of: $0) { _ in true } }
         var refused = await LocalCoordinators(context: scope.context, link: scope.link)
             .write(updates, at: .draining)
+        // Without its mirror's report a position could only go back, so it is not copied yet.
         for group in groups where rules.differs(group) {
             guard !rules.partitions(of: group).allSatisfy(rules.hasReport) else { continue }
             refused[group.id] = .leaderNotAvailable
         }
         let pending =
-            reading.unknowns(in: scope).filter { $0.resolution == .waiting }
+            observed.unknowns(in: scope).filter { $0.resolution == .waiting }
             + Self.differences(of: refused)
         if !pending.contains(where: { $0.blocks(accepting: scope.accepted) }) {
-            await reading.starts.follow(by: nil, in: scope)
+            await observed.logStarts.allowAll(in: scope)
         }
-        return pending + reading.stillConsuming
+        return pending + observed.stillConsuming
     }
 
     // MARK: A round
 
     private func round(
-        _ reading: PositionReading,
+        _ observed: ObservedPositions,
         in scope: ComparisonScope
     ) async throws -> [Difference] {
-        let groups = await remember(reading)
-        // The last step of a promotion has the other topics.
-        var topics = reading.topics.filter { $0.mirror.state == .mirroring }
-        var found = reading.unknowns(in: scope).filter { $0.resolution == .waiting }
-        var (progress, ends) = (Progress(reports: reading.reports), [TopicPartition: Offset]())
+        let groups = await remember(observed)
+        // The positions in a topic that is being promoted belong to the promotion's last step.
+        var topics = observed.topics.filter { $0.mirror.state == .mirroring }
+        var found = observed.unknowns(in: scope).filter { $0.resolution == .waiting }
+        var progress = Progress(reports: observed.reports)
+        var sourceEnds: [TopicPartition: Offset] = [:]
         if groups.contains(where: PositionRules(topics: topics).differs) {
             let cut = try await SourceCut(in: scope)
-            // Deleting a topic on the source also deletes its offsets.
-            (topics, ends) = (scope.continued(among: topics, in: cut.topics), cut.ends)
-            progress = await awaitCut(cut, of: reading, in: scope)
+            // Deleting a topic on the source also deletes its offsets, which must stay here.
+            topics = scope.continued(among: topics, in: cut.topics)
+            sourceEnds = cut.ends
+            progress = await awaitCut(cut, of: observed, in: scope)
             if let id = progress.reached?.leaderless.first { found.append(Self.notAwaited(id)) }
         }
         let rules = PositionRules(topics: topics, reports: progress.reports)
-        // A source that has lost records, as by a restore, may have lost offsets as well.
+        // A source that has lost records, as by a restore, may have lost positions as well. So a
+        // missing position counts as deleted only if the source still has all that the mirror has.
+        func mayDelete(_ partition: PartitionID) -> Bool {
+            guard let id = rules.name(of: partition), let sourceEnd = sourceEnds[id],
+                let report = observed.reports[id]
+            else { return false }
+            return sourceEnd >= report.mirroredEnd
+        }
         let refused = await write(
             groups,
             by: rules,
             at: .mirroring,
             of: scope.link,
-            in: scope.context
-        ) {
-            guard let id = rules.name(of: $0), let end = ends[id] else { return false }
-            return end >= reading.reports[id]?.mirroredEnd ?? .max
-        }
+            in: scope.context,
+            mayDelete: mayDelete
+        )
         found += Self.differences(of: refused) + memory.overwritten
-        await reading.starts.follow(by: memory.last, in: scope)
-        guard
-            let holdUp = progress.holdUps.first(where: { !$0.remedy.isEmpty })
-                ?? progress.holdUps.first
-        else { return found }
+        await observed.logStarts.allow(limitedBy: memory.lastRound, in: scope)
+        guard let holdUp = progress.holdUp else { return found }
         return found
-            + memory.last.groups.compactMap {
-                PositionDifferences(rules: rules, group: memory.limited($0)).heldBack(by: holdUp)
+            + memory.lastRound.groups.compactMap {
+                PositionDifferences(rules: rules, group: memory.limitedToSafe($0)).heldBack(
+                    by: holdUp
+                )
             }
     }
 
-    private typealias Progress = AwaitedCuts<PositionMemory.Snapshot>.Progress
+    private typealias Progress = AwaitedCuts<PositionsByGroup>.Progress
 
-    private func remember(_ reading: PositionReading) async -> [PositionRules.Group] {
-        let groups = memory.groups(of: reading)
-        memory.remember(reading, now: loop.clock.monotonic)
-        await cuts.update { PositionMemory.lower(&$0, to: reading.source) }
+    private func remember(_ observed: ObservedPositions) async -> [PositionRules.Group] {
+        let groups = memory.groups(of: observed)
+        memory.remember(observed, now: loop.clock.monotonic)
+        await cuts.update { observed.source.cap(&$0) }
         return groups
     }
 
+    /// Queues the positions behind their cut, and gives the mirrors a moment to reach it.
     private func awaitCut(
         _ cut: SourceCut,
-        of reading: PositionReading,
+        of observed: ObservedPositions,
         in scope: ComparisonScope
     ) async -> Progress {
-        await cuts.add(reading.source.groups, cut)
+        await cuts.add(observed.source.groups, cut)
         let first = await cuts.takeReached(in: scope)
-        settle(first)
-        guard !first.holdUps.isEmpty, first.holdUps.allSatisfy(\.remedy.isEmpty) else {
-            return first
-        }
+        markSafe(first)
+        guard let holdUp = first.holdUp, !holdUp.needsOperator else { return first }
         await loop.sleep(nanoseconds: Self.copyTime)
         var second = await cuts.takeReached(in: scope)
-        settle(second)
+        markSafe(second)
         second.reached = second.reached ?? first.reached
         return second
     }
 
-    private func settle(_ progress: Progress) {
-        guard let snapshot = progress.reached?.state,
-            !memory.lacksInput(of: snapshot, before: progress.ends, by: progress.reports)
+    private func markSafe(_ progress: Progress) {
+        guard let reached = progress.reached,
+            !memory.lacksInput(after: reached.state, before: reached.ends, by: progress.reports)
         else { return }
-        memory.settle(snapshot)
+        memory.markSafe(reached.state)
     }
 
-    /// Returns the groups whose updates were refused.
+    /// Imports the safe positions; returns the groups whose updates were refused.
     private func write(
         _ groups: [PositionRules.Group],
         by rules: PositionRules,
@@ -149,26 +164,28 @@ actor FollowedPositions: LoopActor, FollowedState {
         mayDelete: (PartitionID) -> Bool
     ) async -> [String: ErrorCode] {
         let updates = groups.compactMap {
-            rules.update(of: memory.limited($0), mayDelete: mayDelete)
+            rules.update(of: memory.limitedToSafe($0), mayDelete: mayDelete)
         }
         let refused = await LocalCoordinators(context: context, link: link).write(
             updates,
             at: stage
         )
-        for update in updates where refused[update.group] == nil { memory.note(update) }
+        for update in updates where refused[update.group] == nil { memory.recordImport(update) }
         return refused
     }
 
     // MARK: A failover
 
-    /// Every round has imported what it could, so a failover does not wait for a coordinator.
+    /// Imports the last safe positions of a failover.
+    ///
+    /// Every round has imported what it could, so it waits neither for the source nor for a coordinator.
     func finish(
         _ promotion: Promotion,
         of topics: [MirroredTopic],
         in context: LinkContext
     ) async throws {
-        // The others were paused or had failed.
-        let followed = Set(memory.last.topics.map(\.topic.id))
+        // The last round did not read the topics that were paused or had failed.
+        let followed = Set(memory.lastRound.topics.map(\.topic.id))
         let topics = topics.filter { followed.contains($0.topic.id) }
         guard promotion.isForced, let link = topics.first?.link, link.state == .active else {
             return
@@ -176,16 +193,18 @@ actor FollowedPositions: LoopActor, FollowedState {
         let done = Signal()
         let timer = loop.schedule(after: Self.lastLookTime) { done.fire() }
         _ = Task(executorPreference: loop) {
+            // The source is often gone; the cuts of earlier rounds then decide.
             try? await self.readOnceMore(of: link, in: context)
             done.fire()
         }
         await done.wait()
         timer.cancel()
         let reports = await context.mirrors.ask(.status, of: link).partitions
-        settle(await cuts.takeReached(by: reports, of: link, in: context))
-        // A position that was set here since the last reading makes its coordinator refuse.
+        markSafe(await cuts.takeReached(by: reports, of: link, in: context))
+        // A coordinator refuses the update if the position here has changed since it was read.
         let rules = PositionRules(topics: topics, reports: reports)
-        _ = await write(memory.last.groups, by: rules, at: .committing, of: link, in: context) {
+        _ = await write(memory.lastRound.groups, by: rules, at: .committing, of: link, in: context)
+        {
             _ in false
         }
     }
@@ -195,11 +214,11 @@ actor FollowedPositions: LoopActor, FollowedState {
         defer { client.close() }
         let source = SourceCluster(client: client)
         let scope = try await ComparisonScope(.round, of: link, at: source, in: context)
-        let topics = scope.continued(among: memory.last.topics)
-        let reading = try await PositionReading(of: topics, followed: memory.followed, in: scope)
+        let topics = scope.continued(among: memory.lastRound.topics)
+        let observed = try await ObservedPositions(of: topics, followed: memory.followed, in: scope)
         let cut = try await SourceCut(in: scope)
-        _ = await remember(reading)
-        await cuts.add(reading.source.groups, cut)
+        _ = await remember(observed)
+        await cuts.add(observed.source.groups, cut)
     }
 
     /// For the plan of a failover, or where the source cannot be asked.

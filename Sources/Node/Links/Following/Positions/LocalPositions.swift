@@ -24,7 +24,7 @@ struct LocalPositions: Sendable {
         return groups[group] ?? LocalGroup()
     }
 
-    mutating func note(_ update: GroupUpdate) {
+    mutating func apply(_ update: GroupUpdate) {
         for change in update.changes {
             groups[update.group, default: LocalGroup()].positions[change.partition] = change.new
             groups[update.group]?.aged.remove(change.partition)
@@ -85,6 +85,7 @@ struct LocalCoordinators: Sendable {
         return found
     }
 
+    /// `nil` if the node does not respond; its shards then stay in ``LocalPositions/unread``.
     private func ask(_ node: NodeID, _ query: PositionQuery) async -> ShardPositions? {
         guard node != cluster.nodeID else { return await server.read(query) }
         return try? await cluster.network?.send(

@@ -42,6 +42,7 @@ package struct MirroredPositionServer: NodeCallHandler {
         ]
     }
 
+    /// Leaves out the shards that cannot be read now, which the caller reports as unread.
     func read(_ query: PositionQuery) async -> ShardPositions {
         var (response, bytes) = (ShardPositions(), 0)
         let image = query.isExact ? try? await cluster.metadata.linearizableImage() : cluster.image
@@ -49,7 +50,7 @@ package struct MirroredPositionServer: NodeCallHandler {
         let (topics, wanted) = (Set(query.topics), Set(query.shards))
         let leaders = await groups.currentLeaders().filter { wanted.contains($0.partition) }
         let usable = await cluster.loop.concurrently(leaders, limit: 256) { leader in
-            query.isExact ? await Self.settle(leader) : true
+            query.isExact ? await Self.awaitCommits(at: leader) : true
         }
         for (leader, isUsable) in zip(leaders, usable)
         where isUsable && bytes < Self.maxResponseBytes {
@@ -68,7 +69,8 @@ package struct MirroredPositionServer: NodeCallHandler {
         return response
     }
 
-    private static func settle(_ leader: CoordinatorLeader<GroupDriver>) async -> Bool {
+    /// Waits for the offset commits in flight; returns whether a majority still confirms the leader.
+    private static func awaitCommits(at leader: CoordinatorLeader<GroupDriver>) async -> Bool {
         for group in await leader.read({ FollowedOffsets($0).busyGroups }) ?? [] {
             _ = await leader.request { shard, token, _ in
                 shard.awaitCommits(of: group, token: token)

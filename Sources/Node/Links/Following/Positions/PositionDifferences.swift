@@ -29,7 +29,7 @@ struct PositionDifferences {
         )
     }
 
-    /// Without the positions that are only beyond the mirror's end.
+    /// The partitions in which the two sides differ even with the source's capped at the mirror's end.
     private var unequal: [PartitionID] {
         rules.partitions(of: group).filter { partition in
             group.local.positions[partition]
@@ -64,13 +64,15 @@ struct PositionDifferences {
 
     /// Returns the part of ``pending`` that remains after an import that the cut has limited.
     func heldBack(by holdUp: SourceCut.HoldUp) -> Difference? {
+        func isBehindSource(_ position: GroupOffset?, in partition: PartitionID) -> Bool {
+            (position?.offset ?? -1) < (group.source[partition]?.offset ?? -1)
+        }
         let partitions = rules.partitions(of: group).filter {
-            rules.follows(group.local, in: $0)
-                && group.local.positions[$0]?.offset ?? -1 < group.source[$0]?.offset ?? -1
+            rules.follows(group.local, in: $0) && isBehindSource(group.local.positions[$0], in: $0)
         }
         // As in a Streams application, which deletes its repartitioned input once it is processed.
-        let deleted = group.settled.filter {
-            rules.isDeleted($1, in: $0) && $1.offset < group.source[$0]?.offset ?? -1
+        let deleted = group.safe.filter {
+            rules.isDeleted($1, in: $0) && isBehindSource($1, in: $0)
         }
         if let partition = deleted.keys.min() {
             let name = rules.name(of: partition).map { "\($0)" } ?? ""
@@ -84,7 +86,7 @@ struct PositionDifferences {
             Self.ofGroup(
                 group.id,
                 missing == nil ? .repeats : .skips,
-                holdUp.remedy.isEmpty || missing != nil ? .waiting : .decision,
+                holdUp.needsOperator && missing == nil ? .decision : .waiting,
                 "\(describe($0, of: partitions.count)), and is held back while \(holdUp.detail)",
                 remedy: holdUp.remedy
             )

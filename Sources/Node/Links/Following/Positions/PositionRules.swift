@@ -6,18 +6,19 @@ import Platform
 
 /// Decides a group's new positions on some mirrored topics.
 ///
-/// A position is never beyond the source's, so going back needs no ``SourceCut``. It advances only
-/// to a position whose cut is reached.
+/// An imported position is never beyond the source's. It goes back at once, since that only repeats
+/// work, and advances only to a position whose ``SourceCut`` is reached.
 struct PositionRules {
     /// One group on both clusters.
     struct Group {
         let id: String
         let source: GroupPositions
         let local: LocalGroup
-        /// Its positions on the source whose cut is reached.
-        var settled: GroupPositions
-        /// Where the source's position has changed since the last commit here.
-        var existsOnSource: Set<PartitionID> = []
+        /// How far its positions here may advance.
+        var safe: GroupPositions
+        /// The partitions in which, since the last round, the source's offset has changed and the one
+        /// here has not; only for a group that has had members here, and has none now.
+        var movedOnlyOnSource: Set<PartitionID> = []
     }
 
     private var topics: [KafkaUUID: MirroredTopic] = [:]
@@ -47,7 +48,7 @@ struct PositionRules {
         name(of: partition).flatMap { reports[$0] }
     }
 
-    /// Whether the link owns the position.
+    /// Whether the link may overwrite the group's position here.
     ///
     /// Members that have consumed here may be the application itself, which has moved early. Where
     /// they have no position, the source's is still better than `auto.offset.reset`.
@@ -79,57 +80,73 @@ struct PositionRules {
         .sorted()
     }
 
-    /// Whether following could change more than the age of a position.
+    /// Whether an import could change a position, not just write it again to keep it from expiring.
     func differs(_ group: Group) -> Bool {
         partitions(of: group).contains {
-            follows(group.local, in: $0) || group.existsOnSource.contains($0)
+            follows(group.local, in: $0) || group.movedOnlyOnSource.contains($0)
         }
     }
 
-    /// `nil` if nothing changes.
+    /// Returns the group's changes; `nil` if there are none.
+    ///
+    /// `mayDelete` decides about a position here that the source does not have.
     func update(of group: Group, mayDelete: (PartitionID) -> Bool) -> GroupUpdate? {
         let changes = partitions(of: group, and: group.local.aged).compactMap {
-            partition -> GroupUpdate.Change? in
-            let (old, follows) = (
-                group.local.positions[partition], follows(group.local, in: partition)
-            )
-            func change(to new: GroupOffset?) -> GroupUpdate.Change {
-                GroupUpdate.Change(partition, from: old?.offset, to: new)
-            }
-            guard let source = group.source[partition] else {
-                return follows && mayDelete(partition) ? change(to: nil) : nil
-            }
-            let isAhead = old?.offset ?? .min > source.offset
-            #if CHRONIK_PLANT
-            if PlantedMistake.inForce == .rewindNotFollowed, isAhead { return nil }
-            #endif
-            guard follows else {
-                let wasTrial =
-                    group.local.use == .hadMembers && group.existsOnSource.contains(partition)
-                return wasTrial && isAhead ? change(to: source) : nil
-            }
-            let new = target(of: group, in: partition, source: source)
-            return new != old || group.local.aged.contains(partition) ? change(to: new) : nil
+            change(of: group, in: $0, mayDelete: mayDelete)
         }
         return changes.isEmpty ? nil : GroupUpdate(of: group.id, use: group.local.use, changes)
     }
 
+    private func change(
+        of group: Group,
+        in partition: PartitionID,
+        mayDelete: (PartitionID) -> Bool
+    ) -> GroupUpdate.Change? {
+        let old = group.local.positions[partition]
+        let isFollowed = follows(group.local, in: partition)
+        guard let source = group.source[partition] else {
+            guard isFollowed, mayDelete(partition) else { return nil }
+            return .init(partition, from: old?.offset, to: nil)
+        }
+        let isAhead = old.map { $0.offset > source.offset } ?? false
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .rewindNotFollowed, isAhead { return nil }
+        #endif
+        guard isFollowed else {
+            // The application still commits on the source, so the former members here were only a
+            // trial. After a failover it must not skip what they consumed.
+            guard isAhead, group.movedOnlyOnSource.contains(partition) else { return nil }
+            return .init(partition, from: old?.offset, to: source)
+        }
+        guard let new = target(of: group, in: partition, source: source) else {
+            precondition(old == nil, "\(group.id) loses \(partition), which the source has")
+            return nil
+        }
+        let bounds = [old?.offset, group.safe[partition]?.offset, report(of: partition)?.start]
+        precondition(
+            new.offset <= source.offset && bounds.contains { $0.map { new.offset <= $0 } == true },
+            "\(group.id) moves to \(new.offset) in \(partition); the source is at \(source.offset), and its old position, safe position and log start are \(bounds)"
+        )
+        guard new != old || group.local.aged.contains(partition) else { return nil }
+        return .init(partition, from: old?.offset, to: new)
+    }
+
+    /// Returns the position that the group is to have here; `nil` if it gets none yet.
     private func target(
         of group: Group,
         in partition: PartitionID,
         source: GroupOffset
     ) -> GroupOffset? {
         let old = group.local.positions[partition]
-        guard let report = report(of: partition) else {
-            return old.map { $0.offset >= source.offset ? source : $0 }
-        }
-        var safe = group.settled[partition] ?? old
-        // Without a position in the log, `auto.offset.reset=latest` would skip all of it. A group
-        // that has consumed here would stay at the start, so it waits for the cut.
-        if safe.map({ $0.offset < report.start }) ?? (group.local.use == .neverJoined) {
-            safe = GroupOffset(report.start)
-        }
-        return safe.map { clamped($0.offset >= source.offset ? source : $0, in: partition) }
+        // While the mirror's end is unknown, the position only goes back.
+        guard let report = report(of: partition) else { return old?.capped(at: source) }
+        var position = group.safe[partition] ?? old
+        // Without a position in the log, `auto.offset.reset=latest` would skip all of it. But a group
+        // that has had members here would never follow beyond the log start, so it waits for its cut.
+        let needsLogStart =
+            position.map { $0.offset < report.start } ?? (group.local.use == .neverJoined)
+        if needsLogStart { position = GroupOffset(report.start) }
+        return position.map { clamped($0.capped(at: source), in: partition) }
     }
 
     /// A position beyond the mirror's end becomes that end: the group has consumed all that is here.

@@ -3,26 +3,35 @@ import KafkaClient
 import KafkaProtocol
 import Platform
 
-/// The ends of a source's partitions, read after some state of its consumers.
+/// A *cut*: the end offsets of all of a source's partitions, read after its groups' positions.
 ///
-/// Mirrors that have reached the cut hold every output of the work that this state records as done.
-/// The state may then be imported: a failover repeats work, and skips none.
+/// A consumer writes its outputs before it commits its position, or in the same transaction. So the
+/// outputs of all records below those positions lie below the cut. The cut is *reached* once every
+/// mirror has copied up to it, and the positions are then *safe* to import: after a failover, the
+/// groups may process records again, but skip none whose outputs are missing here. Until then a
+/// group is *held back* at older positions. A share group's delivery state waits in the same way.
+///
+/// | on the source | here | the group here |
+/// |---|---|---|
+/// | the group is at `orders` 90; then `invoices` ends at 40 | `invoices` ends at 35 | stays |
+/// | the group is at `orders` 120 by now | `invoices` ends at 40 | advances to 90 |
 actor SourceCut: LoopActor {
     /// Why the mirrors have not reached a cut.
     struct HoldUp: Sendable, Equatable {
         let detail: String
-        /// Empty if following resolves it.
+        /// Empty if the mirrors catch up by themselves.
         var remedy = ""
+
+        var needsOperator: Bool { !remedy.isEmpty }
     }
 
     nonisolated let loop: EventLoop
     /// As first read; without the partitions whose leaders did not respond.
     nonisolated let ends: [TopicPartition: Offset]
-    /// The topics that the link mirrors or is to mirror, as the source listed them after the state
-    /// was read.
+    /// The topics that the link mirrors or is to mirror, listed after the positions were read.
     nonisolated let topics: [SourceTopic]
     private let readAt: MonotonicTime
-    /// The time from the first reading of the goals to the last.
+    /// The nanoseconds from the first read of the goals to the latest successful one.
     private var age: Int64 = 0
     private var goals: [TopicPartition: CutRules.Goal]
 
@@ -38,11 +47,13 @@ actor SourceCut: LoopActor {
     }
 
     /// Asks again about the partitions that had no leader, or a transaction about to commit.
+    ///
+    /// If the source does not respond, they remain hold-ups, and the next round asks again.
     func resolve(at source: SourceCluster) async {
-        let open = goals.filter { !$0.value.isFinal }
-        guard !open.isEmpty,
+        let unresolved = goals.filter { !$0.value.isFinal }
+        guard !unresolved.isEmpty,
             let later = try? await CutReader(client: source.client)
-                .goals(of: open.keys.sorted(), after: open)
+                .goals(of: unresolved.keys.sorted(), after: unresolved)
         else { return }
         goals.merge(later) { old, new in old.isFinal ? old : new }
         age = loop.clock.monotonic - readAt
@@ -65,7 +76,7 @@ actor SourceCut: LoopActor {
         )
     }
 
-    /// The partitions that the cut leaves out once it is old enough; sorted.
+    /// The partitions that the cut stops waiting for after ``CutRules/leaderlessTime``; sorted.
     var leaderless: [TopicPartition] { goals.filter { $0.value == .leaderless }.keys.sorted() }
 }
 

@@ -5,21 +5,47 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 
+/// A group's committed offsets.
 typealias GroupPositions = [PartitionID: GroupOffset]
+typealias PositionsByGroup = [String: GroupPositions]
+
+extension GroupOffset {
+    /// Returns the lower position; at equal offsets `source`, whose metadata may be newer.
+    func capped(at source: GroupOffset) -> GroupOffset { offset >= source.offset ? source : self }
+}
 
 /// The committed offsets of a source's groups on some mirrored topics.
 struct SourcePositions: Sendable {
     /// The groups that could be read; a group known to the link has an entry even without
     /// positions.
-    var groups: [String: GroupPositions] = [:]
+    var groups: PositionsByGroup = [:]
     var withMembers: Set<String> = []
     /// By group, why it could not be read.
     var failures: [String: String] = [:]
     /// Why the source may have more groups.
     var listFailure: String?
+
+    /// Whether the group is known to have committed an offset above `offset`.
+    func isPast(_ offset: Offset, in partition: PartitionID, group: String) -> Bool {
+        guard let position = groups[group]?[partition] else { return false }
+        return position.offset > offset
+    }
+
+    /// Applies the rewinds and deletions that the source has had since `earlier` was read.
+    ///
+    /// A rewound group processes records again, and an earlier cut does not cover the new outputs.
+    func cap(_ earlier: inout PositionsByGroup) {
+        for (id, positions) in earlier where failures[id] == nil {
+            var capped: GroupPositions = [:]
+            for (partition, current) in groups[id] ?? [:] {
+                capped[partition] = positions[partition]?.capped(at: current)
+            }
+            earlier[id] = capped.isEmpty ? nil : capped
+        }
+    }
 }
 
-/// Reads positions from a source; a broker or a coordinator that is down costs only its own groups.
+/// Reads positions from a source; a broker or a coordinator that is down fails only its own groups.
 struct SourcePositionReader {
     let scope: ComparisonScope
     /// By name, the ids that the topics have here.
@@ -41,7 +67,7 @@ struct SourcePositionReader {
         guard !topics.isEmpty, !ids.isEmpty else { return found }
         let unrouted = ids.filter { client.routes.node(of: .group($0)) == nil }
         let lookups = unrouted.isEmpty ? [:] : try await client.coordinators(of: unrouted)
-        // An offset that an open transaction may still change is then an error.
+        // The last step needs final offsets, so one that an open transaction may change is an error.
         var isStable = false
         if occasion == .lastStep {
             isStable = try await client.version(of: OffsetFetchRequest.self) >= 7

@@ -29,16 +29,16 @@ struct QueuePartition: Sendable {
         Self(name: name, id: id, offsets: offsets, wanted: wanted, local: local)
     }
 
-    /// Returns the state that may be imported if `verified` is the newest state whose outputs are
-    /// mirrored.
+    /// Returns the state that may be imported if `safe` is the newest state whose ``SourceCut`` is
+    /// reached.
     ///
-    /// Without `verified` the state only goes back, and a group that is new here begins at the
+    /// Without `safe` the state only goes back, and a group that is new here begins at the
     /// log's start.
-    func target(verified: ShareProgress?) -> ShareProgress {
+    func target(safe: ShareProgress?) -> ShareProgress {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .deliveriesOutrunOutputs { return wanted }
         #endif
-        return wanted.limited(to: verified ?? local ?? ShareProgress(start: offsets.lowerBound))
+        return wanted.limited(to: safe ?? local ?? ShareProgress(start: offsets.lowerBound))
     }
 }
 
@@ -159,7 +159,7 @@ struct DeliveryRules {
     func heldBack(_ holdUp: SourceCut.HoldUp) -> Difference {
         difference(
             .repeats,
-            holdUp.remedy.isEmpty ? .waiting : .decision,
+            holdUp.needsOperator ? .decision : .waiting,
             "\(subject) \(Self.heldBackClause): \(holdUp.detail)",
             remedy: holdUp.remedy
         )

@@ -186,7 +186,7 @@ actor FollowedDeliveries: LoopActor, FollowedState {
         let wanted: States = changes.mapValues { outcome in
             Dictionary(outcome.partitions.map { ($0.id, $0.wanted) }) { $1 }
         }
-        var progress = AwaitedCuts<States>.Progress(reached: (wanted, []))
+        var progress = AwaitedCuts<States>.Progress(reached: .init(state: wanted))
         if scope.occasion == .round, changes.values.contains(where: { !$0.due.isEmpty }) {
             // Jobs that the source has rewound since must be processed again.
             await awaited.update { old in
@@ -202,15 +202,15 @@ actor FollowedDeliveries: LoopActor, FollowedState {
         } else {
             await awaited.removeAll()
         }
-        let (verified, holdUps) = (progress.reached?.state ?? [:], progress.holdUps)
+        let (safe, holdUp) = (progress.reached?.state ?? [:], progress.holdUp)
         let remaining = await loop.concurrently(changes.sorted { $0.key < $1.key }) {
             group,
             outcome in
             await self.apply(
                 outcome,
                 of: group,
-                verified: verified[group] ?? [:],
-                holdUps,
+                safe: safe[group] ?? [:],
+                holdUp,
                 in: scope
             )
         }
@@ -220,8 +220,8 @@ actor FollowedDeliveries: LoopActor, FollowedState {
     private func apply(
         _ outcome: QueueComparison.Outcome,
         of group: String,
-        verified: [SharePartitionID: ShareProgress],
-        _ holdUps: [SourceCut.HoldUp],
+        safe: [SharePartitionID: ShareProgress],
+        _ holdUp: SourceCut.HoldUp?,
         in scope: ComparisonScope
     ) async -> [Difference] {
         let importer = scope.context.positions.deliveries
@@ -230,7 +230,7 @@ actor FollowedDeliveries: LoopActor, FollowedState {
             use: .init(),
             carriesWholeState: importer.carriesWholeState
         )
-        let targets = outcome.due.map { $0.replacing(wanted: $0.target(verified: verified[$0.id])) }
+        let targets = outcome.due.map { $0.replacing(wanted: $0.target(safe: safe[$0.id])) }
         let code = await Self.commit(
             targets,
             of: group,
@@ -258,8 +258,7 @@ actor FollowedDeliveries: LoopActor, FollowedState {
         let isBehind = zip(outcome.due, targets).contains {
             !$0.wanted.agrees(with: $1.wanted, from: 0)
         }
-        guard isBehind, let holdUp = holdUps.first(where: { !$0.remedy.isEmpty }) ?? holdUps.first
-        else { return unknown }
+        guard isBehind, let holdUp else { return unknown }
         return unknown + [rules.heldBack(holdUp)]
     }
 

@@ -5,20 +5,22 @@ import KafkaProtocol
 import KafkaWire
 import Platform
 
-/// The positions on some mirrored topics: first this cluster's, then the source's.
-struct PositionReading: Sendable {
+/// The groups' positions in some mirrored topics on both clusters; the fields are read in order.
+struct ObservedPositions: Sendable {
     var topics: [MirroredTopic] = []
-    /// Read first.
-    var starts = PendingStarts()
+    var logStarts = PendingLogStarts()
     var local = LocalPositions()
     var source = SourcePositions()
-    /// Only if a position differs.
+    /// The mirrors' offsets; read only if a position differs.
     var reports: [TopicPartition: MirrorReport] = [:]
 
-    /// The groups that could be read on both sides, sorted; all source positions count as settled.
+    /// The groups that could be read on both sides, sorted.
+    ///
+    /// They count all of the source's positions as safe, which holds only once the source is drained.
+    /// Everywhere else, apply ``PositionMemory/limitedToSafe(_:)`` before an import.
     var groups: [PositionRules.Group] {
         source.groups.sorted { $0.key < $1.key }.compactMap { id, positions in
-            local[id].map { .init(id: id, source: positions, local: $0, settled: positions) }
+            local[id].map { .init(id: id, source: positions, local: $0, safe: positions) }
         }
     }
 
@@ -64,9 +66,9 @@ struct PositionReading: Sendable {
         )
         let differing = groups.filter { $0.source != $0.local.positions }
         guard !differing.isEmpty else { return }
-        // Only a report that is newer than the positions shows that the source has deleted a
-        // position, rather than lost it with its records. A position advances by a report that
-        // follows its cut.
+        // A position that the source lacks was deleted there, or lost together with records, as in a
+        // restore. Only a report that is newer than the positions distinguishes the two. Otherwise an
+        // older report will do, because an advance waits for a cut, which gets reports of its own.
         let lacksPosition = differing.contains { group in
             group.local.positions.keys.contains { group.source[$0] == nil }
         }
