@@ -334,12 +334,13 @@ final class BrokerFetcher: @unchecked Sendable {
             data.errorCode == 0 && isShort && !isDiverging
             ? ErrorCode.offsetOutOfRange.rawValue : data.errorCode
         if code != 0 {
-            mirror.source.isOutOfRange = code == ErrorCode.offsetOutOfRange.rawValue
+            let isOutOfRange = code == ErrorCode.offsetOutOfRange.rawValue
+            mirror.source.placement = isOutOfRange ? .outOfRange : .inRange
             let fetch = "the fetch of offset \(position.offset) from \(address)"
             router?.postpone(
                 mirror,
                 because: "\(ClientError.errorCode(code, fetch))",
-                isRoutine: mirror.source.isOutOfRange
+                isRoutine: isOutOfRange
             )
             return false
         }

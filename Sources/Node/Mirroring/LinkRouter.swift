@@ -313,7 +313,7 @@ final class LinkRouter: @unchecked Sendable {
     }
 
     private func isPlaced(_ mirror: PartitionMirror) -> Bool {
-        mirror.nextOffset != nil && !mirror.source.isOutOfRange
+        mirror.nextOffset != nil && mirror.source.placement != .outOfRange
     }
 
     private func leader(
@@ -394,15 +394,14 @@ final class LinkRouter: @unchecked Sendable {
 
     private func place(_ mirror: PartitionMirror, start: Offset, end: Offset, atTime: Offset?) {
         mirror.source.learn(start: start, end: end)
-        mirror.source.resumeAt = nil
         guard mirror.hasBegun, let offset = mirror.nextOffset else {
             mirror.source.origin = atTime.map { $0 < 0 ? end : max($0, start) } ?? start
-            mirror.source.isOutOfRange = false
+            mirror.source.placement = .inRange
             return
         }
         // Below feature level 4 the gap could not be recorded.
         if offset < start, mirror.lineage.isStored {
-            (mirror.source.resumeAt, mirror.source.isOutOfRange) = (start, false)
+            mirror.source.placement = .overtaken(resumeAt: start)
         } else if offset < start {
             let reason =
                 "the source has deleted offsets \(offset) to \(start - 1) before they were copied"
@@ -412,7 +411,7 @@ final class LinkRouter: @unchecked Sendable {
                 "the source's log was truncated: it ends at \(end), the mirror at \(offset)"
             suspect(mirror, of: MirrorFailure(.truncated, reason))
         } else {
-            mirror.source.isOutOfRange = false
+            mirror.source.placement = .inRange
         }
     }
 }

@@ -14,6 +14,26 @@ final class SessionContact {
 
 /// A leader's knowledge of one partition at the source; confined to the partition's loop.
 final class SourceView {
+    /// Where the mirror's next offset lies in the source's log.
+    enum Placement: Equatable {
+        /// As far as is known.
+        case inRange
+        /// A fetch was out of range, and a lookup of the source's start and end must say why.
+        case outOfRange
+        /// The source's start has passed the mirror's end, so the copy continues behind a gap.
+        case overtaken(resumeAt: Offset)
+    }
+
+    /// Damage in transit and outdated metadata are temporary, so only a repeated finding is a
+    /// failure.
+    private enum Health {
+        case healthy
+        /// Found once, when the mirror ended at `logEnd`.
+        case suspected(MirrorFailure.Kind, logEnd: Offset)
+        /// Until the topic is resumed.
+        case failed(MirrorFailure)
+    }
+
     private static let backoffLimits = Int64.milliseconds(100)...Int64.seconds(3)
     /// In characters; a source may send any text.
     private static let longestReason = 500
@@ -24,13 +44,10 @@ final class SourceView {
 
     /// Where a copy that has not begun will begin.
     var origin: Offset?
-    /// The source's start, where that has passed the log's end.
-    var resumeAt: Offset?
+    var placement = Placement.inRange
     var leaderEpoch: LeaderEpoch = -1
     /// Since when every lookup has found an epoch below that of our records.
     var outdatedSince: MonotonicTime?
-    /// A fetch was out of range, and the source's start and end must say why.
-    var isOutOfRange = false
     /// The source's log seems truncated, and a ``LossProbe`` must say why.
     var needsProbe = false
     private(set) var start: Offset = -1
@@ -54,14 +71,20 @@ final class SourceView {
     private var delay: String?
     private(set) var retryAt: MonotonicTime = .min
     private var backoff: Int64 = 0
-    private var suspected: (kind: MirrorFailure.Kind, logEnd: Offset)?
-    private(set) var failure: MirrorFailure?
+    private var health = Health.healthy
 
     /// While the partition is idle: replaces a call of ``recordContact(at:now:logEnd:)`` per
     /// response.
     private var contact: SessionContact?
 
     var isIdle: Bool { contact != nil }
+
+    var failure: MirrorFailure? { if case .failed(let failure) = health { failure } else { nil } }
+
+    var resumeAt: Offset? { if case .overtaken(let offset) = placement { offset } else { nil } }
+
+    /// The source's start may have moved again, so the next fetch or lookup must find it anew.
+    private func forgetResumeOffset() { if case .overtaken = placement { placement = .inRange } }
 
     /// The log has all that the source has.
     func becomeIdle(sharing contact: SessionContact) { (self.contact, emptiness) = (contact, nil) }
@@ -85,7 +108,10 @@ final class SourceView {
     }
 
     /// Records the result of ListOffsets.
-    func learn(start: Offset, end: Offset) { (self.start, self.end) = (start, end) }
+    func learn(start: Offset, end: Offset) {
+        (self.start, self.end) = (start, end)
+        forgetResumeOffset()
+    }
 
     /// The source has responded to a fetch that was sent at `time` as a continuation of the log.
     func sawEnd(at time: WallTime, now: MonotonicTime) { (lastContact, endSeenAt) = (time, now) }
@@ -109,7 +135,9 @@ final class SourceView {
         sawEnd(at: time, now: now)
         (delay, backoff) = (nil, 0)
         // A response without new records, as after a comparison, refutes no finding.
-        if logEnd >= end || logEnd > suspected?.logEnd ?? .min { suspected = nil }
+        if case .suspected(_, let suspectedEnd) = health, logEnd >= end || logEnd > suspectedEnd {
+            health = .healthy
+        }
         if logEnd >= end {
             (completeAt, completeSince, caughtUpAt, target) = (time, now, now, nil)
         } else if target.map({ logEnd >= $0.end }) ?? true {
@@ -127,7 +155,8 @@ final class SourceView {
     /// A routine reason shows as a delay only if it recurs.
     func postpone(_ reason: String, isRoutine: Bool = false, at now: MonotonicTime) {
         if !isRoutine || backoff > 0 { delay = String(reason.prefix(Self.longestReason)) }
-        (resumeAt, emptiness) = (nil, nil)
+        forgetResumeOffset()
+        emptiness = nil
         retryAt = now + backoff
         backoff = min(
             max(2 * backoff, Self.backoffLimits.lowerBound),
@@ -135,21 +164,25 @@ final class SourceView {
         )
     }
 
-    /// Damage in transit and outdated metadata are temporary, so only a repeated finding is a
-    /// failure.
     func suspect(_ found: MirrorFailure, logEnd: Offset, at now: MonotonicTime) {
-        if suspected?.kind == found.kind { failure = found }
-        suspected = (found.kind, logEnd)
+        switch health {
+        case .suspected(found.kind, _): health = .failed(found)
+        case .healthy, .suspected: health = .suspected(found.kind, logEnd: logEnd)
+        case .failed(let failure): preconditionFailure("\(found) is found after \(failure)")
+        }
         postpone(found.description, at: now)
     }
 
     func retryAtOnce() { retryAt = .min }
 
-    func fail(with found: MirrorFailure) { failure = found }
+    func fail(with found: MirrorFailure) { health = .failed(found) }
 
     func forgetFailure() {
-        (failure, suspected, delay, outdatedSince) = (nil, nil, nil, nil)
-        (resumeAt, endSeenAt) = (nil, .min)
+        health = .healthy
+        delay = nil
+        outdatedSince = nil
+        endSeenAt = .min
+        forgetResumeOffset()
     }
 
     /// `isHeldBack` says that this node, not the source, delays the next fetch.
@@ -158,8 +191,9 @@ final class SourceView {
         (status.sourceStart, status.sourceEnd, status.sourceLastStable) = (start, end, lastStable)
         let isFetched = status.phase == .starting || status.phase == .copying
         let isBehind = isHeldBack && endSeenAt > .min && status.lastKnownLag ?? 0 > 0
+        let isHealthy = if case .healthy = health { true } else { false }
         status.isSourceEndCurrent =
-            isFetched && suspected == nil && (now < endSeenAt + Self.freshness || isBehind)
+            isFetched && isHealthy && (now < endSeenAt + Self.freshness || isBehind)
         (status.lastContact, status.delay, status.failure) = (lastContact, delay, failure)
     }
 }
