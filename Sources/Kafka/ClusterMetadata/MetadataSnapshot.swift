@@ -11,26 +11,31 @@ import Security
 /// Layout of a piece, integers most significant byte first:
 ///
 ///     magic "CMS" | version u8 (0) | checksum u32, CRC-32C of all that follows
-///     number of the piece u32 | last u8 (0 or 1) | index u64 | term u64 | count u32
+///     number of the piece u32 | last u8 (0 or 1) | offset u64 | term u64 | count u32
 ///     count times: length u32 | record
 ///
-/// `index` and `term` are those of the last entry the image has replayed, the same in every piece.
-/// The same image has the same bytes on every node.
+/// `offset` and `term` are the ``Position``. The same image has the same bytes on every node.
 package enum MetadataSnapshot {
     fileprivate static let magic: UInt32 = 0x434d_5300
     fileprivate static let checkedFrom = 8
     /// A piece is closed once it reaches this size.
     package static let pieceBytes = 64 << 10
 
-    /// The last log entry that the image includes.
+    /// Where the metadata log ended when the snapshot was made; zeros for one outside a log.
+    ///
+    /// Readers only compare it, to detect a piece of another snapshot. The image may include later
+    /// records, which the leader had decided and not yet applied.
     package struct Position: Sendable, Equatable {
-        package var index: UInt64
-        package var term: UInt64
+        /// An offset of the log's records, not a Raft index.
+        let offset: UInt64
+        let term: UInt64
 
-        package init(index: UInt64, term: UInt64) {
-            self.index = index
+        package init(offset: UInt64, term: UInt64) {
+            self.offset = offset
             self.term = term
         }
+
+        package init(index: UInt64, term: UInt64) { self.init(offset: index, term: term) }
     }
 }
 
@@ -73,7 +78,7 @@ package struct MetadataSnapshotWriter: Sendable {
         var body = ByteWriter(capacity: records.count + 64)
         body.write(pieces)
         isFinished.write(to: &body)
-        body.write(position.index)
+        body.write(position.offset)
         body.write(position.term)
         body.write(count)
         body.write(records.finish())
@@ -299,7 +304,10 @@ package struct MetadataSnapshotReader: Sendable {
         Piece.init,
         fields: Field(\.number),
         Field(\.isLast),
-        Field(\.position, as: Layout(MetadataSnapshot.Position.init, \.index, \.term)),
+        Field(
+            \.position,
+            as: Layout(MetadataSnapshot.Position.init(offset:term:), \.offset, \.term)
+        ),
         Field(\.records, as: .list(MetadataRecord.layout.sized))
     )
 }

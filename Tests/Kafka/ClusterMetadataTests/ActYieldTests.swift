@@ -60,7 +60,7 @@ import Testing
         cluster.run(setting("cleanup.policy", "compact"))
         for number in 14...15 { cluster.create("t\(number)", number: number) }
         try expectEqual(trial(deletion(2)).deletions.map(\.yieldsToCreation), [true])
-        let snapshot = MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
+        let snapshot = MetadataRecord.snapshot(of: cluster.image, at: .init(offset: 1, term: 1))
         let restored = try MetadataImage(log: snapshot)
         expectEqual(restored.undo.endedEarly.map(\.act.id), [2, 1])
         expectEqual(restored.remains(named: "t1").map(\.topicID), [Cluster.id(1)])

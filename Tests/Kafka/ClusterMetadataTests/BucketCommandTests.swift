@@ -104,7 +104,7 @@ import Testing
             expectEqual(cluster.image.isRestoring, (count < 4))
         }
         cluster.create("later", number: 3)
-        let snapshot = MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
+        let snapshot = MetadataRecord.snapshot(of: cluster.image, at: .init(offset: 1, term: 1))
         for log in [cluster.log, snapshot] {
             let image = try MetadataImage(
                 log: log.map { try MetadataRecord(decoding: $0.encoded()) }

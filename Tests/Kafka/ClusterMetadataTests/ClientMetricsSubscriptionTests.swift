@@ -33,7 +33,7 @@ import Testing
         expectNil(alter("s", "metrics", .append("c.")))
         expectNil(alter("s", "metrics", .subtract("b.")))
         let image = try MetadataImage(
-            log: MetadataRecord.snapshot(of: cluster.image, at: .init(index: 9, term: 1))
+            log: MetadataRecord.snapshot(of: cluster.image, at: .init(offset: 9, term: 1))
         )
         expectEqual(image.clientMetricsConfigs, ["s": ["metrics": "a.,c."]])
         let record = MetadataRecord.entityConfig(

@@ -63,7 +63,7 @@ import Testing
         try expectEqual(follow(user("ANONYMOUS", 2)), .policyViolation)
         try expectNil(run(.adoptRules(linkID: link.id, [user("old", 1), user("own", 2)])))
         let saved = try MetadataImage(
-            log: MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
+            log: MetadataRecord.snapshot(of: cluster.image, at: .init(offset: 1, term: 1))
         )
         expectEqual(saved.links.copiedRules.owner(ofUser: "copy"), link.id)
         for name in ["copy", "own", "old"] {

@@ -68,7 +68,7 @@ import Testing
     @Test mutating func `a snapshot has the author, and clients neither see nor set it`() throws {
         try set(Self.target, "dlq.g", as: "CN=a b")
         let restored = try MetadataImage(
-            log: MetadataRecord.snapshot(of: cluster.image, at: .init(index: 9, term: 1))
+            log: MetadataRecord.snapshot(of: cluster.image, at: .init(offset: 9, term: 1))
         )
         let author = ClientIdentity(principal: Principal(user: "CN=a b"), host: "::1", listener: "")
         expectEqual(restored.deadLetterAuthors(of: "g"), [author])

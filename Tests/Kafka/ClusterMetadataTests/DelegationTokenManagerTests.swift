@@ -91,7 +91,7 @@ import Testing
     {
         let tokens = [Self.token(2, of: "a"), Self.token(1, of: "b", at: 1)]
         let image = controller(with: tokens).decided
-        let snapshot = MetadataRecord.snapshot(of: image, at: .init(index: 1, term: 1))
+        let snapshot = MetadataRecord.snapshot(of: image, at: .init(offset: 1, term: 1))
         try expectEqual(MetadataImage(log: snapshot).delegationTokens.all(), tokens)
         expectEqual(image.withoutUsers.delegationTokens.count, 0)
         #expect(!"\(MetadataRecord.delegationToken(.token(tokens[0])))".contains("77"))

@@ -147,7 +147,7 @@ import Testing
     }
 
     private static func restored(_ image: MetadataImage) -> MetadataImage {
-        var writer = MetadataSnapshotWriter(image, at: .init(index: 1, term: 1))
+        var writer = MetadataSnapshotWriter(image, at: .init(offset: 1, term: 1))
         var reader = MetadataSnapshotReader()
         do {
             while let piece = writer.next() { _ = try reader.append(piece) }

@@ -41,7 +41,7 @@ import Testing
 
     private func restored() throws -> MetadataImage {
         try MetadataImage(
-            log: MetadataRecord.snapshot(of: cluster.image, at: .init(index: 9, term: 1))
+            log: MetadataRecord.snapshot(of: cluster.image, at: .init(offset: 9, term: 1))
         )
     }
 

@@ -41,7 +41,7 @@ import Testing
         }
         #expect(image.epochFloors.records.count <= EpochFloors.capacity + 1)
         var restored = try MetadataImage(
-            log: MetadataRecord.snapshot(of: image, at: .init(index: 1, term: 1))
+            log: MetadataRecord.snapshot(of: image, at: .init(offset: 1, term: 1))
         )
         expectEqual(restored.fingerprint, image.fingerprint)
         restored.replay(.topic(id: Cluster.id(3), name: "t"))

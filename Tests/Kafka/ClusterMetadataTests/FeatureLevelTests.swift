@@ -104,7 +104,7 @@ import Testing
     }
 
     @Test func `a snapshot keeps the level, and has no new record at the initial one`() throws {
-        let position = MetadataSnapshot.Position(index: 1, term: 1)
+        let position = MetadataSnapshot.Position(offset: 1, term: 1)
         var image = MetadataImage()
         var writer = MetadataSnapshotWriter(image, at: position)
         let piece = writer.next()

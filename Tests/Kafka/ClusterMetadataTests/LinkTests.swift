@@ -240,7 +240,7 @@ import Testing
             try expectEqual(MetadataRecord(decoding: record.encoded()), record)
         }
         let saved = try MetadataImage(
-            log: MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
+            log: MetadataRecord.snapshot(of: cluster.image, at: .init(offset: 1, term: 1))
         )
         expectEqual(saved.links.records, cluster.image.links.records)
         expectEqual(saved.links.copiedRules.owner(of: .acl(Self.acls[0])), Self.link.id)
@@ -291,7 +291,7 @@ import Testing
             try expectEqual(MetadataRecord(decoding: record.encoded()), record)
         }
         let saved = try MetadataImage(
-            log: MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
+            log: MetadataRecord.snapshot(of: cluster.image, at: .init(offset: 1, term: 1))
         )
         #expect(saved.links.promotions(of: kept) == [cancelled] && saved.links["move"] == kept)
         expectEqual(saved.links.releases(of: kept).count, 2)
@@ -303,7 +303,7 @@ import Testing
         expectEqual(run(.rememberBrokers(of: Self.link, brokers)), .invalidRequest)
         cluster.commit(cluster.controller.decide { $0.add([.featureLevel(.level4)]) })
         expectNil(run(.rememberBrokers(of: Self.link, brokers)))
-        let snapshot = MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
+        let snapshot = MetadataRecord.snapshot(of: cluster.image, at: .init(offset: 1, term: 1))
         let saved = try MetadataImage(log: snapshot.map { try .init(decoding: $0.encoded()) })
         expectEqual(saved.links.brokers(of: Self.link), brokers)
         var secured = Self.link

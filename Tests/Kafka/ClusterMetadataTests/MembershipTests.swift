@@ -58,7 +58,7 @@ import Testing
             BrokerManager.finishRemovals(members: GroupMembers(voters: [1, 2, 3]), in: &$0)
         }
 
-        let records = MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
+        let records = MetadataRecord.snapshot(of: cluster.image, at: .init(offset: 1, term: 1))
         let image = try MetadataImage(log: records)
         expectEqual(image.brokers.map(\.status), [.active, .active, .draining])
         expectEqual(image.removedNodes, [.init(id: 4, directoryID: Cluster.broker(4).directoryID)])

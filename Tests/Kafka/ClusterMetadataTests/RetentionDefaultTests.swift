@@ -63,7 +63,7 @@ import Testing
         declare(days: [90, 90, 90])
         declare(days: [nil, nil, nil])
         image = try MetadataImage(
-            log: MetadataRecord.snapshot(of: image, at: .init(index: 9, term: 1))
+            log: MetadataRecord.snapshot(of: image, at: .init(offset: 9, term: 1))
         )
         expectEqual(days(own: nil), 90)
         let before = image

@@ -90,7 +90,7 @@ import Testing
         cluster.alter([.credential(user: "former", Self.credential())])
         #expect(cluster.alter(Self.records).allSatisfy { $0 == .none })
         let image = try MetadataImage(
-            log: MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
+            log: MetadataRecord.snapshot(of: cluster.image, at: .init(offset: 1, term: 1))
         )
         expectEqual(image.securityRecords, cluster.image.securityRecords)
         expectEqual(image.securityRecordCount, 8)

@@ -4,7 +4,7 @@ import TestSupport
 import Testing
 
 @Suite struct SnapshotTests {
-    private static let position = MetadataSnapshot.Position(index: 77, term: 3)
+    private static let position = MetadataSnapshot.Position(offset: 77, term: 3)
 
     private func pieces(_ image: MetadataImage) -> [ByteSlice] {
         var writer = MetadataSnapshotWriter(image, at: Self.position)
@@ -124,7 +124,7 @@ import Testing
         #expect(throws: MetadataSnapshotError.order(expected: end, found: end - 1)) {
             try restore(pieces + [pieces[pieces.count - 1]])
         }
-        var other = MetadataSnapshotWriter(cluster.image, at: .init(index: 78, term: 3))
+        var other = MetadataSnapshotWriter(cluster.image, at: .init(offset: 78, term: 3))
         _ = other.next()
         let next = other.next()
         let second = try unwrap(next)

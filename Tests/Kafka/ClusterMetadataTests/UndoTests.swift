@@ -46,7 +46,7 @@ import Testing
         let decoded = try cluster.log.map { try MetadataRecord(decoding: $0.encoded()) }
         try expectEqual(MetadataImage(log: decoded).fingerprint, cluster.image.fingerprint)
         let restored = try MetadataImage(
-            log: MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
+            log: MetadataRecord.snapshot(of: cluster.image, at: .init(offset: 1, term: 1))
         )
         expectEqual(restored.fingerprint, cluster.image.fingerprint)
         expectEqual(restored.undo.all, cluster.image.undo.all)
@@ -273,7 +273,7 @@ import Testing
         cluster.run(.undo(.begin(act: 1, name: "t")))
         cluster.run(.undo(.deferMarker(act: 1, Self.marker(of: 8))))
         try checkReplay()
-        let snapshot = MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
+        let snapshot = MetadataRecord.snapshot(of: cluster.image, at: .init(offset: 1, term: 1))
         let restored = try MetadataImage(log: snapshot).undo.deferredMarkers(of: 1)
         expectEqual(restored, [7, 8].map(Self.marker))
         cluster.run(.undo(.finish(act: 1, markers: 1)))

@@ -88,7 +88,7 @@ import Testing
         expectEqual(cluster.activity.reason, "node 3 is down, and counts as lost in 30 seconds")
         expectEqual(cluster.play().count, 3)
         // The next leader has only the metadata.
-        let records = MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
+        let records = MetadataRecord.snapshot(of: cluster.image, at: .init(offset: 1, term: 1))
         cluster.controller.reset(to: try MetadataImage(log: records))
         var healed = cluster
         healed.finishMoves()

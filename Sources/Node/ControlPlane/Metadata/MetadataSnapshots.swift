@@ -16,7 +16,7 @@ enum MetadataSnapshots {
         let attempt = await metadata.decide(
             { controller in
                 let position = MetadataSnapshot.Position(
-                    index: UInt64(metadata.appliedEnd.rawValue),
+                    offset: UInt64(metadata.appliedEnd.rawValue),
                     term: UInt64(max(0, metadata.partition?.leaderEpoch ?? 0).rawValue)
                 )
                 return Decision(

@@ -166,7 +166,7 @@ extension MetadataResult {
 extension MetadataImage {
     /// Everything an image holds, as the bytes of its snapshot.
     var fingerprint: [[UInt8]] {
-        var writer = MetadataSnapshotWriter(self, at: .init(index: 0, term: 0))
+        var writer = MetadataSnapshotWriter(self, at: .init(offset: 0, term: 0))
         var pieces: [[UInt8]] = []
         while let piece = writer.next() { pieces.append(piece.array) }
         return pieces

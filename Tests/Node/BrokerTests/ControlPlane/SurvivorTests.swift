@@ -179,7 +179,7 @@ import Testing
         try produce(3, cluster)
         let image = cluster.machine(3).image
         let copy = try MetadataImage(
-            log: MetadataRecord.snapshot(of: image, at: .init(index: 1, term: 1))
+            log: MetadataRecord.snapshot(of: image, at: .init(offset: 1, term: 1))
         )
         expectEqual(copy.topic("t")?.partitions[0].assignment.election?.stale, [1, 2])
         try start(1, 2, in: cluster)
