@@ -26,17 +26,11 @@ import Synchronization
 /// | `/admin/undo/restore`, `…/purge` | POST | Describe; the node checks the topic or group |
 package final class AdminRoutes: Sendable {
     private enum Route {
-        case live, metrics, members, partitions, health, cachedWrites
-        case report(ClusterReport)
+        case live
         case ready(withReplicas: Bool)
-        case recoveryPoints, takeRecoveryPoint, takeOverBucket
-        case verifyRecoveryPoint(String, Int32)
-        case transfer(String, Int32, Int32)
-        case survivors, startChecks
-        case elect(String, Int32, Int32, isUnclean: Bool)
-        case replace(Int32)
-        case remove(Int32)
-        case drain(Int32, Bool)
+        case query(ClusterQuery)
+        case change(ClusterChange)
+        case report(ClusterReport)
         case link(LinkRoute)
         case undo(UndoRoute)
         case balancer(BalancerRoute)
@@ -45,13 +39,8 @@ package final class AdminRoutes: Sendable {
         var needs: AclOperation? {
             switch self {
             case .live, .ready: nil
-            case .verifyRecoveryPoint, .takeOverBucket: .alter
-            case .metrics, .members, .partitions, .health, .survivors, .recoveryPoints,
-                .cachedWrites, .report:
-                .describe
-            case .transfer, .elect, .replace, .remove, .drain, .takeRecoveryPoint: .alter
-            case .link(.change), .balancer(.pin): .alter
-            case .link(.list), .link(.status), .link(.compare), .undo, .startChecks, .balancer:
+            case .change, .link(.change), .balancer(.pin): .alter
+            case .query, .report, .link(.list), .link(.status), .link(.compare), .undo, .balancer:
                 .describe
             }
         }
@@ -66,7 +55,8 @@ package final class AdminRoutes: Sendable {
 
         var waitsForStore: Bool {
             switch self {
-            case .recoveryPoints, .takeRecoveryPoint, .verifyRecoveryPoint, .takeOverBucket: true
+            case .query(.recoveryPoints), .change(.takeRecoveryPoint): true
+            case .change(.verifyRecoveryPoint), .change(.takeOverBucket): true
             case .link(.change), .link(.compare), .undo, .balancer: true
             default: false
             }
@@ -75,8 +65,10 @@ package final class AdminRoutes: Sendable {
         /// The resource that the route changes, for the audit log.
         var resource: String {
             switch self {
-            case .transfer(let topic, _, _), .elect(let topic, _, _, _): "topic:\(topic)"
-            case .replace(let node), .remove(let node), .drain(let node, _): "node:\(node)"
+            case .change(.transfer(let topic, _, _)), .change(.elect(let topic, _, _, _)):
+                "topic:\(topic)"
+            case .change(.replace(let id)), .change(.remove(let id)), .change(.drain(let id, _)):
+                "node:\(id)"
             case .balancer(.pin(let topic, _)): "topic:\(topic)"
             case .link(.change(let name, _)): "link:\(name)"
             default: "cluster:\(ResourceType.clusterName)"
@@ -97,14 +89,16 @@ package final class AdminRoutes: Sendable {
     private static let fixed: [(path: String, route: Route)] =
         [
             ("/livez", .live), ("/readyz", .ready(withReplicas: false)),
-            ("/readyz/replicas", .ready(withReplicas: true)), ("/metrics", .metrics),
-            ("/admin/cluster/members", .members), ("/admin/cluster/partitions", .partitions),
-            ("/admin/cluster/start-checks", .startChecks),
-            ("/admin/cluster/survivors", .survivors),
-            ("/admin/cluster/cached-writes", .cachedWrites),
-            ("/admin/cluster/health", .health), ("/admin/cluster/recovery-points", .recoveryPoints),
-            ("/admin/cluster/recovery-point", .takeRecoveryPoint),
-            ("/admin/cluster/take-over-bucket", .takeOverBucket),
+            ("/readyz/replicas", .ready(withReplicas: true)), ("/metrics", .query(.metrics)),
+            ("/admin/cluster/members", .query(.members)),
+            ("/admin/cluster/partitions", .query(.partitions)),
+            ("/admin/cluster/start-checks", .query(.startChecks)),
+            ("/admin/cluster/survivors", .query(.survivors)),
+            ("/admin/cluster/cached-writes", .query(.cachedWrites)),
+            ("/admin/cluster/health", .query(.health)),
+            ("/admin/cluster/recovery-points", .query(.recoveryPoints)),
+            ("/admin/cluster/recovery-point", .change(.takeRecoveryPoint)),
+            ("/admin/cluster/take-over-bucket", .change(.takeOverBucket)),
         ] + UndoRoute.allCases.map { ($0.adminPath, .undo($0)) } + reports
     private static let reports: [(path: String, route: Route)] = ClusterReport.allCases.map {
         ("/admin/cluster/\($0.rawValue)", .report($0))
@@ -113,16 +107,22 @@ package final class AdminRoutes: Sendable {
     private static let verifyPath = verifyPrefix + "{id}/{position}"
     private static let partitionSuffix = "/{topic}/{partition}/{to_node}"
     private static let ofPartition:
-        [(prefix: String, route: @Sendable (String, Int32, Int32) -> Route)] = [
-            ("/admin/cluster/transfer-leader", { .transfer($0, $1, $2) }),
-            ("/admin/cluster/elect-survivor", { .elect($0, $1, $2, isUnclean: false) }),
-            ("/admin/cluster/elect-unclean", { .elect($0, $1, $2, isUnclean: true) }),
+        [(prefix: String, route: @Sendable (String, Int32, Int32) -> ClusterChange)] = [
+            ("/admin/cluster/transfer-leader", { .transfer(topic: $0, partition: $1, to: $2) }),
+            (
+                "/admin/cluster/elect-survivor",
+                { .elect(topic: $0, partition: $1, to: $2, isUnclean: false) }
+            ),
+            (
+                "/admin/cluster/elect-unclean",
+                { .elect(topic: $0, partition: $1, to: $2, isUnclean: true) }
+            ),
         ]
-    private static let ofNode: [(prefix: String, route: @Sendable (Int32) -> Route)] = [
-        ("/admin/cluster/replace-node/", { .replace($0) }),
-        ("/admin/cluster/remove-node/", { .remove($0) }),
-        ("/admin/cluster/drain-node/", { .drain($0, true) }),
-        ("/admin/cluster/undrain-node/", { .drain($0, false) }),
+    private static let ofNode: [(prefix: String, route: @Sendable (Int32) -> ClusterChange)] = [
+        ("/admin/cluster/replace-node/", { .replace(node: $0) }),
+        ("/admin/cluster/remove-node/", { .remove(node: $0) }),
+        ("/admin/cluster/drain-node/", { .drain(node: $0, isDraining: true) }),
+        ("/admin/cluster/undrain-node/", { .drain(node: $0, isDraining: false) }),
     ]
 
     private static let notServing = AdminResponse.error(503, "the node is starting or stopping")
@@ -296,170 +296,43 @@ package final class AdminRoutes: Sendable {
                 "\(caller.identity.principal) needs an ACL that allows \(needed) on the cluster"
             return .now(.error(403, message))
         }
-        return Self.ask(node, route, request, caller) { response in
-            // Audited for every status, because a change that timed out may still take effect.
-            let detail = "status \(response.status)"
-            audit?.changed(caller.identity, request: name, resource: route.resource, detail: detail)
-            return { response }
+        let ask: @Sendable () async -> @Sendable () -> AdminResponse = {
+            await Self.ask(node, route, request, caller) { response in
+                // Audited for every status, because a change that timed out may still take effect.
+                let (resource, detail) = (route.resource, "status \(response.status)")
+                audit?.changed(caller.identity, request: name, resource: resource, detail: detail)
+            }
         }
+        return route.waitsForStore ? .askingStore(ask) : .asking(ask)
     }
 
-    /// `audited` gets the response to a change, even if the client no longer waits for it.
+    /// `audit` gets the response to a change, even if the client no longer waits for it.
     private static func ask(
-        _ published: Published,
+        _ node: Published,
         _ route: Route,
         _ request: AdminRequest,
         _ caller: AdminCaller,
-        audited: @escaping @Sendable (AdminResponse) -> @Sendable () -> AdminResponse
-    ) -> AdminOutcome {
-        let (node, body) = (published.view, request.body)
-        return switch route {
-        case .live: .now(.plain("live\n"))
-        case .link(let link):
-            if case .change = link {
-                .askingStore { audited(await respond(published.links, link, body, caller)) }
-            } else if route.waitsForStore {
-                .askingStore {
-                    let response = await respond(published.links, link, body, caller)
-                    return { response }
-                }
-            } else {
-                .asking {
-                    let response = await respond(published.links, link, body, caller)
-                    return { response }
-                }
-            }
-        case .undo(let undo):
-            .askingStore {
-                let response = await respond(published.undo, undo, request, caller)
-                return { response }
-            }
-        case .balancer(let asked):
-            .askingStore {
-                guard let balancer = published.balancer else { return { notServing } }
-                let response = await asked.response(from: balancer, to: caller)
-                if route.isPosted { return audited(response) }
-                return { response }
-            }
-        case .report(let report):
-            .asking {
-                let response = await respond(published.reports, report, request, caller)
-                return { response }
-            }
+        audit: (AdminResponse) -> Void
+    ) async -> @Sendable () -> AdminResponse {
+        let response: AdminResponse
+        switch route {
+        case .live: response = .plain("live\n")
         case .ready(let withReplicas):
-            .asking {
-                let readiness =
-                    withReplicas ? await node.replicaReadiness() : await node.readiness()
-                return {
-                    switch readiness {
-                    case .ready: .plain("ready\n")
-                    case .notReady(let reason): .error(503, reason)
-                    }
-                }
+            switch withReplicas ? await node.view.replicaReadiness() : await node.view.readiness() {
+            case .ready: response = .plain("ready\n")
+            case .notReady(let reason): response = .error(503, reason)
             }
-        case .metrics:
-            .asking {
-                await node.sampleMetrics()
-                return {
-                    AdminResponse(
-                        status: 200,
-                        contentType: MetricsRegistry.contentType,
-                        body: caller.visible(metrics: node.metrics.prometheusText())
-                    )
-                }
-            }
-        case .members:
-            .asking {
-                let members = await node.members()
-                return { .json(members.json) }
-            }
-        case .partitions:
-            .asking {
-                let partitions = await node.partitions()
-                return {
-                    let visible = partitions.filter { caller.mayDescribe(topic: $0.topic) }
-                    return .json(.object(["partitions": .array(visible.map(\.json))]))
-                }
-            }
-        case .health:
-            .asking {
-                let health = await node.health()
-                return { .json(health.json(for: caller)) }
-            }
-        case .cachedWrites:
-            .asking {
-                let partitions = await node.health().cachedWrites
-                return {
-                    let visible = partitions.filter { caller.mayDescribe(topic: $0.topic) }
-                    return .json(.object(["partitions": .array(visible.map(\.json))]))
-                }
-            }
-        case .recoveryPoints:
-            .askingStore {
-                let listing = await node.recoveryPoints()
-                return { listing.response(to: caller) }
-            }
-        case .takeRecoveryPoint:
-            .askingStore {
-                let outcome = await node.takeRecoveryPoint()
-                return audited(outcome.response(to: caller))
-            }
-        case .verifyRecoveryPoint(let id, let position):
-            .askingStore {
-                let outcome = await node.verifyRecoveryPoint(id, from: Int(position))
-                return audited(outcome.response(to: caller))
-            }
-        case .takeOverBucket: .askingStore { audited(await node.takeOverBucket().response) }
-        case .transfer(let topic, let partition, let to):
-            .asking {
-                let outcome = await node.transferLeadership(
-                    topic: topic,
-                    partition: partition,
-                    to: to
-                )
-                return audited(outcome.response(topic: topic, partition: partition, to: to))
-            }
-        case .startChecks:
-            .asking {
-                let checks = await node.startChecks().sorted { $0.key < $1.key }
-                return {
-                    .json(.object(["nodes": .array(checks.map { $1.json(of: $0, for: caller) })]))
-                }
-            }
-        case .survivors:
-            .asking {
-                let plans = await node.survivorPlans()
-                return {
-                    let visible = plans.filter { caller.mayDescribe(topic: $0.topic) }
-                    return .json(.object(["partitions": .array(visible.map(\.json))]))
-                }
-            }
-        case .elect(let topic, let partition, let to, let isUnclean):
-            .asking {
-                let outcome = await node.electSurvivor(
-                    topic: topic,
-                    partition: partition,
-                    node: to,
-                    isUnclean: isUnclean
-                )
-                return audited(outcome.response(topic: topic, partition: partition, to: to))
-            }
-        case .replace(let id):
-            .asking {
-                let outcome = await node.replaceNode(id)
-                return audited(outcome.response(of: id, "may_be_replaced"))
-            }
-        case .drain(let id, let isDraining):
-            .asking {
-                let outcome = await node.setDraining(isDraining, of: id)
-                return audited(outcome.response(of: id, isDraining ? "draining" : "active"))
-            }
-        case .remove(let id):
-            .asking {
-                let outcome = await node.removeNode(id)
-                return audited(outcome.response(of: id, "removed"))
-            }
+        case .query(let query): return await query.ask(node.view, for: caller)
+        case .change(let change): response = await change.response(from: node.view, to: caller)
+        case .report(let report): response = await respond(node.reports, report, request, caller)
+        case .link(let link): response = await respond(node.links, link, request.body, caller)
+        case .undo(let undo): response = await respond(node.undo, undo, request, caller)
+        case .balancer(let asked):
+            guard let balancer = node.balancer else { return { notServing } }
+            response = await asked.response(from: balancer, to: caller)
         }
+        if route.needs == .alter { audit(response) }
+        return { response }
     }
 
     private static func respond(
@@ -525,7 +398,7 @@ package final class AdminRoutes: Sendable {
         if path.hasPrefix(verifyPrefix) { return verification(path) }
         if let (prefix, route) = ofNode.first(where: { path.hasPrefix($0.prefix) }) {
             let text = path.dropFirst(prefix.count)
-            return number(text).map { .success(route($0)) } ?? .failure(bad("node", text))
+            return number(text).map { .success(.change(route($0))) } ?? .failure(bad("node", text))
         }
         guard
             let (prefix, route) = ofPartition.first(where: {
@@ -545,7 +418,7 @@ package final class AdminRoutes: Sendable {
             return .failure(bad("partition", names.dropFirst().first ?? ""))
         }
         guard let node = numbers[1] else { return .failure(bad("to_node", names.last ?? "")) }
-        return .success(route(String(topic), partition, node))
+        return .success(.change(route(String(topic), partition, node)))
     }
 
     private static func verification(_ path: String) -> Result<Route, RouteError> {
@@ -554,7 +427,7 @@ package final class AdminRoutes: Sendable {
             return .failure(RouteError(response: .error(400, "\(path) is not \(verifyPath)")))
         }
         guard let position = number(names[1]) else { return .failure(bad("position", names[1])) }
-        return .success(.verifyRecoveryPoint(String(names[0]), position))
+        return .success(.change(.verifyRecoveryPoint(String(names[0]), position: position)))
     }
 
     private static func number(_ text: Substring) -> Int32? {

@@ -253,21 +253,18 @@ struct HealthGroup {
                 remedy: "check the network between their nodes; `chronik cluster elect --dry-run`"
                     + " shows which can go on from a survivor"
             )
-        case .objectStore, .link, .unexplained:
-            if case .oneReplica(let topic, let nodes)? = visible.first {
-                return Summary(
-                    kind: issues[0].kind,
-                    message: Self.sentence(issues, visible: visible),
-                    remedy: ClusterHealth.replicationRemedy(topic: topic, nodes: nodes),
-                    covers: { _ in true }
-                )
-            }
-            return Summary(
-                kind: issues[0].kind,
-                message: Self.sentence(issues, visible: visible),
-                covers: { _ in true }
-            )
+        case .objectStore, .link, .unexplained: return summaryOfIssues(visible: visible)
         }
+    }
+
+    /// The summary of a group whose cause says no more than its issues.
+    private func summaryOfIssues(visible: [Issue]) -> Summary {
+        let message = Self.sentence(issues, visible: visible)
+        var summary = Summary(kind: issues[0].kind, message: message, covers: { _ in true })
+        if case .oneReplica(let topic, let nodes)? = visible.first {
+            summary.remedy = ClusterHealth.replicationRemedy(topic: topic, nodes: nodes)
+        }
+        return summary
     }
 
     /// One sentence for issues that share a predicate or a text.
@@ -349,7 +346,10 @@ extension ClusterHealth.Issue {
         }
     }
 
-    /// Every release begins the conditions of a link with "link NAME: ".
+    /// The link that a condition is about.
+    ///
+    /// A node reports a condition as a kind and a text only. In every release, a link's text begins
+    /// with "link NAME: ".
     fileprivate var link: String? {
         guard case .condition(_, let kind, let text) = self, kind.hasPrefix("link_"),
             text.hasPrefix("link ")

@@ -40,11 +40,11 @@ enum ChronikServer {
             DirectoryOwner.adopt(of: command.configuration.dataDirectory)
             RestoreTool.run(command)
         case .standalone(let configuration, let warnings):
-            startLogging(configuration, warnings)
+            prepareProcess(configuration, warnings)
             run(configuration, NodeSettings.make(configuration))
         case .cluster(let configuration, let warnings):
             let server = configuration.server
-            startLogging(server, warnings)
+            prepareProcess(server, warnings)
             do {
                 let settings = try NodeSettings.make(configuration)
                 let terms = try DryStart.PeerTerms(configuration)
@@ -68,8 +68,9 @@ enum ChronikServer {
         )
     }
 
-    private static func startLogging(_ configuration: ServerConfiguration, _ warnings: [String]) {
-        // The log's queue is the first thread.
+    /// Sets the process's environment and signals, and starts its log.
+    private static func prepareProcess(_ configuration: ServerConfiguration, _ warnings: [String]) {
+        // The environment may change only before the log's queue starts a second thread.
         JavaOptions.adoptKerberosConfiguration()
         // A log collector that is gone must not end the process, even at its first line.
         signal(SIGPIPE, SIG_IGN)
@@ -93,18 +94,8 @@ enum ChronikServer {
         _exit(code)
     }
 
-    /// Runs until SIGTERM or SIGINT.
-    private static func run(
-        _ configuration: ServerConfiguration,
-        _ settings: Node.Settings,
-        securedBy security: NodeSecurity? = nil,
-        terms: DryStart.PeerTerms? = nil
-    ) -> Never {
-        var settings = settings
-        let privacy = DataPrivacy(dataDirectory: configuration.dataDirectory)
-        settings.credentialProtection = privacy
-        // One core is left to the thread that writes the log: each further loop costs wake-ups.
-        let loopCount = configuration.eventLoops ?? max(1, RealPlatform.processorCount - 1)
+    /// Raises the limit of open files, and gives clients and segments their shares of it.
+    private static func divideFileLimit(in settings: inout Node.Settings) {
         let files = RealPlatform.raiseFileLimit()
         // The other half is for the other nodes, the admin server, the log and segments.
         settings.broker.connectionFiles = files / 2
@@ -120,6 +111,21 @@ enum ChronikServer {
             settings.broker.maxOpenSegmentFiles,
             max(1, files / 16)
         )
+    }
+
+    /// Runs until SIGTERM or SIGINT.
+    private static func run(
+        _ configuration: ServerConfiguration,
+        _ settings: Node.Settings,
+        securedBy security: NodeSecurity? = nil,
+        terms: DryStart.PeerTerms? = nil
+    ) -> Never {
+        var settings = settings
+        let privacy = DataPrivacy(dataDirectory: configuration.dataDirectory)
+        settings.credentialProtection = privacy
+        // One core is left to the thread that writes the log: each further loop costs wake-ups.
+        let loopCount = configuration.eventLoops ?? max(1, RealPlatform.processorCount - 1)
+        divideFileLimit(in: &settings)
         let platform = RealPlatform(loopCount: loopCount)
         do {
             try ListenerCertificates.load(
@@ -131,18 +137,13 @@ enum ChronikServer {
             settings.bootstrapUser = try configuration.readBootstrapUser().map {
                 BootstrapUser(name: $0.name, password: $0.password, on: platform)
             }
-            let users = try configuration.firstUsers()
-            if !users.isEmpty {
-                settings.firstUsers = FirstUsers(
-                    users.map { BootstrapUser(name: $0.name, password: $0.password, on: platform) }
-                )
+            let users = try configuration.firstUsers().map {
+                BootstrapUser(name: $0.name, password: $0.password, on: platform)
             }
+            if !users.isEmpty { settings.firstUsers = FirstUsers(users) }
+            let environment = ProcessEnvironment.variables()
             settings.links.credentials = configuration.links.credentialsDirectory.map {
-                LinkCredentialFiles(
-                    directory: $0,
-                    environment: ProcessEnvironment.variables(),
-                    on: platform
-                )
+                LinkCredentialFiles(directory: $0, environment: environment, on: platform)
             }
             settings.tokenValidator = try TokenValidators.make(configuration, on: platform)
             settings.ticketAcceptors = try TicketAcceptors.make(

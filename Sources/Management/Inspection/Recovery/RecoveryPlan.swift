@@ -69,21 +69,13 @@ package struct RecoveryPlan {
             )
         }
         try Self.check(states, image)
-        var checksum: UInt32 = resetsLostPartitions ? 1 : 0
-        for state in states {
-            // Skips the state's own checksum, which would make every CRC the same.
-            checksum = state.encoded().dropFirst(4).withUnsafeBytes { [checksum] in
-                CRC32C.checksum($0, continuing: checksum)
-            }
-        }
+        let checksum = Self.checksum(of: states, resetsLostPartitions: resetsLostPartitions)
         id = String(String(UInt64(checksum) | 1 << 32, radix: 16).dropFirst())
         clusterID = states[0].clusterID
-        let survivors = Dictionary(
-            uniqueKeysWithValues: states.map {
-                let old = $0.directoryID
-                return ($0.nodeID, KafkaUUID(high: old.high, low: old.low &+ UInt64(checksum) &+ 1))
-            }
-        )
+        let survivors = states.reduce(into: [NodeID: KafkaUUID]()) { ids, state in
+            let old = state.directoryID
+            ids[state.nodeID] = KafkaUUID(high: old.high, low: old.low &+ UInt64(checksum) &+ 1)
+        }
         self.survivors = survivors
         lostNodes = image.brokers.map(\.id).filter { survivors[$0] == nil }
         metadataSource = source
@@ -124,6 +116,13 @@ package struct RecoveryPlan {
             throw InspectionError("the leader epochs are used up; restore a recovery point")
         }
         epoch = LeaderEpoch(Int32(term + Self.skippedTerms))
+    }
+
+    private static func checksum(of states: [SurvivorState], resetsLostPartitions: Bool) -> UInt32 {
+        states.reduce(resetsLostPartitions ? 1 : 0) { sum, state in
+            // Skips the state's own checksum, which would make every CRC the same.
+            state.encoded().dropFirst(4).withUnsafeBytes { CRC32C.checksum($0, continuing: sum) }
+        }
     }
 
     private static func check(

@@ -125,6 +125,19 @@ enum ConfigUpdate {
         return new == -1 || old >= 0 && new >= old
     }
 
+    private static func pathWarning(
+        for changes: [ConfigChange],
+        to resource: ConfigResource,
+        _ entries: [ConfigEntry]
+    ) -> String? {
+        let keys = [ReplicationPath.key, ReplicationPath.defaultKey]
+        guard let change = changes.last(where: { keys.contains($0.key) }) else { return nil }
+        return ReplicationPath.warning(
+            from: entries.last { $0.key == change.key }?.value,
+            to: resource.value(after: change, in: entries)
+        )
+    }
+
     static func run(_ changes: [ConfigChange], _ context: CommandContext) async throws {
         let resource = try ConfigResource(context.arguments)
         let cluster = try await context.connect()
@@ -149,15 +162,7 @@ enum ConfigUpdate {
         var undo: UndoHint?
         let client = BatchClient(context, cluster)
         let caching = await CachingRisk(after: changes, to: resource, entries, client)
-        let path = changes.last {
-            [ReplicationPath.key, ReplicationPath.defaultKey].contains($0.key)
-        }
-        let pathWarning = path.flatMap {
-            ReplicationPath.warning(
-                from: old[$0.key] ?? nil,
-                to: resource.value(after: $0, in: entries)
-            )
-        }
+        let pathWarning = pathWarning(for: changes, to: resource, entries)
         if isRisky || caching?.isInEffect == true || pathWarning != nil
             || context.arguments[Plan.dryRun]
         {

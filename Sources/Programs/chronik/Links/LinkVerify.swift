@@ -84,14 +84,24 @@ enum LinkVerify: Command {
             + (differences.obstacles.isEmpty ? [] : [row(of: differences)])
         context.output.print(differences.below(table.text, json: .array(rows)))
         differences.warn(context.output)
+        let accepted = context.arguments.all(Differences.accept)
+        try check(differing: differing, missing: missing, accepting: accepted)
+        if let refusal = differences.refusal("a cut-over would stop") { throw refusal }
+    }
+
+    /// Throws for topics whose records differ, or that the source no longer has.
+    private static func check(
+        differing: [String],
+        missing: [String],
+        accepting ids: [String]
+    ) throws {
         guard differing.isEmpty else {
             throw CommandError(
                 "the clusters differ in \(abridged(differing + missing))",
                 remedy: "to copy a mirrored topic anew, delete it here"
             )
         }
-        let accepted = context.arguments.all(Differences.accept)
-        missing.removeAll { accepted.contains("\(StateKind.topic.rawValue):\($0)") }
+        let missing = missing.filter { !ids.contains("\(StateKind.topic.rawValue):\($0)") }
         guard missing.isEmpty else {
             throw CommandError(
                 "the source no longer has \(abridged(missing))",
@@ -99,7 +109,6 @@ enum LinkVerify: Command {
                     "keep the records with `chronik link failover --topic`, or delete the topic here"
             )
         }
-        if let refusal = differences.refusal("a cut-over would stop") { throw refusal }
     }
 
     /// The JSON is an array of topics, so differences that stop get a last row, for the topic `*`.
