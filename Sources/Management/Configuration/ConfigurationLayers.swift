@@ -138,6 +138,9 @@ struct ConfigurationLayers {
     }
 
     /// Whether an error may be only the consequence of a refused value.
+    ///
+    /// The checks return only sentences, which name their keys. A wrong guess merely adds a line to
+    /// a refusal, or defers one to the next start.
     func followsFromRefusal(_ failure: String) -> Bool {
         let aboutListeners = ["listen.addr", "advertised.addr", "listener.security.protocol.map"]
         return refusedKeys.contains { failure.contains($0) }

@@ -73,6 +73,7 @@ struct ServiceError: CustomStringConvertible {
         case ("NotImplemented", _), (_, 501):
             return "the store must support conditional writes and ListObjectsV2; if it refuses "
                 + "CRC-32C checksums, set object.store.checksum.header to false"
+        // Stores share no code for an unsupported checksum, and this only chooses the advice.
         case (_, 400) where description.lowercased().contains("checksum"):
             return "set object.store.checksum.header to false"
         default: return "check object.store.endpoint and object.store.path.style"

@@ -11,8 +11,13 @@ struct AdminClient {
         /// Whether the same request may succeed once the cluster has settled.
         var isTransient: Bool { status == 503 || status == 504 }
 
-        /// Whether the node lacks the route, rather than what it names; all releases say it so.
+        // The admin API's errors have no code, so these two compare the text that released nodes send.
+
+        /// Whether the node lacks the route, rather than what it names.
         var isUnknownRoute: Bool { status == 404 && message.hasPrefix("no such path") }
+
+        /// Whether a node cannot be removed until its replicas that are kept for undo have moved.
+        var awaitsKeptReplicas: Bool { isTransient && message.contains("kept for undo") }
 
         var commandError: CommandError {
             switch status {

@@ -48,6 +48,13 @@ struct ConfigValues {
 
     let client: ClusterClient
 
+    /// Whether a Kafka broker refuses to describe another broker.
+    ///
+    /// Only the text distinguishes this from other reasons for INVALID_REQUEST.
+    private static func isAboutAnotherBroker(_ message: String?) -> Bool {
+        message?.hasPrefix("Unexpected broker id") == true
+    }
+
     /// A topic or broker that no longer exists has no values.
     func read(_ keys: [Key]) async throws(ClientError) -> [Key: Value] {
         var values: [Key: Value] = [:]
@@ -63,7 +70,7 @@ struct ConfigValues {
             for result in response.results {
                 let name = result.resourceName
                 guard let resource = Key.Resource(rawValue: result.resourceType) else { continue }
-                if result.errorMessage?.hasPrefix("Unexpected broker id") == true {
+                if Self.isAboutAnotherBroker(result.errorMessage) {
                     for key in batch[0] { values[key] = .unreachable }
                 }
                 if ErrorCode(rawValue: result.errorCode) == Self.absence(of: resource) { continue }
