@@ -301,6 +301,7 @@ package final class GroupCommitWAL: CommitDelaySource {
     }
 
     private func commit(_ group: inout [WALBatch]) {
+        precondition(!isPoisoned, "a commit of \(group.count) batches after a failed write or sync")
         switch writer.commit(group) {
         case .durable(let timing):
             let isShort = !writer.hasReserve { intake.withLock { $0.bytes } }
@@ -345,6 +346,11 @@ package final class GroupCommitWAL: CommitDelaySource {
     }
 
     private func publishDurable(_ group: [WALBatch], term: UInt64, nextNumber: UInt64) {
+        // Only this order lets recovery distinguish damage from a torn tail.
+        precondition(
+            nextNumber >= commitCount,
+            "the batches below \(nextNumber) are acknowledged after those below \(commitCount)"
+        )
         let now = clock.monotonicNanoseconds
         let wait = backlogMeter.withLock { meter in
             for batch in group {

@@ -47,6 +47,7 @@ package final class JournalDirectory: Sendable {
     /// Updates ``isShortOfSpace``, and returns whether the journals may grow; blocks.
     @discardableResult
     func checkSpace() -> Bool {
+        // Unknown space holds nothing back: the writes themselves report a full disk.
         let available = try? maker.files.availableBytes(maker.directory)
         let isShort = pendingBytes - configuration.reserveBytes / 2 > available ?? .max
         short.store(isShort, ordering: .relaxed)

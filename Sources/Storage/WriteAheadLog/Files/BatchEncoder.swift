@@ -24,6 +24,11 @@ struct BatchEncoder: ~Copyable {
         at offset: Int,
         positions: inout [[WALPosition]]
     ) throws(FileError) {
+        // A batch in another place than its header names would fail the checks of recovery.
+        precondition(
+            header.sequence == file.sequence && header.offset == offset,
+            "a batch for \(header.sequence):\(header.offset) is written to \(file.sequence):\(offset)"
+        )
         fileOffset = offset
         header.encode(into: buffer.start, fileChecksum: file.header.checksum)
         filled = BatchHeader.size

@@ -310,6 +310,7 @@ final class FileInventory: Sendable {
             state.free.append(name)
             return true
         }
+        // A free file that cannot be removed only takes space until the next start.
         if !keep { try? maker.files.remove(maker.path(name)) }
     }
 

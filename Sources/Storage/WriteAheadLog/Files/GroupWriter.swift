@@ -98,6 +98,10 @@ final class GroupWriter: @unchecked Sendable {
             return .failed(error)
         }
         if header.sequence != file.sequence { header = makeHeader(for: group, overlap: 0) }
+        precondition(
+            end + header.paddedLength <= file.capacity,
+            "\(header.paddedLength) bytes at \(end) pass the \(file.capacity) that are allocated"
+        )
         highestTerm = header.highestTerm
         var times = CommitTimes(began: clock.monotonicNanoseconds)
         do {
@@ -189,6 +193,7 @@ final class GroupWriter: @unchecked Sendable {
 
     private func descriptor(forBatch number: UInt64) -> WALFile? {
         while descriptors.count < OverlapPolicy.depth {
+            // Without a descriptor the group is committed alone, which needs none.
             guard let own = try? maker.reopen(file) else { return nil }
             descriptors.append(own)
         }
@@ -281,6 +286,7 @@ final class GroupWriter: @unchecked Sendable {
         inventory.wantNext()
         let missing = end + waiting() + configuration.reserveBytes - file.capacity
         guard missing > 0 else { return true }
+        // A commit that needs the space grows the file again, and reports the error.
         return (try? grow(by: max(missing, configuration.growthBytes))) != nil
     }
 
