@@ -171,6 +171,7 @@ package final class DirectoryInspection {
             let message = files.exists(propertiesPath) ? "is damaged" : "is missing"
             return [Finding(.damage, propertiesPath, "the file \(message)")]
         }
+        // `otherFindings` throws if the volume cannot be listed.
         if let marker = try? TopicsVolume(in: path, files: files).missingMarker(properties) {
             let message = "the file is missing; make sure that this is the node's own volume"
             return [Finding(.damage, marker, message)]

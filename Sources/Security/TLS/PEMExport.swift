@@ -34,6 +34,7 @@ final class PEMExport: Sendable {
         store.worker.execute(after: .seconds(1)) { [weak self] in
             guard let self else { return }
             let current = store.reread()
+            // After a failure the old export stays in use, and the next round tries again.
             guard current !== exported, let new = try? Self.files(of: current),
                 identity.replace(with: new.0), authorities.replace(with: new.1)
             else { return follow(exported) }

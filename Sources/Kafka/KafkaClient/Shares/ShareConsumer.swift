@@ -122,6 +122,7 @@ package final class ShareConsumer {
                     let session = try await session(with: leader, byLeader[leader] ?? [])
                     let deliveries = try await fetch(from: session, limit, wait: wait)
                     if deliveries.isEmpty { continue }
+                    // The records are locked for this member, so a failed refresh must not drop them.
                     if failure != nil { _ = try? await cluster.refresh([topic]) }
                     return deliveries
                 } catch {

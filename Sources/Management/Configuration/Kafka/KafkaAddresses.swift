@@ -64,6 +64,7 @@ struct KafkaAddresses {
     /// The voters of a dynamic quorum, which Bitnami's image gets as `ID@HOST:PORT:DIRECTORY-ID`.
     private func initialVoters(on machine: Machine) -> KafkaOnlyKey? {
         let file = keys.entry("initial.controllers.file")
+        // The key of an unreadable file stays unused, so it is reported as ignored.
         guard let key = file ?? keys.entry("initial.controllers"),
             let list = file == nil ? key.value : try? machine.readFile(key.value.unquoted)
         else { return nil }

@@ -134,6 +134,7 @@ private struct SourceSurvey {
             }
         }
         let names = topics.map(\.name)
+        // This is only advice, so a login without DescribeConfigs still gets the other findings.
         let values = try? await ConfigValues(client: source.cluster).read(names.flatMap(keys))
         let tiered = names.filter { keys(of: $0).contains { values?[$0]?.text == "true" } }
         guard !tiered.isEmpty else { return [] }

@@ -67,7 +67,8 @@ enum LinkCopyBack: Command {
         }
         try await PartitionTail.requireUnchanged(tails, in: here.cluster)
         let (moved, kept) = try await positions.carry(translations, to: source)
-        // Compares again, since the plan's differences are from before the copy.
+        // Compares again, since the plan's differences are from before the copy. If that fails,
+        // those are shown.
         if differences.isCompared, let left = try? await client.compare(isBack: true) {
             differences = try await Differences(in: left, with: nil, context)
             differences.add(schemas ?? [])

@@ -290,6 +290,7 @@ final class Promotion {
             let value = try await read()
             guard fence != nil, clock.monotonicNanoseconds >= nextReview, !isFinal(value)
             else { return value }
+            // A review only ends the wait early, and one that fails is repeated.
             let review = try? await review(seeksHidden: false)
             if wasBlocked, let review { try refuse(for: review) }
             wasBlocked = review?.refusal(mayWait: true) != nil

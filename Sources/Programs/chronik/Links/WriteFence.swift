@@ -80,6 +80,7 @@ struct WriteFence {
         }
         let deleted = ours.intersection(fences.map(\.denial))
         for broker in deleted.isEmpty ? [] : source.cluster.routes.brokers.keys.sorted() {
+            // The denials are deleted already; this only waits for the broker to show it.
             _ = try? await source.context.readBack {
                 try await AclList.all(in: source.cluster, at: .broker(broker))
             } until: {

@@ -35,6 +35,7 @@ struct CachingRisk {
             let after = Self(replicas: nil, client.context, value: new),
             after.text != Self(replicas: nil, client.context, value: old)?.text
         else { return nil }
+        // The risk is stated even if the number of replicas is unknown.
         let topic = try? await TopicQueries(client: client).topic(name)
         let replicas = topic?.replicaSets.map(\.replicaNodes.count).min()
         self.init(replicas: replicas, client.context, value: new)

@@ -87,6 +87,7 @@ struct HostParts: Sendable {
     /// Releases all resources after the host failed to open.
     func abandon() async {
         await transport?.stop()
+        // The caller reports why the host did not open; an unclosed log is read as after a crash.
         try? await log.wal.close()
         workers.stop()
         log.lock.release()

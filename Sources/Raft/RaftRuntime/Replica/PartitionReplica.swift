@@ -205,6 +205,7 @@ public final class PartitionReplica: @unchecked Sendable {
     /// commit makes it so.
     package func settleMembership() -> Bool {
         if node.commit >= members.settledFrom { return true }
+        // If the proposal is refused, the next call makes it again.
         if node.lastIndex < members.settledFrom { _ = try? propose(.empty) }
         return false
     }
@@ -286,6 +287,7 @@ public final class PartitionReplica: @unchecked Sendable {
         guard !node.isQuiescent else { return }
         if members.hasLearners {
             learnerPacer.sendEntries(from: &node)
+            // A refused promotion is proposed again at a later tick.
             if let change = learnerPacer.promotion(in: node) { _ = try? proposeChange(change) }
         }
         if node.role == .leader {

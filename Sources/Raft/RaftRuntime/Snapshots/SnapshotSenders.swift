@@ -123,6 +123,7 @@ final class SnapshotSenders: @unchecked Sendable {
         _ replica: PartitionReplica
     ) -> (metadata: SnapshotMetadata, source: any SnapshotSource)? {
         let applied = replica.node.applied
+        // A state machine may withhold its state. The transfer fails, and the core offers again.
         let opened = try? replica.stateMachine.openSnapshot(
             lastIndex: applied,
             lastTerm: replica.storage.term(at: applied)
