@@ -181,8 +181,9 @@ extension MirrorStatus {
 extension MirroredTopic {
     fileprivate var failure: String? {
         guard case .failed(let reason) = mirror.state else { return nil }
-        // Most reasons end with their own remedy.
-        let remedy = "; fail it over to use its records, or delete it here to have it copied anew"
-        return "topic \(topic.name) has failed: \(reason)" + (reason.contains(";") ? "" : remedy)
+        let remedy = "fail it over to use its records, or delete it here to have it copied anew"
+        let text =
+            FailureReason.hasRemedy(reason) ? reason : FailureReason.text(reason, remedy: remedy)
+        return "topic \(topic.name) has failed: \(text)"
     }
 }

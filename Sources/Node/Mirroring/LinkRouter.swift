@@ -328,7 +328,8 @@ final class LinkRouter: @unchecked Sendable {
             return nil
         }
         guard expected == .zero || topic.id == .zero || topic.id == expected else {
-            let reason = "\(MirrorFailure.recreation): its ID is \(topic.id), not \(expected)"
+            let reason =
+                "\(FailureReason.recreatedForPartition): its ID is \(topic.id), not \(expected)"
             suspect(mirror, of: MirrorFailure(.recreated, reason))
             return nil
         }

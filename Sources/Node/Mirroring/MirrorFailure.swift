@@ -19,16 +19,13 @@ package struct MirrorFailure: Error, Sendable, Equatable, CustomStringConvertibl
         case replaced
     }
 
-    /// The metadata stores a failure as text, in which a link recognizes this finding.
-    package static let recreation = "the source's topic was re-created"
-
     package let kind: Kind
-    /// The finding and, after a semicolon, the remedy.
+    /// A ``FailureReason`` with a remedy.
     package let description: String
 
     package init(_ kind: Kind, _ finding: String, remedy: String? = nil) {
         self.kind = kind
-        description = "\(finding); \(remedy ?? kind.remedy)"
+        description = FailureReason.text(finding, remedy: remedy ?? kind.remedy)
     }
 
     static func otherRecords(at offset: Offset) -> Self {
@@ -48,6 +45,26 @@ package struct MirrorFailure: Error, Sendable, Equatable, CustomStringConvertibl
             remedy: "raise delete.retention.ms at the source, then write the tombstone again and"
                 + " resume the topic, or delete it here to have it copied anew"
         )
+    }
+}
+
+/// Writes and reads the reason of a failed mirror: a finding and, after a semicolon, maybe a remedy.
+///
+/// The metadata stores only this text, also from older releases, so it has no code to compare.
+package enum FailureReason {
+    /// A re-created topic, as a partition's leader finds it.
+    static let recreatedForPartition = "the source's topic was re-created"
+    /// The same, as the metadata leader finds it.
+    package static let recreatedForTopic = "the source's topic was deleted and created again"
+
+    package static func text(_ finding: String, remedy: String) -> String {
+        "\(finding); \(remedy)"
+    }
+
+    package static func hasRemedy(_ reason: String) -> Bool { reason.contains(";") }
+
+    package static func isRecreation(_ reason: String) -> Bool {
+        [recreatedForPartition, recreatedForTopic].contains { reason.firstRange(of: $0) != nil }
     }
 }
 

@@ -1,6 +1,7 @@
 import ClusterMetadata
 import ControlPlane
 import KafkaWire
+import Mirroring
 import Platform
 
 /// On the metadata leader: turns the topics of an old primary into mirrors of the new one.
@@ -72,12 +73,12 @@ struct Rejoin: Sendable {
                     + "cluster has, delete the topic here, and register nothing here until the link "
                     + "has copied it anew"
                 : "it is tiered, so save the records that you need, and delete it here"
-            try await context.fail(old, because: "\(reason); \(remedy)")
+            try await context.fail(old, because: FailureReason.text(reason, remedy: remedy))
             return []
         }
         guard case .rejoining(_, _, mayMoveAside: true) = old.mirror.state else {
             let remedy = "rejoin again and have it moved aside, to the quarantine"
-            try await context.fail(old, because: "\(reason); \(remedy)")
+            try await context.fail(old, because: FailureReason.text(reason, remedy: remedy))
             return []
         }
         let configs = try await TopicConfigs.ofNew([new], for: link, at: source)[0].get()

@@ -152,6 +152,7 @@ struct DeliveryRules {
 
     private static let heldBackClause = "is held back until its outputs are mirrored"
 
+    /// A ``Difference`` has no field for its cause, so this looks for the clause of ``heldBack(_:)``.
     static func isHeldBack(_ difference: Difference) -> Bool {
         difference.kind == .deliveryState && difference.detail.firstRange(of: heldBackClause) != nil
     }

@@ -36,9 +36,6 @@ struct TopicRules {
         "delete.retention.ms", "max.compaction.lag.ms", "segment.ms",
     ]
 
-    /// Stored in the reasons of failed mirrors.
-    private static let recreation = "the source's topic was deleted and created again"
-
     let link: ClusterLink
     let image: MetadataImage
     let nodeID: NodeID
@@ -63,9 +60,7 @@ struct TopicRules {
             guard case .failed(let reason) = known.mirror.state,
                 listed[known.topic.name]?.id == known.mirror.sourceTopicID
             else { return false }
-            return [Self.recreation, MirrorFailure.recreation].contains {
-                reason.firstRange(of: $0) != nil
-            }
+            return FailureReason.isRecreation(reason)
         }
         let names = Set(own.map(\.topic.name))
         for topic in source where !names.contains(topic.name) && selects(topic.name) {
@@ -86,7 +81,7 @@ struct TopicRules {
     static func divergence(of ours: MirroredTopic, from theirs: SourceTopic) -> String? {
         let id = ours.mirror.sourceTopicID
         guard id != .zero, theirs.id != .zero, id != theirs.id else { return nil }
-        return "\(recreation): its id is \(theirs.id), not \(id)"
+        return "\(FailureReason.recreatedForTopic): its id is \(theirs.id), not \(id)"
     }
 
     /// The values to set on a topic that has these overrides, and the source's that are not copied.
