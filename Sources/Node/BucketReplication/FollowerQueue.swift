@@ -67,6 +67,12 @@ struct FollowerQueue {
     /// `window` must be the open one.
     mutating func hold(_ append: GroupAppend, in window: UInt64) {
         if windows.last?.number != window { windows.append(Window(number: window)) }
+        // The follower would confirm an object that lacks the append.
+        guard case .pending = windows[windows.count - 1].stage else {
+            preconditionFailure(
+                "an append of group \(append.group) joins the closed window \(window)"
+            )
+        }
         Self.add(append, to: &windows[windows.count - 1].appends[append.group, default: []])
         bytes += append.bytes
     }
@@ -97,6 +103,9 @@ struct FollowerQueue {
         switch event {
         case .uploaded(let notice): windows[position].stage = .uploaded(notice)
         case .delivered:
+            guard case .announced = windows[position].stage else {
+                preconditionFailure("window \(window) is delivered before it is announced")
+            }
             failures = 0
             windows[position].stage = .decided(.bucket)
         case .tooSmall: windows[position].stage = .decided(smallRoute)
@@ -124,6 +133,10 @@ struct FollowerQueue {
         guard case .decided(let route) = windows.first?.stage else { return nil }
         let appends = windows.removeFirst().sorted
         for append in appends { bytes -= append.bytes }
+        precondition(
+            windows.isEmpty ? bytes == 0 : bytes >= 0,
+            "\(windows.count) windows are counted as \(bytes) bytes"
+        )
         return (appends, route)
     }
 

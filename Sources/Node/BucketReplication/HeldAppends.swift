@@ -187,7 +187,8 @@ struct HeldAppends {
                 post(append, by: route, at: now, through: &outbox)
             }
         }
-        precondition(bytes >= 0, "\(-bytes) more bytes left than were held")
+        let queued = queues.values.reduce(0) { $0 + $1.bytes }
+        precondition(bytes == queued, "\(queued) held bytes are counted as \(bytes)")
         return queues[follower]?.takeNotices() ?? []
     }
 }

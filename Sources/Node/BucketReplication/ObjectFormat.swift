@@ -77,6 +77,10 @@ struct ObjectLayout: Sendable {
                 withUnsafeBytes(of: UInt32(entry.payload.count).bigEndian, write)
                 entry.payload.withUnsafeBytes(write)
             }
+            precondition(
+                output + GCMCipher.tagBytes == object.start + range.upperBound,
+                "the entries of the piece \(range) end at \(output - object.start)"
+            )
             cipher.finish(writingTagTo: output)
         }
         return object.slice(0..<size)

@@ -77,7 +77,10 @@ final class WindowSender: Sendable {
     }
 
     private func close(_ window: UInt64) {
-        guard let parts = state.withLock({ $0.held.close(window) }), let store else { return }
+        guard let parts = state.withLock({ $0.held.close(window) }) else { return }
+        guard let store else {
+            preconditionFailure("window \(window) holds appends without a store")
+        }
         Task.immediate(executorPreference: loop) { [self] in
             var events = [WindowEvent](repeating: .tooSmall, count: parts.count)
             do throws(TransferFailure) {

@@ -183,6 +183,7 @@ private final class Wire: RaftTransport {
         expectEqual(held.totals.lastFallback?.reason, "down")
         now += .seconds(60)
         try fill(window...window + 2)
+        note(of: window)
         note(.delivered, of: window)
         note(.failed(reason: "slow"), of: window + 1)
         expectEqual(takeSent(), [[window + 1]])

@@ -21,7 +21,10 @@ final class LoginMemory: Sendable {
         return false
     }
 
-    func release(_ bytes: Int) { held.subtract(bytes, ordering: .relaxed) }
+    func release(_ bytes: Int) {
+        let left = held.subtract(bytes, ordering: .relaxed).newValue
+        precondition(left >= 0, "logins release \(-left) bytes more than they reserved")
+    }
 }
 
 /// Why a login ends its connection.

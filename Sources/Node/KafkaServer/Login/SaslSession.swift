@@ -138,6 +138,10 @@ final class SaslSession {
     }
 
     private func begin(_ new: SaslLogin.Success) {
+        precondition(
+            login?.principal ?? new.principal == new.principal,
+            "the session of \(client.identity.principal) is renewed as \(new.principal)"
+        )
         authenticator.metrics.count(login == nil ? .authenticated : .reauthenticated, new.mechanism)
         login = new
         let mechanism = new.mechanism.rawValue

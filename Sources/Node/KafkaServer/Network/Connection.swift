@@ -174,7 +174,13 @@ actor Connection: LoopActor, ResponseOwner {
         response.isAdmitted = isAdmitted
         response.usage = usage
         response.cache = cache
-        if firstSlot < slots.count { response.turn = .later }
+        if firstSlot < slots.count {
+            precondition(
+                api == activeAPI && RequestRouter.isPipelined(api),
+                "a request of API \(api) starts while one of API \(activeAPI) is in progress"
+            )
+            response.turn = .later
+        }
         slots.append(response)
         activeAPI = api
         inFlightBytes += frame.count
@@ -257,6 +263,10 @@ actor Connection: LoopActor, ResponseOwner {
             }
         }
         if firstSlot == slots.count {
+            precondition(
+                inFlightBytes == 0,
+                "\(inFlightBytes) bytes are in flight without a request"
+            )
             slots.removeAll(keepingCapacity: true)
             firstSlot = 0
         } else if firstSlot >= 64 {

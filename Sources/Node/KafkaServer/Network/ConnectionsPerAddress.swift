@@ -28,7 +28,12 @@ final class ConnectionsPerAddress: Sendable {
 
     func remove(_ client: ClientConnection) {
         let host = client.identity.host
-        counts.withLock { $0[host] = $0[host].flatMap { $0 > 1 ? $0 - 1 : nil } }
+        counts.withLock {
+            guard let count = $0[host] else {
+                preconditionFailure("\(host) has no connection to end")
+            }
+            $0[host] = count > 1 ? count - 1 : nil
+        }
     }
 
     /// Counts a connection, or returns the reason why it is refused.

@@ -123,6 +123,7 @@ final class FrameReader {
 
     private func consume(_ n: Int) {
         start += n
+        precondition(start <= end, "\(start - end) more bytes are consumed than were read")
         if start == end {
             start = 0
             end = 0

@@ -72,6 +72,10 @@ struct OutputQueue {
 
     /// Brings the node's budget up to date with the changes since the last call.
     mutating func updateBudget() {
+        precondition(
+            bytes >= queuedBytes + takenBytes,
+            "\(queuedBytes) bytes are queued and \(takenBytes) being written, of \(bytes) in all"
+        )
         let due = bytes < Self.leastCharge ? 0 : bytes
         guard due != charged else { return }
         budget.addResponses(due - charged)

@@ -173,6 +173,10 @@ package actor SocketServer: LoopActor {
     private func unregister(_ number: Int) {
         openCount -= 1
         connections[number] = nil
+        precondition(
+            openCount >= connections.count,
+            "\(connections.count) connections are counted as \(openCount)"
+        )
         connectionCount.set(connections.count)
     }
 

@@ -4,10 +4,9 @@ import Platform
 
 /// A response's slot in its connection's order, from the request's arrival until its outcome is
 /// known.
-///
-/// Confined to the loop of its connection.
 package final class PendingResponse: @unchecked Sendable {
-    // Unchecked: confined to its loop.
+    // Unchecked: the connection's loop changes it, as ``Connection/ended(_:)`` checks. The console
+    // reads its outcome on another thread, once it has ended.
     /// Whether all earlier requests of the connection have ended.
     package enum Turn {
         case first
@@ -53,6 +52,7 @@ package final class PendingResponse: @unchecked Sendable {
 
     /// Resets the object for the connection's next request; nothing else may refer to it.
     func reset(requestBytes: Int, arrived: MonotonicTime, owner: any ResponseOwner) {
+        precondition(self.owner == nil, "the response of a request in progress is reused")
         self.requestBytes = requestBytes
         self.arrived = arrived
         self.owner = owner

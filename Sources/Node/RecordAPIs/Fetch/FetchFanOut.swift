@@ -44,6 +44,7 @@ final class FetchFanOut: @unchecked Sendable {
 
     /// Performs a round; the watches that it sets report to `list`.
     func read(_ watching: ShardFetch.Watching, for list: ChangedPartitions) async {
+        loop.checkIsolated()
         // The caller's task does one part itself, so that a fetch from one loop needs no other.
         let own = due.count == 1 ? due[0] : due.first { $0.shard.loop === loop }
         let others = due.count - (own == nil ? 0 : 1)
@@ -73,5 +74,8 @@ final class FetchFanOut: @unchecked Sendable {
         due.removeAll(keepingCapacity: true)
     }
 
-    func end() { for part in byLoop { part?.end() } }
+    func end() {
+        precondition(due.isEmpty, "a fetch ends without the outcomes of \(due.count) shards")
+        for part in byLoop { part?.end() }
+    }
 }

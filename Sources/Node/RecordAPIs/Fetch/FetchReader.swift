@@ -99,6 +99,10 @@ struct FetchReader {
 
     /// Begins to read for a session whose fetch has begun; ``end()`` must follow before the next.
     mutating func begin(_ request: FetchRequest, in session: FetchSession) {
+        precondition(
+            results.found.isEmpty && resultBytes == 0,
+            "a fetch begins with \(results.found.count) results of the last one, of \(resultBytes) bytes"
+        )
         self.session = session
         maxBytes = min(max(0, Int(request.maxBytes)), fetchMaxBytes)
         minBytes = min(Int(request.minBytes), maxBytes)
@@ -121,6 +125,10 @@ struct FetchReader {
     /// Adds a result for each partition that has become due.
     private mutating func collectDue() {
         session.collectChanges()
+        precondition(
+            results.found.count <= session.due.count,
+            "\(results.found.count) results for \(session.due.count) due partitions"
+        )
         guard results.found.count < session.due.count else { return }
         countResults(session.due.count)
         results.found.reserveCapacity(session.due.count)

@@ -10,7 +10,7 @@ import Platform
 /// A partition is quiet while a read would find nothing new for the client, until its watch fires.
 /// All other partitions are due, and a fetch reads only those (decision 78).
 final class FetchSession: @unchecked Sendable {
-    // Unchecked: confined to the loop of its connection.
+    // Unchecked: only a task that is isolated to its ``FetchSessions`` actor uses it.
 
     struct Key: Hashable {
         let topic: String
@@ -190,6 +190,10 @@ final class FetchSession: @unchecked Sendable {
     /// After a metadata change all partitions are authorized and looked up again, but only the
     /// affected ones are read.
     func begin(_ terms: Terms, _ authorization: inout FetchAuthorization) {
+        precondition(
+            slots.count + freeSlots.count == entries.count,
+            "\(slots.count) used and \(freeSlots.count) free slots for \(entries.count) entries"
+        )
         isFetching = true
         collectChanges()
         let hasOtherTerms = terms != self.terms
@@ -206,6 +210,10 @@ final class FetchSession: @unchecked Sendable {
             let slot = due[index]
             let entry = self[slot]
             if entry.isQuiet || entry.isForgotten {
+                precondition(
+                    entry.isForgotten || entry.watch != 0,
+                    "partition \(keys[slot].index) in slot \(slot) is skipped without a watch"
+                )
                 self[slot].isListedAsDue = false
                 continue
             }
@@ -253,7 +261,10 @@ final class FetchSession: @unchecked Sendable {
     }
 
     /// Records that the watch is set on its partition.
-    func adopt(_ watch: PartitionWatch) { self[watch.slot].watch = watch.serial }
+    func adopt(_ watch: PartitionWatch) {
+        let earlier = exchange(&self[watch.slot].watch, with: watch.serial)
+        precondition(earlier == 0, "\(watch) replaces watch \(earlier), which is still set")
+    }
 
     /// Records a read; `isSteady` means that its outcome can change only when its partition
     /// changes.

@@ -64,6 +64,7 @@ package actor FetchSessions: LoopActor {
 
     /// Plans a fetch; one without a session uses `spare`, which must be empty.
     func open(_ request: FetchRequest, usesTopicIDs: Bool, spare: FetchSession) -> Opening {
+        precondition(spare.count == 0, "\(spare.count) partitions remain from an earlier fetch")
         let now = loop.clock.monotonic
         func planInFull(in session: FetchSession) -> FetchPlan {
             session.usesTopicIDs = usesTopicIDs
@@ -146,6 +147,10 @@ package actor FetchSessions: LoopActor {
     private func remove(_ id: Int32) {
         guard let session = sessions.removeValue(forKey: id) else { return }
         partitionCount -= session.size
+        precondition(
+            partitionCount >= 0 && (partitionCount == 0 || !sessions.isEmpty),
+            "\(sessions.count) fetch sessions are counted as \(partitionCount) partitions"
+        )
         session.close()
     }
 }

@@ -12,8 +12,7 @@ import Platform
 /// Splits a produce into calls to the shards of this node and to other leaders, and gathers the
 /// results.
 ///
-/// Confined to the loop that created it. It serves one produce after another; see
-/// ``AppendPlanPool``.
+/// It serves one produce after another; see ``AppendPlanPool``.
 final class AppendPlan: WaitingRequest, @unchecked Sendable {
     // Unchecked: confined to its loop.
     private enum Destination: Equatable {
@@ -58,7 +57,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
     private var version: Int16 = 0
     /// The decision of the ``ProduceGate``.
     private var isAdmitted = true
-    private let loop: EventLoop
+    let loop: EventLoop
     private let cache: MetadataCache
     private let loopCount: Int
     /// `nil` between produces, like `sender`.
@@ -336,6 +335,8 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
     }
 
     private func endCall() {
+        loop.checkIsolated()
+        precondition(pendingCalls > 0, "a call of a produce ends after all have")
         pendingCalls -= 1
         guard pendingCalls == 0 else { return }
         guard hasResult({ $0 != .none }), case .client(_, let response) = sender else {
@@ -424,6 +425,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
             }
             lastResponse.responses[topic].partitionResponses = responses
         }
+        precondition(next == targets.count, "\(targets.count) results for \(next) partitions")
         lastResponse.nodeEndpoints = LeaderHints.endpoints(at: addresses(), among: targets.indices)
         {
             targets[$0].result.leader

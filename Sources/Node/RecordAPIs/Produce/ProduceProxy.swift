@@ -230,6 +230,10 @@ private final class Lane {
     func give(back entry: Entry) {
         calls -= 1
         bytes -= entry.payload.count
+        precondition(
+            calls > 0 ? bytes >= 0 : calls == 0 && bytes == 0,
+            "\(calls) forwarded produces are in flight with \(bytes) bytes"
+        )
     }
 }
 

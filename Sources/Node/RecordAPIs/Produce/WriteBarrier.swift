@@ -22,7 +22,7 @@ package final class WriteBarrier: Sendable {
 
     package init(cache: MetadataCache) {
         self.cache = cache
-        produces = cache.shards.map { _ in OpenProduces() }
+        produces = cache.shards.map { OpenProduces(on: $0.loop) }
     }
 
     /// True only if every produce that this node accepted for the topics is committed, and it
@@ -73,6 +73,7 @@ package final class WriteBarrier: Sendable {
 /// Counts the produces of one loop that have begun and have no response yet.
 final class OpenProduces: @unchecked Sendable {
     // Unchecked: confined to its loop.
+    private let loop: EventLoop
     private var generation = 0
     private var current = 0
     /// The number of open produces from earlier generations.
@@ -80,15 +81,25 @@ final class OpenProduces: @unchecked Sendable {
     /// When a super user last began a produce.
     var superUserAt = MonotonicTime.min
 
+    init(on loop: EventLoop) { self.loop = loop }
+
     /// Counts a produce, and returns the generation to pass to ``end(_:)``.
     func begin() -> Int {
+        loop.checkIsolated()
         current += 1
         return generation
     }
 
-    func end(_ begun: Int) { if begun == generation { current -= 1 } else { earlier -= 1 } }
+    func end(_ begun: Int) {
+        if begun == generation { current -= 1 } else { earlier -= 1 }
+        precondition(
+            current >= 0 && earlier >= 0,
+            "\(current) current and \(earlier) earlier produces"
+        )
+    }
 
     func beginGeneration() {
+        loop.checkIsolated()
         (earlier, current) = (earlier + current, 0)
         generation += 1
     }

@@ -61,6 +61,8 @@ struct DeadLetterRound: ~Copyable {
         }
         round.addMissing(before: end)
         round.finishBatch()
+        // The writer would repeat such a round forever.
+        precondition(ranges.isEmpty || !round.finished.isEmpty, "a round settles none of \(ranges)")
         return round.finished
     }
 
@@ -253,6 +255,13 @@ struct DeadLetterRound: ~Copyable {
         var full = format.emptyBatch()
         swap(&full, &builder)
         if full.count > 0 {
+            let lettered = current.settled.reduce(Int64(0)) {
+                $0 + ($1.outcome == .deadLettered ? $1.offsets.length : 0)
+            }
+            precondition(
+                lettered == Int64(full.count),
+                "a batch of \(full.count) dead letters settles \(lettered) records"
+            )
             current.batch = full.finish(compressedBy: format.compressor ?? Compressor(codec))
         }
         codec = .none

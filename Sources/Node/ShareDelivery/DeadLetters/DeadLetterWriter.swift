@@ -47,6 +47,7 @@ final class DeadLetterWriter: @unchecked Sendable {
     }
 
     func start() {
+        context.loop.checkIsolated()
         guard !isWriting, !owed().isEmpty else { return }
         isWriting = true
         Task(executorPreference: context.loop) { [owner] in
@@ -199,6 +200,7 @@ final class DeadLetterWriter: @unchecked Sendable {
     }
 
     private func commit(_ updates: [ShareUpdate]) async throws(ShareError) {
+        context.loop.checkIsolated()
         let error = await withUnsafeContinuation { continuation in
             owner.propose(updates) { continuation.resume(returning: $0) }
         }

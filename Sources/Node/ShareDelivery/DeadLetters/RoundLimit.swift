@@ -5,9 +5,13 @@ import Synchronization
 /// Limits how many of a node's writers hold records and letters in memory at once; first come,
 /// first served.
 final class RoundLimit: Sendable {
+    private let limit: Int
     private let state: Mutex<(free: Int, waiting: Queue<Signal>)>
 
-    init(_ count: Int) { state = Mutex((count, Queue())) }
+    init(_ limit: Int) {
+        self.limit = limit
+        state = Mutex((limit, Queue()))
+    }
 
     /// ``release()`` must follow.
     func acquire() async {
@@ -25,6 +29,7 @@ final class RoundLimit: Sendable {
 
     func release() {
         let next: Signal? = state.withLock {
+            precondition($0.free < limit, "a round ends while all \(limit) are free")
             if $0.waiting.isEmpty { $0.free += 1 }
             return $0.waiting.popFirst()
         }

@@ -5,8 +5,7 @@ import Partitions
 import Platform
 
 /// The share groups of a partition that this node leads.
-final class LedPartition: @unchecked Sendable {
-    // Unchecked: confined to the partition's loop.
+final class LedPartition {
     let partition: Partition
     private let leaderEpoch: LeaderEpoch
     private let context: ShareContext
@@ -41,6 +40,11 @@ final class LedPartition: @unchecked Sendable {
         let new = SharePartition(group, progress, in: partition, leaderEpoch: leaderEpoch, context)
         byGroup[group] = new
         active.append(new)
+        // Two queues of one group would deliver the same records.
+        precondition(
+            active.count == byGroup.count,
+            "\(active.count) queues serve \(byGroup.count) share groups in \(partition.id)"
+        )
         return new
     }
 

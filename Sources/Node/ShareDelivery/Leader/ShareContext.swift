@@ -9,8 +9,7 @@ import Partitions
 import Platform
 
 /// The node's resources that the share partitions of one event loop use.
-final class ShareContext: @unchecked Sendable {
-    // Unchecked: only the weak references ever change.
+final class ShareContext: Sendable {
     let loop: EventLoop
     let localNode: LocalNode
     let dataDisk: DataDisk
@@ -19,8 +18,8 @@ final class ShareContext: @unchecked Sendable {
     let waitingRecords: Int
     let configurations: ShareConfigurations
     let archiveHold: ArchiveHold
-    private(set) weak var shard: PartitionShard?
-    private(set) weak var deadLetters: DeadLetterSink?
+    weak let shard: PartitionShard?
+    weak let deadLetters: DeadLetterSink?
 
     init(
         shard: PartitionShard,

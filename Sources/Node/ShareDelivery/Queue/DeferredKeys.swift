@@ -116,6 +116,10 @@ struct DeferredKeys {
         if end <= uncountedFrom { uncountedFrom = .max }
         if end == 0 { counts = KeyCounts() }
         for key in searches.compactMap({ $1.from >= end ? $0 : nil }) { set(key, to: nil) }
+        precondition(
+            activeCount >= 0 && activeCount <= searches.count,
+            "\(activeCount) of \(searches.count) searches are counted as active"
+        )
     }
 
     private func isContinued(_ search: Search) -> Bool {

@@ -67,6 +67,7 @@ struct DeferredRanges {
         guard spans.count > Self.maxSpans else { return }
         // Any two neighbours are then wider than this together, which leaves half as many at most.
         spans = Self.joined(spans, upTo: (end - start) / Int64(Self.maxSpans / 4))
+        precondition(spans.count <= Self.maxSpans, "\(spans.count) spans remain after widening")
     }
 
     mutating func remove(_ offsets: Range<Offset>) {

@@ -140,6 +140,10 @@ struct QueueReader {
         // A record that has gone may have been the first of its key.
         if input.ordersByKey, let gone = pass.firstGone { deferred.markDue(gone..<Offset.max) }
         if !unread.isEmpty { cursor = max(cursor, end) }
+        precondition(
+            deferred.end <= cursor,
+            "records up to \(deferred.end) are deferred, beyond the cursor \(cursor)"
+        )
         keys.endRead(at: end)
         keys.endSearches(from: deferred.end)
         window.tidy()

@@ -189,6 +189,7 @@ struct ShareQueue {
         let size = limits.isUntouched ? groupSize(at: next, limits) : .max
         let deadline = now.monotonic + configuration.lockDurationMs
         var locked: [Range<Int>] = []
+        let lockedBefore = window.lockedCount
         while !limits.isUsedUp, let first = window.firstDeliverable(from: next) {
             let most = min(
                 configuration.maxRecordLocks - window.lockedCount,
@@ -218,6 +219,10 @@ struct ShareQueue {
             limits.take(records: delivery.recordCount - before, bytes: bytes.count)
             locked += chosen
         }
+        precondition(
+            window.lockedCount == lockedBefore + delivery.recordCount,
+            "\(delivery.recordCount) records are delivered with \(window.lockedCount - lockedBefore) locks"
+        )
         for run in locked { window.setDeliverySize(delivery.recordCount, of: run) }
         if size < .max, delivery.recordCount > 0 { limits.useUp() }
         return delivery

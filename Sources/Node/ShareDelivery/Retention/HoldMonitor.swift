@@ -79,6 +79,7 @@ final class HoldMonitor: @unchecked Sendable {
     func forget(_ partition: Partition) { watched[partition.groupID] = nil }
 
     func stop() {
+        context.loop.checkIsolated()
         if case .waiting(let timer, _) = state { timer.cancel() }
         (state, watched) = (.stopped, [:])
     }
@@ -91,6 +92,7 @@ final class HoldMonitor: @unchecked Sendable {
     }
 
     private func scheduleCheck(after delay: Int64) {
+        context.loop.checkIsolated()
         switch state {
         case .stopped: return
         case .checking: return state = .checking(again: true)
@@ -103,6 +105,9 @@ final class HoldMonitor: @unchecked Sendable {
     }
 
     private func beginCheck() {
+        guard case .waiting = state else {
+            preconditionFailure("a check of holds begins while \(state)")
+        }
         state = .checking(again: false)
         Task(executorPreference: context.loop) { [self] in
             let isUrgent = await check()
@@ -117,6 +122,7 @@ final class HoldMonitor: @unchecked Sendable {
     private func check() async -> Bool {
         let dataDisk = context.dataDisk
         let space = await DiskSpace.measure(in: dataDisk, on: dataDisk.coldReader)
+        context.loop.checkIsolated()
         // The WAL may have a disk of its own, on which dropping jobs would free nothing.
         let lacksSpace = space.free < space.reserve / 2
         let isFull =

@@ -90,6 +90,7 @@ final class PartitionHold: @unchecked Sendable {
     }
 
     func keep(_ jobs: CapturedJobs) {
+        partition.loop.checkIsolated()
         captures = captures.filter { $0.jobs != nil } + [Capture(jobs: jobs)]
     }
 
@@ -99,6 +100,15 @@ final class PartitionHold: @unchecked Sendable {
     }
 
     func release(_ held: HeldGroup, before offset: Offset) {
+        partition.loop.checkIsolated()
+        // The simulation must be able to report `holdEndsBeforeLetter`.
+        #if !CHRONIK_PLANT
+        if case .untilLetter = held.policy {
+            preconditionFailure(
+                "jobs of \(partition.id) below \(offset) are released without letters"
+            )
+        }
+        #endif
         let groups = partition.log.shares.groups
         releases = releases.filter { groups[$0.key] != nil }
         releases[held.name] = Release(
@@ -110,6 +120,7 @@ final class PartitionHold: @unchecked Sendable {
 
     /// The topic's limits have changed, so jobs that were beyond the bound may be within it again.
     func forgetReleases() {
+        partition.loop.checkIsolated()
         (releases, droppedBefore, yieldedBefore, compactionEnd) = ([:], 0, 0, 0)
     }
 }

@@ -81,6 +81,7 @@ package struct ShareProgress: Sendable, Equatable {
     /// Applies updates that ascend and do not overlap; what is settled stays settled.
     package mutating func apply(_ updates: [ShareUpdate]) {
         guard let end = updates.last?.offsets.upperBound else { return }
+        let oldStart = start
         let added = end > frontier ? ShareUpdate(frontier..<end, .undelivered) : nil
         frontier = max(frontier, end)
         var (next, totals) = (0, totals)
@@ -101,6 +102,10 @@ package struct ShareProgress: Sendable, Equatable {
             kept.add(rest, range.outcome)
         }
         self.totals = totals
+        precondition(
+            start >= oldStart && ranges.end ?? frontier <= frontier,
+            "updates move the start from \(oldStart) to \(start), with the frontier at \(frontier)"
+        )
     }
 
     /// Forgets the offsets from `end` on, which a repaired log will assign again.
@@ -110,6 +115,10 @@ package struct ShareProgress: Sendable, Equatable {
             kept.add(range.offsets.clamped(to: .min..<end), range.outcome)
         }
         frontier = end
+        precondition(
+            ranges.end ?? end <= end,
+            "\(ranges.end as Any) remains after a truncation at \(end)"
+        )
     }
 
     /// This state as a group's start in a new epoch, in a log that ends at `end`.
@@ -140,6 +149,10 @@ package struct ShareProgress: Sendable, Equatable {
             offset = own.offsets.upperBound
         }
         progress.ranges = UnsettledRanges(kept)
+        precondition(
+            progress.start <= min(start, other.start),
+            "the starts \(start) and \(other.start) are limited to \(progress.start)"
+        )
         return progress
     }
 

@@ -89,6 +89,10 @@ package struct UnsettledRanges: Sendable, Equatable, Sequence {
         for page in pages[indices] { tally(page, -1) }
         for page in new { tally(page, 1) }
         pages.replaceSubrange(indices, with: new)
+        precondition(
+            pages.isEmpty == (count == 0) && archivingCount >= 0,
+            "\(pages.count) pages are counted as \(count) ranges, \(archivingCount) records archiving"
+        )
     }
 
     private func indices(of offsets: Range<Offset>) -> Range<Int> {
