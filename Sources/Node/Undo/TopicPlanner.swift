@@ -91,7 +91,7 @@ struct TopicPlanner {
             plan.warnings.append("The later acts on the topic are undone with it: \(later).")
         }
         if let topic = image.topic(act.topicID), acts.contains(where: \.movesStart) {
-            // Those of a compaction are its copy's.
+            // For a compaction, `partitions` describes the copy.
             let own = act.movesStart ? partitions : await parts.records.describe([topic])[topic.id]
             await groups.addRewind(of: acts.filter(\.movesStart), in: own ?? [], to: &plan)
         }
@@ -132,6 +132,11 @@ struct TopicPlanner {
     private func begin(
         with acts: [UndoAct]
     ) async -> (plan: UndoPlan, partitions: [KeptPartition?]) {
+        // The permissions that the plan needs come from `acts`.
+        precondition(
+            acts.contains { $0.id == act.id },
+            "a plan for act \(act.id) covers \(acts.map(\.id))"
+        )
         var summary = ActSummary(act, in: image)
         var partitions: [KeptPartition?] = []
         if let topic = image.storedTopic(act.holdingTopicID) {
@@ -269,8 +274,7 @@ struct TopicPlanner {
             $0.state == .kept && image.name(of: $0) == topicName && !plan.acts.contains("\($0.id)")
         }
         guard !others.isEmpty else { return }
-        var seen: Set<KafkaUUID> = []
-        let ids = others.map(\.holdingTopicID).filter { seen.insert($0).inserted }
+        let ids = others.map(\.holdingTopicID).distinct { $0 }
         let sizes = await parts.records.describe(ids.compactMap { image.storedTopic($0) })
         let summaries = others.reversed().map { other in
             var summary = ActSummary(other, in: image)
@@ -287,7 +291,7 @@ struct TopicPlanner {
         )
     }
 
-    /// The readers that a topic has under another name.
+    /// Warns of the principals that could read the topic only under its new name.
     private func addReaders(as name: String, to plan: inout UndoPlan) {
         guard name != topicName else { return }
         // Otherwise the right to delete a topic would be one to read it.

@@ -96,7 +96,7 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
         check()
     }
 
-    /// Never done: the leader's time decides, and may lag behind the one that made the job due.
+    /// Returns false, so that a pause follows: by the controller's time the act may not be due yet.
     private func expire() async -> Bool {
         _ = await write(.expire)
         return false
@@ -117,7 +117,7 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
         while !hiding.isEmpty {
             let first = hiding.lastIndex { image.undo.positions(of: $0.id).isDecided } ?? 0
             let together = Array(hiding[first...])
-            guard await reveal(together.map(\.id), in: topicID), await finish(together) else {
+            guard await reveal(together, in: topicID), await finish(together) else {
                 return false
             }
             hiding.removeSubrange(first...)
@@ -130,10 +130,10 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
     }
 
     /// The records come first: a group that went back before them would jump again.
-    private func reveal(_ acts: [Int64], in topicID: KafkaUUID) async -> Bool {
-        guard let topic = cluster.image.storedTopic(topicID), let first = acts.first else {
-            return true
-        }
+    private func reveal(_ undone: [UndoAct], in topicID: KafkaUUID) async -> Bool {
+        let (acts, first) = (undone.map(\.id), undone[0].id)
+        precondition(undone.allSatisfy(\.isUndoing), "acts \(acts) are revealed without an undo")
+        guard let topic = cluster.image.storedTopic(topicID) else { return true }
         var positions: ActPositions { cluster.image.undo.positions(of: first) }
         if cluster.image.featureLevel >= .level5, !positions.isDecided {
             let partitions = await parts.records.describe([topic])[topicID] ?? []
@@ -203,11 +203,13 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
 
     private func finish(_ acts: [UndoAct]) async -> Bool {
         for act in acts.reversed() {
+            precondition(act.state != .kept, "act \(act.id) ends without an undo or a purge")
             guard await write(.finish(act: act.id)) else { return false }
         }
         return true
     }
 
+    /// After a failure the job runs again, and its act stays listed as in progress.
     private func write(_ command: UndoCommand) async -> Bool {
         guard !isStopped else { return false }
         return (try? await cluster.metadata.write(MetadataCommand(.undo(command))).requireDone())

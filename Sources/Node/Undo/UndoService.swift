@@ -36,9 +36,8 @@ package struct UndoService: Sendable {
         let current = try? await cluster.metadata.linearizableImage()
         let image = current ?? cluster.image
         let acts = image.undo.all.filter { subject == nil || subject == .topic(image.name(of: $0)) }
-        var seen: Set<KafkaUUID> = []
         let topics = (withSizes ? acts : []).compactMap { image.storedTopic($0.holdingTopicID) }
-        let sizes = await parts.records.describe(topics.filter { seen.insert($0.id).inserted })
+        let sizes = await parts.records.describe(topics.distinct(by: \.id))
         var summaries = acts.map { act in
             var summary = ActSummary(act, in: image)
             summary.isTiered = parts.eraser.isTiered(act)

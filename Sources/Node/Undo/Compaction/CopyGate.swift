@@ -13,6 +13,7 @@ import Platform
 final class CopyGate: CompactionGate, PartitionObserver, @unchecked Sendable {
     // Unchecked: confined to the shard's loop.
     private final class Progress: @unchecked Sendable {
+        // Unchecked: only its gate uses it.
         var copies: [KafkaUUID] = []
         var wanted: Offset = 0
         var ends: [KafkaUUID: Offset] = [:]
@@ -47,6 +48,9 @@ final class CopyGate: CompactionGate, PartitionObserver, @unchecked Sendable {
     func stop() { progress = [:] }
 
     func copiedEnd(of partition: Partition, in copies: [KafkaUUID], wanted: Offset) -> Offset {
+        loop.checkIsolated()
+        // Without a copy to wait for, the gate would let everything pass.
+        precondition(!copies.isEmpty, "\(partition.id) waits for no copy")
         let known = progress[partition.groupID] ?? Progress()
         progress[partition.groupID] = known
         (known.copies, known.wanted) = (copies, wanted)

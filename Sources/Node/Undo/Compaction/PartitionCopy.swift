@@ -13,7 +13,7 @@ import RaftRuntime
 ///
 /// Until it is finished, the log is that of a mirror whose link has the source topic's ID.
 final class PartitionCopy: @unchecked Sendable {
-    // Unchecked: confined to the partition's loop.
+    // Unchecked: only ``ShardCopies`` uses it, and checks the loop.
     private enum Goal {
         case offset(Offset)
         /// The source's end, which is not known yet.

@@ -49,6 +49,7 @@ final class ShardCopies: PartitionObserver, @unchecked Sendable {
     // MARK: Calls
 
     func perform(_ call: CopyCall) async -> CopyReport? {
+        loop.checkIsolated()
         guard let shard else { return nil }
         return await perform(call, on: shard)
     }
@@ -109,6 +110,7 @@ final class ShardCopies: PartitionObserver, @unchecked Sendable {
     // MARK: Turns
 
     private func enqueue(_ copy: PartitionCopy, failures: Int) {
+        loop.checkIsolated()
         queue.append((copy, failures))
         guard running < Self.maxRunning else { return }
         running += 1
@@ -119,6 +121,10 @@ final class ShardCopies: PartitionObserver, @unchecked Sendable {
         defer { running -= 1 }
         while let shard, let (copy, failures) = queue.popFirst() {
             let partition = copy.writer.partition
+            precondition(
+                active.contains(ObjectIdentifier(copy)),
+                "the copy \(partition.id) is queued, but not active"
+            )
             guard copies[partition.groupID] === copy, copy.hasWork else {
                 active.remove(ObjectIdentifier(copy))
                 continue
@@ -163,9 +169,9 @@ extension CopyReport {
     fileprivate init(copy partition: Partition) {
         let log = partition.log
         self.init(
-            end: partition.log.mirror?.promotion?.offset ?? log.logEndOffset,
+            end: log.mirror?.promotion?.offset ?? log.logEndOffset,
             lostBefore: log.sections.restoreEpoch == nil ? 0 : log.logStartOffset,
-            isFinished: partition.log.mirror?.isPromoted == true
+            isFinished: log.mirror?.isPromoted == true
         )
     }
 }

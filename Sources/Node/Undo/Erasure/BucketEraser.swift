@@ -94,7 +94,12 @@ actor BucketEraser: LoopActor {
     }
 
     private func advance(_ current: Pass, _ evacuate: Evacuation) async {
-        pass = await step(current, evacuate)
+        let next = await step(current, evacuate)
+        precondition(
+            pass?.acts.map(\.id) == current.acts.map(\.id),
+            "the pass of acts \(current.acts.map(\.id)) was replaced during its step"
+        )
+        pass = next
         if pass == nil { erased.formUnion(current.acts.map(\.id)) }
         isStepping = false
     }

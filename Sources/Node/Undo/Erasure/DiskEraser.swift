@@ -114,7 +114,11 @@ extension StrayFiles.Subject {
 /// | WAL | every WAL file of that time is zeroed; no group has the records to write them again |
 /// | erased | a replica comes to the node, or gets a first segment that was not checked |
 private actor TopicErasure: LoopActor {
-    private enum Stage { case files, wal, erased }
+    private enum Stage {
+        case files
+        case wal(below: UInt64)
+        case erased
+    }
 
     nonisolated let loop: EventLoop
     nonisolated let acts: Set<Int64>
@@ -129,6 +133,12 @@ private actor TopicErasure: LoopActor {
     private var lastAwaited: [String] = []
 
     init(of purged: [UndoAct], on node: ErasedNode) {
+        for act in purged {
+            precondition(
+                act.isPurging && act.holdingTopicID == purged[0].holdingTopicID,
+                "\(act) is no purge of topic \(purged[0].holdingTopicID)"
+            )
+        }
         let acts = Set(purged.map(\.id))
         loop = node.cluster.loop
         self.acts = acts
@@ -167,12 +177,15 @@ private actor TopicErasure: LoopActor {
             guard awaited.isEmpty else { return awaited }
             for loop in node.maintenance { await loop.waitForBegunObjects(on: loop.shard) }
             // A new first segment, as each compaction makes one, has not passed through the WAL.
-            if walErasure?.deletions.isSuperset(of: deletions) != true {
-                walErasure = (try await wal.beginErasure(), deletions)
+            if let last = walErasure, last.deletions.isSuperset(of: deletions) {
+                stage = .wal(below: last.below)
+            } else {
+                let file = try await wal.beginErasure()
+                walErasure = (file, deletions)
+                stage = .wal(below: file)
             }
-            stage = .wal
         }
-        guard stage == .wal, let file = walErasure?.below else { return [] }
+        guard case .wal(let file) = stage else { return [] }
         switch wal.continueErasure(below: file) {
         case .preparing: return ["the WAL is making a new file, which needs free space"]
         case .releasing: return ["partitions are being flushed out of the WAL's old files"]
@@ -261,6 +274,7 @@ private final class ShardErasure: @unchecked Sendable {
     }
 
     private func replicas(on shard: isolated PartitionShard) -> [(Partition, ReplicaEraser)] {
+        self.shard.loop.checkIsolated()
         let partitions = shard.partitions.values.filter { $0.topicID == topicID }
         return partitions.sorted { $0.groupID < $1.groupID }.map { partition in
             let known = erasers[partition.groupID].flatMap { $0.partition === partition ? $0 : nil }

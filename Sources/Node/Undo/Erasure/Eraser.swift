@@ -178,9 +178,7 @@ package struct Eraser: NodeCallHandler {
         _ node: NodeID,
         _ request: EraseRequest,
         within timeout: Int64
-    ) async
-        -> ByteSlice?
-    {
+    ) async -> ByteSlice? {
         guard node != cluster.nodeID else { return await respond(to: request) }
         guard cluster.isLive(node) else { return nil }
         return try? await cluster.network?.send(Self.call, request, to: node, within: timeout)

@@ -7,7 +7,7 @@ import Raft
 import RaftRuntime
 import WriteAheadLog
 
-/// Erases purged records from the files of one replica whose partition goes on.
+/// Erases purged records from the files of one replica whose partition is not deleted.
 ///
 /// Its steps run in order, may be repeated, and leave ``awaited`` set where one cannot finish:
 ///
@@ -16,7 +16,7 @@ import WriteAheadLog
 /// 2. ``trimFirstSegment(on:)``: the segment that holds the new start is rewritten.
 /// 3. ``removeFiles(on:)``: no spare, old tail or replaced file is left.
 final class ReplicaEraser: @unchecked Sendable {
-    // Unchecked: confined to the loop of its partition.
+    // Unchecked: only its steps change it, and they are isolated to the partition's shard.
     private(set) weak var partition: Partition?
     private(set) var awaited: String?
     private let isPurged: @Sendable (_ act: Int64) -> Bool

@@ -14,8 +14,8 @@ final class SegmentTrim: @unchecked Sendable {
     private let epochs: LeaderEpochs
     private var reader: SegmentReader?
 
-    /// `start` lies within the segment.
     init(_ segment: Segment, before start: Offset, epochs: LeaderEpochs) {
+        precondition(segment.offsets.contains(start), "a trim of \(segment.offsets) at \(start)")
         self.segment = segment
         self.start = start
         self.epochs = epochs

@@ -35,6 +35,7 @@ package final class FormerMirrors: PartitionObserver, @unchecked Sendable {
     package func stop() { metadata = nil }
 
     private func check(_ partition: Partition) {
+        loop.checkIsolated()
         guard isLeftBehind(partition), promoting.insert(ObjectIdentifier(partition)).inserted else {
             return
         }
@@ -54,7 +55,10 @@ package final class FormerMirrors: PartitionObserver, @unchecked Sendable {
             && partition.configuration.mirror == nil && partition.configuration.undo.copyOf == nil
     }
 
-    /// Outdated metadata looks the same for a topic that has just rejoined a link.
+    /// Returns false if it must be tried again: the metadata has no leader, or the term is over.
+    ///
+    /// It reads current metadata, since a topic that has just rejoined a link looks left behind in
+    /// an outdated image.
     private func promote(_ partition: Partition, _ metadata: any MetadataStore) async -> Bool {
         guard let epoch = partition.leaderEpoch, let link = partition.log.mirror?.linkID,
             let image = try? await metadata.linearizableImage(),

@@ -29,6 +29,7 @@ package final class KeptJobsRelease: PartitionObserver, @unchecked Sendable {
     package func stop() { (positions, due) = (nil, [:]) }
 
     package func retentionDue(for partition: Partition, now: ClusterTime, expires: Bool) {
+        loop.checkIsolated()
         guard partition.leaderEpoch != nil else { return }
         for group in partition.log.shares.keptJobs.keys {
             due[group, default: [:]][partition.groupID] = partition
@@ -57,6 +58,7 @@ package final class KeptJobsRelease: PartitionObserver, @unchecked Sendable {
                 stateEpoch: jobs.stateEpoch,
                 .releaseJobs(before: first)
             )
+            // The next check of retention repeats a proposal that is refused or lost.
             _ = try? partition.replica.propose(
                 RaftPayload(PartitionCommand.share(command).encoded())
             )

@@ -22,8 +22,11 @@ struct PositionPlanner {
         in partitions: [KeptPartition?],
         to plan: inout UndoPlan
     ) async {
-        guard let first = acts.first else { return }
-        let ids = acts.map(\.id)
+        let (first, ids) = (acts[0], acts.map(\.id))
+        precondition(
+            acts.allSatisfy { $0.movesStart && $0.topicID == first.topicID },
+            "acts \(ids) do not all hide records of topic \(first.topicID)"
+        )
         let ranges: [Range<Offset>] = partitions.map { $0?.offsets(returningWith: ids) ?? 0..<0 }
         let found = await positions.planRewind(
             RewindScope(.records(ranges), of: first.topicID, acts: ids)

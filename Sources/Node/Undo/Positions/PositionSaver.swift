@@ -46,6 +46,10 @@ package actor PositionSaver: LoopActor, PositionSaving {
         guard act < cluster.image.undo.nextID else { return false }
         guard cluster.image.featureLevel >= .level5 else { return true }
         return await withUnsafeContinuation { caller in
+            precondition(
+                isRunning || waiting.isEmpty,
+                "\(waiting.count) requests wait for no round"
+            )
             let move = StartMove(act: act, topicID: topicID, starts: [partition: offset])
             waiting.append(Request(move: move, caller: caller))
             guard !isRunning else { return }

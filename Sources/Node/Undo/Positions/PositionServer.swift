@@ -189,9 +189,7 @@ struct PositionServer: NodeCallHandler {
         _ number: Int64,
         of group: String,
         at leader: Leader
-    ) async
-        -> PositionResponse?
-    {
+    ) async -> PositionResponse? {
         let result = await leader.read { shard in
             Result { () throws(MetadataError) in try shard.groupActs.plan(number, of: group) }
         }
@@ -232,9 +230,7 @@ struct PositionServer: NodeCallHandler {
         _ act: UndoAct,
         as name: String,
         at leader: Leader
-    ) async
-        -> PositionResponse?
-    {
+    ) async -> PositionResponse? {
         guard case .compaction = act.kind else {
             return await write(at: leader) { shard, token, _ in
                 shard.topicPositions.restore(act, as: name, token: token)

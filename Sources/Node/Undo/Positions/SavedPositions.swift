@@ -176,11 +176,11 @@ package final class SavedPositions: Sendable {
         return isComplete ? responses.first?.firstKeptJobs ?? [:] : nil
     }
 
-    /// For a request that names a group.
     private func ask(
         _ request: PositionRequest,
         within timeout: Int64 = readTimeout
     ) async throws(MetadataError) -> PositionResponse {
+        precondition(request.group != nil, "\(request) has more than one coordinator")
         guard let response = await send(request, within: timeout).responses.first else {
             throw MetadataError(
                 .coordinatorNotAvailable,
@@ -226,6 +226,7 @@ package final class SavedPositions: Sendable {
             to: node,
             within: timeout
         )
+        // The caller sees which coordinators are missing.
         return responses ?? []
     }
 }

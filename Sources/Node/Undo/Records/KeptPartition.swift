@@ -77,9 +77,7 @@ extension KeptPartition {
         var first = Offset.zero
         for entry in log.hidden.entries {
             let own = entry.offsets.clamped(to: first..<Offset.max)
-            hidden.append(
-                Hidden(act: entry.act, offsets: own)
-            )
+            hidden.append(Hidden(act: entry.act, offsets: own))
             first = own.upperBound
         }
         hiddenBytes = Int64(log.estimatedBytes(of: start..<log.visibleStartOffset))

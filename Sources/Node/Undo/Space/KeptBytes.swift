@@ -66,6 +66,10 @@ package struct KeptBytes: Sendable {
                 if next > log.visibleStartOffset { end = next }
             }
             let freed = log.freedByteCount(before: end)
+            precondition(
+                freed >= counted,
+                "act \(act.id) frees \(freed) bytes, the earlier ones \(counted)"
+            )
             byAct[act.id, default: 0] += freed - counted
             counted = freed
         }
