@@ -95,6 +95,7 @@ package struct BucketClaimFollower: Sendable {
         return claim.isWritten
     }
 
+    /// ``run()`` proposes again until the metadata has the claim.
     private func propose(_ claim: BucketClaim) async {
         _ = try? await metadata.write(MetadataCommand(.bucket(.claim(claim))))
     }

@@ -75,7 +75,7 @@ actor Cut: LoopActor {
                 _ = await self.loop.mapInTasks(everyone) { await self.ask($0, .end) }
             }
         }
-        let time = ClusterTime(sources.cluster.localNode.clusterClock.timestamp)
+        let time = ClusterTime(localNode.clusterClock.timestamp)
         let before = try await capture()
         let references = await perform(.writeParts)
         let confirmed = vouched
@@ -96,6 +96,10 @@ actor Cut: LoopActor {
             return confirmed.contains(partition.groupID)
                 && (topic.isInternal || contents.has(topic.id, partition.index))
         }
+        precondition(
+            omitted.isEmpty || omittable != nil,
+            "cut \(id) must be whole, but omits \(omitted)"
+        )
         for topicID in omitted { contents.markIncomplete(topicID) }
         let writer = PartWriter(to: sources.bucket, on: sources.worker)
         let key = sources.storage.settings.encryptionKey

@@ -61,6 +61,7 @@ actor CutParticipant: LoopActor {
     private static let outdated = CutResponse.failed("it has restarted, or has begun another cut")
 
     private func begin(_ cut: CutID) {
+        precondition(current == nil, "cut \(cut) begins before the last one has ended")
         sessionCount += 1
         let session = CutSession(holdID: sessionCount, sources: sources)
         current = Current(cut: cut, session: session, step: .holdCommits)
@@ -68,7 +69,9 @@ actor CutParticipant: LoopActor {
     }
 
     private func start(_ step: CutRequest.Step) {
-        guard let (cut, session) = current.map({ ($0.cut, $0.session) }) else { return }
+        guard let (cut, session) = current.map({ ($0.cut, $0.session) }) else {
+            preconditionFailure("step \(step) begins without a cut")
+        }
         current?.step = step
         current?.response = .running
         Task(executorPreference: loop) { await self.run(step, of: cut, in: session) }
@@ -81,6 +84,10 @@ actor CutParticipant: LoopActor {
             _ = await session.perform(.end)
             return
         }
+        precondition(
+            current?.step == step && current?.response == .running,
+            "cut \(cut) went on before its step \(step) had ended"
+        )
         current?.response = response
         waiter?.fire()
     }

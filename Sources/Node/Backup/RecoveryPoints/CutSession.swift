@@ -87,6 +87,7 @@ package actor CutSession: LoopActor {
                 offsets.append((leader, snapshot))
             }
         case .capturePartitions:
+            precondition(captures.isEmpty, "the partitions are captured twice in one cut")
             for cut in cuts { captures.append(await cut.captureLedPartitions(on: cut.shard)) }
             guard sources.archiveHold.end(holdID) else {
                 return .failed(
@@ -147,6 +148,10 @@ package actor CutSession: LoopActor {
     // MARK: Confirming
 
     private func confirm() async -> CutResponse {
+        precondition(
+            captures.count == cuts.count,
+            "\(captures.count) of \(cuts.count) shards are captured"
+        )
         let expected = holds.count
         let unbroken = await releaseCommits()
         if unbroken.count < expected { CoverageMark.commitHoldBroken.hit() }
@@ -170,6 +175,10 @@ package actor CutSession: LoopActor {
     // MARK: Writing
 
     private func writeParts() async throws -> [PartReference] {
+        precondition(
+            captures.count == cuts.count,
+            "\(captures.count) of \(cuts.count) shards are confirmed"
+        )
         let results = await loop.mapInTasks(Array(zip(cuts, captures))) {
             (cut, captures) -> Result<[RecoveryPart.Partition], any Error> in
             do { return .success(try await cut.manifests(of: captures, on: cut.shard)) } catch {

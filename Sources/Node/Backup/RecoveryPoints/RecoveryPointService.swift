@@ -95,8 +95,7 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
 
     private func respond(to request: CutRequest) async -> CutResponse? {
         guard !isStopped else { return nil }
-        let response = await participant.serve(request)
-        return response
+        return await participant.serve(request)
     }
 
     private func respond(to request: PointRequest) async -> PointStatus? {
@@ -169,6 +168,8 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
 
     /// The leader's status only counts omitted topics, as every node polls it; the root has their
     /// names.
+    ///
+    /// If the root cannot be read now, the point is still written, and the count remains.
     private func withOmittedTopics(_ summary: RecoveryPointSummary) async -> RecoveryPointSummary {
         guard summary.omittedTopics.isEmpty, summary.tieredTopics < summary.topics,
             let id = RecoveryPointID(summary.id),

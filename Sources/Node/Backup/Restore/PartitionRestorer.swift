@@ -95,9 +95,7 @@ package final class PartitionRestorer: LeadershipGate {
         ),
             manifest.offsets.upperBound > .zero
         {
-            let entries = manifest.entries(
-                in: LeaderEpoch(writer.term)
-            )
+            let entries = manifest.entries(in: LeaderEpoch(writer.term))
             if log.logEndOffset == .zero { try await writer.commit(.restore(entries.first)) }
             for upload in entries.rest { try await writer.commit(.uploaded(upload)) }
         }

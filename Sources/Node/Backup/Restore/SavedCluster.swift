@@ -58,7 +58,7 @@ struct SavedCluster: Sendable {
         }
     }
 
-    mutating func add(_ part: RecoveryPart) {
+    private mutating func add(_ part: RecoveryPart) {
         for partition in part.partitions {
             manifests[PartitionKey(topicID: partition.topicID, index: partition.index)] =
                 partition.manifest
@@ -128,11 +128,15 @@ struct SavedCluster: Sendable {
     /// A partition of `__consumer_offsets`: share groups, and offsets within their restored logs.
     func offsetRecords(of partition: Int32, now: ClusterTime) -> [CoordinatorRecord] {
         (groups[partition] ?? []).flatMap { group in
-            let share = group.shareTopics.flatMap {
-                try? SavedShareGroup(id: group.id, encodedTopics: $0)
+            guard let topics = group.shareTopics else {
+                return group.offsets.compactMap { record(of: $0, group: group.id, now: now) }
             }
-            return share?.records(in: image)
-                ?? group.offsets.compactMap { record(of: $0, group: group.id, now: now) }
+            guard let share = try? SavedShareGroup(id: group.id, encodedTopics: topics) else {
+                preconditionFailure(
+                    "share group \(group.id) was not checked when its point was read"
+                )
+            }
+            return share.records(in: image)
         }
     }
 
