@@ -23,6 +23,7 @@ final class EarlyRetention: PartitionObserver, @unchecked Sendable {
     }
 
     func retentionIsDue(in partition: Partition) {
+        shard?.loop.checkIsolated()
         due.insert(partition.groupID)
         schedule()
     }

@@ -116,6 +116,10 @@ final class CompactionPlanner {
         let wanted = needed >= due ? due : upTo(of: partition, policy, atMost: needed)
         let copied = image.map { copiedEnd(of: partition, wanted: wanted, in: $0) } ?? .zero
         command.upTo = copied >= wanted ? wanted : upTo(of: partition, policy, atMost: copied)
+        precondition(
+            command.upTo <= max(state.upTo, min(copied, needed)),
+            "\(partition.id) compacts to \(command.upTo); copied: \(copied), needed: \(needed)"
+        )
         if let reports, !reports.isIncomplete {
             let clean = reports.offsets.reduce(progress.reportedClean(partition)) {
                 min($0, $1.clean)
@@ -256,6 +260,7 @@ final class CompactionPlanner {
         let target = partition.replica.status.followersThatKeepUp.first { peer in
             reports.offsets.contains { $0.replica == peer.id && $0.clean >= state.cleanEverywhere }
         }
+        // The next check tries again.
         if let target { try? partition.replica.transferLeadership(to: target.id) }
     }
 }

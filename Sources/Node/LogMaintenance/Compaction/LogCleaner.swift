@@ -104,6 +104,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
 
     /// Keeps the captured state restorable for as long as the capture exists.
     package func hold(_ capture: PartitionManifest.Capture, of partition: Partition) {
+        loop.checkIsolated()
         progress[partition].holds.add(capture)
     }
 
@@ -122,6 +123,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
     // MARK: Checks
 
     private func scheduleCheck(after delay: Int64) {
+        loop.checkIsolated()
         timer?.cancel()
         nextCheck = loop.clock.monotonic + delay
         timer = loop.schedule(after: delay) { [weak self] in
@@ -192,6 +194,10 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
         guard let shard, let host = host(for: partition), partition.log.needsPass else {
             return false
         }
+        precondition(
+            progress[partition].cleanBeforePass == nil,
+            "\(partition.id) has two passes at once"
+        )
         progress[partition].cleanBeforePass = partition.log.compactionState.cleanedThrough
         defer { progress[partition].cleanBeforePass = nil }
         var pass = CleaningPass(
@@ -313,6 +319,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
 
     /// Waits until the replica has applied every decision so far, and extends its lease.
     private func renewLease(of partition: Partition) async -> Bool {
+        loop.checkIsolated()
         let asked = loop.clock.monotonic
         guard await partition.confirmsLead() else { return false }
         let retention = partition.configuration.compaction?.deleteRetentionMilliseconds ?? .max

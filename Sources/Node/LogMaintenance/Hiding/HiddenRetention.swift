@@ -100,6 +100,7 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
     }
 
     private func follow(_ partition: Partition) {
+        loop.checkIsolated()
         let keeps =
             !partition.log.hidden.entries.isEmpty || partition.configuration.undo.retention != nil
         watched[partition.groupID] = keeps && !partition.isRemoved ? partition : nil
@@ -140,11 +141,17 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
         CoverageMark.hiddenRecordsDeleted.hit()
         let command = PartitionCommand.hiding(.finalize(acts: acts))
         partition.replica.propose(RaftPayload(command.encoded())) { [weak self] _ in
-            self?.finalizing.remove(group)
+            guard let self else { return }
+            let removed = finalizing.remove(group)
+            precondition(removed != nil, "the proposal of group \(group) to finalize ends twice")
         }
     }
 
     private func drop(in partition: Partition, before offset: Offset) {
+        precondition(
+            fullSince != nil,
+            "\(partition.id) drops kept records, but the disk is not full"
+        )
         guard partition.log.dropKeptRecords(before: offset) else { return }
         dropLimiter.limited { suppressed in
             shard?.localNode.log.warning(

@@ -154,7 +154,7 @@ actor PartitionRepair: LoopActor {
         }
         if ranges.count > offsets.count { offsets.append("...") }
         let isInBucket = ranges.allSatisfy {
-            log.remote.hasOriginals(of: $0.offsets, partition.log.compactionState)
+            log.remote.hasOriginals(of: $0.offsets, log.compactionState)
         }
         let remedy =
             isInBucket

@@ -58,6 +58,7 @@ struct RangeDownload: Sendable {
         of offsets: Range<Offset>,
         within bounds: Range<Offset>
     ) async throws(Failure) -> Piece {
+        precondition(!offsets.isEmpty, "a download of the empty range \(offsets)")
         var (haveAllResponded, logStart) = (true, Offset.zero)
         var otherMarks: CleaningMarks?
         for node in nodes {

@@ -63,8 +63,7 @@ struct RangeService: NodeCallHandler {
         _ request: RangeRequest,
         on shard: isolated PartitionShard
     ) async -> RangeResponse? {
-        guard let partition = shard.partition(ofGroup: request.partition.groupID)
-        else {
+        guard let partition = shard.partition(ofGroup: request.partition.groupID) else {
             return nil
         }
         let (log, offset) = (partition.log, request.offsets.lowerBound)

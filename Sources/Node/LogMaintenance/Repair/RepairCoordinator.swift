@@ -149,6 +149,7 @@ actor RepairCoordinator: LoopActor, PartitionObserver {
         guard let repair = entries[group]?.repair else { return repairing = nil }
         entries[group]?.nextRepair = .running
         let hasProgressed = await repair.attempt(on: shard)
+        precondition(repairing == group, "another repair began during that of group \(group)")
         repairing = nil
         if let entry = entries[group], entry.repair === repair {
             let delay = hasProgressed ? Self.firstDelay : entry.repairDelay

@@ -168,9 +168,7 @@ private struct PartitionScrub: Sendable {
 
     /// Verifies the checkpoint and `partition.metadata`; returns where the segments end.
     func begin(on shard: isolated PartitionShard) async -> Offset? {
-        guard let partition = shard.partition(ofGroup: groupID) else {
-            return nil
-        }
+        guard let partition = shard.partition(ofGroup: groupID) else { return nil }
         await shard.scheduler.run(.scrubbing) { ((), Self.fileCheckBytes) }
         await PartitionFileRepair(metrics: metrics).verify(partition, on: shard)
         return partition.log.flushedOffset

@@ -277,7 +277,7 @@ actor SegmentRepair: LoopActor {
         within bounds: Range<Offset>
     ) async -> Result<RangeDownload.Piece, Stop>? {
         let first = offsets.lowerBound
-        guard log.remote.hasOriginals(of: first..<first + 1, partition.log.compactionState),
+        guard log.remote.hasOriginals(of: first..<first + 1, log.compactionState),
             let extent = log.remote.extents(from: first).first, extent.offsets.contains(first)
         else { return nil }
         let reader = maintenance.objectStorage?.reader

@@ -54,6 +54,8 @@ package actor CurrentConfigurations: LoopActor {
 
     private func readImage() async -> MetadataImage? {
         _ = await running?.value
+        // A read that began before its request could miss a change.
+        precondition(running == nil && next != nil, "two reads of the metadata overlap")
         running = next.take()
         defer { running = nil }
         return try? await connection.withLock({ $0.metadata })?.linearizableImage()

@@ -24,6 +24,7 @@ final class DiskHeadroom: @unchecked Sendable {
 
     /// Checks the free space for as long as `isBehind` holds.
     func watch(while isBehind: @escaping @Sendable () -> Bool) {
+        loop.checkIsolated()
         guard !isWatching else { return }
         isWatching = true
         Task(executorPreference: loop) { [self] in
@@ -36,6 +37,7 @@ final class DiskHeadroom: @unchecked Sendable {
         }
     }
 
+    /// `nil` if the volume cannot be measured, which must not refuse produces.
     private func freeBytes() async -> Int? {
         let (files, root) = (dataDisk.files, dataDisk.dataDirectory)
         return await storage.uploadWorker.run {

@@ -146,6 +146,7 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
     }
 
     private func start() {
+        loop.checkIsolated()
         guard state == .idle, hasWork else { return }
         state = .running
         Task.immediate(executorPreference: loop) { [self] in
@@ -263,6 +264,8 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
         guard !parts.isEmpty, state == .running, let name = storage.bucket.makeName() else {
             return []
         }
+        // The collector would delete an object that `inFlight` no longer names.
+        precondition(inFlight == nil, "\(name.key) is begun while another object is in flight")
         inFlight = (name, Set(parts.map(\.partition.groupID)))
         defer { inFlight = nil }
         let blockBytes = storage.settings.blockBytes
@@ -285,6 +288,7 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
                         applied.append(part.partition)
                         storage.uploadMetrics.rewrittenBytes.increment(by: extent.byteCount)
                     }
+                    precondition(pending > 0, "a proposal for \(name.key) ends twice")
                     pending -= 1
                     if pending == 0 { continuation.resume() }
                 }

@@ -9,9 +9,7 @@ import Platform
 ///
 /// An object is listed from a report until it is read intact or no replica here names it. Meanwhile
 /// local retention spares its records, and ``ExtentRewriter`` has the leaders upload them again.
-package final class LostObjects: @unchecked Sendable {
-    // Unchecked: confined to the loop of its shard.
-
+package final class LostObjects {
     package typealias Use = (partition: Partition, extent: RemoteExtent)
 
     /// Objects that are read again at a time.

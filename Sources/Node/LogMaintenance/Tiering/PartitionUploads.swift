@@ -10,13 +10,14 @@ import RaftRuntime
 ///
 /// Several may be in flight. Each continues the one before, so they are proposed in order, and if
 /// one fails, the later ones are abandoned too. Their objects become orphans.
-final class PartitionUploads: @unchecked Sendable {
-    // Unchecked: confined to the partition's loop.
+final class PartitionUploads {
     private enum Stage {
         case reading
         case writing(RemoteExtent)
         case stored(RemoteExtent)
         case proposed(RemoteExtent)
+
+        var isProposed: Bool { if case .proposed = self { true } else { false } }
 
         var extent: RemoteExtent? {
             switch self {
@@ -84,6 +85,10 @@ final class PartitionUploads: @unchecked Sendable {
     // MARK: Stages
 
     func begin(_ object: ObjectName, absorbing maxBytes: Int, now: ClusterTime) -> UploadPlan {
+        precondition(
+            !isReading,
+            "\(partition.id) begins an upload before the end of the last is known"
+        )
         var plan = UploadPlan(log, from: nextOffset)
         if inFlight.isEmpty { plan.absorbExtents(of: log, maxBytes: maxBytes, now: now) }
         inFlight.append((object, .reading))
@@ -91,28 +96,39 @@ final class PartitionUploads: @unchecked Sendable {
     }
 
     func read(_ extent: RemoteExtent, into object: ObjectName) {
-        if let index = index(of: object) { inFlight[index].stage = .writing(extent) }
+        guard let index = index(of: object) else { return }
+        guard case .reading = inFlight[index].stage else {
+            preconditionFailure("\(object.key) is read in stage \(inFlight[index].stage)")
+        }
+        inFlight[index].stage = .writing(extent)
     }
 
     func stored(_ object: ObjectName) {
-        guard let index = index(of: object), let extent = inFlight[index].stage.extent else {
-            return
+        guard let index = index(of: object) else { return }
+        guard case .writing(let extent) = inFlight[index].stage else {
+            preconditionFailure("\(object.key) is stored in stage \(inFlight[index].stage)")
         }
         inFlight[index].stage = .stored(extent)
     }
 
     /// Gives up an upload that was not proposed, and those that continue it.
     func abandon(_ object: ObjectName) {
-        if let index = index(of: object) { inFlight.removeSubrange(index...) }
+        guard let index = index(of: object) else { return }
+        // The collector would delete the object of a proposal that may still be committed.
+        precondition(
+            !inFlight[(index + 1)...].contains(where: \.stage.isProposed),
+            "\(partition.id) has proposed an upload that continues \(object.key)"
+        )
+        inFlight.removeSubrange(index...)
     }
 
     /// Proposes the uploads that are stored and whose turn it is; false if Raft refuses one.
     ///
     /// `applied` is called with each once its entry is applied.
     func proposeStored(applied: @escaping (RemoteExtent) -> Void) -> Bool {
-        while let next = inFlight.firstIndex(where: {
-            if case .proposed = $0.stage { false } else { true }
-        }), case (let object, .stored(let extent)) = inFlight[next] {
+        while let next = inFlight.firstIndex(where: { !$0.stage.isProposed }),
+            case (let object, .stored(let extent)) = inFlight[next]
+        {
             inFlight[next].stage = .proposed(extent)
             var isRefused = false
             let isProposed = extent.propose(to: partition, in: term) { [self] result in
@@ -160,8 +176,7 @@ final class PartitionUploads: @unchecked Sendable {
 }
 
 /// Ends when all of its partitions have uploaded, or the first has failed; confined to one loop.
-final class UploadWait: @unchecked Sendable {
-    // Unchecked: confined to the uploader's loop.
+final class UploadWait {
     private let signal = Signal()
     /// Includes one extra until ``wait()``, so that the wait does not end while partitions are
     /// added.
@@ -171,6 +186,7 @@ final class UploadWait: @unchecked Sendable {
     fileprivate func expect() { remaining += 1 }
 
     fileprivate func succeed() {
+        precondition(remaining > 0, "more uploads end than were awaited")
         remaining -= 1
         if remaining == 0 { signal.fire() }
     }

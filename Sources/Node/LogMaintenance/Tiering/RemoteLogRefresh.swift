@@ -28,6 +28,7 @@ final class RemoteLogRefresh: @unchecked Sendable {
         isRunning = true
         Task(executorPreference: shard.loop) { [self] in
             for partition in largest { await refresh(partition, on: shard) }
+            shard.loop.checkIsolated()
             isRunning = false
         }
     }

@@ -36,6 +36,7 @@ struct ReplicaCopy {
         if case .failure(let damage as SegmentDamage) = result, !log.isOfReplacedSegment(damage) {
             partition.report(damage)
         }
+        // The peers are asked next, and the health names the loss until a copy is uploaded.
         return try? result.get()
     }
 

@@ -29,6 +29,7 @@ final class UploadSlots: Sendable {
 
     /// `held` includes the object that ends.
     func release(holding held: Int) {
+        precondition(held > 0, "a loop releases a slot while it holds \(held)")
         if held > 1 { free.withLock { $0 += 1 } }
     }
 }

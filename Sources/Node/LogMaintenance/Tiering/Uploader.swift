@@ -99,8 +99,7 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
 
     /// Partitions wait for their turn, or the store has not taken an object since it failed.
     private var isBehind: Bool {
-        state != .stopped
-            && (!queue.isEmpty || consecutiveFailures > 0 && objects > 0)
+        state != .stopped && (!queue.isEmpty || consecutiveFailures > 0 && objects > 0)
     }
 
     private var ordered: [PartitionUploads] {
@@ -175,6 +174,7 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
 
     /// Brings a partition's gauges and waiters up to date, and queues it if an upload is due.
     private func evaluate(_ uploads: PartitionUploads) {
+        loop.checkIsolated()
         guard uploads.scheduling != .ended else { return }
         let (log, isUploading) = (uploads.log, uploads.partition.isUploading)
         let pending = isUploading ? log.estimatedBytes(from: log.uploadedEndOffset) : 0
@@ -224,6 +224,7 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
         unfinishedObjects.insert(number)
         Task(executorPreference: loop) { [self] in
             let built = await buildObject()
+            precondition(state != .idle, "another object was built together with number \(number)")
             if state == .building { state = .idle }
             if let (name, body, members) = built {
                 planObject()
