@@ -107,9 +107,9 @@ package struct FetchHandler: CallbackHandler {
     ) -> FetchSessions.Opening {
         // A connection has one fetch in progress at a time, and so must its session. Otherwise
         // small requests on many connections could each trigger reads of all partitions of one
-        // large session.
+        // large session. A connection's last id may have passed to another's session since.
         var request = request
-        if request.sessionId != ownSession {
+        if request.sessionId != ownSession || sessions.isFetching(ownSession) {
             if request.isIncremental { return .rejected(.fetchSessionIdNotFound) }
             // A request must not close the session of another connection either.
             request.sessionId = 0

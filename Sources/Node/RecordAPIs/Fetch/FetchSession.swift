@@ -75,7 +75,7 @@ final class FetchSession: @unchecked Sendable {
     private var basis: FetchAuthorization.Basis?
     /// Whether the session continues after its fetch.
     private(set) var isKept = false
-    private var isFetching = false
+    private(set) var isFetching = false
 
     private let shards: [PartitionShard]
     let changes = ChangedPartitions()

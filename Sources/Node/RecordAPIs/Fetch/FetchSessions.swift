@@ -103,6 +103,8 @@ package actor FetchSessions: LoopActor {
         return .plan(FetchPlan(session: session, sessionID: request.sessionId, isIncremental: true))
     }
 
+    func isFetching(_ id: Int32) -> Bool { sessions[id]?.isFetching == true }
+
     private func canKeep(_ size: Int, adding request: FetchRequest) -> Bool {
         partitionCount + size <= maxPartitions
             && request.topics.allSatisfy {
