@@ -41,11 +41,15 @@ package struct DecisionPipeline: Sendable {
         case lost
     }
 
+    private struct Leadership {
+        let term: UInt64
+        var decided: UInt64 = 0
+        var applied: UInt64 = 0
+    }
+
     private var controller: MetadataController
     package private(set) var committed: MetadataImage
-    private var term: UInt64?
-    private var decidedPosition: UInt64 = 0
-    private var appliedPosition: UInt64 = 0
+    private var leadership: Leadership?
     /// The maximum number of uncommitted records.
     private let limit: Int
 
@@ -62,31 +66,29 @@ package struct DecisionPipeline: Sendable {
     package var decided: MetadataImage { controller.decided }
 
     package var settings: MetadataController.Settings { controller.settings }
-    package var isLeading: Bool { term != nil }
-    package var recordsUnderWay: Int { Int(decidedPosition - appliedPosition) }
+    package var isLeading: Bool { leadership != nil }
+    package var recordsUnderWay: Int { leadership.map { Int($0.decided - $0.applied) } ?? 0 }
 
     /// Starts leading.
     ///
     /// An entry of this term must be applied, so that `committed` has all records of earlier
     /// leaders.
     package mutating func begin(term: UInt64) {
-        self.term = term
-        decidedPosition = 0
-        appliedPosition = 0
+        leadership = Leadership(term: term)
         controller.reset(to: committed)
     }
 
     /// Stops leading and forgets the uncommitted decisions, which may or may not be committed
     /// later.
     package mutating func end() {
-        if decidedPosition > appliedPosition { CoverageMark.decisionsForgotten.hit() }
-        term = nil
+        if recordsUnderWay > 0 { CoverageMark.decisionsForgotten.hit() }
+        leadership = nil
         controller.reset(to: committed)
     }
 
     /// Replaces all state with a snapshot from another leader.
     package mutating func restore(_ image: MetadataImage) {
-        precondition(term == nil, "a leader of term \(term ?? 0) was given a snapshot")
+        precondition(!isLeading, "a leader of term \(leadership?.term ?? 0) was given a snapshot")
         CoverageMark.metadataRestored.hit()
         committed = image
         controller.reset(to: image)
@@ -100,7 +102,7 @@ package struct DecisionPipeline: Sendable {
     package mutating func decide<Value>(
         _ decide: (inout MetadataController) throws(MetadataError) -> Decision<Value>
     ) throws(MetadataError) -> Pending<Value> {
-        guard let term else {
+        guard let leadership else {
             throw .init(.notController, "this node does not lead the metadata")
         }
         guard recordsUnderWay < limit else {
@@ -110,7 +112,6 @@ package struct DecisionPipeline: Sendable {
             )
         }
         let before = controller.decided
-        let positionBefore = decidedPosition
         var records: [MetadataRecord] = []
         let result: Result<Value, MetadataError>
         do {
@@ -120,47 +121,48 @@ package struct DecisionPipeline: Sendable {
         } catch {
             result = .failure(error)
         }
-        decidedPosition += UInt64(records.count)
+        let position = leadership.decided + UInt64(records.count)
+        self.leadership?.decided = position
         return Pending(
-            ticket: Ticket(term: term, position: decidedPosition),
+            ticket: Ticket(term: leadership.term, position: position),
             records: records,
             result: result,
             before: before,
-            positionBefore: positionBefore
+            positionBefore: leadership.decided
         )
     }
 
     /// Withdraws the last decision, because the log refused its records.
     package mutating func withdraw<Value>(_ pending: Pending<Value>) {
-        guard pending.ticket.term == term else { return }
+        guard let leadership, pending.ticket.term == leadership.term else { return }
         precondition(
-            pending.ticket.position == decidedPosition,
-            "withdrew position \(pending.ticket.position) under \(decidedPosition)"
+            pending.ticket.position == leadership.decided,
+            "withdrew position \(pending.ticket.position) under \(leadership.decided)"
         )
         precondition(
-            pending.positionBefore >= appliedPosition,
-            "withdrew position \(pending.ticket.position), applied is \(appliedPosition)"
+            pending.positionBefore >= leadership.applied,
+            "withdrew position \(pending.ticket.position), applied is \(leadership.applied)"
         )
         controller.reset(to: pending.before)
-        decidedPosition = pending.positionBefore
+        self.leadership?.decided = pending.positionBefore
     }
 
     /// Applies a batch of committed records.
     package mutating func replay(_ records: [MetadataRecord]) {
         for record in records { committed.replay(record) }
-        guard term != nil else { return controller.reset(to: committed) }
-        appliedPosition += UInt64(records.count)
+        leadership?.applied += UInt64(records.count)
+        guard let leadership else { return controller.reset(to: committed) }
         precondition(
-            appliedPosition <= decidedPosition,
-            "applied \(appliedPosition) records of a term in which \(decidedPosition) were decided"
+            leadership.applied <= leadership.decided,
+            "applied \(leadership.applied) records of a term in which \(leadership.decided) were decided"
         )
         // The images are equal now, but the decided one shares less memory with published images.
-        if appliedPosition == decidedPosition { controller.reset(to: committed) }
+        if leadership.applied == leadership.decided { controller.reset(to: committed) }
     }
 
     package func state(of ticket: Ticket) -> State {
-        if ticket.term == term { return ticket.position <= appliedPosition ? .committed : .waiting }
-        return .lost
+        guard let leadership, ticket.term == leadership.term else { return .lost }
+        return ticket.position <= leadership.applied ? .committed : .waiting
     }
 }
 

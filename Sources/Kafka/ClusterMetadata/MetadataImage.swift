@@ -82,7 +82,7 @@ package struct MetadataImage: Sendable {
     /// Also rises with each removed node, so it orders the cluster's member lists.
     package internal(set) var nextBrokerEpoch: BrokerEpoch = 1
     /// Includes the partitions of kept topics.
-    package private(set) var partitionCount = 0
+    package var partitionCount: Int { groups.count }
     /// The ids of the most recently removed topics.
     ///
     /// They keep a delayed request from recreating a topic, and show a node that was down which
@@ -351,9 +351,8 @@ package struct MetadataImage: Sendable {
         balancer.remove(topic)
         for partition in topic.partitions {
             groups.remove(partition.groupID)
-            count(partition, by: -1)
+            count(partition.assignment, by: -1)
         }
-        partitionCount -= topic.partitions.count
         if isDeleted { remember(removed: id) }
     }
 
@@ -376,8 +375,7 @@ package struct MetadataImage: Sendable {
             topic: name,
             index: partition.index
         )
-        partitionCount += 1
-        count(partition, by: 1)
+        count(partition.assignment, by: 1)
     }
 
     mutating func modifyAssignment(
@@ -410,10 +408,6 @@ package struct MetadataImage: Sendable {
                 partition.leadership = report.leadership
             }
         }
-    }
-
-    private mutating func count(_ partition: Partition, by change: Int) {
-        count(partition.assignment, by: change)
     }
 
     private mutating func count(_ assignment: ReplicaAssignment, by change: Int) {

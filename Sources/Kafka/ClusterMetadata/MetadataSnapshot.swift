@@ -43,7 +43,8 @@ package enum MetadataSnapshot {
 package struct MetadataSnapshotWriter: Sendable {
     private enum Stage {
         case cluster
-        case topic(Int)
+        /// The topic at this position of `names`, from this partition on.
+        case topic(Int, partition: Int)
         case done
     }
 
@@ -52,12 +53,11 @@ package struct MetadataSnapshotWriter: Sendable {
     /// Sorted, so that the bytes do not depend on the process.
     private let names: [String]
     private var stage = Stage.cluster
-    private var isFinished = false
     private var pieces: UInt32 = 0
     /// Records of the stage that are not written yet, the next one last.
     private var pending: [MetadataRecord] = []
-    /// The next partition of the topic.
-    private var partition = 0
+
+    private var isFinished: Bool { if case .done = stage { pending.isEmpty } else { false } }
 
     package init(_ image: MetadataImage, at position: MetadataSnapshot.Position) {
         self.image = image
@@ -74,7 +74,6 @@ package struct MetadataSnapshotWriter: Sendable {
             record.encoded().write(to: &records)
             count += 1
         }
-        if case .done = stage, pending.isEmpty { isFinished = true }
         var body = ByteWriter(capacity: records.count + 64)
         body.write(pieces)
         isFinished.write(to: &body)
@@ -96,8 +95,8 @@ package struct MetadataSnapshotWriter: Sendable {
             switch stage {
             case .cluster:
                 pending = clusterRecords().reversed()
-                stage = names.isEmpty ? .done : .topic(0)
-            case .topic(let position):
+                stage = names.isEmpty ? .done : .topic(0, partition: 0)
+            case .topic(let position, let partition):
                 guard let topic = image.storedTopic(names[position]) else {
                     preconditionFailure(
                         "no topic '\(names[position])' in an image that does not change"
@@ -126,10 +125,11 @@ package struct MetadataSnapshotWriter: Sendable {
                     )
                 }
                 pending.reverse()
-                partition = end
-                if end < topic.partitions.count { continue }
-                partition = 0
-                stage = position + 1 < names.count ? .topic(position + 1) : .done
+                if end < topic.partitions.count {
+                    stage = .topic(position, partition: end)
+                } else {
+                    stage = position + 1 < names.count ? .topic(position + 1, partition: 0) : .done
+                }
             case .done: return nil
             }
         }

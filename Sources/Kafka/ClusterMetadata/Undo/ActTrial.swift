@@ -51,6 +51,7 @@ package struct ActTrial: Sendable {
         case .deleteTopics(let ids):
             topics = ids.compactMap { before.topic($0) }
             let count = topics.reduce(0) { $0 + $1.partitions.count }
+            // If the topics cannot be created again at all, no act yields to them.
             try? ActManager.freePartitions(count, in: &recreated)
         case .undo(.deleteRecords(let id, _, _)): topics = before.topic(id).map { [$0] } ?? []
         default:

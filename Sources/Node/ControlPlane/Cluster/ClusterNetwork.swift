@@ -131,11 +131,7 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
     /// The nodes whose heartbeats arrive, and the incarnation in them.
     package var livePeers: [NodeID: UInt64] {
         let livePeers = dispatcher.withLock { $0 }?.liveIncarnations ?? [:]
-        return Dictionary(
-            uniqueKeysWithValues: livePeers.map {
-                ($0.key.node, $0.value)
-            }
-        )
+        return Dictionary(uniqueKeysWithValues: livePeers.map { ($0.key.node, $0.value) })
     }
 
     /// Whether this node and those whose heartbeats arrive fall short of a majority of the metadata

@@ -161,6 +161,7 @@ package actor GenerationKeeper: LoopActor, NodeCallHandler {
 
     private func exchange(with node: NodeID, _ network: ClusterNetwork) async {
         let own = parts.admission.stamp(for: ReplicaID(node: node))
+        // Each round asks again until the peer has witnessed the generation.
         if let stamp = try? await network.send(Self.call, own, to: node, within: Self.interval) {
             parts.admission.witness(node, stamp: stamp)
         }

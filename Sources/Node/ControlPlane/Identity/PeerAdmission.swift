@@ -128,6 +128,7 @@ package final class PeerAdmission: PeerVerifier {
 
     /// Remembers the state of a peer that has sent its stamp over admitted connections.
     func witness(_ node: NodeID, stamp bytes: ByteSlice) {
+        // A refused stamp is not witnessed; `admit` has recorded what it shows about this node.
         guard let stamp = try? admit(node, bytes, after: nil) else { return }
         state.withLock { $0.record.witness(stamp, of: node) }
     }

@@ -69,13 +69,13 @@ package final class ClusterDuties: Sendable {
             shard.loop.execute { [throttle] in shard.manager.throttle = throttle }
         }
         let duties = duties
-        for place in duties { await place.follow() }
+        for ofLoop in duties { await ofLoop.follow() }
         leaders.observe(
             LeaderTable.Observer { leading in
-                let place = duties[Placement.loop(of: leading.groupID, of: duties.count)]
-                place.loop.execute {
-                    Task.immediate(executorPreference: place.loop) {
-                        await place.leads(leading.groupID)
+                let ofLoop = duties[Placement.loop(of: leading.groupID, of: duties.count)]
+                ofLoop.loop.execute {
+                    Task.immediate(executorPreference: ofLoop.loop) {
+                        await ofLoop.leads(leading.groupID)
                     }
                 }
             }
@@ -134,8 +134,8 @@ package final class ClusterDuties: Sendable {
         }
         while true {
             var left = 0
-            for place in duties {
-                let round = await place.handOver(metadata: metadata, counts)
+            for ofLoop in duties {
+                let round = await ofLoop.handOver(metadata: metadata, counts)
                 left += round.left
                 counts = round.counts
             }

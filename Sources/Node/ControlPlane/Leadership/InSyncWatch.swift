@@ -43,8 +43,7 @@ struct InSyncWatch {
         var isComplete = true
         for peer in status.peers where status.membership.isVoter(peer.id) {
             let isOwn = peer.id == status.id
-            let has = isOwn || peers.isLinked(peer.id)
-            guard has else { continue }
+            guard isOwn || peers.isLinked(peer.id) else { continue }
             if !isOwn && (peer.state != .replicate || peer.match < status.lastIndex) {
                 isComplete = false
             }

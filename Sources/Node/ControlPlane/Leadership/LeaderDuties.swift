@@ -104,9 +104,7 @@ actor LeaderDuties: LoopActor {
     private static func inSync(_ partition: MetadataImage.Partition?) -> [ReplicaID] {
         guard let partition else { return [] }
         let known = partition.leadership
-        return (known.leader < 0 ? partition.replicas : known.inSync).map {
-            ReplicaID(node: $0)
-        }
+        return (known.leader < 0 ? partition.replicas : known.inSync).map(ReplicaID.init(node:))
     }
 
     /// Subscribes to peer changes and to groups becoming active; until then, groups are only
@@ -140,11 +138,11 @@ actor LeaderDuties: LoopActor {
         if let timer, timer.body != nil, MonotonicTime(timer.deadline) <= deadline { return }
         timer?.cancel()
         timer = loop.schedule(after: delay) { [weak self] in
-            self?.onLoop { $0.look() }
+            self?.onLoop { $0.check() }
         }
     }
 
-    private func look() {
+    private func check() {
         timer?.cancel()
         timer = nil
         guard !isLeaving else { return }
@@ -251,6 +249,7 @@ actor LeaderDuties: LoopActor {
         case .transferLeadership(let candidates):
             let preferred = published.current.preferredLeaders(among: candidates, ofGroup: groupID)
             if let first = preferred.first, status.transferee == nil {
+                // After a refusal the group is still moving, so a later check retries.
                 try? replica.transferLeadership(to: ReplicaID(node: first))
             }
         case .report:
@@ -340,6 +339,7 @@ actor LeaderDuties: LoopActor {
             guard let target else { continue }
             inFlight += 1
             counts[target, default: 0] += 1
+            // After a refusal the group still counts in `left`, so the caller tries again.
             try? replica.transferLeadership(to: ReplicaID(node: target))
         }
         return (left, counts)
@@ -366,13 +366,10 @@ actor LeaderDuties: LoopActor {
 
 extension GroupMembers {
     package init(_ membership: Membership) {
-        let ids = { (replicas: [ReplicaID]) in
-            replicas.map(\.node)
-        }
         self.init(
-            voters: ids(membership.voters),
-            outgoing: ids(membership.outgoingVoters),
-            learners: ids(membership.learners + membership.learnersNext)
+            voters: membership.voters.map(\.node),
+            outgoing: membership.outgoingVoters.map(\.node),
+            learners: (membership.learners + membership.learnersNext).map(\.node)
         )
     }
 }

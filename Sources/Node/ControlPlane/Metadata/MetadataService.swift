@@ -225,7 +225,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         logFeatureLevel(since: before.featureLevel)
         reportLost(early.replaced(below: appliedEnd))
         notifyObservers(changesSince: before, isSnapshot: true)
-        resumeWaiting(end: appliedEnd)
+        resumeWaiting()
     }
 
     private func logFeatureLevel(since before: FeatureLevel) {
@@ -250,7 +250,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         guard let before = unpublished else { return }
         unpublished = nil
         notifyObservers(changesSince: before)
-        resumeWaiting(end: appliedEnd)
+        resumeWaiting()
     }
 
     private func notifyObservers(changesSince before: MetadataImage, isSnapshot: Bool = false) {
@@ -279,20 +279,19 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
             pipeline.begin(term: epoch.term.rawValue)
         } else {
             // A follower's replica may have failed.
-            guard pipeline.isLeading else { return resumeWaiting(end: appliedEnd) }
+            guard pipeline.isLeading else { return resumeWaiting() }
             pipeline.end()
         }
-        resumeWaiting(end: appliedEnd)
+        resumeWaiting()
         for observer in observers { observer.leadershipChanged(isLeader: epoch != nil) }
     }
 
     var appliedEnd: Offset { replicatedLog.end }
 
-    private func resumeWaiting(end: Offset) {
+    private func resumeWaiting() {
         guard !waiting.isEmpty else { return }
-        let all = waiting
-        waiting = []
-        for waiter in all {
+        let end = appliedEnd
+        for waiter in exchange(&waiting, with: []) {
             if waiter.isOver(pipeline, end) {
                 waiter.continuation.resume()
             } else {
@@ -569,7 +568,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
             [weak self] in
             self?.onLoop {
                 $0.notifyApplied()
-                $0.resumeWaiting(end: $0.appliedEnd)
+                $0.resumeWaiting()
             }
         }
         await wait { [clock, weak partition] in

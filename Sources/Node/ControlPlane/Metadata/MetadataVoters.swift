@@ -67,9 +67,7 @@ struct MetadataVoters: Sendable {
                 renewing: lost
             ),
             members: members,
-            caughtUp: status.promotableLearners(maxLag: Self.promotionLag).map {
-                $0.node
-            },
+            caughtUp: status.promotableLearners(maxLag: Self.promotionLag).map(\.node),
             leader: metadata.nodeID
         )
         let (learners, voters, leaving): ([NodeID], [NodeID], [NodeID])

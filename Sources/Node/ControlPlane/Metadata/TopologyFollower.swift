@@ -8,17 +8,6 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// The services that keep their state in internal topics.
-package protocol InternalTopicOwners: Sendable {
-    /// The state for a partition that is about to start on `loop`; `nil` if it has none.
-    func makeState(of id: TopicPartition, on loop: EventLoop) async -> (any ReplicatedState)?
-
-    func topicDeleted(_ topic: MetadataImage.Topic) async
-
-    /// Partitions were added, topics created or brought back, or mirrors promoted.
-    func topicsGrew() async
-}
-
 /// Starts and removes this node's replicas as the committed metadata says, in its order.
 package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     private static let retryNanoseconds = Int64.seconds(2)
@@ -52,7 +41,8 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     private var vanished: Set<UInt64> = []
     /// Set if the data directory is, or once was, an old copy.
     private var rollback: Rollback?
-    private var isJudging = false
+    /// Whether the leaving replicas wait for current metadata.
+    private var isConfirmingLeaving = false
     private let isCurrent: @Sendable () async -> Bool
     /// The oldest WAL file of each group that was taken from the recovered WAL and is not started yet.
     private var starting: [UInt64: UInt64] = [:]
@@ -60,7 +50,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     private var isRunning = true
     /// Whether every group in which this node may have voted or acknowledged before this start has
     /// been seen; later groups are new.
-    private var hasMetAll = false
+    private var hasSeenAllGroups = false
     /// Whether the metadata may still name deleted topics and lack newer ones.
     ///
     /// Two kinds of partitions wait until it is current:
@@ -316,7 +306,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
             if published.current.partition(ofGroup: groupID) == nil {
                 await removeLeaving(groupID, isDeleted: true)
             } else {
-                judge()
+                confirmLeaving()
             }
         case .retire(let groupID): await retire(groupID)
         case .forget(let groupID):
@@ -326,7 +316,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         case .configureAll:
             for topic in published.current.storedTopics { await configure(topic.id) }
         case .sweep:
-            hasMetAll = true
+            hasSeenAllGroups = true
             queue += postponed
             postponed = []
             await sweepLeft()
@@ -336,15 +326,15 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     }
 
     /// Retires the leaving replicas once the metadata is current.
-    private func judge() {
-        guard !isJudging, !leaving.isEmpty else { return }
-        isJudging = true
+    private func confirmLeaving() {
+        guard !isConfirmingLeaving, !leaving.isEmpty else { return }
+        isConfirmingLeaving = true
         let loop = loop
         let isCurrent = isCurrent
         Task.immediate(executorPreference: loop) { [weak self] in
             while let groups = await self?.leaving.keys.sorted() {
                 if await isCurrent() {
-                    await self?.judged(groups)
+                    await self?.confirmedLeaving(groups)
                     return
                 }
                 await loop.sleep(nanoseconds: .milliseconds(500))
@@ -352,12 +342,12 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         }
     }
 
-    private func judged(_ groups: [UInt64]) {
-        isJudging = false
+    private func confirmedLeaving(_ groups: [UInt64]) {
+        isConfirmingLeaving = false
         queue += groups.map { .retire(groupID: $0) }
         runInBackground()
         // The check did not cover replicas that began to leave meanwhile.
-        if !Set(leaving.keys).isSubset(of: groups) { judge() }
+        if !Set(leaving.keys).isSubset(of: groups) { confirmLeaving() }
     }
 
     private func retire(_ groupID: UInt64) async {
@@ -398,7 +388,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     ///
     /// With a damaged WAL, that is certain only for groups that are newer than the damage.
     private func takeRecovered(_ group: UInt64, _ voters: [NodeID]) throws -> RecoveredGroup? {
-        let mayBeLost = !hasMetAll && !recovered.damage.isEmpty
+        let mayBeLost = !hasSeenAllGroups && !recovered.damage.isEmpty
         guard mayBeLost || recovered.has(group) else { return nil }
         return try recovered.storage(
             of: group,
@@ -431,23 +421,18 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         if mayBeOld,
             await shard(of: groupID).directories.belongsToOtherTopic(directory, than: topic.id)
         {
-            postponed.append(.start(groupID: groupID))
-            return
+            return postpone(groupID)
         }
+        // An added replica learns the group's members from its leader.
+        let voters: [NodeID] = if case .initialVoter(let voters) = beginning { voters } else { [] }
         var remembered = waiting.removeValue(forKey: groupID)
         do {
-            if remembered == nil {
-                // An added replica learns the group's members from its leader.
-                var voters: [NodeID] = []
-                if case .initialVoter(let initialVoters) = beginning { voters = initialVoters }
-                remembered = try takeRecovered(groupID, voters)
-            }
+            if remembered == nil { remembered = try takeRecovered(groupID, voters) }
             let term = remembered?.hardState.term ?? .zero
-            let wentBack = rollback?.concerns(group: groupID, at: term) == true
-            if remembered == nil || wentBack, mayBeOld {
+            let isRolledBack = rollback?.concerns(group: groupID, at: term) == true
+            if remembered == nil || isRolledBack, mayBeOld {
                 keepWaiting(remembered, groupID)
-                postponed.append(.start(groupID: groupID))
-                return
+                return postpone(groupID)
             }
             var start = PartitionStart(
                 id: id,
@@ -460,7 +445,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
             )
             (start.directory, start.epochFloor) = (directory, topic.epochFloor)
             start.syncedVolume = synced
-            if wentBack {
+            if isRolledBack {
                 let assignment = topic.partitions[Int(id.partition)].assignment
                 start.abstention = rollback?.abstention(of: nodeID, in: assignment)
             }
@@ -473,14 +458,16 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
             reclaimer.unpin(groupID)
         } catch {
             starting[groupID] = nil
-            if remembered == nil, error is PartitionStartError,
-                case .initialVoter(let initialVoters) = beginning, initialVoters != [nodeID]
+            if remembered == nil, error is PartitionStartError, case .initialVoter = beginning,
+                voters != [nodeID]
             {
                 return await startAbstaining(id, groupID: groupID)
             }
             await couldNotStart(id, groupID, remembered, error)
         }
     }
+
+    private func postpone(_ groupID: UInt64) { postponed.append(.start(groupID: groupID)) }
 
     /// Computing a configuration takes longer than opening a partition, so a topic's partitions
     /// share one.
@@ -543,8 +530,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         keepWaiting(remembered, groupID)
         // The files may be gone because the topic was deleted since.
         if mayBeOld, error is PartitionStartError {
-            postponed.append(.start(groupID: groupID))
-            return
+            return postpone(groupID)
         }
         leaders.abandon(groupID)
         // A full disk, too many open files or an I/O error may be temporary.

@@ -39,6 +39,7 @@ package actor PolicyFollower: LoopActor, MetadataObserver {
 
     /// Waits for one attempt only: a node with a full disk must start, so that topics can be deleted.
     package func start() async {
+        // After a failure, `update` starts the writer, which retries and logs.
         if let due { _ = try? await metadata?.write(due) }
         await metadata?.addObserver(self)
         update()

@@ -39,6 +39,7 @@ struct ReplicaSurvey: Sendable {
         }
     }
 
+    /// `nil` if the node does not respond, which leaves the plans for its partitions undecided.
     private static func ask(
         _ node: NodeID,
         for groups: [UInt64],

@@ -33,6 +33,7 @@ package struct SurvivorRequests: Sendable {
         isUnclean: Bool
     ) async -> LeadershipTransfer {
         do throws(MetadataError) {
+            // Old metadata is safe here: the leader refuses a command for an earlier revision.
             let image = (try? await cluster.metadata.linearizableImage()) ?? cluster.image
             guard let partition = image.storedTopic(topic)?.partitions[checked: index] else {
                 return .unknownPartition
