@@ -15,6 +15,13 @@ actor RegistryFollower: LoopActor {
     /// After this long without a read, unseen tombstones might soon be compacted away.
     private static let longestAbsence = SchemasTopic.tombstoneMilliseconds / 2
 
+    private enum Indexing {
+        case idle
+        /// Versions were added since the last round began; a task will begin another.
+        case due
+        case running
+    }
+
     nonisolated let loop: EventLoop
     private let owner: SchemasTopicOwner
     private let log: SchemaLog
@@ -26,9 +33,7 @@ actor RegistryFollower: LoopActor {
     private var lastRead: WallTime = 0
     private var waiting: [(confirms: Bool, done: UnsafeContinuation<RegistryError?, Never>)] = []
     private var isReading = false
-    private var isIndexing = false
-    /// Whether versions were added since indexing last began.
-    private var wantsIndexing = false
+    private var indexing = Indexing.idle
     private var isStopped = false
 
     init(
@@ -89,14 +94,13 @@ actor RegistryFollower: LoopActor {
     }
 
     private func startIndexing() {
-        wantsIndexing = true
-        guard !exchange(&isIndexing, with: true) else { return }
+        guard exchange(&indexing, with: .due) == .idle else { return }
         Task(executorPreference: loop) { await self.indexRounds() }
     }
 
     private func indexRounds() async {
-        while exchange(&wantsIndexing, with: false) { _ = await index() }
-        isIndexing = false
+        while exchange(&indexing, with: .running) == .due { _ = await index() }
+        indexing = .idle
     }
 
     private func readRounds() async {

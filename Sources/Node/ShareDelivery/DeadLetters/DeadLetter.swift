@@ -61,6 +61,8 @@ struct DeadLetter {
     /// Follows the reason in the message.
     var note = ""
     var omission: Omission?
+    /// Whether ``fit(from:_:)`` has left out a part.
+    private(set) var isReduced = false
     let offset: Offset
     let cause: ArchiveCause
     private let deliveries: Int16
@@ -176,6 +178,7 @@ struct DeadLetter {
         } else {
             return false
         }
+        isReduced = true
         if omission == .unreadable {
             note = note.prefix { $0 != "," } + Self.batchTooLarge
         } else {

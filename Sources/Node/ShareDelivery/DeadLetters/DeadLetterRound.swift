@@ -228,22 +228,18 @@ struct DeadLetterRound: ~Copyable {
             current.batch = nil
         }
         #endif
-        settle(letter, from: origin, isReduced: letter.note != whole.note)
+        settle(letter, from: origin)
         finishBatch()
     }
 
-    private mutating func settle(
-        _ letter: DeadLetter,
-        from origin: RecordBatch?,
-        isReduced: Bool = false
-    ) {
+    private mutating func settle(_ letter: DeadLetter, from origin: RecordBatch?) {
         current.settle(letter.offset, as: .deadLettered)
         guard let omission = letter.omission else { return }
-        current.count(isReduced ? .tooLarge : .unreadable, at: letter.offset)
+        current.count(letter.isReduced ? .tooLarge : .unreadable, at: letter.offset)
         guard omission == .unreadable, let origin else { return }
-        guard letter.value != nil || isReduced else { return }
+        guard letter.value != nil || letter.isReduced else { return }
         let whereabouts =
-            isReduced
+            letter.isReduced
             ? DeadLetter.batchTooLarge
             : ", and is the value of the letter for offset \(letter.offset)"
         preserved[origin.baseOffset] = whereabouts

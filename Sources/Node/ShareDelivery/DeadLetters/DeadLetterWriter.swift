@@ -23,33 +23,41 @@ final class DeadLetterWriter: @unchecked Sendable {
     /// Longer than an election or a leadership move takes.
     private static let reportedAfter = Int64.seconds(5)
 
+    private enum State {
+        case idle
+        case writing
+        /// Every round has failed since that time, and the last one with `error`.
+        case retrying(since: MonotonicTime, error: ShareError)
+    }
+
     private unowned let owner: SharePartition
     private let context: ShareContext
-    private(set) var isWriting = false
+    private var state = State.idle
     /// The unreadable batches whose bytes this topic has been given.
     private var preserved: (topic: String, batches: [Offset: String]) = ("", [:])
-    private var failure: (since: MonotonicTime, error: ShareError)?
 
     init(of owner: SharePartition) {
         self.owner = owner
         context = owner.context
     }
 
+    var isWriting: Bool { if case .idle = state { false } else { true } }
+
     /// Why letters have not been written for a while.
     var stallReason: String? {
-        guard let failure,
-            context.loop.clock.monotonic - failure.since > Self.reportedAfter
+        guard case .retrying(let since, let error) = state,
+            context.loop.clock.monotonic - since > Self.reportedAfter
         else { return nil }
         return
             "the dead letters of share group \(owner.group.wireText.prefix(255).debugDescription)"
             + " in \(owner.partition.id) cannot be written, and their records stay unsettled: "
-            + (failure.error.message ?? failure.error.code.name)
+            + (error.message ?? error.code.name)
     }
 
     func start() {
         context.loop.checkIsolated()
         guard !isWriting, !owed().isEmpty else { return }
-        isWriting = true
+        state = .writing
         Task(executorPreference: context.loop) { [owner] in
             await self.run()
             withExtendedLifetime(owner) {}
@@ -64,17 +72,21 @@ final class DeadLetterWriter: @unchecked Sendable {
         while case let ranges = owed(), !ranges.isEmpty {
             do {
                 try await commit(try await archive(ranges))
-                failure = nil
+                state = .writing
             } catch {
                 CoverageMark.deadLettersRetried.hit()
-                failure = (failure?.since ?? context.loop.clock.monotonic, error)
+                let since =
+                    if case .retrying(let since, _) = state { since } else {
+                        context.loop.clock.monotonic
+                    }
+                state = .retrying(since: since, error: error)
                 // Each attempt may read and build a whole round.
                 await context.loop.sleep(
                     nanoseconds: (stallReason == nil ? 1 : 5) * Self.retryInterval
                 )
             }
         }
-        (isWriting, failure) = (false, nil)
+        state = .idle
     }
 
     /// - Returns: The updates that settle the first of the records.
