@@ -95,6 +95,10 @@ struct TaskAssignor {
     }
 
     private mutating func give(_ task: TaskID, as role: StreamsTask.Role, to member: Int) {
+        precondition(
+            holders[task]?.contains(processOf[member]) != true,
+            "process \(members[member].process) gets \(task) twice"
+        )
         targets[member].insert(StreamsTask(id: task, role: role))
         processLoads[processOf[member]] += 1
         holders[task, default: []].append(processOf[member])

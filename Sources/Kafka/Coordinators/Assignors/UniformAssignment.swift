@@ -36,6 +36,9 @@ struct UniformAssignment {
         for _ in 0..<maxBalancingRounds {
             guard assignment.balance() else { break }
         }
+        let assigned = assignment.owned.reduce(0) { $1.values.reduce($0) { $0 + $1.count } }
+        let total = group.topics.reduce(0) { $0 + $1.partitionCount }
+        precondition(assigned == total, "\(assigned) of \(total) partitions are assigned")
         return assignment.owned.map { pools in
             var partitions: PartitionSet = [:]
             for partition in pools.values.joined() {

@@ -158,5 +158,9 @@ final class MemberMemory {
     func add(_ growth: Int, members: Int = 0) {
         bytes += growth
         charge.bytes += growth + members * Self.bytesPerMember
+        precondition(
+            0 <= bytes && bytes <= charge.bytes,
+            "members take \(bytes) bytes, and \(charge.bytes) with their entries"
+        )
     }
 }

@@ -39,7 +39,7 @@ package protocol CoordinatorShard: AnyObject {
     /// Removes what has outlived its retention; called periodically while the clock is plausible.
     func removeExpired(image: MetadataImage, now: Uptime) -> Effects
 
-    /// How many records a snapshot of the state takes.
+    /// How many records a snapshot of the state takes; O(1), and changed only by replay.
     var recordCount: Int { get }
 
     /// Records that this release cannot read; the log is not truncated while it has any.

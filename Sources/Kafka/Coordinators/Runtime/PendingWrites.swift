@@ -33,5 +33,9 @@ final class PendingWrites<Reply: Sendable, Action: Sendable> {
         let failed = completions.sorted { $0.key < $1.key }
         completions = [:]
         for (_, completion) in failed { completion(code, &effects, 0) }
+        precondition(
+            completions.isEmpty,
+            "\(completions.count) writes began after leadership ended"
+        )
     }
 }

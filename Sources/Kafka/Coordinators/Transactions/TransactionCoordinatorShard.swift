@@ -77,6 +77,10 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
     // MARK: Leadership
 
     package func lead(epoch: LeaderEpoch, now: Uptime) -> Effects {
+        precondition(
+            coordinatorEpoch == nil && inProgress.isEmpty,
+            "epoch \(epoch) begins before the last has ended, with \(inProgress.count) ids in progress"
+        )
         coordinatorEpoch = epoch
         var effects = Effects()
         let unfinished = transactions.filter { $0.value.state.isOpen }
@@ -359,12 +363,17 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
         now: Uptime
     ) {
         let id = progress.id
+        precondition(inProgress[id] === progress, "a step of \(id), which is no longer tracked")
         let committed = transactions[id]
         progress.phase = .idle
         if committed?.state.isOpen != true, open.remove(id) != nil {
             observer.openTransactionsChanged(by: -1)
         }
         defer {
+            precondition(
+                progress.phase != .idle || progress.held.isEmpty,
+                "\(progress.held.count) requests of \(id) wait, but no step is under way"
+            )
             if progress.phase == .idle && !open.contains(id) { inProgress[id] = nil }
             nextDeadline = min(nextDeadline, progress.nextDeadline)
         }
@@ -381,6 +390,10 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
         var batch = TransactionBatch(after: committed)
         var needsProducerID = false
         if let committed, committed.state.isPrepared, let outcome = committed.state.outcome {
+            precondition(
+                progress.unmarked == [],
+                "\(id) completes before all its markers are written"
+            )
             batch.append(committed.completed(at: clusterTime()))
             batch.events.append(.completed(outcome))
         } else if let committed, progress.timeoutDeadline <= now {
@@ -475,6 +488,7 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
         progress.phase = .writingState
         if batch.latest?.state.isOpen == true { markOpen(id) }
         let before = transactions[id]
+        precondition(!uncommittedIDs.contains(id), "a second write of the new id \(id) in flight")
         if before == nil { uncommittedIDs.insert(id) }
         let records = batch.states.map { TransactionRecords.record(id, $0) }
         writes.add(records, kind: .sequential, to: &effects) { [unowned self] code, effects, now in

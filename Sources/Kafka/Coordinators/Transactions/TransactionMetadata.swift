@@ -34,6 +34,18 @@ package enum TransactionState: Int8, CaseIterable, Sendable {
         case .prepareAbort, .completeAbort: .abort
         }
     }
+
+    /// Whether the coordinator may write this state after `previous`, which is `nil` for a new id.
+    func mayFollow(_ previous: TransactionState?) -> Bool {
+        switch previous {
+        case nil: self == .empty
+        case .ongoing: isOpen
+        case .prepareCommit: self == .completeCommit
+        case .prepareAbort: self == .completeAbort
+        case .empty, .completeCommit, .completeAbort:
+            self == .empty || self == .ongoing || self == .prepareAbort
+        }
+    }
 }
 
 /// The protocol that a request speaks; the raw value is Kafka's `transaction.version`.

@@ -81,6 +81,10 @@ struct TransactionBatch {
     var latest: TransactionMetadata? { states.last ?? committed }
 
     mutating func append(_ next: TransactionMetadata) {
+        precondition(
+            next.state.mayFollow(latest?.state),
+            "a transaction goes from \(latest?.state.name ?? "no state") to \(next.state.name)"
+        )
         if let latest, latest.producer.id != next.producer.id { events.append(.producerIDRotated) }
         // An ongoing state lists all partitions, so it supersedes the one before.
         if next.state == .ongoing && states.last?.state == .ongoing { states.removeLast() }

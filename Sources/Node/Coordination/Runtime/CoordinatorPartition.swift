@@ -111,6 +111,7 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
     }
 
     private func unload() {
+        loop.checkIsolated()
         guard let shard, let writer else { return }
         CoverageMark.coordinatorUnloaded.hit()
         self.writer = nil
@@ -150,8 +151,14 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
 
     /// Calls the shard if this node leads, and carries out the effects.
     func run(_ body: (Shard, _ now: Uptime) -> Shard.Effects) {
+        loop.checkIsolated()
         guard let shard, let writer else { return }
+        let records = shard.recordCount
         let effects = body(shard, now)
+        precondition(
+            shard.recordCount == records,
+            "committed state went from \(records) to \(shard.recordCount) records outside replay"
+        )
         reply(effects)
         for write in effects.writes {
             writer.append(write) { [self] pending in
@@ -170,7 +177,10 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
 
     private func reply(_ effects: Shard.Effects) {
         for (token, reply) in effects.replies {
-            waiting.removeValue(forKey: token)?.resume(returning: reply)
+            guard let request = waiting.removeValue(forKey: token) else {
+                preconditionFailure("a second reply to request \(token.rawValue)")
+            }
+            request.resume(returning: reply)
         }
     }
 

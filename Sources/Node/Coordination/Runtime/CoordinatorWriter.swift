@@ -55,8 +55,11 @@ final class CoordinatorWriter: @unchecked Sendable {
     ///
     /// `proposed` is called once, maybe at once, and must pass its argument to ``outcome(of:_:)``.
     func append(_ write: CoordinatorWrite, proposed: @escaping (PendingAppend?) -> Void) {
+        log.partition?.loop.checkIsolated()
         switch mode {
-        case .open: proposed(propose(write))
+        case .open:
+            precondition(held.isEmpty, "write \(write.id) overtakes \(held.count) held writes")
+            proposed(propose(write))
         case .draining: held.append((write, proposed))
         case .closed: proposed(nil)
         }
@@ -65,7 +68,9 @@ final class CoordinatorWriter: @unchecked Sendable {
     func outcome(of write: CoordinatorWrite, _ pending: PendingAppend?) async -> ErrorCode {
         guard let pending else { return .notLeaderOrFollower }
         let error = await pending.wait().error
+        log.partition?.loop.checkIsolated()
         if error != .none { unsettledEnd = log.partition?.nextOffset ?? 0 }
+        precondition(inFlight > 0, "write \(write.id) has finished, but none is in flight")
         inFlight -= 1
         if inFlight == 0, case .draining(let snapshot?) = mode {
             mode = .draining(nil)
@@ -131,6 +136,7 @@ final class CoordinatorWriter: @unchecked Sendable {
 
     /// Holds new writes until ``reopen()``; false, and holding none, if earlier ones are unsettled.
     private func drain() async -> Bool {
+        log.partition?.loop.checkIsolated()
         guard case .open = mode else { return false }
         mode = .draining(nil)
         #if CHRONIK_PLANT
@@ -140,6 +146,7 @@ final class CoordinatorWriter: @unchecked Sendable {
             if case .draining = mode { mode = .draining($0) } else { $0.resume() }
         }
         guard case .draining = mode else { return false }
+        precondition(inFlight == 0, "a snapshot would undo \(inFlight) writes in flight")
         guard log.end < unsettledEnd else { return true }
         reopen()
         return false

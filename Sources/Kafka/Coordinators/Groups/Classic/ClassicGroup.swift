@@ -136,6 +136,7 @@ final class ClassicGroup {
     }
 
     func transition(to state: State) {
+        precondition(self.state != .dead, "the removed group \(id) becomes \(state)")
         self.state = state
         stateSince = clusterTime()
     }

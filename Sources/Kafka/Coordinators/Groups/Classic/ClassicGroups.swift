@@ -123,6 +123,10 @@ final class ClassicGroups {
         for group in groups.values.sorted(by: { $0.id < $1.id }) {
             revert(group, failingWith: .notCoordinator, &effects)
         }
+        precondition(
+            groups.count == recordCount,
+            "a follower has \(groups.count) classic groups, and records of \(recordCount)"
+        )
     }
 
     /// Fails a group's waiting requests, and replaces the group with its committed state.

@@ -56,6 +56,10 @@ struct ClassicMembers: Sequence {
         slots[slot] = new
         if let old { index(old, at: nil) }
         if let new { index(new, at: slot) }
+        precondition(
+            (0...count).contains(joinedCount) && (0...count).contains(syncedCount),
+            "of \(count) members, \(joinedCount) have joined and \(syncedCount) have synced"
+        )
         let (before, after) = (old?.protocols ?? [], new?.protocols ?? [])
         guard !before.elementsEqual(after, by: { $0.name == $1.name }) else { return }
         for name in Set(before.map(\.name)) { protocols.add(name, -1) }

@@ -218,6 +218,10 @@ struct ClassicRebalance {
     }
 
     private func completeJoin(_ group: ClassicGroup, _ now: Uptime, _ effects: inout GroupEffects) {
+        precondition(
+            group.state == .preparingRebalance && group.replacementWrite == .idle,
+            "the joins of \(group.id) end in \(group.state), with new ids \(group.replacementWrite)"
+        )
         for member in group.members where member.awaitingJoin == nil && member.instanceID == nil {
             context.noteTimeouts(of: [member.id], in: group.id)
             group.remove(member.id)

@@ -23,7 +23,9 @@ struct CommitsUnderWay {
 
     /// - Returns: The readers that have no more commits to wait for.
     mutating func end(_ commit: UInt64, of group: String) -> [ReplyToken] {
-        guard var left = groups.removeValue(forKey: group) else { return [] }
+        guard var left = groups.removeValue(forKey: group) else {
+            preconditionFailure("commit \(commit) has ended, but \(group) has none in flight")
+        }
         if left.commits.first == commit {
             left.commits.removeFirst()
         } else {

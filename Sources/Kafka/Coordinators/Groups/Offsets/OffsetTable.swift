@@ -113,15 +113,21 @@ struct OffsetTable {
         let keys = transactions.removeValue(forKey: marker.producer.id) ?? []
         for key in keys {
             update(key) { slot in
-                let entry = slot.pending.removeValue(forKey: marker.producer.id)
-                #if CHRONIK_PLANT
-                if PlantedMistake.inForce == .abortedOffsetsCommitted, let entry {
-                    slot.commit(entry)
+                guard let entry = slot.pending.removeValue(forKey: marker.producer.id) else {
+                    preconditionFailure(
+                        "producer \(marker.producer.id) has no pending offset at \(key)"
+                    )
                 }
+                #if CHRONIK_PLANT
+                if PlantedMistake.inForce == .abortedOffsetsCommitted { slot.commit(entry) }
                 #endif
-                if let entry, marker.outcome == .commit { slot.commit(entry) }
+                if marker.outcome == .commit { slot.commit(entry) }
             }
         }
+        precondition(
+            transactions.isEmpty == unstable.isEmpty,
+            "\(transactions.count) transactions have pending offsets in \(unstable.count) groups"
+        )
         return Set(keys.lazy.map(\.group))
     }
 
@@ -154,6 +160,10 @@ struct OffsetTable {
         groups[key.group]?[key.topic]?[key.partition] = nil
         if groups[key.group]?[key.topic]?.isEmpty == true { groups[key.group]?[key.topic] = nil }
         if groups[key.group]?.isEmpty == true { groups[key.group] = nil }
+        precondition(
+            groups.isEmpty == (slotCount == 0),
+            "the offsets of \(groups.count) groups are counted as \(slotCount)"
+        )
     }
 }
 

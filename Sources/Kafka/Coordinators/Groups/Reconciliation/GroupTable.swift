@@ -51,6 +51,10 @@ final class GroupTable<Group: ReconciledGroup, State: LeaderState> {
             members: entry.group.members.count - members
         )
         if entry.group.recordCount == 0 {
+            precondition(
+                entry.group.byteCount == 0,
+                "the removed group \(id) still takes \(entry.group.byteCount) bytes"
+            )
             entries[id] = nil
             context.names.remove(id, Group.holder)
         } else if entries.updateValue(entry, forKey: id) == nil {

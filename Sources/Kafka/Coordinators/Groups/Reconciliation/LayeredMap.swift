@@ -47,6 +47,7 @@ struct Multiset<Element: Hashable> {
 
     mutating func add(_ element: Element, _ count: Int) {
         let sum = self[element] + count
+        precondition(sum >= 0, "\(element) is counted \(sum) times")
         counts[element] = sum == 0 ? nil : sum
     }
 }

@@ -83,6 +83,10 @@ struct MemberAssignment<Resource: Hashable>: Equatable {
             isWaiting || isReconciled(to: target.epoch)
             ? withoutUnsubscribed(target.isSubscribed, reported)
             : advanced(to: target, reported)
+        precondition(
+            next.epoch == epoch || next.revoking.isEmpty,
+            "a member goes from epoch \(epoch) to \(next.epoch) before it has revoked"
+        )
         // Once anything has changed, a delayed heartbeat of an older epoch must confirm nothing.
         if next != self { next.previousEpoch = epoch }
         return next

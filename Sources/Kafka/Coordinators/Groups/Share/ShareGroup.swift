@@ -34,6 +34,10 @@ struct ShareGroup {
         case .topic(let id, let value):
             pendingCount += (value?.pendingCount ?? 0) - (topics[id]?.pendingCount ?? 0)
             topics[id] = value
+            precondition(
+                topics.isEmpty ? pendingCount == 0 : pendingCount >= 0,
+                "\(pendingCount) partitions are pending in \(topics.count) topics"
+            )
         }
     }
 

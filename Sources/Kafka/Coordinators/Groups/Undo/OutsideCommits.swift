@@ -112,6 +112,7 @@ struct OutsideCommits {
     mutating func endRuns(of group: String) {
         guard runCount > 0, let ended = runs.removeValue(forKey: group) else { return }
         runCount -= ended.count
+        precondition(runCount >= runs.count, "\(runCount) runs are counted in \(runs.count) groups")
         merged[group] = nil
     }
 

@@ -78,6 +78,10 @@ final class OvertakenOffsets {
         guard let offsets = groups[group]?.removeValue(forKey: act) else { return }
         if groups[group]?.isEmpty == true { groups[group] = nil }
         for offset in offsets.values { count(offset, of: group, for: act, times: -1) }
+        precondition(
+            groups.isEmpty == (offsetCount == 0),
+            "the saved offsets of \(groups.count) groups are counted as \(offsetCount)"
+        )
     }
 
     private func count(_ offset: CommittedOffset, of group: String, for act: Int64, times: Int) {

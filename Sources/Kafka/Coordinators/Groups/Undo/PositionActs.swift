@@ -63,6 +63,10 @@ final class PositionActs {
         charge.bytes -= old?.byteCount ?? 0
         recordCount -= old?.positions.count ?? 0
         groups[group] = acts.isEmpty ? nil : acts
+        precondition(
+            !groups.isEmpty || (recordCount == 0 && byteCount == 0),
+            "no act is left, but \(recordCount) positions and \(byteCount) bytes are counted"
+        )
     }
 
     // MARK: Decisions
