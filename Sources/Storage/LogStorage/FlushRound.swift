@@ -126,6 +126,7 @@ package struct FlushRound: Sendable {
         }
         for index in live { results[index].written = staged[index] }
         for index in indices where results[index].written == nil {
+            // The flush reports its own error. A file that remains is overwritten, or is a leftover.
             for files in staged[index]?.begun ?? [] { try? files.remove() }
         }
         each { (index) throws(FileError) in
@@ -135,7 +136,10 @@ package struct FlushRound: Sendable {
         sync()
         if case .many = sharing, !live.isEmpty { CoverageMark.flushSyncShared.hit() }
         for index in live {
-            guard let checkpoint = staged[index]?.checkpoint else { continue }
+            guard results[index].error == nil, let checkpoint = results[index].written?.checkpoint
+            else {
+                preconditionFailure("\(work[index].directory.path) has no new durable checkpoint")
+            }
             let removal = work[index].removeRetired(beside: checkpoint)
             (results[index].retired, results[index].removalError) = (removal.left, removal.error)
         }

@@ -77,6 +77,7 @@ package struct FlushWork: Sendable {
             }
             result.lost.append(segment.files)
             directory.requireMaking()
+            // A file that remains is overwritten, or is a leftover.
             if segment.files !== checkpoint.segments.last?.files { try? segment.files.remove() }
         }
     }
@@ -182,9 +183,9 @@ package struct FlushWork: Sendable {
 
     /// Removes the retired files that `checkpoint`, which is durable, does not name.
     func removeRetired(beside checkpoint: Checkpoint) -> (left: [SegmentFiles], error: FileError?) {
+        // An index or extent file that remains is a leftover, which the next startup removes.
         let first = checkpoint.transactions.aborted.chunks.first?.file.lastMarker ?? Offset(.max)
         for file in storedAborted.files where file.lastMarker < first {
-            // A file that remains is a leftover, which the next startup removes.
             try? directory.files.remove(file.path(in: home))
         }
         let current = Set(checkpoint.extentPaths(in: home))

@@ -8,7 +8,7 @@ import Platform
 /// truncated. Flushes take them to segments later, in large writes; until then the write-ahead log
 /// has them too, or references to where a ``DirectWrite`` has put them (``WrittenAhead``).
 package final class PartitionLog: @unchecked Sendable {
-    // Unchecked: confined to the loop of its partition once it is opened.
+    // Unchecked: a worker opens it and hands it to its partition, which checks the loop.
     package var configuration: LogConfiguration
     package var remoteStore: (any RemoteStoreStatus)?
     /// Called whenever an offset that a fetch reports may change; it must not look at the log.
@@ -365,6 +365,11 @@ package final class PartitionLog: @unchecked Sendable {
 
     /// Records the batches that are in segments, even if the checkpoint is not durable.
     private func take(_ written: FlushWork.Staged, wanted: Bool) {
+        let segmentsEnd = written.appended.last?.nextOffset ?? logEndOffset
+        precondition(
+            segmentsEnd <= logEndOffset,
+            "a checkpoint names batches up to \(segmentsEnd), committed up to \(logEndOffset)"
+        )
         checkpoint = written.checkpoint
         manifest.apply(.append(written.appended))
         writtenAhead.adopted(before: checkpoint.logEndOffset)
@@ -424,6 +429,10 @@ package final class PartitionLog: @unchecked Sendable {
     /// Applies the result of a direct write; after an error none of its batches is in place.
     package func finishDirectWrite(_ result: DirectWriteResult) throws(DirectWriteError) {
         writers.finish(result)
+        precondition(
+            result.error == nil || result.written.isEmpty,
+            "\(result.written.count) batches of a failed write would get references"
+        )
         if case .file = result.error { needsCheckpoint = true }
         if lifecycle != .discarded, result.homePath == home.path {
             if result.hasRemovedRemains { writtenAhead.remainsRemoved() }

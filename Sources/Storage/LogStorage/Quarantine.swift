@@ -127,6 +127,7 @@ package final class Quarantine: Sendable {
         _ directories: inout Set<String>
     ) throws(FileError) {
         guard files.exists(path) else { return }
+        // Anything that cannot be listed is taken for a file; linking a directory then throws.
         if let names = try? files.list(path) {
             for name in names { try link("\(path)/\(name)", to: "\(target)/\(name)", &directories) }
             return

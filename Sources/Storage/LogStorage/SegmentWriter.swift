@@ -265,10 +265,14 @@ final class SegmentWriter {
     func abandon() {
         // Their space is free only once no descriptor is open.
         open = nil
+        // The write reports its own error. A file that remains is overwritten, or is a leftover.
         for files in begun { try? files.remove() }
     }
 
     /// Cuts padding and old bytes off a segment, so that its file holds nothing but batches.
+    ///
+    /// It may fail silently: a reader stops at the segment's size, and a writer that resumes the
+    /// segment truncates or overwrites the rest.
     static func trim(_ segment: Segment) {
         guard let file = try? segment.files.directory.files.open(segment.files.logPath, .readWrite),
             let size = try? file.size(),

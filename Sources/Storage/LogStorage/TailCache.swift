@@ -3,7 +3,7 @@
 /// An unflushed batch always stays. Flushed batches are evicted, oldest first, only when the budget
 /// is exceeded, so that a slightly lagging consumer is still served from memory.
 package final class TailCache: @unchecked Sendable {
-    // Unchecked: confined to the loop whose partitions use it.
+    // Unchecked: a worker only passes it to the log that it opens; one loop has all its logs.
     package let budget: Int
     package private(set) var bytes = 0
     package private(set) var unflushedBytes = 0
@@ -42,21 +42,33 @@ package final class TailCache: @unchecked Sendable {
         evict: @escaping () -> Int
     ) {
         unflushedBytes -= count
+        checkCounts()
         guard wanted else { return evicted(evict()) }
         evictable.append((log, evict))
         evictIfNeeded()
     }
 
     /// Records that a log has dropped flushed batches before the cache evicted them.
-    func evicted(_ count: Int) { bytes -= count }
+    func evicted(_ count: Int) {
+        bytes -= count
+        checkCounts()
+    }
 
     /// Records that a log is gone, with the bytes that it had cached.
     func removed(_ log: ObjectIdentifier, bytes gone: Int, unflushed: Int) {
         bytes -= gone
         unflushedBytes -= unflushed
+        checkCounts()
         evictable.removeFirst(firstEvictable)
         firstEvictable = 0
         evictable.removeAll { $0.log == log }
+    }
+
+    private func checkCounts() {
+        precondition(
+            unflushedBytes >= 0 && unflushedBytes <= bytes,
+            "\(unflushedBytes) of \(bytes) cached bytes are unflushed"
+        )
     }
 
     private func evictIfNeeded() {

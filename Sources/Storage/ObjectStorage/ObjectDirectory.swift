@@ -33,6 +33,7 @@ struct ObjectDirectory: Sendable {
         try checkRoot()
         let staging = root + "/.staging"
         let staged = "\(staging)/\(name.milliseconds)-\(String(name.random, radix: 16))"
+        // A later write removes a staged file that remains.
         defer { try? files.remove(staged) }
         let isPlaced: Bool
         do {
@@ -104,6 +105,7 @@ struct ObjectDirectory: Sendable {
         let directories = changed.sorted(by: >)
         for directory in directories
         where ![directory, FileSystem.parent(of: directory)].contains(root) {
+            // An empty directory that remains is no object.
             if (try? files.list(directory))?.isEmpty == true { try? files.remove(directory) }
         }
         do {

@@ -36,6 +36,7 @@ final class FileReclaimer: Sendable {
             guard !wasSent, file.linkCount() == 0, file.isOnlyHandle() else { return }
             CoverageMark.segmentFreedInSteps.hit()
             for step in (0...(size - 1) / stepBytes).reversed() {
+                // After a failure, closing the file frees the rest at once.
                 guard (try? file.truncate(to: step * stepBytes)) != nil else { return }
             }
         }

@@ -32,6 +32,7 @@ struct LogWriters {
     }
 
     mutating func finish(_ result: FlushResult) {
+        precondition(flush != .idle, "a flush ends that has not begun")
         if flush == .exclusive { (hasFailed, end) = (false, result.written?.end) }
         if result.error != nil { fail() }
         for files in result.written?.begun ?? [] where files.hasReusedSize {
@@ -41,6 +42,7 @@ struct LogWriters {
     }
 
     mutating func finish(_ result: DirectWriteResult) {
+        precondition(isWritingDirectly, "a direct write ends that has not begun")
         (isWritingDirectly, end, ampleSpaceAt) = (false, result.end, result.ampleSpaceAt)
         if case .file = result.error { fail() }
         for batch in result.written where batch.baseOffset == batch.segment.baseOffset {

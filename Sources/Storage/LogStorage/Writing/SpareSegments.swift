@@ -37,6 +37,7 @@ final class SpareSegments: Sendable {
         now: ClusterTime
     ) throws(FileError) {
         try segment.remove { (path, wasSent) throws(FileError) in
+            // After any error the file is not reused, and its removal reports a lasting one.
             let free = (try? files.availableBytes(segment.directory.path)) ?? 0
             disk.spareBudget.observe(freeBytes: free)
             guard free >= SegmentDisk.ampleBytes, let file = try? files.open(path, .readWrite),
