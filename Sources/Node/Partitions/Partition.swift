@@ -15,6 +15,11 @@ import RaftRuntime
 package final class Partition: @unchecked Sendable {
     // Unchecked: confined to the shard's loop.
 
+    /// How many producers without a transaction a log that checks no sequences may accumulate.
+    ///
+    /// Forgetting them scans the whole table, so it is not done at every commit.
+    private static let maxUnneededProducers = 256
+
     /// The name, which changes when the topic is deleted and kept, or the deletion is undone.
     package private(set) var id: TopicPartition
     /// See ``MetadataImage/Topic/isKept``.
@@ -29,8 +34,10 @@ package final class Partition: @unchecked Sendable {
     package let replica: PartitionReplica
     private let stateMachine: PartitionStateMachine
     private let clock: ClusterClock
+    package var loop: EventLoop { stateMachine.context.loop }
     package var configuration: EffectiveTopicConfiguration {
         didSet {
+            loop.checkIsolated()
             updateRequiredReplicas()
             updateRules()
         }
@@ -53,8 +60,7 @@ package final class Partition: @unchecked Sendable {
     private var requiredReplicas = 0
 
     private let purgatory = ProducePurgatory()
-    /// True while this partition is on the shard's list for produce timeouts.
-    private var isSwept = false
+    private var isListedForTimeouts = false
     let fetches = PartitionFetches()
     package let traffic = PartitionTraffic()
     let events: PartitionEvents
@@ -127,6 +133,15 @@ package final class Partition: @unchecked Sendable {
         events.flusher.requestFlush(self)
     }
 
+    /// Forgets the producers that have no open transaction, however recently they wrote.
+    ///
+    /// A log that checks no sequences, such as a mirror's, needs a producer only to end its
+    /// transaction.
+    private func forgetUnneededProducers() {
+        let unneeded = log.producers.producers.count - log.producers.transactions.open.count
+        if unneeded > Self.maxUnneededProducers { log.producers.expire(before: .max) }
+    }
+
     // MARK: Producing
 
     /// Appends a batch and settles `slot` of `wait`, at once or when the batch reaches `point`.
@@ -184,8 +199,8 @@ package final class Partition: @unchecked Sendable {
         _ slot: Int
     ) -> ProducePurgatory.Produce {
         wait.expect(slot, result)
-        if !isSwept {
-            isSwept = true
+        if !isListedForTimeouts {
+            isListedForTimeouts = true
             events.produceWaits(in: self)
         }
         // The request's timeout is for replication; a wait for only the local disk gets extra time.
@@ -285,9 +300,9 @@ package final class Partition: @unchecked Sendable {
 
     /// Returns true if no produce waits; the next waiting produce then registers the partition with
     /// the shard again.
-    func endsSweeping() -> Bool {
-        if purgatory.isEmpty { isSwept = false }
-        return !isSwept
+    func leavesTimeoutList() -> Bool {
+        if purgatory.isEmpty { isListedForTimeouts = false }
+        return !isListedForTimeouts
     }
 
     /// Fails all waiting produces because the log is unwritable; their batches may still commit.
@@ -386,10 +401,12 @@ package final class Partition: @unchecked Sendable {
                 linked: replica.manager.peers
             )
         else { return }
+        // If this fails, the next check of the disk or failed read tries again.
         try? replica.transferLeadership(to: successor)
     }
 
     private func leadershipChanged(_ epoch: LeaderEpoch?) {
+        loop.checkIsolated()
         leaderEpoch = epoch
         log.producers.dropStaged()
         nextOffset = log.logEndOffset
@@ -475,6 +492,7 @@ package final class Partition: @unchecked Sendable {
 
     /// Records damage that a read of the segments has found.
     package func report(_ damage: SegmentDamage) {
+        loop.checkIsolated()
         guard !isRemoved, log.recordDamage(damage) else { return }
         announceDamage()
     }
@@ -516,6 +534,7 @@ package final class Partition: @unchecked Sendable {
     }
 
     private func ended(_ error: ErrorCode) {
+        loop.checkIsolated()
         leaderEpoch = nil
         memory.release()
         purgatory.failAll(with: error)
@@ -555,21 +574,17 @@ extension Partition: ReplicaDelegate {
     }
 
     package func entriesApplied(by replica: PartitionReplica) {
-        if let fork = stateMachine.fork {
-            return replica.fail(.logConflict(index: fork, commit: fork))
-        }
-        if let error = stateMachine.replayError {
-            return replica.fail(.storageFailed, because: error)
+        loop.checkIsolated()
+        switch stateMachine.halt {
+        case .forked(let index): return replica.fail(.logConflict(index: index, commit: index))
+        case .replayFailed(let error): return replica.fail(.storageFailed, because: error)
+        case nil: break
         }
         let end = log.logEndOffset
         if nextOffset < end { nextOffset = end }
         purgatory.committed(below: end)
         completeReplicated()
-        if !rules.checksSequences,
-            log.producers.producers.count > log.producers.transactions.open.count + 256
-        {
-            log.producers.expire(before: .max)
-        }
+        if !rules.checksSequences { forgetUnneededProducers() }
         chargeMemory()
         events.committed(self)
         if stateMachine.hasHidingChanged {

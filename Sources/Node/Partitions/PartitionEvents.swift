@@ -13,6 +13,7 @@ struct PartitionEvents {
     unowned let shard: PartitionShard
     unowned let flusher: SegmentFlusher
     unowned let features: PartitionFeatures
+    let deletions: DeletionLog
     let leaders: LeaderTable
     let logger: Logger
 

@@ -28,7 +28,7 @@ package actor PartitionShard: LoopActor {
     /// The reference may be passed between loops, but must be used on the shard's loop.
     package nonisolated let manager: RaftReplicaManager
     /// The in-sync voters of the groups that this loop leads.
-    package nonisolated let inSync = InSyncTable()
+    package nonisolated let inSync: InSyncTable
     private let cache: TailCache
     /// The partitions by Raft group, including those of kept topics.
     package private(set) var partitions: [UInt64: Partition] = [:]
@@ -38,7 +38,7 @@ package actor PartitionShard: LoopActor {
     package private(set) var flusher: SegmentFlusher
     private let directWriter: DirectWriter
     private let retention: RetentionCheck
-    nonisolated let deletions: DeletionLog
+    private let deletions: DeletionLog
     private var spareSweep = SpareSweep()
     private let firstRetention = FirstCheck()
     private var evictor: ProducerEvictor
@@ -83,6 +83,7 @@ package actor PartitionShard: LoopActor {
         readLimiter = LogLimiter(every: .seconds(10), clock: loop.clock)
         deletions = DeletionLog(localNode.log, clock: loop.clock)
         firstCampaigns = FirstCampaigns(loop: loop)
+        inSync = InSyncTable(loop: loop)
         manager = RaftReplicaManager(
             loop: loop,
             wal: dataDisk.wal,
@@ -155,7 +156,7 @@ package actor PartitionShard: LoopActor {
     /// From this time on, a full disk makes retention due.
     private var earlyRetentionDue = MonotonicTime.min
     /// Partitions in which a produce has begun to wait.
-    private var swept: [Partition] = []
+    private var withProduces: [Partition] = []
     package nonisolated let readLimiter: LogLimiter
 
     package nonisolated var nodeID: NodeID {
@@ -197,7 +198,7 @@ package actor PartitionShard: LoopActor {
         admission.check(at: now)
         let isDiskFull = status.isDiskFull
         spareSweep.run(on: partitions.values, in: dataDisk, isDiskFull: isDiskFull, at: now)
-        let rests = swept.isEmpty && !status.isFull
+        let rests = withProduces.isEmpty && !status.isFull
         planSweep(
             after: rests
                 ? min(Self.restingInterval, max(0, retentionDue - now)) : Self.sweepInterval
@@ -258,14 +259,14 @@ package actor PartitionShard: LoopActor {
     package var status: NodeStatus { diskMonitor.status }
 
     func produceWaits(in partition: Partition) {
-        swept.append(partition)
-        if swept.count == 1 { planSweep(after: Self.sweepInterval) }
+        withProduces.append(partition)
+        if withProduces.count == 1 { planSweep(after: Self.sweepInterval) }
     }
 
     /// The partitions with waiting produces, in a deterministic order.
     func partitionsWithProduces() -> [Partition] {
-        swept.removeAll { $0.endsSweeping() }
-        return swept.sorted { $0.groupID < $1.groupID }
+        withProduces.removeAll { $0.leavesTimeoutList() }
+        return withProduces.sorted { $0.groupID < $1.groupID }
     }
 
     package func requestFlush(_ partition: Partition) { flusher.requestFlush(partition) }
@@ -310,6 +311,16 @@ package actor PartitionShard: LoopActor {
             let other = abstention.otherVoter.map { ReplicaID(node: $0) }
             storage.wentBack(below: abstention.fence, votingFor: other)
         }
+        return try startReplica(start, opened, storage, admittingTo: space)
+    }
+
+    /// Does not suspend: a started replica applies entries, and its observers must not miss any.
+    private func startReplica(
+        _ start: PartitionStart,
+        _ opened: OpenedPartition,
+        _ storage: WALRaftStorage,
+        admittingTo space: DiskSpace?
+    ) throws -> Partition {
         let log = opened.log
         let stateMachine = PartitionStateMachine(
             log: log,
@@ -325,9 +336,7 @@ package actor PartitionShard: LoopActor {
                 shard: self
             )
         )
-        // Nothing may suspend between here and `attach`: a started replica applies entries, and the
-        // followers of its log must not miss any.
-        stateMachine.log.remoteStore = features.remoteStorage?.bucket.ownership
+        log.remoteStore = features.remoteStorage?.bucket.ownership
         try stateMachine.begin()
         let replica = try manager.start(
             group: start.groupID,
@@ -344,22 +353,13 @@ package actor PartitionShard: LoopActor {
                 shard: self,
                 flusher: flusher,
                 features: features,
+                deletions: deletions,
                 leaders: localNode.leaders,
                 logger: localNode.log
             ),
             clock: localNode.clusterClock
         )
-        if !partition.isInternal { partition.traffic.nodeRecords = localNode.producedRecords }
-        if let hold = features.recordHold {
-            log.holdRetention { [weak partition, weak hold] first in
-                partition.flatMap { hold?.firstKept(in: $0, from: first) } ?? first
-            }
-        }
-        partitions[start.groupID] = partition
-        partitionsByName[start.id] = partition
-        if let space { admission.admit(partition, in: space) }
-        flusher.follow(partition)
-        directWriter.follow(partition)
+        add(partition, admittingTo: space)
         if !log.damage.isEmpty { partition.announceDamage() }
         if start.recovered != nil { scheduleFirstRetention() }
         for observer in features.observers {
@@ -375,6 +375,21 @@ package actor PartitionShard: LoopActor {
             firstCampaigns.begin(replica)
         }
         return partition
+    }
+
+    /// `space` is `nil` unless the replica is incoming, and so may have to wait for free space.
+    private func add(_ partition: Partition, admittingTo space: DiskSpace?) {
+        if !partition.isInternal { partition.traffic.nodeRecords = localNode.producedRecords }
+        if let hold = features.recordHold {
+            partition.log.holdRetention { [weak partition, weak hold] first in
+                partition.flatMap { hold?.firstKept(in: $0, from: first) } ?? first
+            }
+        }
+        partitions[partition.groupID] = partition
+        partitionsByName[partition.id] = partition
+        if let space { admission.admit(partition, in: space) }
+        flusher.follow(partition)
+        directWriter.follow(partition)
     }
 
     /// Whether this is the preferred replica of a new group, which campaigns first.

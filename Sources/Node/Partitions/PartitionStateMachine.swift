@@ -12,15 +12,20 @@ import RaftRuntime
 /// below 2^56, or a ``PartitionCommand``, whose first byte is not; or it is empty.
 final class PartitionStateMachine: StateMachine, @unchecked Sendable {
     // Unchecked: confined to the loop of its partition.
+
+    /// Why no further entry is applied.
+    enum Halt {
+        /// The batch of this entry does not continue the log.
+        ///
+        /// Raft cannot detect such a fork if a node that was rolled back has voted twice in one term.
+        case forked(at: LogIndex)
+        /// The replicated state refused a batch, or a feature refused its section.
+        case replayFailed(any Error)
+    }
+
     let log: PartitionLog
     private(set) var lastApplied: LogIndex
-    /// The entry whose batch does not continue the log; nothing is applied from there on.
-    ///
-    /// Raft cannot detect such a fork if a node that was rolled back has voted twice in one term.
-    private(set) var fork: LogIndex?
-    /// Why the replicated state refused a batch, or a feature refused its section; nothing is
-    /// applied afterwards.
-    private(set) var replayError: (any Error)?
+    private(set) var halt: Halt?
     let states: [any PartitionState.Type]
     /// Set by a feature's command, a restore or a snapshot, until the partition has asked for rules.
     var haveFeaturesChanged = false
@@ -52,6 +57,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
 
     /// Starts the state machine at the log's applied index, and opens the features' state.
     func begin() throws(MalformedBytes) {
+        context.loop.checkIsolated()
         lastApplied = LogIndex(log.appliedRaftIndex)
         try log.features.open(states)
         log.features.truncate(at: log.logEndOffset)
@@ -60,7 +66,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
     /// Reloads the features' state after a snapshot or a restore has replaced their sections.
     private func reopenFeatures() {
         haveFeaturesChanged = true
-        do { try log.features.open(states) } catch { replayError = error }
+        do { try log.features.open(states) } catch { halt = halt ?? .replayFailed(error) }
     }
 
     func canApply(_ entry: RaftEntry) -> Bool {
@@ -73,7 +79,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
     }
 
     func apply(_ entry: RaftEntry) -> ByteSlice {
-        guard entry.index > lastApplied, fork == nil, replayError == nil else { return ByteSlice() }
+        guard entry.index > lastApplied, halt == nil else { return ByteSlice() }
         lastApplied = entry.index
         let index = entry.index.rawValue
         let epoch = LeaderEpoch(entry.term)
@@ -85,11 +91,11 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
         if payload.isRecordBatchEntry {
             let batch = RecordBatch(committed: payload)
             guard batch.baseOffset == log.logEndOffset else {
-                fork = entry.index
+                halt = .forked(at: entry.index)
                 return ByteSlice()
             }
             log.append(batch: batch, raftIndex: index, term: epoch, now: now)
-            do { try replicatedLog?.committed(batch) } catch { replayError = error }
+            do { try replicatedLog?.committed(batch) } catch { halt = .replayFailed(error) }
             return ByteSlice()
         }
         switch PartitionCommand(decoding: payload) {
@@ -129,6 +135,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
 
     /// Opens a snapshot of the segments; the Raft log has the later entries.
     func openSnapshot(lastIndex: LogIndex, lastTerm: Term) throws -> any SnapshotSource {
+        context.loop.checkIsolated()
         guard log.trimmed == nil || sharesTrimmedLog else { throw SnapshotWithheld() }
         let format = context.shard?.localNode.logFormat() ?? .initial
         return PartitionSnapshotSource(log.snapshot(format: format), context)
@@ -139,6 +146,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
     }
 
     func restored(to replacement: LogReplacement) {
+        context.loop.checkIsolated()
         wantsWholeSnapshots = false
         hasHidingChanged = true
         log.finishReplacing(with: replacement)

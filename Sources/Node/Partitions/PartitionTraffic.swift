@@ -49,7 +49,7 @@ package struct Traffic: Sendable, Equatable {
 /// Produces are counted on the partition's loop. A fetch may read a partition several times and drop
 /// what it read, so it is counted when its response is final, on the connection's loop.
 package final class PartitionTraffic: @unchecked Sendable {
-    // Unchecked: the plain counters are confined to the partition's loop.
+    // Unchecked: only the partition's loop uses the plain counters; the others are atomic.
     private var recordsIn: Int64 = 0
     private var bytesIn: Int64 = 0
     /// The node-wide counter of produced records; set before the replica serves.

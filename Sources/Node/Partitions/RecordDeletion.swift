@@ -92,7 +92,7 @@ extension Partition {
         }
         // The act was undone meanwhile. Clients retry this error, and get another act.
         guard log.visibleStartOffset >= end else { return (-1, .requestTimedOut) }
-        if !isRemoved { events.shard.deletions.requested(of: self, offsets) }
+        if !isRemoved { events.deletions.requested(of: self, offsets) }
         return (log.visibleStartOffset, .none)
     }
 

@@ -60,6 +60,7 @@ package final class ReplicatedLog: @unchecked Sendable {
 
     /// Connects the state to its open partition, after `loader` has replayed the segments.
     func attach(_ partition: Partition, to state: any ReplicatedState, loader: any StateLoader) {
+        shard.loop.checkIsolated()
         self.partition = partition
         self.state = state
         loader.install()
@@ -88,7 +89,8 @@ package final class ReplicatedLog: @unchecked Sendable {
         until point: AppendPoint = .committed,
         timeoutMilliseconds: Int32
     ) -> PendingAppend {
-        let pending = PendingAppend()
+        shard.loop.checkIsolated()
+        let pending = PendingAppend(on: shard.loop)
         guard let partition else {
             pending.finish([AppendResult(error: .notLeaderOrFollower)])
             return pending
@@ -110,6 +112,7 @@ package final class ReplicatedLog: @unchecked Sendable {
 
     /// Returns once the log is applied up to `offset`, or this replica has stopped leading.
     package func waitUntilApplied(_ offset: Offset) async {
+        shard.loop.checkIsolated()
         await suspend(unless: end >= offset || partition?.leaderEpoch == nil) {
             waiters.append((offset, $0))
         }
@@ -134,6 +137,7 @@ package final class ReplicatedLog: @unchecked Sendable {
         stateRecords: @autoclosure () -> Int,
         write: @escaping @Sendable () async -> Offset?
     ) {
+        shard.loop.checkIsolated()
         guard case .idle(let until) = snapshotting, end >= until, let partition,
             partition.leaderEpoch != nil
         else { return }
@@ -149,6 +153,7 @@ package final class ReplicatedLog: @unchecked Sendable {
             var interval = self.policy.leastRecords
             if let start = await write() {
                 if start > Offset(self.policy.keptRecords) {
+                    // After a failure, the next snapshot moves the log start.
                     _ = await partition.deleteRecords(before: start - self.policy.keptRecords)
                 }
                 // An open transaction keeps the log long, which would make the next snapshot due at
@@ -167,6 +172,9 @@ package final class PendingAppend: @unchecked Sendable {
     /// The first failure, or else the first batch's result; set at once if nothing was appended.
     package private(set) var result: AppendResult?
     private var waiter: UnsafeContinuation<Void, Never>?
+    private let loop: EventLoop
+
+    fileprivate init(on loop: EventLoop) { self.loop = loop }
 
     fileprivate func finish(_ results: some Collection<AppendResult>) {
         result = results.first { $0.error != .none } ?? results.first ?? AppendResult(error: .none)
@@ -175,9 +183,13 @@ package final class PendingAppend: @unchecked Sendable {
 
     /// Waits for the result; only one caller may wait.
     package func wait() async -> AppendResult {
+        loop.checkIsolated()
         while true {
             if let result { return result }
-            await suspend(unless: result != nil) { waiter = $0 }
+            await suspend(unless: result != nil) {
+                precondition(waiter == nil, "two callers wait for one append")
+                waiter = $0
+            }
         }
     }
 }

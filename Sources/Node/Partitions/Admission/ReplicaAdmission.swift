@@ -58,12 +58,14 @@ final class ReplicaAdmission: @unchecked Sendable {
     }
 
     private func begin(_ wait: Wait, of partition: Partition, because cause: String) {
+        loop.checkIsolated()
         waits[partition.groupID] = (partition, wait)
         let canCancel = assignment(of: partition.groupID)?.adding.contains(nodeID) ?? false
         localNode.incoming.waits(partition, because: cause, canCancel: canCancel)
     }
 
     func endWait(of groupID: UInt64) {
+        loop.checkIsolated()
         guard let partition = waits.removeValue(forKey: groupID)?.partition else { return }
         partition.replica.messenger.ignoresPeers = false
         localNode.incoming.endWait(of: groupID)
@@ -92,6 +94,7 @@ final class ReplicaAdmission: @unchecked Sendable {
 
     /// Ends the waits whose cause is gone; measures at most once a second.
     func check(at now: MonotonicTime) {
+        loop.checkIsolated()
         guard !waits.isEmpty, now >= nextCheck else { return }
         nextCheck = .max
         Task(executorPreference: loop) { [self] in

@@ -47,6 +47,7 @@ package final class ChangedPartitions: Sendable {
 
     /// Exchanges the list for `watches`, which must be empty.
     package func take(into watches: inout [PartitionWatch]) {
+        precondition(watches.isEmpty, "\(watches.count) watches would fire a second time")
         state.withLock { state in
             swap(&state.watches, &watches)
             state.waiting = nil

@@ -6,9 +6,7 @@ import Platform
 ///
 /// All state that a read depends on calls ``changed()`` when it is set, and thus before a produce
 /// is acknowledged: the log's offsets, the leadership, the membership, and the partition's removal.
-final class PartitionFetches: @unchecked Sendable {
-    // Unchecked: confined to the loop of its partition.
-
+final class PartitionFetches {
     /// The number of changes; a read records it, so that a watch that is set later misses none.
     private(set) var changeCount = 0
     /// How often a fetch has read the partition.

@@ -61,6 +61,7 @@ struct ProducerEvictor {
                 )
             else { return }
             let command = PartitionCommand.evictProducers(eviction).encoded()
+            // If the proposal is refused, the next round or the next leader evicts them.
             guard (try? partition.replica.propose(RaftPayload(command))) != nil else { return }
             memory.evictedProducers.increment(by: eviction.producerIDs.count)
         } else if memory.producers.isFull {

@@ -11,13 +11,13 @@ import Platform
 /// Uncompressed and small compressed batches are checked at once, on the loop. Others go to a
 /// ``CodecWorker``, and later batches of their partition queue behind them. A partition has one job
 /// at the worker at a time, so that partitions take turns. Jobs that become due together, such as
-/// those of one request, share one trip to the worker. Confined to the loop of its shard.
+/// those of one request, share one trip to the worker.
 final class BatchIntake: @unchecked Sendable {
     // Unchecked: confined to its loop; the worker gets copies of what it checks.
 
     /// A batch whose records are not checked yet, with the request that waits for it.
     struct Entry: @unchecked Sendable {
-        // Unchecked: never leaves the loop.
+        // Unchecked: it passes to the shard, on the same loop.
         let item: AppendItem
         let point: AppendPoint
         let wait: ProduceWait
@@ -139,7 +139,9 @@ final class BatchIntake: @unchecked Sendable {
         Task(executorPreference: loop) { [self] in
             let isCurrent = await schemas?.catchUp(for: validation) ?? false
             loop.execute { [self] in
-                guard let backlog = backlogs[groupID] else { return }
+                guard let backlog = backlogs[groupID] else {
+                    preconditionFailure("the backlog of group \(groupID) ended during its wait")
+                }
                 for index in 0..<count {
                     backlog.entries[index].schemas = isCurrent ? .confirmed : .registryUnavailable
                 }
@@ -149,6 +151,7 @@ final class BatchIntake: @unchecked Sendable {
     }
 
     private func startJob(for backlog: Backlog) {
+        loop.checkIsolated()
         if due.isEmpty { loop.execute { self.sendJobs() } }
         due.append(backlog)
     }

@@ -48,7 +48,7 @@ package class ProduceWait {
     /// Records that the batch in `slot` is appended; `result` applies once it is committed.
     final func expect(_ slot: Int, _ result: consuming AppendResult) {
         results[slot] = result
-        remaining += 1
+        hold()
     }
 
     /// Records that an expected batch is committed, or has failed.
@@ -58,9 +58,13 @@ package class ProduceWait {
     }
 
     /// Keeps the request waiting until ``release()``, for a batch that is settled or expected later.
-    final func hold() { remaining += 1 }
+    final func hold() {
+        precondition(remaining > 0, "a batch joins a produce that has completed")
+        remaining += 1
+    }
 
     final func release() {
+        precondition(remaining > 0, "a produce is released more often than it was held")
         remaining -= 1
         guard remaining == 0 else { return }
         if let charged { charged.budget.add(-charged.bytes) }

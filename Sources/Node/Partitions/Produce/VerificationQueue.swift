@@ -13,13 +13,13 @@ import Synchronization
 /// stamp is still the same when the batch is proposed: the marker is then yet to come.
 ///
 /// A producer's later batches queue behind the one that is being verified. Their requests count
-/// against the memory budget until they get their responses. Confined to the loop of its shard.
+/// against the memory budget until they get their responses.
 final class VerificationQueue: @unchecked Sendable {
     // Unchecked: confined to its loop.
 
     /// The held batches of one producer in one partition; the first is being verified.
     final class Backlog: @unchecked Sendable {
-        // Unchecked: never used outside the loop.
+        // Unchecked: it passes through the verification's task, and only the queue looks into it.
         fileprivate let key: Key
         fileprivate let partition: Partition
         fileprivate var entries: [(entry: BatchIntake.Entry, claim: Claim)] = []
@@ -90,6 +90,7 @@ final class VerificationQueue: @unchecked Sendable {
     /// Every shard of a request with a `shared` verification calls this once, even with no
     /// backlogs.
     func verify(_ unverified: [Backlog], sharing shared: SharedVerification? = nil) {
+        loop.checkIsolated()
         let claim = unverified.first?.entries[0].claim
         let together = unverified.filter { $0.entries[0].claim == claim }
         let others = unverified.filter { $0.entries[0].claim != claim }
@@ -203,6 +204,7 @@ package final class SharedVerification: Sendable {
     /// Adds a shard's part; returns all parts to the last shard that joins, and none to the others.
     fileprivate func join(_ part: Part?) -> [Part] {
         state.withLock { state in
+            precondition(state.missing > 0, "more shards join a verification than its request has")
             if let part { state.parts.append(part) }
             state.missing -= 1
             return state.missing == 0 ? state.parts : []

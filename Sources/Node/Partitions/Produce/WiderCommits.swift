@@ -1,18 +1,24 @@
+import Platform
 import Raft
 import RaftRuntime
 
 /// The in-sync voters of the groups that one loop leads, as ``LeaderDuties`` computes them.
-///
-/// Confined to the loop.
 package final class InSyncTable: @unchecked Sendable {
     // Unchecked: confined to the loop of its shard.
+    private let loop: EventLoop
     private var groups: [UInt64: (term: Term, voters: [ReplicaID])] = [:]
 
+    init(loop: EventLoop) { self.loop = loop }
+
     package func set(_ group: UInt64, _ voters: [ReplicaID], in term: Term) {
+        loop.checkIsolated()
         groups[group] = (term, voters)
     }
 
-    package func remove(_ group: UInt64) { groups[group] = nil }
+    package func remove(_ group: UInt64) {
+        loop.checkIsolated()
+        groups[group] = nil
+    }
 
     /// The group's in-sync voters; `nil` until they have been computed in this term.
     package func voters(of group: UInt64, in term: Term) -> [ReplicaID]? {

@@ -7,8 +7,7 @@ import Platform
 ///
 /// Retention also deletes between its checks, after a flush or through a command, so each check
 /// reports all deletions since the previous one.
-final class DeletionLog: @unchecked Sendable {
-    // Unchecked: confined to the shard's loop.
+final class DeletionLog {
     private let requests: EventLog
     private let retention: EventLog
     /// The log start per Raft group, as of the last log line or check.

@@ -112,6 +112,7 @@ final class DirectWriter: @unchecked Sendable {
     /// Queues a partition for a direct write of the offered entries; false if they should go to the
     /// WAL.
     func enqueue(_ store: PartitionEntryStore, _ offer: EntryOffer) -> Bool {
+        loop.checkIsolated()
         if queue.isEmpty { updateRounds() }
         guard store.state != .writing, rounds.state != .off || isWorthOwnWrite(offer),
             isAvailable(at: now), localNode.logFormat() >= .level2
@@ -164,6 +165,7 @@ final class DirectWriter: @unchecked Sendable {
     }
 
     private func beginWrites() {
+        loop.checkIsolated()
         defer { planQueueCheck() }
         updateRounds()
         guard rounds.state == .off else {
@@ -196,7 +198,9 @@ final class DirectWriter: @unchecked Sendable {
         let now = now
         let isStalled = isWorkerStalled(at: now)
         cancelQueued { store in
-            guard case .queued(let since) = store.state else { return true }
+            guard case .queued(let since) = store.state else {
+                preconditionFailure("\(store.partition.id) is in the queue while \(store.state)")
+            }
             return isStalled || now - since > Self.queueTimeout
         }
         planQueueCheck()
@@ -311,6 +315,10 @@ final class DirectWriter: @unchecked Sendable {
         _ result: DirectWriteResult
     ) {
         let partition = store.partition
+        precondition(
+            store.state == .writing,
+            "a write of \(partition.id) ends while \(store.state)"
+        )
         do {
             try partition.log.finishDirectWrite(result)
         } catch {
@@ -368,6 +376,7 @@ final class DirectWriter: @unchecked Sendable {
     /// A disk that is low on space allows no delay. Once it is full, a flush cannot write the batches
     /// that came through the WAL meanwhile, and retention cannot drop a segment that is still held.
     func flushOverdue(at now: MonotonicTime) {
+        loop.checkIsolated()
         let timeout = now < lowOnSpaceUntil ? 0 : Self.holdTimeout
         for store in holders {
             let log = store.partition.log

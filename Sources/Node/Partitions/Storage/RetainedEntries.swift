@@ -92,7 +92,12 @@ struct RetainedEntries {
         partitions[partition.groupID] = retained
         let flushed = partition.log.flushedRaftIndex
         if unneeded.rawValue >= flushed { dropped = flushed }
-        if let dropped { partition.replica.truncatePrefix(through: LogIndex(dropped)) }
+        guard let dropped else { return }
+        precondition(
+            dropped <= flushed,
+            "entry \(dropped) is released, but only \(flushed) is flushed"
+        )
+        partition.replica.truncatePrefix(through: LogIndex(dropped))
     }
 
     mutating func forget(_ partition: Partition) {

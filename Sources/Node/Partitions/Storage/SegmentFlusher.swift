@@ -61,7 +61,7 @@ package final class SegmentFlusher: @unchecked Sendable {
     private final class Entry: @unchecked Sendable {
         // Unchecked: confined to the flusher's loop.
         let partition: Partition
-        var state = State.idle
+        var state = State.idle { didSet { partition.loop.checkIsolated() } }
         /// The memory that its queued or running flush will free.
         var flushingBytes = 0
         var retryDelay = SegmentFlusher.firstRetry
@@ -101,7 +101,7 @@ package final class SegmentFlusher: @unchecked Sendable {
     private var pauseTimer: LoopTimer?
     private var reportedUnflushed = 0
     /// The number of unflushed bytes at which the largest partitions are next searched for.
-    private var looksFrom = 0
+    private var nextSearchBytes = 0
     private var flushingBytes = 0
     /// While the disk is full, the one partition that retries, to detect free space.
     private var probe: Entry?
@@ -230,6 +230,7 @@ package final class SegmentFlusher: @unchecked Sendable {
     /// Requests a flush, which updates the partition's segments and checkpoint and removes retired
     /// files.
     package func requestFlush(_ partition: Partition) {
+        loop.checkIsolated()
         guard let entry = entries[partition.groupID] else { return }
         request(entry)
         guard entry.state == .waitingForSpace else { return }
@@ -246,6 +247,7 @@ package final class SegmentFlusher: @unchecked Sendable {
 
     /// Flushes several partitions in order, and skips the remaining ones when the time is up.
     func flushAndWait(_ partitions: [Partition], within nanoseconds: Int64 = .max) async {
+        loop.checkIsolated()
         guard nanoseconds > 0 else { return }
         let wanted = partitions.compactMap { entries[$0.groupID] }
         let signals = wanted.map { entry in
@@ -292,7 +294,9 @@ package final class SegmentFlusher: @unchecked Sendable {
     /// Flushes the largest partitions, and more than needed, because searching many partitions is
     /// costly.
     private func flushLargest() {
-        guard !isDiskFull, flushingBytes == 0 || cache.unflushedBytes >= looksFrom else { return }
+        guard !isDiskFull, flushingBytes == 0 || cache.unflushedBytes >= nextSearchBytes else {
+            return
+        }
         let idle = entries.values.filter { $0.state == .idle }
             .map { (bytes: $0.partition.log.unflushedMemory, id: $0.partition.groupID, entry: $0) }
             .filter { $0.bytes > 0 }
@@ -301,12 +305,13 @@ package final class SegmentFlusher: @unchecked Sendable {
             request(next.entry)
             guard cache.isOverBudget(without: flushingBytes - cache.budget / 8) else { break }
         }
-        looksFrom = cache.unflushedBytes + cache.budget / 16
+        nextSearchBytes = cache.unflushedBytes + cache.budget / 16
     }
 
     // MARK: Rounds
 
     private func enter(_ state: State, _ entry: Entry) {
+        precondition(entry.state != .forgotten, "removed \(entry.partition.id) becomes \(state)")
         entry.state = state
         flushingBytes -= entry.flushingBytes
         entry.flushingBytes = state.isFlushDue ? entry.partition.log.unflushedMemory : 0
@@ -446,7 +451,10 @@ package final class SegmentFlusher: @unchecked Sendable {
         var failure: FileError?
         let wanted = hasReaders(entry)
         do { try entry.partition.log.finishFlush(result, wanted: wanted) } catch { failure = error }
-        guard case .flushing(let isRequestedAgain) = entry.state else { return }
+        if entry.state == .forgotten { return }
+        guard case .flushing(let isRequestedAgain) = entry.state else {
+            preconditionFailure("a flush of \(entry.partition.id) ends while \(entry.state)")
+        }
         if let failure { return fail(entry, failure, duration) }
         if let error = result.removalError {
             localNode.log.warning("old segments could not be removed", ["error": "\(error)"])
@@ -489,7 +497,7 @@ package final class SegmentFlusher: @unchecked Sendable {
     /// Reports to the node's budget the memory that only a flush can free.
     private func reportMemory() {
         let now = cache.unflushedBytes
-        looksFrom = min(looksFrom, now + cache.budget / 16)
+        nextSearchBytes = min(nextSearchBytes, now + cache.budget / 16)
         memory.budget.addBatches(now - reportedUnflushed)
         reportedUnflushed = now
     }

@@ -19,6 +19,7 @@ struct SpareSweep {
         due = now + Self.interval
         let (files, topics) = (dataDisk.files, dataDisk.dataDirectory + "/topics")
         dataDisk.coldReader.execute {
+            // A disk that cannot be measured counts as full, which only ends the reuse of files.
             budget.observe(freeBytes: (try? files.availableBytes(topics)) ?? 0)
         }
         let holders = partitions.filter { $0.log.hasSpares }.sorted { $0.groupID < $1.groupID }

@@ -85,6 +85,8 @@ package final class StorageScheduler: @unchecked Sendable {
         _ round: DirectWriteRound,
         completion: @escaping @Sendable ([DirectWriteResult]) -> Void
     ) {
+        loop.checkIsolated()
+        precondition(takesDirectWrite, "\(directWrites) direct writes already have all threads")
         let job = job({ round.perform() }) { [self] results in
             directWrites -= 1
             completion(results)
@@ -114,7 +116,7 @@ package final class StorageScheduler: @unchecked Sendable {
         _ priority: Priority,
         _ step: @escaping @Sendable () -> (result: Result, bytes: Int)
     ) async -> Result {
-        precondition(loop.isCurrent, "a step scheduled outside the loop")
+        loop.checkIsolated()
         return await withUnsafeContinuation { continuation in
             steps[priority.rawValue].append {
                 let (result, bytes) = step()
@@ -138,9 +140,10 @@ package final class StorageScheduler: @unchecked Sendable {
     }
 
     private func runNextStep() {
+        if state == .stopped { return }
         guard state == .waiting, let priority = steps.firstIndex(where: { !$0.isEmpty }),
             let step = steps[priority].popFirst()
-        else { return }
+        else { preconditionFailure("no step waits for its turn; the scheduler is \(state)") }
         state = .running
         let body: @Sendable () -> Void = { [self] in
             let measured = BackgroundStep(beside: wal, clock: loop.clock)

@@ -51,6 +51,7 @@ struct WriteRounds {
         after waited: Int64,
         canWrite: Bool
     ) -> [WriteRoundPolicy.Choice]? {
+        precondition(state == .idle || state == .gathering, "a round gathers while \(state)")
         let backlog = dataDisk.wal.backlogNanoseconds
         let isGathered =
             candidates.isEmpty

@@ -139,6 +139,7 @@ extension PartitionShard {
                 await !isMoreDamaged(peer.node, of: partition.id), isDue,
                 partition.replica.status.followersThatKeepUp.contains(where: { $0.id == peer })
             else { continue }
+            // If this fails, the next comparison tries again.
             try? partition.replica.transferLeadership(to: peer)
             break
         }

@@ -15,6 +15,9 @@ extension NodeAdmin {
     func metadataLeader() async -> NodeID? { await cluster.metadataLeader() }
 }
 
+// Unchecked: the simulator runs all loops on one thread, so a test may read a shard's counts.
+extension PartitionFetches: @unchecked Sendable {}
+
 extension Node {
     var maintenance: [ShardMaintenance] { partitions.maintenance }
 }
