@@ -149,18 +149,29 @@ import Testing
     @Test func `a changed byte is detected or harmless, and never stops the program`() {
         let made = BatchFixture.batch(records: 20).bytes
         var generator = SeededGenerator(seed: 11)
+        var (signedAccepted, unsignedAccepted) = (0, 0)
         for _ in 0..<5000 {
             let bytes = made.copied()
             for _ in 0...generator.below(4) {
                 let byte = UInt8(truncatingIfNeeded: generator.next())
                 bytes.patchBigEndian(byte, at: generator.below(bytes.count))
             }
-            if generator.chance(1, in: 2) { BatchFixture.sign(bytes) }
+            let isSigned = generator.chance(1, in: 2)
+            if isSigned { BatchFixture.sign(bytes) }
             let cut =
                 generator.chance(1, in: 4) ? bytes.prefix(generator.below(bytes.count)) : bytes
             guard let batch = try? RecordBatch.validated(cut) else { continue }
-            _ = try? batch.records()
+            let records = try? batch.records()
+            guard !isSigned else {
+                signedAccepted += 1
+                continue
+            }
+            unsignedAccepted += 1
+            // The CRC begins at byte 17; the broker sets the offset and the epoch before it.
+            expectEqual(cut.dropFirst(17).array, made.dropFirst(17).array)
+            expectEqual(records?.count, 20)
         }
+        #expect(signedAccepted > 0 && unsignedAccepted > 0)
     }
 
     // MARK: What the broker changes
