@@ -61,7 +61,14 @@ actor DiskEraser: LoopActor {
         var remarks = Remarks()
         for act in acts {
             let subject = StrayFiles.Subject([act], in: image, ends: act.movesStart ? [:] : nil)
-            guard let found = try? await node.withFiles({ try $0.quarantined(of: subject) }) else {
+            let found: StrayFiles.Findings
+            do {
+                found = try await node.withFiles { try $0.quarantined(of: subject) }
+            } catch {
+                let sentence =
+                    "The quarantine of \(node.name) cannot be searched, and the purge ends only"
+                    + " once it can: \(error)"
+                remarks.add([sentence], for: [act.id])
                 continue
             }
             remarks.add(

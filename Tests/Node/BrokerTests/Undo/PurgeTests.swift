@@ -237,6 +237,19 @@ import Testing
         expectEqual(files(withSecretOn: cluster[1]), [])
     }
 
+    @Test func `a plan says that the quarantine cannot be searched`() throws {
+        let cluster = try cluster(1)
+        try cluster.createTopic("private", Self.local)
+        try send([Self.secret], to: "private", in: cluster)
+        try cluster.flush()
+        let quarantine = try unwrap(cluster[1].node).admin.shards[0].dataDisk.quarantine
+        let entry = try quarantine.preserve(["/data/topics/private-0"])
+        // The search lists this path, which fails for a file.
+        try cluster[1].disk.replaceAtomically(entry + "/wal", with: ByteSlice("file"))
+        let warnings = try plan(cluster.nodes.deleteAndKeep("private"), in: cluster).warnings
+        #expect(warnings.contains { $0.hasPrefix("The quarantine of node 1 cannot be searched") })
+    }
+
     // MARK: Without an act
 
     /// Returns the plan, or `nil` if there was nothing to purge.
