@@ -60,11 +60,12 @@ final class BrokerFetcher: @unchecked Sendable {
     var isEmpty: Bool { mirrors.isEmpty }
 
     func add(_ mirror: PartitionMirror) {
-        beginAnew(mirror)
+        shard.loop.checkIsolated()
+        restartComparison(mirror)
         mirrors.add(mirror)
     }
 
-    private func beginAnew(_ mirror: PartitionMirror) {
+    private func restartComparison(_ mirror: PartitionMirror) {
         session?.refresh(mirror.id)
         mirror.lineage.reconnected()
     }
@@ -111,7 +112,7 @@ final class BrokerFetcher: @unchecked Sendable {
         let newest = try opened.version(of: FetchRequest.self, in: SourceSession.versions)
         session = session ?? SourceSession(newestVersion: newest)
         mirrors.activateAll()
-        mirrors.active.forEach(beginAnew)
+        mirrors.active.forEach(restartComparison)
         return opened
     }
 
@@ -167,7 +168,8 @@ final class BrokerFetcher: @unchecked Sendable {
 
     /// Handles the partitions that the response left out.
     private func finishFetch(sentAt time: WallTime, throttle milliseconds: Int32, hadSpace: Bool) {
-        guard let session else { return }
+        shard.loop.checkIsolated()
+        guard let session else { preconditionFailure("a fetch from \(address) without a session") }
         let now = clock.monotonic
         if session.reportsChanges { (mirrors.contact.time, mirrors.contact.arrival) = (time, now) }
         mirrors.contact.throttleMilliseconds = milliseconds
@@ -201,11 +203,11 @@ final class BrokerFetcher: @unchecked Sendable {
 
     // MARK: Responses
 
-    /// `hasAdvanced` is true if the response had a new batch, or one to compare.
-    private func take(
+    /// Separates the records to append from the `overlaps` to compare, and handles the errors.
+    private func classify(
         _ responses: [SourceSession.FetchResult],
         fetchedAt time: WallTime
-    ) async -> (hasAdvanced: Bool, bytes: Int) {
+    ) -> (arrivals: [Arrival], overlaps: [Arrival], bytes: Int) {
         var (arrivals, overlaps, bytes): ([Arrival], [Arrival], Int) = ([], [], 0)
         for (position, data) in responses {
             let records = data.records?.joined() ?? ByteSlice()
@@ -230,6 +232,15 @@ final class BrokerFetcher: @unchecked Sendable {
                 mirror.awaitsComparison(at: time)
             }
         }
+        return (arrivals, overlaps, bytes)
+    }
+
+    /// `hasAdvanced` is true if the response had a new batch, or one to compare.
+    private func take(
+        _ responses: [SourceSession.FetchResult],
+        fetchedAt time: WallTime
+    ) async -> (hasAdvanced: Bool, bytes: Int) {
+        let (fresh, overlaps, bytes) = classify(responses, fetchedAt: time)
         guard let router else { return (false, bytes) }
         let environment = router.environment
         if let rate = environment.sources.bytesPerSecond(of: router.link) {
@@ -238,8 +249,8 @@ final class BrokerFetcher: @unchecked Sendable {
         budget.add(bytes)
         defer { budget.add(-bytes) }
         let compared = overlaps.isEmpty ? [] : await compare(overlaps, fetchedAt: time)
-        arrivals += compared.compactMap { $0 }
-        arrivals.removeAll { $0.mirror.position != $0.position }
+        let arrivals = (fresh + compared.compactMap { $0 })
+            .filter { $0.mirror.position == $0.position }
         let intakes = await check(
             arrivals.map {
                 MirrorIntake(
@@ -265,7 +276,7 @@ final class BrokerFetcher: @unchecked Sendable {
                 on: shard.loop
             )
         }
-        shard.onLoop { [self, arrivals, intakes, isAdmitted] shard in
+        shard.onLoop { [self, isAdmitted] shard in
             for (arrival, intake) in zip(arrivals, intakes)
             where has(arrival.mirror) && arrival.mirror.position == arrival.position {
                 append(intake, to: arrival.mirror, fetchedAt: time, isAdmitted, on: shard)

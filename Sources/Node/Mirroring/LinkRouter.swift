@@ -54,7 +54,11 @@ final class LinkRouter: @unchecked Sendable {
     // MARK: Members
 
     func add(_ mirror: PartitionMirror) {
+        shard.loop.checkIsolated()
         let id = mirror.id
+        if let failure = mirror.source.failure {
+            preconditionFailure("\(id) is fetched again without a resume, after: \(failure)")
+        }
         guard members[id]?.mirror !== mirror else { return }
         // An old entry belongs to a deleted topic of the same name.
         if let old = members[id]?.mirror { remove(old) }
@@ -67,13 +71,20 @@ final class LinkRouter: @unchecked Sendable {
     }
 
     func remove(_ mirror: PartitionMirror) {
+        shard.loop.checkIsolated()
         let id = mirror.id
         guard members[id]?.mirror === mirror else { return }
         environment.changes.add(1, ordering: .relaxed)
-        waiting.remove(id)
-        guard let address = members.removeValue(forKey: id)?.address else { return }
-        fetchers[address]?.remove(id)
-        if fetchers[address]?.isEmpty == true { fetchers.removeValue(forKey: address)?.stop() }
+        let address = members.removeValue(forKey: id)?.address
+        if waiting.remove(id) != nil {
+            precondition(address == nil, "\(id) both waits and is fetched")
+            return
+        }
+        guard let address, let fetcher = fetchers[address] else {
+            preconditionFailure("\(id) neither waits nor has a fetcher")
+        }
+        fetcher.remove(id)
+        if fetcher.isEmpty { fetchers.removeValue(forKey: address)?.stop() }
     }
 
     /// Has the next fetch examine the mirror, although the source may have nothing new for it.
@@ -174,6 +185,8 @@ final class LinkRouter: @unchecked Sendable {
 
     /// Another cluster at the source's addresses is only a delay, unless it also has the source's
     /// topics.
+    ///
+    /// After an error the set is empty, and the caller reports the delay and tries again.
     private func topicIDsOfOtherCluster(_ mirrors: [PartitionMirror]) async -> Set<KafkaUUID> {
         guard let checked = try? await makeClient() else { return [] }
         var settings = checked.settings
@@ -274,6 +287,8 @@ final class LinkRouter: @unchecked Sendable {
         to address: SocketAddress,
         _ settings: ClientSettings
     ) {
+        shard.loop.checkIsolated()
+        precondition(isWaiting(mirror), "\(mirror.id) goes to \(address), but does not wait")
         let fetcher = fetchers[address] ?? BrokerFetcher(address, settings, for: self)
         fetchers[address] = fetcher
         environment.changes.add(1, ordering: .relaxed)

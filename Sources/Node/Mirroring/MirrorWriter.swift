@@ -62,6 +62,7 @@ package final class MirrorWriter: @unchecked Sendable {
     }
 
     func propose(_ command: PartitionCommand) throws(RaftError) {
+        partition.loop.checkIsolated()
         try checkLead()
         try partition.replica.propose(RaftPayload(command.encoded()))
     }
@@ -78,11 +79,16 @@ package final class MirrorWriter: @unchecked Sendable {
 
     package func save(_ checkpoint: MirrorCheckpoint) throws(RaftError) {
         guard checkpoint != proposed else { return }
-        // Within a link, neither the copy's origin nor the offset of its promotion ever moves.
+        precondition(
+            checkpoint.linkID == linkID,
+            "\(partition.id) of link \(linkID) saves a checkpoint of \(checkpoint.linkID)"
+        )
+        // Within a link, the copy's origin never moves, and a promotion neither moves nor goes back.
         if let old = self.checkpoint {
             let keepsPromotion = old.promotion.map { $0.offset == checkpoint.promotion?.offset }
             precondition(
-                old.origin == checkpoint.origin && keepsPromotion ?? true,
+                old.origin == checkpoint.origin && keepsPromotion ?? true
+                    && (checkpoint.isPromoted || !old.isPromoted),
                 "\(partition.id): \(checkpoint) after \(old)"
             )
         }
@@ -113,6 +119,7 @@ package final class MirrorWriter: @unchecked Sendable {
 
     /// Returns once everything that this leader has proposed is applied.
     package func settle() async throws(RaftError) {
+        partition.loop.checkIsolated()
         try checkLead()
         _ = try await partition.replica.proposeAndWait(RaftPayload(ByteSlice()))
         try checkLead()
@@ -163,10 +170,14 @@ package final class MirrorWriter: @unchecked Sendable {
         try save(current)
     }
 
-    /// Returns a marker per open transaction, at offsets from the log's end on; all proposals must
-    /// be applied.
+    /// Returns a marker per open transaction, at offsets from the log's end on.
     func abortMarkers(timestamp: WallTime) -> [RecordBatch] {
-        log.producers.transactions.open.enumerated().map { index, transaction in
+        // A batch that is not applied yet could open or end a transaction.
+        precondition(
+            end == log.logEndOffset,
+            "\(partition.id) aborts at \(end), but has applied only up to \(log.logEndOffset)"
+        )
+        return log.producers.transactions.open.enumerated().map { index, transaction in
             let id = transaction.producerID
             let marker = TransactionMarker(
                 producer: ProducerIdentity(id: id, epoch: log.producers.epoch(of: id) ?? 0),

@@ -6,9 +6,8 @@ import ObjectStorage
 import Partitions
 import Platform
 
-/// Reads a mirror's committed batches, to compare them with the source's; used on its loop.
-struct OwnRecords: @unchecked Sendable {
-    // Unchecked: confined to the partition's loop.
+/// Reads a mirror's committed batches, to compare them with the source's.
+struct OwnRecords: Sendable {
     let partition: Partition
     let shard: PartitionShard
 

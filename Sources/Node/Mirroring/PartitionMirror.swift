@@ -46,6 +46,7 @@ final class PartitionMirror: @unchecked Sendable {
     }
 
     func configure(_ new: MirrorConfiguration) {
+        partition.loop.checkIsolated()
         if new.linkID != topic.linkID {
             (source, writer.linkID) = (SourceView(), new.linkID)
             lineage.forgetSource()
@@ -318,6 +319,10 @@ final class PartitionMirror: @unchecked Sendable {
         lineage.history.leaderEpoch = max(lineage.history.leaderEpoch, source.leaderEpoch)
         let markers = writer.abortMarkers(timestamp: clock.wall)
         let free = end + Int64(markers.count)
+        precondition(
+            free <= resumed,
+            "\(id): abort markers up to \(free) in a gap up to \(resumed)"
+        )
         return markers
             + intake.batches.filter { $0.nextOffset > free }.map {
                 $0.baseOffset < free ? .gap(free..<$0.nextOffset, leaderEpoch: .none) : $0
@@ -332,10 +337,15 @@ final class PartitionMirror: @unchecked Sendable {
         fetchedAt time: WallTime,
         done: @escaping () -> Void
     ) throws(RaftError) {
+        partition.loop.checkIsolated()
         guard let first = nextOffset else { preconditionFailure("a fetch without a start") }
         precondition(
             checkpoint?.promotion == nil,
             "\(partition.id) copies \(first) after its promotion"
+        )
+        precondition(
+            !writer.awaitsFollow,
+            "\(partition.id) copies behind \(end) offsets of its own"
         )
         // While a partition waits for its first turn, the source's start may still move.
         guard hasBegun || !intake.batches.isEmpty || intake.reachesEnd else { return done() }

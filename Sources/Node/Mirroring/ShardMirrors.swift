@@ -44,6 +44,7 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
     }
 
     package func configurationChanged(of partition: Partition) {
+        loop.checkIsolated()
         guard let topic = partition.configuration.mirror else { return forget(partition) }
         guard let epoch = partition.leaderEpoch, let shard else { return }
         if mirrors[partition.groupID]?.id != partition.id { forget(partition) }
@@ -89,10 +90,12 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
             !log.isPromoted,
             log.linkID == mirror.topic.linkID
         else { return }
+        // The next retention check, or the next leader, tries again.
         Task(executorPreference: loop) { _ = try? await mirror.writer.promote() }
     }
 
     private func route(_ mirror: PartitionMirror) {
+        loop.checkIsolated()
         guard mirror.wantsRecords, let environment, let shard else { return unroute(mirror) }
         let link = mirror.topic.linkID
         let router = routers[link] ?? LinkRouter(link: link, shard: shard, environment: environment)

@@ -51,7 +51,10 @@ final class StartFollower: @unchecked Sendable {
     }
 
     /// Applies the source's offsets from a fetch response that continued the log.
+    ///
+    /// Each fetch calls it until ``isSettled`` holds, so a refused proposal or act is tried again.
     func follow(_ sourceStart: Offset, sourceEnd: Offset) {
+        loop.checkIsolated()
         guard let checkpoint = writer.checkpoint else { return }
         seen = (sourceStart, sourceEnd)
         defer { lineage.save() }
@@ -98,7 +101,6 @@ final class StartFollower: @unchecked Sendable {
         return first..<end
     }
 
-    /// A refused proposal is repeated after the next fetch.
     private func reveal(from offset: Offset) {
         // The groups go back too, so the next deletion waits for them again.
         allowedStart = min(allowedStart, offset)
@@ -229,12 +231,14 @@ final class StartFollower: @unchecked Sendable {
             )
             if !isSaved { act = nil }
         }
+        loop.checkIsolated()
         if let act, mayMove(on: shard), writer.start < limit {
             if act == 0 { return delete(before: limit) }
             let offsets = writer.start..<limit
             try? writer.propose(.hiding(.hide(act: act, offsets: offsets)))
             try? await writer.settle()
         }
+        // The log's start shows whether any of these steps has failed.
         guard writer.start < limit else { return CoverageMark.mirrorStartFollowed.hit() }
         retryAt = loop.clock.monotonic + Self.retryInterval
     }

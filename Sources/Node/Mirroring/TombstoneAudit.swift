@@ -13,8 +13,7 @@ import Platform
 /// The source drops a tombstone only after the older values of its key. So one was missed exactly
 /// if the mirror's latest record of a key is a value that the source no longer has. The audit
 /// reads both logs again, beside the copying.
-final class TombstoneAudit: @unchecked Sendable {
-    // Unchecked: confined to the partition's loop.
+final class TombstoneAudit {
     /// The audit cannot go on now, and is begun again later.
     struct Interruption: Error, CustomStringConvertible {
         let description: String
@@ -162,6 +161,7 @@ final class TombstoneAudit: @unchecked Sendable {
         return await own.shard.codecWorker.run { decoder in
             var found: [Keyed] = []
             for batch in visible where !batch.isGap {
+                // The intake lets in batches that are too large to decompress; their keys are unknown.
                 _ = try? BatchRecords(batch, decoder: decoder).firstOffset { record in
                     guard let key = record.key else { return false }
                     var hasher = Hasher()
@@ -220,6 +220,7 @@ final class AuditQueue: @unchecked Sendable {
     private var queued: Set<ObjectIdentifier> = []
 
     func add(_ mirror: PartitionMirror, for router: LinkRouter) {
+        router.shard.loop.checkIsolated()
         guard queued.insert(ObjectIdentifier(mirror)).inserted else { return }
         queue.append(mirror)
         guard queue.count == 1 else { return }

@@ -122,6 +122,8 @@ struct CutOver: Sendable {
     }
 
     /// Reads the source's offsets, to report what was left behind; empty unless it responds in time.
+    ///
+    /// The source is often gone, so an error is no fault: a failover's result then calls the loss unknown.
     private func lastLook(by known: [TopicPartition: MirrorReport]? = nil) async -> Look {
         let (found, done) = (Finding(), Signal())
         let timer = context.loop.schedule(after: Self.lastLookTime) { done.fire() }

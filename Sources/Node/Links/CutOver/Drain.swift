@@ -50,8 +50,8 @@ struct Drain: Sendable {
         let lastBatches = Task(executorPreference: context.loop) {
             await context.mirrors.ask(.compare, of: link, topics: rules.topics).partitions
         }
-        let isSpared = isFenced && !hasOwnWriter(reports)
-        if !isSpared { await context.loop.sleep(until: quietAt) }
+        let skipsQuietTime = isFenced && !hasOwnWriter(reports)
+        if !skipsQuietTime { await context.loop.sleep(until: quietAt) }
         return try await follower.exclusively {
             let found = await follower.comparison.follow(in: scope).differences
             let blocking = found.filter { $0.blocks(accepting: scope.accepted) }
@@ -62,7 +62,7 @@ struct Drain: Sendable {
             if try await cancel(for: blocking.filter { $0.resolution != .waiting }) { return [] }
             let waits = blocking.map(\.sentence) + pending
             guard waits.isEmpty else { return waits }
-            return try await finish(scope, rules, since: before, isSpared: isSpared)
+            return try await finish(scope, rules, since: before, skipsQuietTime: skipsQuietTime)
         }
     }
 
@@ -90,7 +90,7 @@ struct Drain: Sendable {
         _ scope: ComparisonScope,
         _ rules: RecordDifferences,
         since before: RecordDifferences.Ends,
-        isSpared: Bool
+        skipsQuietTime: Bool
     ) async throws -> [String] {
         func shapes(_ listed: [SourceTopic]) -> [SourceTopic] {
             let names = Set(topics.map(\.topic.name))
@@ -117,7 +117,7 @@ struct Drain: Sendable {
         try await context.transition(topics) { _ in .promoting(next) }
         context.log.info(
             "the source stands still, and the mirrors have all of it",
-            ["link": link.name, "shown_by": isSpared ? "its fence" : "a quiet second"]
+            ["link": link.name, "shown_by": skipsQuietTime ? "its fence" : "a quiet second"]
         )
         return []
     }

@@ -67,8 +67,16 @@ actor LinkFollower: LoopActor {
             queue?.append(turn)
             await turn.wait()
         }
-        defer { if queue?.isEmpty == false { queue?.removeFirst().fire() } else { queue = nil } }
+        defer { release() }
         return try await body()
+    }
+
+    private func release() {
+        guard let waiting = queue else {
+            preconditionFailure("a lock is released that is not held")
+        }
+        queue = waiting.isEmpty ? nil : Array(waiting.dropFirst())
+        waiting.first?.fire()
     }
 
     func follow(_ link: ClusterLink) async {
