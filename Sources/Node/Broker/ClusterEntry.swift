@@ -112,16 +112,8 @@ struct ClusterEntry {
         let reclaimsEarly =
             (network != nil || boot.restoreFile != nil) && boot.recovered.damage.isEmpty
         if reclaimsEarly { await follower.startReclaiming() }
-        let raft = network?.advertised ?? SocketAddress(host: "localhost", port: 0)
         let advertised = listeners.map(BrokerListener.init)
-        let registration = BrokerRegistration(
-            id: boot.nodeID,
-            directoryID: boot.directory.directoryID,
-            incarnation: NodeIncarnation.id(of: boot.incarnation),
-            kafka: advertised.registrationAddress,
-            raft: BrokerEndpoint(host: raft.host, port: raft.port),
-            rack: settings.rack.map { String(wireBytes: $0.utf8) }
-        )
+        let registration = registration(advertising: advertised)
         let lifecycle = BrokerLifecycle(
             registration: registration,
             clusterID: boot.directory.clusterID
@@ -174,6 +166,18 @@ struct ClusterEntry {
         }
         if !reclaimsEarly { await follower.startReclaiming() }
         await control.clock.start()
+    }
+
+    private func registration(advertising advertised: [BrokerListener]) -> BrokerRegistration {
+        let raft = network?.advertised ?? SocketAddress(host: "localhost", port: 0)
+        return BrokerRegistration(
+            id: boot.nodeID,
+            directoryID: boot.directory.directoryID,
+            incarnation: NodeIncarnation.id(of: boot.incarnation),
+            kafka: advertised.registrationAddress,
+            raft: BrokerEndpoint(host: raft.host, port: raft.port),
+            rack: settings.rack.map { String(wireBytes: $0.utf8) }
+        )
     }
 
     /// Returns whether the metadata that the node applies first may be out of date.

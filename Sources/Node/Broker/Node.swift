@@ -167,58 +167,16 @@ package final class Node: Sendable {
                 maxPartitions: broker.maxPartitions
             )
         )
-        let history = ClusterHistory(
-            control.cluster,
-            statistics: operations.statistics,
-            coordinators: coordination.groups,
-            shares: coordination.shares.shards,
-            worker: control.worker
-        )
-        boot.calls.register(history)
-        console = ConsoleSources(
-            service: ConsoleService(
-                listeners: listeners,
-                router: clients.router,
-                server: clients.server,
-                statistics: operations.statistics,
-                history: history,
-                cluster: control.cluster,
-                metrics: metrics
-            ),
-            admin: admin,
+        console = operations.startConsole(
+            boot,
+            control,
+            coordination,
+            clients,
+            undoLayer,
             links: links,
-            undo: UndoAPI(
-                undoLayer.service,
-                forecasts: undoLayer.forecasts,
-                remains: undoLayer.remains,
-                audit: clients.audit
-            ),
-            connections: ClusterConnections(
-                control.cluster,
-                server: clients.server,
-                worker: control.worker
-            ),
-            usage: DiskUsageService(
-                control.cluster,
-                scanner: boot.platform.makeWorker(name: "disk-usage"),
-                worker: control.worker
-            ),
-            balancer: control.balancer,
             registry: registry,
-            cluster: control.cluster,
-            metadata: control.cache,
-            statistics: operations.statistics,
-            groups: coordination.groups,
-            shares: coordination.shares,
-            clientMetrics: operations.clientReports,
-            accessControl: clients.accessControl,
-            audit: clients.audit,
-            staticConfigs: broker.brokerConfigs,
-            hasObjectStore: boot.settings.objectStorage != nil
+            listeners: listeners
         )
-        boot.calls.register(console.service)
-        boot.calls.register(console.connections)
-        boot.calls.register(console.usage)
         partitions.replication?.startSweeping(control.metadata)
         await control.duties?.startBalancing()
         await control.balancer.start(calls: boot.calls)

@@ -3,6 +3,7 @@ import ClientMetrics
 import ClusterMetadata
 import ControlPlane
 import KafkaMessages
+import Links
 import LogMaintenance
 import LogStorage
 import NodeCore
@@ -10,6 +11,8 @@ import ObjectStorage
 import Operations
 import Partitions
 import Platform
+import Registry
+import Security
 import ServerDefaults
 import ShareDelivery
 
@@ -79,6 +82,72 @@ struct OperationsLayer: Sendable {
         boot.calls.register(clientReports)
         boot.calls.register(control.moves)
         boot.calls.register(EmptyDiskApproval(cluster: control.cluster, worker: control.worker))
+    }
+
+    /// Builds what the console reads from, and serves the consoles of other nodes.
+    func startConsole(
+        _ boot: NodeBoot,
+        _ control: ControlLayer,
+        _ coordination: CoordinationLayer,
+        _ clients: ClientLayer,
+        _ undoLayer: UndoLayer,
+        links: LinkService,
+        registry: RegistryService,
+        listeners: [ListenerSettings]
+    ) -> ConsoleSources {
+        let history = ClusterHistory(
+            control.cluster,
+            statistics: statistics,
+            coordinators: coordination.groups,
+            shares: coordination.shares.shards,
+            worker: control.worker
+        )
+        boot.calls.register(history)
+        let console = ConsoleSources(
+            service: ConsoleService(
+                listeners: listeners,
+                router: clients.router,
+                server: clients.server,
+                statistics: statistics,
+                history: history,
+                cluster: control.cluster,
+                metrics: boot.metrics
+            ),
+            admin: admin,
+            links: links,
+            undo: UndoAPI(
+                undoLayer.service,
+                forecasts: undoLayer.forecasts,
+                remains: undoLayer.remains,
+                audit: clients.audit
+            ),
+            connections: ClusterConnections(
+                control.cluster,
+                server: clients.server,
+                worker: control.worker
+            ),
+            usage: DiskUsageService(
+                control.cluster,
+                scanner: boot.platform.makeWorker(name: "disk-usage"),
+                worker: control.worker
+            ),
+            balancer: control.balancer,
+            registry: registry,
+            cluster: control.cluster,
+            metadata: control.cache,
+            statistics: statistics,
+            groups: coordination.groups,
+            shares: coordination.shares,
+            clientMetrics: clientReports,
+            accessControl: clients.accessControl,
+            audit: clients.audit,
+            staticConfigs: boot.settings.broker.brokerConfigs,
+            hasObjectStore: boot.settings.objectStorage != nil
+        )
+        boot.calls.register(console.service)
+        boot.calls.register(console.connections)
+        boot.calls.register(console.usage)
+        return console
     }
 
     private static func startBackups(

@@ -35,7 +35,7 @@ final class ClusterSamples: Sendable {
     }
 
     func register(in registry: MetricsRegistry, nodeID: NodeID) {
-        let node = "\(nodeID)"
+
         func gauge(_ name: String, _ help: String, _ value: @escaping @Sendable (Values) -> Int) {
             registry.sampled(name, help, kind: .gauge) { [self] in read(value) }
         }
@@ -71,6 +71,11 @@ final class ClusterSamples: Sendable {
         ) { [self] in
             values.withLock { $0.healthErrors }.map { .init([$0.name], Double($0.value)) }
         }
+        registerReplicas(in: registry, node: "\(nodeID)")
+        registerTransactions(in: registry)
+    }
+
+    private func registerReplicas(in registry: MetricsRegistry, node: String) {
         registry.collected(
             "chronik_damaged_offsets",
             "Offsets in each unrepaired range of this node's segments.",
@@ -115,7 +120,6 @@ final class ClusterSamples: Sendable {
                 .init([$0.id.topic, "\($0.id.partition)"], Double($0.milliseconds / 1_000))
             }
         }
-        registerTransactions(in: registry)
     }
 
     private func registerTransactions(in registry: MetricsRegistry) {

@@ -151,37 +151,28 @@ struct RecordScan: Sendable {
         let bytes = try decoder.recordBytes(of: batch)
         // Counted afterwards, so that a batch beyond the limit still gives its records.
         defer { if payloads.wanted.isEmpty { scannedBytes += bytes.count } }
-        var kept = 0
+        var shownBytes = 0
         return try bytes.withUnsafeBytes { raw in
             var walker = RecordWalker(raw)
-            var headers: [(key: Range<Int>, value: Range<Int>?)] = []
-            var lastHeaders = headers[...]
             for _ in 0..<max(0, batch.recordCount) {
-                headers.removeAll(keepingCapacity: true)
-                lastHeaders.removeAll(keepingCapacity: true)
-                var (headerCount, isMatch) = (0, filter.isEmpty)
-                var schemaHeaders: (key: ByteSlice?, value: ByteSlice?)
+                var (headers, hasText) = (Headers(), filter.isEmpty)
                 let entry = try walker.next { key, value in
-                    if raw[key].elementsEqual(FramedPayload.keyHeader.utf8) {
-                        schemaHeaders.key = value.map { bytes[$0] }
-                    } else if raw[key].elementsEqual(FramedPayload.valueHeader.utf8) {
-                        schemaHeaders.value = value.map { bytes[$0] }
-                    }
-                    headerCount += 1
-                    if headers.count < Self.maxHeaders { headers.append((key, value)) }
-                    if annotate != nil {
-                        if lastHeaders.count == Self.maxHeaders { lastHeaders.removeFirst() }
-                        lastHeaders.append((key, value))
-                    }
-                    isMatch =
-                        isMatch || filter.occurs(in: raw, key) || filter.occurs(in: raw, value)
+                    headers.append(bytes[key], value.map { bytes[$0] }, keepsLast: annotate != nil)
+                    hasText =
+                        hasText || filter.occurs(in: raw, key) || filter.occurs(in: raw, value)
                 }
                 let offset = batch.offset(of: entry)
                 guard offset >= partitions[index].position else { continue }
-                let (key, value) = (entry.key.map { bytes[$0] }, entry.value.map { bytes[$0] })
+                let record = Candidate(
+                    offset: offset,
+                    timestamp: batch.timestamp(of: entry),
+                    key: entry.key.map { bytes[$0] },
+                    value: entry.value.map { bytes[$0] },
+                    headers: headers
+                )
                 if offset < partitions[index].end ?? .min {
-                    payloads.prepare(.key, key, header: schemaHeaders.key)
-                    payloads.prepare(.value, value, header: schemaHeaders.value)
+                    payloads.prepare(.key, record.key, header: headers.keySchema)
+                    payloads.prepare(.value, record.value, header: headers.valueSchema)
                 }
                 // The rest of the batch is walked only to collect the schemas that it needs.
                 guard payloads.wanted.isEmpty else { continue }
@@ -189,108 +180,109 @@ struct RecordScan: Sendable {
                 if let end = partitions[index].end, offset >= end {
                     partitions[index].position = end
                 }
-                guard wantsMore(partitions[index]), kept < Self.maxResponseBytes else {
+                guard wantsMore(partitions[index]), shownBytes < Self.maxResponseBytes else {
                     return false
                 }
                 scanned += 1
                 partitions[index].scanned += 1
                 if partitions[index].scanned == 1 {
-                    partitions[index].firstTimestamp = batch.timestamp(of: entry)
+                    partitions[index].firstTimestamp = record.timestamp
                 }
                 partitions[index].advance(to: Offset(offset.rawValue &+ 1))
-                let annotation = annotate?(
-                    partitions[index].index,
-                    DeadLetter(
-                        offset: offset.rawValue,
-                        timestamp: batch.timestamp(of: entry),
-                        key: key,
-                        value: value,
-                        headers: lastHeaders.map { name, value in
-                            Record.Header(
-                                key: String(decoding: raw[name], as: UTF8.self),
-                                value: value.map { bytes[$0] }
-                            )
-                        }
-                    )
-                )
-                guard annotate == nil || annotation != nil else { continue }
-                let decodedKey = decode(.key, key, header: schemaHeaders.key)
-                let decodedValue = decode(.value, value, header: schemaHeaders.value)
-                guard
-                    isMatch || filter.occurs(in: raw, entry.key)
-                        || filter.occurs(in: raw, entry.value)
-                        || filter.occurs(in: decodedKey.text)
-                        || filter.occurs(in: decodedValue.text)
-                else { continue }
-                let meetsConditions = fields.matches { part in
-                    switch part {
-                    case .key: Self.document(key, decodedKey)
-                    case .value: Self.document(value, decodedValue)
-                    case .header(let name):
-                        headers.last { raw[$0.key].elementsEqual(name.utf8) }
-                            .flatMap { Self.document($0.value.map { bytes[$0] }, .plain) }
-                    }
-                }
-                if !fields.isEmpty { checkDeadline() }
-                if meetsConditions == nil {
-                    let remedy = "simplify it, or name a shorter field"
-                    report("offset \(offset) is too long for the pattern; \(remedy)", at: index)
-                }
-                guard meetsConditions == true else { continue }
-                var size = 0
-                func part(_ range: Range<Int>?, limit: Int) -> JSONValue {
-                    size += min(range?.count ?? 0, limit)
-                    return range.map { Self.json(of: bytes[$0], limit: limit) } ?? .null
-                }
-                func payload(
-                    _ name: PayloadDecoder.Part,
-                    _ range: Range<Int>?,
-                    _ outcome: PayloadDecoder.Outcome
-                ) -> JSONValue {
-                    guard let range, var members = part(range, limit: maxBytes).members else {
-                        return .null
-                    }
-                    if case .decoded(let payload, _) = outcome {
-                        size += min(payload.json.utf8.count, maxBytes)
-                    }
-                    members += Self.members(for: outcome, limit: maxBytes)
-                    if let (text, format) = payloads.display(name, bytes[range], outcome) {
-                        // Two digits for each of the bytes that are shown.
-                        let limit = format == .hex ? 2 * maxBytes : maxBytes
-                        size += min(text.utf8.count, limit)
-                        members.append(("display", Self.json(of: text, format, limit: limit)))
-                    }
-                    return .object(members)
-                }
-                let (time, headerLimit) = (
-                    batch.timestamp(of: entry), min(maxBytes, Self.maxHeaderBytes)
-                )
-                let shown = headers.map {
-                    JSONValue.object([
-                        "key": part($0.key, limit: headerLimit),
-                        "value": part($0.value, limit: headerLimit),
-                    ])
-                }
-                let record = JSONValue.object([
-                    "partition": .integer(partitions[index].index), "offset": .offset(offset),
-                    // The range of JavaScript's Date.
-                    "timestamp_ms": .optional(
-                        (0...8_640_000_000_000_000).contains(time) ? time : nil
-                    ),
-                    "key": payload(.key, entry.key, decodedKey),
-                    "value": payload(.value, entry.value, decodedValue),
-                    "headers": .array(shown), "header_count": .integer(headerCount),
-                ])
-                let json = annotation.map { .object([("record", record)] + $0) } ?? record
+                hasText =
+                    hasText || filter.occurs(in: raw, entry.key)
+                    || filter.occurs(in: raw, entry.value)
+                guard let match = match(record, at: index, hasText: hasText) else { continue }
                 // A small record takes far more memory as JSON than in its batch.
-                scannedBytes += 1_024 * (1 + shown.count)
-                kept += size
-                partitions[index].matches.append(
-                    Match(offset: offset, timestamp: time, json: json, byteCount: size)
-                )
+                scannedBytes += 1_024 * (1 + headers.first.count)
+                shownBytes += match.byteCount
+                partitions[index].matches.append(match)
             }
             return payloads.wanted.isEmpty
         }
+    }
+
+    /// `nil` if a filter rejects the record; `hasText` says that its raw bytes pass the text filter.
+    private mutating func match(_ record: Candidate, at index: Int, hasText: Bool) -> Match? {
+        let annotation = annotate?(partitions[index].index, record.letter)
+        guard annotate == nil || annotation != nil else { return nil }
+        let key = decode(.key, record.key, header: record.headers.keySchema)
+        let value = decode(.value, record.value, header: record.headers.valueSchema)
+        guard hasText || filter.occurs(in: key.text) || filter.occurs(in: value.text) else {
+            return nil
+        }
+        let meetsConditions = fields.matches { part in
+            switch part {
+            case .key: Self.document(record.key, key)
+            case .value: Self.document(record.value, value)
+            case .header(let name):
+                record.headers.first.last { $0.key.spells(name) }
+                    .flatMap { Self.document($0.value, .plain) }
+            }
+        }
+        if !fields.isEmpty { checkDeadline() }
+        if meetsConditions == nil {
+            let remedy = "simplify it, or name a shorter field"
+            report("offset \(record.offset) is too long for the pattern; \(remedy)", at: index)
+        }
+        guard meetsConditions == true else { return nil }
+        let (json, size) = json(of: record, in: partitions[index].index, key: key, value: value)
+        return Match(
+            offset: record.offset,
+            timestamp: record.timestamp,
+            json: annotation.map { .object([("record", json)] + $0) } ?? json,
+            byteCount: size
+        )
+    }
+
+    /// A record as the console shows it, and the number of bytes shown.
+    private func json(
+        of record: Candidate,
+        in partition: Int32,
+        key: PayloadDecoder.Outcome,
+        value: PayloadDecoder.Outcome
+    ) -> (JSONValue, size: Int) {
+        var size = 0
+        func part(_ bytes: ByteSlice?, limit: Int) -> JSONValue {
+            size += min(bytes?.count ?? 0, limit)
+            return bytes.map { Self.json(of: $0, limit: limit) } ?? .null
+        }
+        func payload(
+            _ name: PayloadDecoder.Part,
+            _ bytes: ByteSlice?,
+            _ outcome: PayloadDecoder.Outcome
+        ) -> JSONValue {
+            guard let bytes, var members = part(bytes, limit: maxBytes).members else {
+                return .null
+            }
+            if case .decoded(let payload, _) = outcome {
+                size += min(payload.json.utf8.count, maxBytes)
+            }
+            members += Self.members(for: outcome, limit: maxBytes)
+            if let (text, format) = payloads.display(name, bytes, outcome) {
+                // Two digits for each of the bytes that are shown.
+                let limit = format == .hex ? 2 * maxBytes : maxBytes
+                size += min(text.utf8.count, limit)
+                members.append(("display", Self.json(of: text, format, limit: limit)))
+            }
+            return .object(members)
+        }
+        let (time, headerLimit) = (record.timestamp, min(maxBytes, Self.maxHeaderBytes))
+        let headers = record.headers.first.map {
+            JSONValue.object([
+                "key": part($0.key, limit: headerLimit),
+                "value": part($0.value, limit: headerLimit),
+            ])
+        }
+        let json = JSONValue.object([
+            "partition": .integer(partition), "offset": .offset(record.offset),
+            // The range of JavaScript's Date.
+            "timestamp_ms": .optional((0...8_640_000_000_000_000).contains(time) ? time : nil),
+            "key": payload(.key, record.key, key),
+            "value": payload(.value, record.value, value),
+            "headers": .array(headers), "header_count": .integer(record.headers.count),
+        ])
+        return (json, size)
     }
 
     private mutating func decode(
@@ -391,5 +383,53 @@ struct RecordScan: Sendable {
             if let first = rest.first { partitions[index].position = first.offset }
         }
         return records
+    }
+}
+
+/// A record that a scan has read, before any filter.
+private struct Candidate {
+    let offset: Offset
+    let timestamp: Int64
+    let key: ByteSlice?
+    let value: ByteSlice?
+    let headers: Headers
+
+    var letter: DeadLetter {
+        DeadLetter(
+            offset: offset.rawValue,
+            timestamp: timestamp,
+            key: key,
+            value: value,
+            headers: headers.last.map {
+                Record.Header(key: String(decoding: $0.key.array, as: UTF8.self), value: $0.value)
+            }
+        )
+    }
+}
+
+/// At most ``RecordScan/maxHeaders`` from each end of a record's headers, which may be millions.
+private struct Headers {
+    typealias Header = (key: ByteSlice, value: ByteSlice?)
+
+    private(set) var first: [Header] = []
+    private(set) var last: ArraySlice<Header> = []
+    private(set) var count = 0
+    private(set) var keySchema: ByteSlice?
+    private(set) var valueSchema: ByteSlice?
+
+    mutating func append(_ key: ByteSlice, _ value: ByteSlice?, keepsLast: Bool) {
+        if key.spells(FramedPayload.keyHeader) { keySchema = value }
+        if key.spells(FramedPayload.valueHeader) { valueSchema = value }
+        count += 1
+        if first.count < RecordScan.maxHeaders { first.append((key, value)) }
+        guard keepsLast else { return }
+        if last.count == RecordScan.maxHeaders { last.removeFirst() }
+        last.append((key, value))
+    }
+}
+
+extension ByteSlice {
+    fileprivate func spells(_ text: String) -> Bool {
+        withUnsafeBytes { $0.elementsEqual(text.utf8) }
     }
 }
