@@ -62,7 +62,7 @@ package struct StoredTokens: DelegationTokenSource {
     /// Warns of valid tokens that this node refuses.
     package var condition: NodeCondition? {
         let (tokens, time) = (published.read { $0.delegationTokens }, now)
-        let count = tokens.count { key?.hasMade($0) != true && !$0.hasExpired(at: time) }
+        let count = tokens.count(validAt: time) { key?.hasMade($0) != true }
         guard count > 0 else { return nil }
         return NodeCondition(
             severity: .warning,
@@ -71,6 +71,16 @@ package struct StoredTokens: DelegationTokenSource {
                 "it refuses \(count) of the delegation tokens, which were made with another key;"
                 + " give all nodes the same delegation.token.secret.key"
         )
+    }
+}
+
+extension DelegationTokenTable {
+    /// The table keeps expired tokens until the next one is created.
+    package func count(
+        validAt time: ClusterTime,
+        where isIncluded: (DelegationToken) -> Bool = { _ in true }
+    ) -> Int {
+        count { !$0.hasExpired(at: time) && isIncluded($0) }
     }
 }
 

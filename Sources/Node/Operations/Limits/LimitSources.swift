@@ -75,10 +75,7 @@ package struct LimitSources: Sendable {
         case .quotaEntities: image.map { ($0.quotas.count, QuotaTable.maxEntities) }
         case .delegationTokens:
             image.map { [now = localNode.clusterClock.present] in
-                (
-                    $0.delegationTokens.count { !$0.hasExpired(at: now) },
-                    DelegationTokenTable.maxCount
-                )
+                ($0.delegationTokens.count(validAt: now), DelegationTokenTable.maxCount)
             }
         case .links: image.map { ($0.links.all.count, ClusterLink.maxCount) }
         case .metricsSubscriptions:
