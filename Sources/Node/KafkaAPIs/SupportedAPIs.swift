@@ -33,7 +33,6 @@ package struct SupportedAPIs {
     }
 
     let settings: BrokerSettings
-    let localNode: LocalNode
     let dataDisk: DataDisk
     let cache: MetadataCache
     let metadata: MetadataService
@@ -94,7 +93,6 @@ package struct SupportedAPIs {
         on platform: any HostPlatform
     ) {
         self.settings = settings
-        self.localNode = localNode
         self.dataDisk = dataDisk
         self.cache = cache
         self.metadata = metadata

@@ -84,10 +84,9 @@ extension LeaveGroupRequest: AuthorizedRequest {
 /// A pattern matches only topics that its member may describe; the coordinator sees to that.
 extension ConsumerGroupHeartbeatRequest: AuthorizedRequest {
     package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
-        var denial = access.denial(of: .read, on: .group(groupId))
-        for topic in subscribedTopicNames ?? [] where denial == nil {
-            denial = access.denial(of: .describe, on: .topic(topic))
-        }
+        let denial =
+            access.denial(of: .read, on: .group(groupId))
+            ?? access.denial(of: .describe, onTopics: subscribedTopicNames ?? [])
         return require(denial, ConsumerGroupHeartbeatResponse()) {
             ($0.errorCode, $0.errorMessage) = ($1.code, $1.message)
         }
@@ -136,12 +135,9 @@ extension ConsumerGroupDescribeRequest: AuthorizedRequest {
         let topics = group.members.flatMap {
             $0.assignment.topicPartitions + $0.targetAssignment.topicPartitions
         }
-        for topic in topics.map(\.topicName).distinct(by: \.self) {
-            if let denial = access.denial(of: .describe, on: .topic(topic)) {
-                return Group(group.groupId, denial.error, denial.message)
-            }
-        }
-        return group
+        let names = topics.map(\.topicName).distinct(by: \.self)
+        guard let denial = access.denial(of: .describe, onTopics: names) else { return group }
+        return Group(group.groupId, denial.error, denial.message)
     }
 }
 

@@ -5,6 +5,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import KafkaServer
+import NodeCore
 import RecordAPIs
 import Security
 
@@ -46,7 +47,7 @@ struct OffsetCommitHandler: RequestHandler {
             if version >= 10 { request.topics[index].name = name }
             topicIDs[name] = known?.id
             for partition in topic.partitions {
-                if known?.hasPartition(partition.partitionIndex) == true {
+                if known?.partitions[checked: partition.partitionIndex] != nil {
                     hasKnownPartition = true
                 } else {
                     refused[TopicPartition(topic: name, partition: partition.partitionIndex)] =
@@ -97,7 +98,7 @@ struct OffsetDeleteHandler: RequestHandler {
             coordinator.deleteOffsets(request, by: context.requester, token: token, now: now) {
                 topic,
                 partition in
-                image.topic(topic)?.hasPartition(partition) == true
+                image.topic(topic)?.partitions[checked: partition] != nil
             }
         }
         if case .offsetDelete(let response) = reply { return response }
@@ -113,11 +114,5 @@ extension RequestContext {
             principal: identity.principal.description,
             connection: client.peer.hasSuffix(":0") ? nil : client.peer
         )
-    }
-}
-
-extension MetadataImage.Topic {
-    fileprivate func hasPartition(_ index: Int32) -> Bool {
-        index >= 0 && Int(index) < partitions.count
     }
 }

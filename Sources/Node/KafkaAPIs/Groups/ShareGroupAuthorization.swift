@@ -12,11 +12,10 @@ import Security
 /// A subscription starts the group in its topics. If that can delay their retention, it needs Read.
 extension ShareGroupHeartbeatRequest: AuthorizedRequest {
     package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
-        var denial = access.denial(of: .read, on: .group(groupId))
         let holds = subscribedTopicNames != nil && access.mayHoldRetention(through: groupId)
-        for topic in subscribedTopicNames ?? [] where denial == nil {
-            denial = access.denial(of: holds ? .read : .describe, on: .topic(topic))
-        }
+        let denial =
+            access.denial(of: .read, on: .group(groupId))
+            ?? access.denial(of: holds ? .read : .describe, onTopics: subscribedTopicNames ?? [])
         return require(denial, ShareGroupHeartbeatResponse()) {
             ($0.errorCode, $0.errorMessage) = ($1.code, $1.message)
         }
@@ -39,12 +38,9 @@ extension ShareGroupDescribeRequest: AuthorizedRequest {
 
     private static func visible(_ group: Group, _ access: Access) -> Group {
         let topics = group.members.flatMap(\.assignment.topicPartitions).map(\.topicName)
-        for topic in topics.distinct(by: \.self) {
-            if let denial = access.denial(of: .describe, on: .topic(topic)) {
-                return Group(group.groupId, denial.error, denial.message)
-            }
-        }
-        return group
+        guard let denial = access.denial(of: .describe, onTopics: topics.distinct(by: \.self))
+        else { return group }
+        return Group(group.groupId, denial.error, denial.message)
     }
 }
 

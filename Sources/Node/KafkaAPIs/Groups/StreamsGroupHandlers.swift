@@ -124,15 +124,6 @@ extension StreamsGroupDescribeResponse.DescribedGroup {
 
 // MARK: Authorization
 
-extension Access {
-    fileprivate func denial(ofDescribing topics: [String]) -> Denial? {
-        for topic in topics {
-            if let denial = denial(of: .describe, on: .topic(topic)) { return denial }
-        }
-        return nil
-    }
-}
-
 /// Read on the group, and Describe on each topic of the topology.
 ///
 /// An internal topic is created only for a member that may create it; the handler sees to that.
@@ -144,7 +135,8 @@ extension StreamsGroupHeartbeatRequest: AuthorizedRequest {
             return subtopology.sourceTopics + subtopology.repartitionSinkTopics + names
         }
         let denial =
-            access.denial(of: .read, on: .group(groupId)) ?? access.denial(ofDescribing: topics)
+            access.denial(of: .read, on: .group(groupId))
+            ?? access.denial(of: .describe, onTopics: topics)
         return require(denial, StreamsGroupHeartbeatResponse()) {
             ($0.errorCode, $0.errorMessage) = ($1.code, $1.message)
         }
@@ -162,7 +154,9 @@ extension StreamsGroupDescribeRequest: AuthorizedRequest {
         }
         .filtering(self) { response in
             response.groups = response.groups.map { group in
-                guard let denial = access.denial(ofDescribing: group.topics) else { return group }
+                guard let denial = access.denial(of: .describe, onTopics: group.topics) else {
+                    return group
+                }
                 // Not the denial's message, which would name the topic.
                 return Group(group.groupId, denial.error, "needs Describe on the group's topics")
             }

@@ -21,6 +21,14 @@ extension DescribeTopicPartitionsRequest: AuthorizedRequest {
 }
 
 extension Access {
+    /// The denial of the first topic on which the operation is not allowed.
+    func denial(of operation: AclOperation, onTopics topics: [String]) -> Denial? {
+        for topic in topics {
+            if let denial = denial(of: operation, on: .topic(topic)) { return denial }
+        }
+        return nil
+    }
+
     /// Create on the cluster stands for Create on every topic.
     func denial(ofCreating topic: String) -> Denial? {
         allows(.create, on: .cluster) ? nil : denial(of: .create, on: .topic(topic))

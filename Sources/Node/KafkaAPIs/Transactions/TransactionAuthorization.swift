@@ -104,9 +104,7 @@ extension WriteTxnMarkersRequest: AdministrativeRequest {
             response,
             denial in
             response.markers = markers.map { marker in
-                let partitions = marker.topics.flatMap { topic in
-                    topic.partitionIndexes.map { TopicPartition(topic: topic.name, partition: $0) }
-                }.distinct(by: \.self)
+                let partitions = marker.partitions
                 let errors = partitions.map { _ in denial.error }
                 return WriteTxnMarkersHandler.result(of: marker.producerId, partitions, errors)
             }

@@ -137,7 +137,7 @@ struct AddOffsetsToTxnHandler: RequestHandler {
     private func add(_ request: AddOffsetsToTxnRequest) async -> ErrorCode {
         let name = InternalTopic.consumerOffsets.rawValue
         // The group's partition depends on their number, which is fixed once the topic exists.
-        // If creating it fails, the client retries, and FindCoordinator tells it why.
+        // If creating it fails, the client retries, and FindCoordinator reports why.
         if cache.image.topic(name) == nil {
             try? await creator.createOnDemand(name)
         }

@@ -26,9 +26,7 @@ struct WriteTxnMarkersHandler: RequestHandler {
         if cache.image.featureLevel < .level2 { refusal = .unsupportedForMessageFormat }
         var response = WriteTxnMarkersResponse()
         for marker in request.markers {
-            let partitions = marker.topics.flatMap { topic in
-                topic.partitionIndexes.map { TopicPartition(topic: topic.name, partition: $0) }
-            }.distinct(by: \.self)
+            let partitions = marker.partitions
             var errors = partitions.map { _ in refusal ?? .invalidRequest }
             if refusal == nil, marker.producerId >= 0, marker.producerEpoch >= 0 {
                 errors = await write(marker, to: partitions)
@@ -87,5 +85,14 @@ struct WriteTxnMarkersHandler: RequestHandler {
             result.topics[result.topics.count - 1].partitions.append(partition)
         }
         return result
+    }
+}
+
+extension WriteTxnMarkersRequest.WritableTxnMarker {
+    /// Each partition once.
+    var partitions: [TopicPartition] {
+        topics.flatMap { topic in
+            topic.partitionIndexes.map { TopicPartition(topic: topic.name, partition: $0) }
+        }.distinct(by: \.self)
     }
 }

@@ -145,6 +145,12 @@ struct ConsoleClient: Sendable {
         node == cluster.nodeID || image.featureLevel >= .level2 && cluster.isLive(node)
     }
 
+    /// `nil` if the partition does not exist, or has no leader.
+    func leader(of index: Int32, in topic: MetadataImage.Topic) -> NodeID? {
+        topic.partitions[checked: index].flatMap { sources.metadata.leadership(of: $0, in: image) }?
+            .leader
+    }
+
     /// Runs `body` for all items concurrently, and returns the results in the items' order.
     func concurrently<Item: Sendable, Value: Sendable>(
         _ items: [Item],
@@ -272,9 +278,7 @@ struct ConsoleClient: Sendable {
         to partition: Int32,
         of topic: MetadataImage.Topic
     ) async throws(ConsoleError) -> (errorCode: Int16, reason: String?, baseOffset: Offset) {
-        guard let id = topic.partitions[checked: partition],
-            let leader = sources.metadata.leadership(of: id, in: image)?.leader
-        else {
+        guard let leader = leader(of: partition, in: topic) else {
             throw ConsoleError(409, "nothing was written: partition \(partition) has no leader")
         }
         var data = ProduceRequest.PartitionProduceData()
@@ -311,9 +315,7 @@ struct ConsoleClient: Sendable {
         var byLeader: [NodeID: [Int32]] = [:]
         for index in partitions {
             results[index] = .failure(ConsoleError(503, "the partition has no leader; retry"))
-            if let partition = topic.partitions[checked: index],
-                let leader = sources.metadata.leadership(of: partition, in: image)?.leader
-            {
+            if let leader = leader(of: index, in: topic) {
                 byLeader[leader, default: []].append(index)
             }
         }

@@ -13,7 +13,28 @@ import Security
 /// A cursor lists the next offset of each partition, as in `0:17,1:4`. `before` has the same
 /// form, and continues `newest` below those offsets.
 struct RecordsPage {
-    private enum Start: String, CaseIterable { case newest, start, end, offset, time }
+    /// The choices of `from`.
+    private enum From: String, CaseIterable { case newest, start, end, offset, time }
+
+    private enum Start {
+        /// Backwards from these offsets; from its end for a partition without one.
+        case before([Int32: Offset])
+        /// Forwards from these offsets; from its end for a partition without one.
+        case at([Int32: Offset])
+        case oldest
+        case time(Int64)
+
+        var isBackwards: Bool { if case .before = self { true } else { false } }
+
+        /// -1 for the end, or if only the partition's leader knows.
+        func offset(in partition: Int32) -> Offset {
+            switch self {
+            case .before(let offsets), .at(let offsets): offsets[partition] ?? -1
+            case .oldest: 0
+            case .time: -1
+            }
+        }
+    }
     private enum Isolation: String, CaseIterable {
         case committed = "read_committed"
         case uncommitted = "read_uncommitted"
@@ -26,8 +47,6 @@ struct RecordsPage {
     let topic: MetadataImage.Topic
     private let partitions: [Int32]
     private let start: Start
-    private var offsets: [Int32: Offset] = [:]
-    private var time: Int64 = 0
     private let limit: Int
     private let isReadCommitted: Bool
     private let conditions: String
@@ -52,31 +71,34 @@ struct RecordsPage {
             throw ConsoleError(400, "cursor and before exclude each other")
         }
         if let name = cursors.first {
-            offsets = try Self.offsets(in: parameters.text(name), name: name)
-            (start, partitions) = (name == "cursor" ? .offset : .newest, offsets.keys.sorted())
+            let offsets = try Self.offsets(in: parameters.text(name), name: name)
+            start = name == "cursor" ? .at(offsets) : .before(offsets)
+            partitions = offsets.keys.sorted()
         } else {
-            start = try parameters.choice("from", default: .newest)
+            let from: From = try parameters.choice("from", default: .newest)
             partitions =
                 parameters.has("partition")
                 ? [Int32(try parameters.integer("partition", in: 0...Int(Int32.max)))]
                 : topic.partitions.map(\.index)
-            if start == .time { time = try parameters.time("time_ms") }
-            if start == .offset {
+            switch from {
+            case .newest: start = .before([:])
+            case .start: start = .oldest
+            case .end: start = .at([:])
+            case .time: start = .time(try parameters.time("time_ms"))
+            case .offset:
                 let offset = Offset(Int64(try parameters.integer("offset")))
-                for index in partitions { offsets[index] = offset }
+                start = .at(Dictionary(uniqueKeysWithValues: partitions.map { ($0, offset) }))
             }
         }
         // Going backwards, the last matches of a window count, so it is scanned to its end.
-        let matches = start == .newest ? .max : limit
+        let matches = start.isBackwards ? .max : limit
         conditions = try parameters.text("where", default: "", maxBytes: FieldFilter.maxBytes)
         emptyScan = RecordScan(filter: filter, limit: matches, maxBytes: maxBytes)
         emptyScan.payloads.formats = (
             try parameters.choice("key_decoder", default: PayloadFormat.auto),
             try parameters.choice("value_decoder", default: PayloadFormat.auto)
         )
-        if let unknown = partitions.first(where: { topic.partitions[checked: $0] == nil }) {
-            throw ConsoleError(404, "there is no partition \(topic.name)-\(unknown)")
-        }
+        try topic.require(partitions: partitions)
         guard partitions.count <= Self.maxPartitions else {
             throw ConsoleError(
                 400,
@@ -110,7 +132,7 @@ struct RecordsPage {
         let hidden = isReadCommitted ? await client.openTransactions(in: readable, of: topic) : []
         let deadline = now + Self.timeout
         let fetcher = RecordFetcher(client: client, topic: topic, isReadCommitted: isReadCommitted)
-        guard start == .newest else {
+        guard start.isBackwards else {
             scan = await fetcher.complete(scan, until: deadline)
             return await client.worker.run { [scan] in
                 var scan = scan
@@ -188,35 +210,32 @@ struct RecordsPage {
                 Result { () throws(ConsoleError) in try FieldFilter(conditions) }
             }.get()
         }
+        let time: Int64? = if case .time(let time) = start { time } else { nil }
         let bounds = await client.bounds(
             of: partitions,
             in: topic,
-            time: start == .time ? time : nil,
+            time: time,
             isReadCommitted: isReadCommitted
         )
         for index in partitions {
             do throws(ConsoleError) {
                 guard let found = try bounds[index]?.get() else { continue }
                 let (first, end) = (Offset(found.start), Offset(found.end))
-                let atTime = found.atTime.map(Offset.init(_:))
-                let wanted: Offset =
-                    start == .start
-                    ? first : start == .time ? atTime ?? end : offsets[index] ?? -1
-                if start == .offset, (0..<first).contains(wanted) {
+                let wanted =
+                    time == nil ? start.offset(in: index) : found.atTime.map { Offset($0) } ?? end
+                if case .at = start, (0..<first).contains(wanted) {
                     scan.errors.append((index, "the records before offset \(first) are deleted"))
                 }
                 let position = wanted < 0 ? end : max(wanted, first)
                 scan.partitions.append(
-                    start == .newest
+                    start.isBackwards
                         ? .init(index, from: first, to: min(position, end))
                         : .init(index, from: position, to: end)
                 )
             } catch {
                 if error.status == 403 { throw error }
                 scan.errors.append((index, error.message))
-                scan.partitions.append(
-                    .init(index, from: offsets[index] ?? (start == .start ? 0 : -1), to: nil)
-                )
+                scan.partitions.append(.init(index, from: start.offset(in: index), to: nil))
             }
         }
         // A scan that ends at a limit must not always leave out the same partitions.

@@ -3,14 +3,20 @@ import ClusterMetadata
 import KafkaProtocol
 import NodeCore
 
+extension MetadataImage.Topic {
+    func require(partitions indexes: [Int32]) throws(ConsoleError) {
+        if let unknown = indexes.first(where: { partitions[checked: $0] == nil }) {
+            throw ConsoleError(404, "there is no partition \(name)-\(unknown)")
+        }
+    }
+}
+
 extension ConsoleParameters {
     /// The `partitions` in ascending order; all by default.
     func partitions(of topic: MetadataImage.Topic) throws(ConsoleError) -> [Int32] {
         let chosen =
             has("partitions") ? try partitions("partitions") : topic.partitions.map(\.index)
-        if let unknown = chosen.first(where: { topic.partitions[checked: $0] == nil }) {
-            throw ConsoleError(404, "there is no partition \(topic.name)-\(unknown)")
-        }
+        try topic.require(partitions: chosen)
         return chosen
     }
 

@@ -69,9 +69,7 @@ struct WaitingJobsPage {
         let all = group.partitions.filter { $0.id.topic == topic.name }
         guard parameters.has("partition") else { return all }
         let index = Int32(try parameters.integer("partition", in: 0...Int(Int32.max)))
-        guard topic.partitions[checked: index] != nil else {
-            throw ConsoleError(404, "there is no partition \(topic.name)-\(index)")
-        }
+        try topic.require(partitions: [index])
         return all.filter { $0.id.partition == index }
     }
 

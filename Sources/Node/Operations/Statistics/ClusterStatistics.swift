@@ -31,7 +31,7 @@ package final class ClusterStatistics: NodeCallHandler {
     private static let coordinatorTimeout = Int64.seconds(2)
 
     private let nodeID: NodeID
-    private let localNode: LocalNode
+    private let leaders: LeaderTable
     private let dataDisk: DataDisk
     private let shards: [PartitionShard]
     private let coordinators: GroupService
@@ -53,7 +53,7 @@ package final class ClusterStatistics: NodeCallHandler {
         diskWorker: Worker
     ) {
         nodeID = cluster.nodeID
-        localNode = cluster.localNode
+        leaders = cluster.localNode.leaders
         dataDisk = cluster.dataDisk
         shards = cluster.shards
         coordinators = groups
@@ -220,9 +220,8 @@ package final class ClusterStatistics: NodeCallHandler {
     /// The lag of groups, from the leaders of their partitions.
     func lag(of groups: [GroupOffsets]) async -> [GroupLag] {
         let image = published.current
-        let leaders = localNode.leaders
         async let asked = shares.lags(of: groups.filter { $0.summary.type == .share }, in: image)
-        let wanted = await worker.run {
+        let wanted = await worker.run { [leaders] in
             var wanted: [NodeID: [OffsetReference]] = [:]
             var seen: Set<OffsetReference> = []
             let committed = groups.lazy.filter { $0.summary.type != .share }.flatMap(\.offsets)

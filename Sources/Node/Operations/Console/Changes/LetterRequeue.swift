@@ -62,9 +62,7 @@ struct LetterRequeue: ConsoleChange {
     ) async throws -> Work {
         let index = Int32(try parameters.integer("partition", in: 0...Int(Int32.max)))
         let offset = Int64(try parameters.integer("offset"))
-        guard topic.partitions[checked: index] != nil else {
-            throw ConsoleError(404, "there is no partition \(topic.name)-\(index)")
-        }
+        try topic.require(partitions: [index])
         let partition = TopicPartition(topic: topic.name, partition: index)
         let letter = try await requeue.letter(at: offset, of: partition)
         return .one(letter, try await requeue.progress(in: [partition]).only())

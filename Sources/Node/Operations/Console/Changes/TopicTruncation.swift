@@ -51,7 +51,10 @@ struct TopicTruncation: ConsoleChange {
             throw ConsoleError(409, "there is nothing to delete: no record is \(extent)")
         }
         let deleted = Dictionary(uniqueKeysWithValues: steps)
-        try Self.requireReach(of: steps.map(\.0), in: topic, client)
+        // The whole change is refused if some leaders could not be asked.
+        for leader in steps.compactMap({ client.leader(of: $0.0, in: topic) }) {
+            try client.requireLevel(for: .deleteRecords, leader)
+        }
         let place =
             partitions.count == 1
             ? "partition \(partitions[0])" : counted(partitions.count, "partition")
@@ -122,18 +125,6 @@ struct TopicTruncation: ConsoleChange {
             return Offset(
                 bounds.start
             )..<Offset(max(bounds.start, target.offset(in: bounds) ?? bounds.start))
-        }
-    }
-
-    /// Refuses the whole change if some leaders could not be asked.
-    private static func requireReach(
-        of partitions: [Int32],
-        in topic: MetadataImage.Topic,
-        _ client: ConsoleClient
-    ) throws(ConsoleError) {
-        for partition in partitions.compactMap({ topic.partitions[checked: $0] }) {
-            let leadership = client.sources.metadata.leadership(of: partition, in: client.image)
-            if let node = leadership?.leader { try client.requireLevel(for: .deleteRecords, node) }
         }
     }
 
