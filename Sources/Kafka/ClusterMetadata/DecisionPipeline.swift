@@ -121,6 +121,13 @@ package struct DecisionPipeline: Sendable {
         } catch {
             result = .failure(error)
         }
+        let level = controller.decided.featureLevel
+        for record in records {
+            precondition(
+                record.requiredLevel <= level,
+                "decided a record of feature level \(record.requiredLevel) at level \(level)"
+            )
+        }
         let position = leadership.decided + UInt64(records.count)
         self.leadership?.decided = position
         return Pending(
@@ -156,13 +163,25 @@ package struct DecisionPipeline: Sendable {
             leadership.applied <= leadership.decided,
             "applied \(leadership.applied) records of a term in which \(leadership.decided) were decided"
         )
+        guard leadership.applied == leadership.decided else { return }
+        precondition(
+            committed.counters == decided.counters,
+            "the committed records give \(committed.counters), the decided ones \(decided.counters)"
+        )
         // The images are equal now, but the decided one shares less memory with published images.
-        if leadership.applied == leadership.decided { controller.reset(to: committed) }
+        controller.reset(to: committed)
     }
 
     package func state(of ticket: Ticket) -> State {
         guard let leadership, ticket.term == leadership.term else { return .lost }
         return ticket.position <= leadership.applied ? .committed : .waiting
+    }
+}
+
+extension MetadataImage {
+    /// The part of an image that is cheap to compare.
+    fileprivate var counters: (partitions: Int, nextGroupID: UInt64, nextProducerID: Int64) {
+        (partitionCount, nextGroupID, nextProducerID)
     }
 }
 

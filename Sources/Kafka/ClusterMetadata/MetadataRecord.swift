@@ -5,7 +5,7 @@ import KafkaWire
 /// One change of the cluster's metadata, as stored in the metadata group's log.
 ///
 /// The meaning of a record type and version never changes; new information needs a new type or
-/// version.
+/// version, and a ``requiredLevel``.
 package enum MetadataRecord: Equatable, Sendable {
     case topic(id: KafkaUUID, name: String)
     case partition(
@@ -17,11 +17,10 @@ package enum MetadataRecord: Equatable, Sendable {
     /// A `nil` value removes the override.
     case topicConfig(topicID: KafkaUUID, key: String, value: String?)
     case brokerConfig(key: String, value: String?)
-    /// Needs ``FeatureLevel/level2``.
     case entityConfig(ConfigEntity, key: String, value: String?)
     case removeTopic(id: KafkaUUID)
     /// The current or else the next topic of this name has leader epochs above this value; `nil`
-    /// means the next topic of every name. Needs ``FeatureLevel/level3``.
+    /// means the next topic of every name.
     case epochFloor(topic: String?, LeaderEpoch)
     /// Producer ids below `next` are allocated.
     case producerIDs(next: Int64)
@@ -33,11 +32,8 @@ package enum MetadataRecord: Equatable, Sendable {
     /// The data directory is declared lost, so another may register under the id.
     case brokerReplacement(id: NodeID, directoryID: KafkaUUID)
     case removeBroker(id: NodeID, epoch: BrokerEpoch)
-    /// Needs ``FeatureLevel/level2``.
     case brokerListeners(BrokerListeners)
-    /// Needs ``FeatureLevel/level2``.
     case brokerStatus(id: NodeID, BrokerStatus)
-    /// Needs ``FeatureLevel/level2``.
     case removedNode(RemovedNode)
     /// Needs ``FeatureLevel/level3``.
     case recovery(RecoveryRecord)
@@ -45,23 +41,15 @@ package enum MetadataRecord: Equatable, Sendable {
     case assignment(groupID: UInt64, ReplicaAssignment)
     /// Precedes every record of that level, so a node that cannot read them stops here.
     case featureLevel(FeatureLevel)
-    /// Needs ``FeatureLevel/level2``.
     case bucketClaim(BucketClaim)
-    /// Needs ``FeatureLevel/level3``.
     case bucketGenerations(BucketGenerations)
-    /// Needs ``FeatureLevel/level2``.
     case restore(ClusterRestore)
-    /// Needs ``FeatureLevel/level2``.
     case security(SecurityRecord)
-    /// Needs ``FeatureLevel/level3``.
     case policy(PolicyRecord)
-    /// Needs ``FeatureLevel/level3``.
     case link(LinkRecord)
     /// Needs ``FeatureLevel/level4``.
     case undo(UndoRecord)
-    /// Needs ``FeatureLevel/level5``.
     case balancer(BalancerRecord)
-    /// Needs ``FeatureLevel/level5``.
     case delegationToken(DelegationTokenRecord)
 
     // These records occur only in snapshots.
@@ -70,12 +58,31 @@ package enum MetadataRecord: Equatable, Sendable {
     case counters(nextGroupID: UInt64, nextProducerID: Int64, nextBrokerEpoch: BrokerEpoch)
     case removedTopics([KafkaUUID])
 
-    /// From feature level 3 on; only the first counts.
+    /// Only the first counts.
     case clusterIdentity(ClusterIdentity)
 
     /// A piece of a ``MetadataSnapshot`` of all earlier records in the log; all pieces are in one
     /// batch. It has an effect only if the log begins with it.
     case snapshot(piece: ByteSlice)
+
+    /// The feature level below which the controller refuses to decide this record.
+    var requiredLevel: FeatureLevel {
+        switch self {
+        case .topic, .partition, .topicConfig, .brokerConfig, .removeTopic, .producerIDs, .broker,
+            .brokerRegistration, .brokerState, .brokerReplacement, .removeBroker, .leaderships,
+            .assignment, .featureLevel, .partitionState, .brokerSnapshot, .counters, .removedTopics,
+            .snapshot:
+            .initial
+        // These only follow from earlier records of their level, which replay does not check.
+        case .recovery, .undo(.topic), .undo(.end): .initial
+        case .entityConfig, .brokerListeners, .brokerStatus, .removedNode, .bucketClaim, .restore,
+            .security:
+            .level2
+        case .epochFloor, .bucketGenerations, .policy, .link, .clusterIdentity: .level3
+        case .undo(.positions), .undo(.remains), .balancer, .delegationToken: .level5
+        case .undo: .level4
+        }
+    }
 }
 
 /// The leadership of one Raft group.

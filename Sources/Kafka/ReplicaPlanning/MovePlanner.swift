@@ -121,7 +121,7 @@ package struct MovePlanner: Sendable {
         var refusals: [Refusal] = []
         for index in affected.sorted(by: { partitions[$0].bytes > partitions[$1].bytes }) {
             for old in layout.replicas[index] where isLeaving[old] {
-                let isMoved = move(index, from: old) { layout, new in
+                let isMoved = move(index, from: old, keepingRacks: keepingRacks) { layout, new in
                     !isLeaving[new]
                         && (!keepingRacks || layout.keepsRacks(index, from: old, to: new))
                 }
@@ -225,6 +225,7 @@ package struct MovePlanner: Sendable {
     private mutating func move(
         _ partition: Int,
         from old: Int,
+        keepingRacks: Bool = true,
         where isAllowed: (PlannedLayout, _ node: Int) -> Bool
     ) -> Bool {
         let topic = topics[partition]
@@ -248,7 +249,7 @@ package struct MovePlanner: Sendable {
             && !layout.hasPreferredRack(partition, without: old)
         let near = needsRack ? best(inPreferredRack: true) : nil
         guard let new = near ?? best(inPreferredRack: false) else { return false }
-        layout.replace(old, with: new, in: partition)
+        layout.replace(old, with: new, in: partition, keepingRacks: keepingRacks)
         share[old].replicas -= 1
         share[new].replicas += 1
         return true

@@ -69,6 +69,10 @@ struct PlannedLayout: Sendable {
     var moves: [PartitionMove] {
         partitions.indices.filter { replicas[$0] != original[$0] }.map {
             let to = replicas[$0].map { placement.nodes[$0].id }
+            precondition(
+                Set(replicas[$0]).count == Set(original[$0]).count,
+                "a plan changes the number of replicas of \(partitions[$0].id): \(partitions[$0].replicas) to \(to)"
+            )
             return PartitionMove(
                 partition: partitions[$0].id,
                 from: partitions[$0].replicas,
@@ -85,7 +89,16 @@ struct PlannedLayout: Sendable {
         count(partition, by: 1)
     }
 
-    mutating func replace(_ old: Int, with new: Int, in partition: Int) {
+    /// Only a decommission may put more of a partition's replicas into one rack.
+    mutating func replace(_ old: Int, with new: Int, in partition: Int, keepingRacks: Bool = true) {
+        precondition(
+            fits(partition, on: new),
+            "\(partitions[partition].id) does not fit below \(fillPercent) % on node \(placement.nodes[new].id)"
+        )
+        precondition(
+            !keepingRacks || keepsRacks(partition, from: old, to: new),
+            "more of \(partitions[partition].id) would be in the rack of node \(placement.nodes[new].id)"
+        )
         set(partition, to: replicas[partition].map { $0 == old ? new : $0 })
     }
 

@@ -33,8 +33,14 @@ struct MoveBatch: Sendable {
     mutating func start(_ move: PartitionMove, because reason: BalancerMove.Reason) -> Bool {
         guard starts < Self.maxStarts,
             move.added.allSatisfy({ incoming[$0] ?? 0 < Self.maxIncoming }),
-            let group = survey.partition(move.partition)?.groupID
+            let partition = survey.partition(move.partition)
         else { return false }
+        let (group, target) = (partition.groupID, partition.assignment.target)
+        // A plan that is followed over several rounds must not undo a reassignment made meanwhile.
+        precondition(
+            move.from == target,
+            "a move of \(move.partition) starts from \(move.from), but its replicas are \(target)"
+        )
         starts += 1
         for node in move.added { incoming[node, default: 0] += 1 }
         #if CHRONIK_PLANT

@@ -29,6 +29,11 @@ package struct RecordFile: Sendable {
         writer.write(body.withUnsafeBytes { CRC32C.checksum($0) })
         writer.write(body)
         let slot = writer.finishContiguous()
+        // A longer copy would overwrite the other, and an empty one reads as damaged.
+        precondition(
+            !body.isEmpty && slot.count <= slotBytes,
+            "a record of \(body.count) bytes for slots of \(slotBytes) in \(path)"
+        )
         let (first, second) = try copies()
         guard first != nil || second != nil else {
             let padded = slot.array + [UInt8](repeating: 0, count: slotBytes - slot.count)

@@ -70,12 +70,19 @@ extension MetadataDraft {
                     + " replication factor \(replicationFactor) takes \(replicationFactor / 2 + 1)"
             )
         }
-        return settings.usage.placement(in: image).newPartitions(
+        let placement = settings.usage.placement(in: image).newPartitions(
             count,
             replicas: replicationFactor,
             beside: topic.map(\.replicas),
             ledIn: rack,
             seed: seed
         )
+        for replicas in placement {
+            precondition(
+                replicas.count == replicationFactor,
+                "placed the replicas \(replicas) for a replication factor of \(replicationFactor)"
+            )
+        }
+        return placement
     }
 }

@@ -114,6 +114,10 @@ package struct MetadataController: Sendable {
         do {
             response = try Self.route(command.request, isRetry: command.isRetry, in: &draft)
         } catch {
+            precondition(
+                draft.records.isEmpty,
+                "a command that was refused with \(error.code) left \(draft.records.count) records"
+            )
             response = .refused(error.outcome)
         }
         switch command.request {

@@ -17,6 +17,8 @@ package struct MetadataDraft: Sendable {
     /// Includes all earlier decisions, whether they are committed or not.
     package private(set) var image: MetadataImage
     private(set) var records: [MetadataRecord] = []
+    /// For a fork, the number of records that its parent had.
+    private var forkedAfter: Int?
 
     init(on image: MetadataImage, settings: MetadataController.Settings, origin: Origin = Origin())
     {
@@ -31,10 +33,18 @@ package struct MetadataDraft: Sendable {
     }
 
     /// An empty draft on top of this one, which is either merged or dropped.
-    func fork() -> Self { Self(on: image, settings: settings, origin: origin) }
+    func fork() -> Self {
+        var fork = Self(on: image, settings: settings, origin: origin)
+        fork.forkedAfter = records.count
+        return fork
+    }
 
     /// Takes over the records of a fork; this draft must not have changed since the fork was made.
     mutating func merge(_ fork: Self) {
+        precondition(
+            fork.forkedAfter == records.count,
+            "a fork made after \(fork.forkedAfter ?? -1) records is merged after \(records.count)"
+        )
         image = fork.image
         records += fork.records
     }

@@ -55,6 +55,10 @@ enum MirrorManager {
             .epochFloor(topic: asked.name, max(floor, made.epochFloor)),
             .link(.mirror(topicID: asked.id, mirror)),
         ])
+        precondition(
+            fork.image.topic(asked.id)?.isReadOnly == true,
+            "clients could write to the new mirror '\(asked.name)'"
+        )
         draft.merge(fork)
     }
 

@@ -99,6 +99,11 @@ package enum TopicManager {
         guard let made = fork.image.topic(topic.name) else {
             preconditionFailure("the metadata records of '\(topic.name)' do not create the topic")
         }
+        // Replay skips a partition whose group id is taken.
+        precondition(
+            made.partitions.count == placement.count,
+            "'\(topic.name)' got \(made.partitions.count) of its \(placement.count) partitions"
+        )
         if !validateOnly { draft.merge(fork) }
         return made
     }

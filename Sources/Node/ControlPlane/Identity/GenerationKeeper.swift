@@ -232,6 +232,10 @@ package actor GenerationKeeper: LoopActor, NodeCallHandler {
         while isStoring { await suspend(unless: !isStoring) { waitingToStore.append($0) } }
         guard stage != .stopped else { return false }
         var record = parts.admission.current.record
+        precondition(
+            record.lineage == stored.lineage,
+            "peers are shown \(record.lineage.current), but \(stored.lineage.current) is durable"
+        )
         change(&record)
         guard record != stored else { return true }
         isStoring = true

@@ -191,7 +191,9 @@ actor LeaderDuties: LoopActor {
         _ status: RaftStatus,
         _ findings: inout Findings
     ) {
-        guard var known = led[groupID] else { return }
+        guard var known = led[groupID], known.term == status.term else {
+            preconditionFailure("group \(groupID) is not known to be led in term \(status.term)")
+        }
         let voters = known.watch.update(
             status,
             linked: manager.peers,

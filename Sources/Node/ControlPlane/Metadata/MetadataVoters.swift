@@ -79,6 +79,10 @@ struct MetadataVoters: Sendable {
             (learners, voters, leaving) = ([], members.learners.filter { !behind.contains($0) }, [])
         case .transferLeadership, .report, nil: return
         }
+        precondition(
+            leaving.allSatisfy(lost.contains),
+            "nodes \(leaving) would lose their vote on the metadata, but only \(lost) are given up"
+        )
         guard !learners.isEmpty || !voters.isEmpty || !leaving.isEmpty else { return }
         do {
             try replica.proposeChange(

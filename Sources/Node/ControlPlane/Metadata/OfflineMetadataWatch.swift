@@ -39,6 +39,7 @@ package final class OfflineMetadataWatch: PartitionObserver, @unchecked Sendable
 
     /// A replica that fails also reports that it does not lead.
     package func leadershipChanged(of partition: Partition, to epoch: LeaderEpoch?) {
+        loop.checkIsolated()
         guard state == .watching, partition.groupID == MetadataPartition.groupID,
             let fault = partition.fault, checksClients
         else { return }
@@ -49,7 +50,10 @@ package final class OfflineMetadataWatch: PartitionObserver, @unchecked Sendable
         }
     }
 
-    package func stop() { state = .stopped }
+    package func stop() {
+        loop.checkIsolated()
+        state = .stopped
+    }
 
     private var checksClients: Bool {
         authorizer.enforcesAcls || authorizer.published.read { $0.hasCredentials }

@@ -220,6 +220,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         mayBeOld: Bool,
         reportingTo progress: StartupProgress = StartupProgress()
     ) async {
+        precondition(isRunning && !hasSeenAllGroups, "steps ran before the replicas were started")
         self.mayBeOld = mayBeOld
         let groups = image.storedTopics.flatMap(\.partitions)
             .filter { $0.assignment.isHosted(on: nodeID) }.map(\.groupID)
@@ -264,6 +265,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     }
 
     private func sweepLeft() async {
+        precondition(!mayBeOld, "replicas would be removed by metadata that may be old")
         for group in recovered.groups { await saveIfStale(group) }
         let image = published.current
         let left = recovered.takeLeft { group in
@@ -399,6 +401,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
 
     /// `synced` is a volume that was synced after the last change of the replica's directory.
     private func start(_ groupID: UInt64, synced: (any Volume)? = nil) async {
+        precondition(starting[groupID] == nil, "group \(groupID) is being started already")
         let version = published.version
         // Read together: across a suspension, `mayBeOld` could turn false while `image` stays old.
         let (image, mayBeOld, rollback) = (published.current, mayBeOld, rollback)
@@ -467,7 +470,10 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         }
     }
 
-    private func postpone(_ groupID: UInt64) { postponed.append(.start(groupID: groupID)) }
+    private func postpone(_ groupID: UInt64) {
+        precondition(!hasSeenAllGroups, "group \(groupID) would wait for a sweep that has run")
+        postponed.append(.start(groupID: groupID))
+    }
 
     /// Computing a configuration takes longer than opening a partition, so a topic's partitions
     /// share one.

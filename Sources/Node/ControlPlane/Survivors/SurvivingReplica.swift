@@ -99,7 +99,10 @@ extension SurvivingReplica {
             } ?? Self.anyone
         term = info.term.rawValue
         let last = replica.lastIndex
-        end = LogPosition(term: (try? replica.storage.term(at: last)) ?? .zero, index: last)
+        guard let lastTerm = try? replica.storage.term(at: last) else {
+            preconditionFailure("group \(groupID) has no term for its last index \(last)")
+        }
+        end = LogPosition(term: lastTerm, index: last)
         endOffset = partition.log.logEndOffset
         members = GroupMembers(info.membership)
         members.learners = []
