@@ -32,6 +32,12 @@ struct HiddenState {
             }
         )
         let lists = await source.askEveryBroker(ListGroupsRequest()) { $0.errorCode }
+        if let error = lists.compactMap(\.error).first {
+            source.context.output.warn(
+                "not all of the source's groups could be listed, so one that the link's login does "
+                    + "not see may go unnoticed: \(error)"
+            )
+        }
         groups = Set(
             lists.flatMap { (try? $0.get())?.groups ?? [] }.map(\.groupId).filter(filter.matches)
         )
