@@ -38,6 +38,17 @@ struct AgainstKafkaTests {
         expectEqual(kafka.state, MockKafka.State())
     }
 
+    @Test func `a failed move that leaves its throttle says so`() {
+        let (kafka, terminal) = (MockKafka(), RecordingTerminal())
+        kafka.endOfMove = { [unowned kafka] in
+            $0.replicas = [0]
+            kafka.deniesConfigChanges = true
+        }
+        #expect(throws: CommandError.self) { try kafka.chronik(Self.move, on: terminal) }
+        #expect(!kafka.state.configs.isEmpty)
+        #expect(terminal.text(of: .error).contains("the throttle may still be set"))
+    }
+
     @Test func `a broker that is down at the end loses its throttle in a later run`() throws {
         let kafka = MockKafka()
         kafka.endOfMove = { [unowned kafka] in

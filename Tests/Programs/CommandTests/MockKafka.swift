@@ -21,6 +21,7 @@ final class MockKafka: @unchecked Sendable {
     }
 
     var down: Set<Int32> = []
+    var deniesConfigChanges = false
     /// What happens when a move has run for three seconds.
     var endOfMove: (inout State) -> Void = { $0.replicas = $0.target ?? [] }
     private(set) var history: [(time: Int64, state: State)]
@@ -46,9 +47,11 @@ final class MockKafka: @unchecked Sendable {
 
     /// Runs a command line, and returns what it printed.
     @discardableResult
-    func chronik(_ line: String) throws -> (output: String, notes: String) {
+    func chronik(
+        _ line: String,
+        on terminal: RecordingTerminal = RecordingTerminal()
+    ) throws -> (output: String, notes: String) {
         let words = (line + " --brokers n0:9092").split(separator: " ").map(String.init)
-        let terminal = RecordingTerminal()
         try brokers.onClient { platform in
             guard case .run(let arguments) = try Program(ChronikProgram.commands.spec).parse(words),
                 let command = ChronikProgram.commands.command(at: arguments.command[...])
@@ -175,6 +178,9 @@ final class MockKafka: @unchecked Sendable {
             var result = IncrementalAlterConfigsResponse.AlterConfigsResourceResponse()
             (result.resourceType, result.resourceName) = (type, name)
             (result.errorCode, result.errorMessage) = refusal(type, name, at: node)
+            if deniesConfigChanges {
+                result.errorCode = ErrorCode.clusterAuthorizationFailed.rawValue
+            }
             guard result.errorCode == 0 else { return result }
             var own = state.configs["\(type)/\(name)"] ?? [:]
             for config in resource.configs {

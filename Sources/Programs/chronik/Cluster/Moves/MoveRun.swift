@@ -181,14 +181,25 @@ struct MoveRun {
                 MoveQueue(moves, running: running, limit: context.arguments[Self.limit] ?? 16)
             )
         } catch {
-            // Moves that still run keep their throttle.
-            if (try? await reassignments.running())?.isEmpty == true {
-                try? await throttle.restore()
-            }
+            await restoreThrottleAfterFailure()
             throw error
         }
         running = [:]
         try await throttle.restore()
+    }
+
+    /// Only warns of an error, which must not replace the one that ended the run.
+    private mutating func restoreThrottleAfterFailure() async {
+        do {
+            // Moves that still run keep their throttle.
+            if try await reassignments.running().isEmpty { try await throttle.restore() }
+        } catch {
+            guard throttle.isSet else { return }
+            context.output.warn(
+                "the throttle may still be set (\(CommandError(error).message ?? "")); "
+                    + "`chronik cluster reassign --cancel` removes it"
+            )
+        }
     }
 
     /// Cancels the moves under way, and restores the throttle.
