@@ -243,6 +243,19 @@ import Testing
         try await again.close()
     }
 
+    @Test func `a log that cannot be listed is not reported as gone`() async throws {
+        let folder = Folder()
+        try await RaftHost.open(folder.configuration(1), on: Folder.threads).close()
+        let log = folder.path + "/1/log"
+        try FileManager.default.removeItem(atPath: log)
+        // A link to itself fails even for root, unlike a missing permission.
+        try FileManager.default.createSymbolicLink(atPath: log, withDestinationPath: log)
+        let error = await #expect(throws: RaftHostError.self) {
+            try await RaftHost.open(folder.configuration(1), on: Folder.threads)
+        }
+        expectEqual(error?.description.contains("is gone"), false)
+    }
+
     @Test func `a command that no frame carries is refused`() async throws {
         let folder = Folder()
         let host = try await RaftHost.open(folder.configuration(1), on: Folder.threads)

@@ -59,7 +59,14 @@ struct HostFiles: Sendable {
     }
 
     /// Whether the log has files; an unmounted volume may leave an empty directory behind.
-    var hasLog: Bool { (try? files.list(directory + "/log"))?.isEmpty == false }
+    func hasLog() throws(RaftHostError) -> Bool {
+        do {
+            return try !files.list(directory + "/log").isEmpty
+        } catch {
+            guard error.reason == .notFound else { throw .storage("\(error)") }
+            return false
+        }
+    }
 
     func image(of group: UInt64) throws(RaftHostError) -> GroupImage? {
         let path = path(of: group)
@@ -130,7 +137,7 @@ final class OpenedLog: Sendable {
         lock = try files.take()
         let (node, cluster) = (configuration.node, configuration.cluster)
         let isKnown = try files.belongs(toNode: node, of: cluster)
-        if isKnown, !files.hasLog {
+        if isKnown, try !files.hasLog() {
             throw .storage(
                 "\(files.directory)/log is gone, with the votes and acknowledgements of node \(node): put "
                     + "it back if it was moved (an older copy is not safe), or remove the node's "
