@@ -109,8 +109,11 @@ package struct SegmentReader {
         do {
             let next = try after.bytes(RecordBatch.headerBytes)
             _ = try after.cursor.header(next)
-        } catch is SegmentDamage {
-            throw cursor.damage("a batch with a wrong length")
+        } catch let damage as SegmentDamage {
+            // A read error says nothing about the length, and may pass.
+            throw cursor.damage(
+                damage.isReadError ? .readError : .mismatch("a batch with a wrong length")
+            )
         }
     }
 

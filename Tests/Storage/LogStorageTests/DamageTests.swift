@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Platform
+import Simulator
 import TestSupport
 import Testing
 
@@ -183,6 +184,19 @@ import Testing
             if isNoticed, content?.count == whole.count { noticed += 1 }
         }
         #expect(noticed > 0)
+    }
+
+    @Test func `a read error behind a very long batch is not taken for a wrong length`() throws {
+        let disk = SimulatedFileSystem(Simulation(seed: 1))
+        let fixture = try LogFixture(files: disk)
+        fixture.append(count: 1, valueBytes: SegmentReader.longestBatch)
+        fixture.append()
+        try fixture.flush()
+        var reader = try SegmentReader(fixture.log.segments[0], from: 0, epochs: fixture.log.epochs)
+        _ = try reader.peek()
+        disk.failure = { operation, _ in operation == .read ? .inputOutput : nil }
+        let damage = #expect(throws: SegmentDamage.self) { try reader.next() }
+        expectEqual(damage?.isReadError, true)
     }
 
     @Test func `a damaged segment never stops the program`() throws {
