@@ -16,12 +16,15 @@ package struct ReplicaDirectories: Sendable {
     package func list() async -> [TopicPartition] {
         await dataDisk.segmentWriter.run {
             let topics = dataDisk.dataDirectory + "/topics"
-            guard dataDisk.files.exists(topics),
-                let names = try? dataDisk.files.list(topics)
-            else { return [] }
-            return names.compactMap { name in
-                guard let id = TopicPartition(directory: name) else { return nil }
-                return dataDisk.directory(of: id).isClaimed ? id : nil
+            guard dataDisk.files.exists(topics) else { return [] }
+            do {
+                return try dataDisk.files.list(topics).compactMap { name in
+                    guard let id = TopicPartition(directory: name) else { return nil }
+                    return dataDisk.directory(of: id).isClaimed ? id : nil
+                }
+            } catch {
+                warnOfLeftFiles(error)
+                return []
             }
         }
     }
@@ -76,9 +79,12 @@ package struct ReplicaDirectories: Sendable {
         let removed: Result<Void, FileError> = await dataDisk.segmentWriter.run {
             Result { () throws(FileError) in try dataDisk.directory(of: id).remove() }
         }
-        if case .failure(let error) = removed {
-            localNode.log.warning("files of a removed partition are left", ["error": "\(error)"])
-        }
+        if case .failure(let error) = removed { warnOfLeftFiles(error) }
+    }
+
+    /// The next start tries again.
+    private func warnOfLeftFiles(_ error: any Error) {
+        localNode.log.warning("files of a removed partition are left", ["error": "\(error)"])
     }
 
     /// Removes the directory of a partition that does not run here; `image` is current.
@@ -87,8 +93,11 @@ package struct ReplicaDirectories: Sendable {
     /// partition elsewhere. A directory that the metadata merely does not name is quarantined.
     package func removeLeft(_ id: TopicPartition, in image: MetadataImage) async {
         let place = dataDisk.directory(of: id)
-        let owner = await dataDisk.segmentWriter.run { try? place.owner() }
-        guard let owner else { return }
+        let owner: PartitionDirectory.Owner
+        switch await dataDisk.segmentWriter.run({ Result { try place.owner() } }) {
+        case .success(let found): owner = found
+        case .failure(let error): return warnOfLeftFiles(error)
+        }
         var isExplained = owner == .unnamed
         if case .topic(let text) = owner, let topicID = KafkaUUID(text) {
             let isMoved =
