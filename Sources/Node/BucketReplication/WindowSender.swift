@@ -62,9 +62,7 @@ final class WindowSender: Sendable {
 
     /// Holds an append, or posts it to the caller's outbox; called on the loop of its group.
     func send(_ append: GroupAppend, by wanted: Route, through outbox: inout Outbox) {
-        let deadline = update {
-            $0.held.send(append, by: wanted, at: now, through: &outbox)
-        }
+        let deadline = update { $0.held.send(append, by: wanted, at: now, through: &outbox) }
         guard let deadline else { return }
         loop.execute { [self] in
             _ = loop.schedule(after: deadline.delay) { [weak self] in self?.close(deadline.window) }

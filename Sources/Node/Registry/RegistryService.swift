@@ -155,6 +155,7 @@ package actor RegistryService: LoopActor {
         else { return }
         let losses = losses
         guard monitor.statistics.needsRepair || losses != LogLosses() else { return }
+        // The next round repeats a repair that is not committed.
         let repairs = try? await follower.withReplica {
             ($0.core.skip(after: losses).map { [$0] } ?? $0.core.repairs, $0.position)
         }
@@ -179,6 +180,7 @@ package actor RegistryService: LoopActor {
                 try $0.core.schema(identifier, subject: subject, isCurrent: isCurrent, access)
             }
         }
+        // This copy may be behind, so only an error after catching up counts.
         if let known = try? await complete(newWork(), prepare: find) { return known }
         if let failure = await follower.catchUp() { throw failure }
         isCurrent = true
@@ -228,9 +230,7 @@ package actor RegistryService: LoopActor {
         )
     }
 
-    private func newWork() -> Work {
-        Work(deadline: loop.clock.monotonic + Self.jobTimeout)
-    }
+    private func newWork() -> Work { Work(deadline: loop.clock.monotonic + Self.jobTimeout) }
 
     /// Decides until no more jobs are needed; `willRun` is called before each job.
     ///
@@ -285,6 +285,7 @@ package actor RegistryService: LoopActor {
         _ caller: RegistryCaller
     ) async throws(RegistryError) -> ExactJSON {
         var work = newWork()
+        // This copy may be behind, so only an error after catching up counts.
         if request.asksForID, let known = try? await decide(request, caller, work),
             !known.decision.needsCurrentState
         {

@@ -162,9 +162,7 @@ struct SaslLogin {
                 let lifetime = sessionMilliseconds(
                     credentialExpiresAt: expiresAt.map(WallTime.init(_:))
                 )
-                let end = lifetime.map {
-                    client.loop.clock.monotonic + .milliseconds($0)
-                }
+                let end = lifetime.map { client.loop.clock.monotonic + .milliseconds($0) }
                 // A client of GSSAPI would take a last bare frame for its first response.
                 if !tokens.isBare || mechanism != .gssapi {
                     try await tokens.write(message, sessionMilliseconds: lifetime ?? 0, to: request)

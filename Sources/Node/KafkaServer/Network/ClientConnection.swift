@@ -97,9 +97,9 @@ package final class ClientConnection: RequestOrigin {
 
     func touch(at now: MonotonicTime) { lastActive.store(now.rawValue, ordering: .relaxed) }
 
-    var lastActiveNanoseconds: MonotonicTime { MonotonicTime(lastActive.load(ordering: .relaxed)) }
+    var lastActiveTime: MonotonicTime { MonotonicTime(lastActive.load(ordering: .relaxed)) }
 
-    func isIdle(since moment: MonotonicTime) -> Bool { lastActiveNanoseconds < moment }
+    func isIdle(since moment: MonotonicTime) -> Bool { lastActiveTime < moment }
 
     // MARK: Closing
 

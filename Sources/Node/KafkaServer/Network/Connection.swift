@@ -153,7 +153,7 @@ actor Connection: LoopActor, ResponseOwner {
             requestsInProgress: slots.count - firstSlot,
             openedMilliseconds: openedMilliseconds,
             ageMilliseconds: (now - traffic.opened) / 1_000_000,
-            idleMilliseconds: (now - client.lastActiveNanoseconds) / 1_000_000,
+            idleMilliseconds: (now - client.lastActiveTime) / 1_000_000,
             total: traffic.total,
             rates: traffic.rates(at: now)
         )
@@ -477,8 +477,6 @@ actor Connection: LoopActor, ResponseOwner {
     /// Resumes the writer after the other work of this turn, so that one write carries many
     /// responses.
     private func resumeWriter() {
-        guard let waiting = waitingWriter else { return }
-        waitingWriter = nil
-        waiting.resume()
+        waitingWriter.take()?.resume()
     }
 }

@@ -162,10 +162,7 @@ private final class SlowRequestTimer {
         // A healthy client sends far more than this per interval.
         let hasStalled = arrival.bytes - lastSeen < 64 << 10 && !isHeldBack && !wasHeldBack
         (lastSeen, wasHeldBack) = (arrival.bytes, isHeldBack)
-        guard hasStalled && pool.hasWaiting else {
-            arm()
-            return
-        }
+        guard hasStalled && pool.hasWaiting else { return arm() }
         isOver = true
         socket.close()
     }

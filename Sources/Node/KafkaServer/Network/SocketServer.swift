@@ -189,8 +189,7 @@ package actor SocketServer: LoopActor {
     }
 
     private func closeIdle() {
-        let moment =
-            loop.clock.monotonic - .milliseconds(settings.options.maxIdleMilliseconds)
+        let moment = loop.clock.monotonic - .milliseconds(settings.options.maxIdleMilliseconds)
         let idle = connections.filter { $0.value.client.isIdle(since: moment) }
         for (_, entry) in idle.sorted(by: { $0.key < $1.key }) {
             let connection = entry.connection
@@ -227,6 +226,7 @@ private actor ConnectionSetup: LoopActor {
         _ log: Logger,
         _ limiter: LogLimiter
     ) async -> (connection: Connection, client: ClientConnection)? {
+        // Only a simulated loop refuses a connection.
         guard var socket = try? loop.adopt(accepted) else { return nil }
         let client = ClientConnection(
             peer: socket.peer,

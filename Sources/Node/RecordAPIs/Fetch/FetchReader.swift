@@ -106,8 +106,7 @@ struct FetchReader {
         self.session = session
         maxBytes = min(max(0, Int(request.maxBytes)), fetchMaxBytes)
         minBytes = min(Int(request.minBytes), maxBytes)
-        deadline =
-            client.loop.clock.monotonic + .milliseconds(Int64(max(0, request.maxWaitMs)))
+        deadline = client.loop.clock.monotonic + .milliseconds(Int64(max(0, request.maxWaitMs)))
         waits = false
         refusedCount = 0
     }
@@ -182,11 +181,7 @@ struct FetchReader {
             let end =
                 session.terms.isReadCommitted ? outcome.lastStableOffset : outcome.highWatermark
             let mark: @Sendable () -> ByteRope = {
-                GapMarker.ending(
-                    records,
-                    tailBytes: outcome.thinnedTailBytes,
-                    of: start..<end
-                )
+                GapMarker.ending(records, tailBytes: outcome.thinnedTailBytes, of: start..<end)
             }
             results.found[index].outcome.records = outcome.isGap ? mark() : await worker.run(mark)
         }

@@ -382,9 +382,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         sender.respond(to: self, in: cache)
         // Do not pool a plan with errors: they may quote a name whose length the client chooses.
         guard request.topicData.count <= AppendPlanPool.maxTopics, !hasResult({ $0 != .none })
-        else {
-            return
-        }
+        else { return }
         for index in lastResponse.responses.indices { lastResponse.responses[index].name = "" }
         request = ProduceRequest()
         transaction = nil

@@ -62,6 +62,7 @@ package actor ForwardedProduces: LoopActor, NodeCallHandler {
         }
         // The forwarding node matches the topics by position.
         for (index, refusal) in refusals { response.responses.insert(refusal, at: index) }
+        // This version has compact strings and every field that a result sets, so none is refused.
         return try? ForwardedProduce.encode(response)
     }
 

@@ -192,8 +192,7 @@ private final class Lane {
 
         func begin() {
             state = .inFlight
-            timer?.cancel()
-            timer = nil
+            timer.take()?.cancel()
         }
 
         func end(_ outcome: ProduceProxy.Outcome) {

@@ -10,7 +10,8 @@ import RaftRuntime
 
 /// Changes and describes a share group's state at the leaders of its partitions.
 ///
-/// Kept topics are included: their partitions run on. Each call makes one attempt per partition, and has one result for each, in their order.
+/// Kept topics are included: their partitions run on. Each call makes one attempt per partition,
+/// and has one result for each, in their order.
 package final class ShareStateClient: Sendable {
     /// Keeps a call and its response far below the limit of payloads.
     static let maxPartitionsPerCall = 4_096

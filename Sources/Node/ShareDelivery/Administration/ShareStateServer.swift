@@ -137,9 +137,7 @@ struct ShareStateServer: NodeCallHandler {
         on shard: isolated ShareShard
     ) async -> ErrorCode {
         guard let led = try? shard.partition(ofGroup: change.groupID, includingKept: true)
-        else {
-            return .notLeaderOrFollower
-        }
+        else { return .notLeaderOrFollower }
         let (partition, stateEpoch, action) = (led.partition, change.stateEpoch, change.action)
         if stateEpoch > partition.log.shares.stateEpoch(of: group) ?? .min {
             do throws(ShareError) {
@@ -230,9 +228,7 @@ struct ShareStateServer: NodeCallHandler {
         in partition: Partition,
         _ context: ShareContext
     ) async throws(ShareError) -> Offset {
-        let (first, end) = (
-            partition.log.visibleStartOffset, partition.log.logEndOffset
-        )
+        let (first, end) = (partition.log.visibleStartOffset, partition.log.logEndOffset)
         switch start {
         case .latest: return end
         case .earliest: return first

@@ -106,6 +106,7 @@ final class LedPartition {
         let logEnd = isCommitted ? log.lastStableOffset : log.logEndOffset
         let isMirror = partition.configuration.mirror.isUnpromoted
         if !isMirror, await needsRead(group, before: logEnd) {
+            // A group that was deleted meanwhile has nothing to read.
             await (try? activate(group))?.readAhead(to: logEnd)
         }
         guard let progress = log.shares.groups[group] else { return (summary, nil) }

@@ -40,10 +40,7 @@ final class ShareContext: Sendable {
     }
 
     var now: ClockReading {
-        ClockReading(
-            clusterTime: localNode.clusterClock.present,
-            monotonic: loop.clock.uptime
-        )
+        ClockReading(clusterTime: localNode.clusterClock.present, monotonic: loop.clock.uptime)
     }
 
     func partition(ofGroup groupID: UInt64) -> Partition? {

@@ -239,7 +239,7 @@ final class SharePartition: @unchecked Sendable {
         progress.map { queue.waiting($0, now: context.now).count(before: end) } ?? 0
     }
 
-    /// Returns the oldest waiting jobs; possibly not all of them if they lie far apart.
+    /// Returns the oldest waiting jobs; not all of them if they lie far apart, or a read fails.
     func waitingJobs(limit: Int) async -> [WaitingJob] {
         await readAhead(to: source.end(for: queue.configuration))
         var (jobs, next) = ([WaitingJob](), Offset(0))

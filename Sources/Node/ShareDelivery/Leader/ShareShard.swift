@@ -193,6 +193,7 @@ package actor ShareShard: LoopActor {
     private func leadershipChanged(of partition: Partition, leads: Bool) {
         for group in led.removeValue(forKey: partition.groupID)?.active ?? [] { group.retire() }
         guard leads, !partition.log.shares.groups.isEmpty else { return }
+        // It fails for a kept partition, and for a trimmed leader, which hands over.
         try? self.partition(ofGroup: partition.groupID).maintain()
     }
 

@@ -299,14 +299,14 @@ struct ShareQueue {
 
     /// Milliseconds until ``advance(to:)`` may have something to do, or a deferred record is due.
     func timeout(from now: ClockReading) -> Int64? {
-        let wall = max(0, now.clusterTime)
+        let time = max(0, now.clusterTime)
         guard window.waitingCount > 0 || !reader.deferred.isEmpty else {
             return window.lockedCount > 0 ? window.earliest.monotonic - now.monotonic : nil
         }
         // A span that is due already waits for space in the window, not for a time.
-        let span = reader.deferred.earliestDue > wall ? reader.deferred.earliestDue : .max
+        let span = reader.deferred.earliestDue > time ? reader.deferred.earliestDue : .max
         let lock = window.lockedCount > 0 ? window.earliest.monotonic - now.monotonic : .max
-        return isReviewDue ? 0 : min(lock, min(window.earliest.clusterTime, span) - wall)
+        return isReviewDue ? 0 : min(lock, min(window.earliest.clusterTime, span) - time)
     }
 
     /// Ends the locks and delays whose time is over.

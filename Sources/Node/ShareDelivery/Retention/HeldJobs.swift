@@ -114,12 +114,9 @@ struct HeldJobs {
         let leads = partition.leaderEpoch != nil
         // A follower does not know what is due for compaction; any closed segment could be.
         let compactable = leads ? hold.compactionEnd : log.segments.last?.baseOffset ?? 0
-        let isDirty =
-            partition.isCompacted && compactable > CompactionState(log.sections).upTo
+        let isDirty = partition.isCompacted && compactable > CompactionState(log.sections).upTo
         let compaction = isDirty ? compactable : 0
-        if leads, let shortage = hold.shortage,
-            context.loop.clock.monotonic < shortage.until
-        {
+        if leads, let shortage = hold.shortage, context.loop.clock.monotonic < shortage.until {
             requestedBefore = min(shortage.before, log.logEndOffset)
         }
         sharedEnd = max(demand.retention, requestedBefore)

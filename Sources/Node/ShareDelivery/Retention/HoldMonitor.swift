@@ -146,6 +146,7 @@ final class HoldMonitor: @unchecked Sendable {
         for held in all { applyRetention(to: held.partition) }
         guard !overdue.isEmpty else { return isLow && all.contains(where: \.needsDisk) }
         // A full disk must not wait for a metadata leader that may be gone for the same reason.
+        // Without its response the holds stay, and the next check asks again.
         if !staysFull, let image = try? await context.deadLetters?.metadata.linearizableImage() {
             for held in overdue where !held.partition.isRemoved {
                 endHolds(in: held, confirmedBy: image)
@@ -183,6 +184,7 @@ final class HoldMonitor: @unchecked Sendable {
                 partition.log.shares.groups[group.name]?.stateEpoch == group.stateEpoch
             else { continue }
             held.hold.archivingGroups.insert(group.name)
+            // It fails on a follower, which keeps the jobs until the leader has committed letters.
             shares.onLoop {
                 try? $0.partition(ofGroup: partition.groupID).activate(group.name)
                     .archiveOverdue(before: group.bound)
@@ -200,6 +202,7 @@ final class HoldMonitor: @unchecked Sendable {
         let overdue = held.groups.filter { $0.isOverdue && $0.policy != .nothing }.map(\.name)
         for group in held.hold.archivingGroups.subtracting(overdue).sorted() {
             held.hold.archivingGroups.remove(group)
+            // It fails once the leadership has ended, and the archiving with it.
             shares.onLoop {
                 try? $0.partition(ofGroup: held.partition.groupID)[group]?.archiveOverdue(before: 0)
             }

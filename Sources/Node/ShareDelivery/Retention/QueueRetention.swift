@@ -98,8 +98,7 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
         let (shares, start) = (partition.log.shares, partition.log.logStartOffset)
         if shares.keptJobs.values.contains(where: { $0.first < start }) { return true }
         return shares.groups.contains { group, progress in
-            progress.start < start
-                && context.configurations[group].usesQueueSettings
+            progress.start < start && context.configurations[group].usesQueueSettings
         }
     }
 
@@ -140,9 +139,7 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
         // after them.
         hold.caughtUpBefore = max(hold.caughtUpBefore, demand.bySize)
         let wanted = demand.localRetention
-        guard wanted > max(hold.caughtUpBefore, partition.log.logStartOffset) else {
-            return
-        }
+        guard wanted > max(hold.caughtUpBefore, partition.log.logStartOffset) else { return }
         Task(executorPreference: context.loop) { [monitor, dataDisk = context.dataDisk] in
             if (try? await partition.replica.readIndex()) == nil {
                 // The follower may need the space in order to catch up. The groups that it knows
@@ -168,9 +165,7 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
             !partition.log.shares.groups.isEmpty
         else { return }
         let hold = hold(of: partition)
-        hold.shortage = (
-            offset, context.loop.clock.monotonic + SpaceShortageCall.lifetime
-        )
+        hold.shortage = (offset, loop.clock.monotonic + SpaceShortageCall.lifetime)
         monitor.watch(hold)
     }
 

@@ -183,6 +183,7 @@ package final class ShareSessions: Sendable {
     private func close(_ key: Key, number: UInt32) {
         let closed = state.withLock { state -> Session? in
             guard let session = state.sessions[key], session.number == number else { return nil }
+            // Only growth is refused.
             try? Self.set(key, to: nil, in: &state)
             return session
         }
