@@ -40,6 +40,8 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
     private var comparedAt: Uptime
     private var saved: (trusted: TrustedTime, at: Uptime)?
     private var issue: ClockIssue?
+    /// Whether the last write of the record failed, so that a lasting failure is logged once.
+    private(set) var isUnwritable = false
 
     /// Reads the record; this blocks.
     package init(_ cluster: ClusterState, worker: Worker) {
@@ -51,6 +53,7 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
             slotBytes: 4 << 10,
             files: dataDisk.files
         )
+        // An unreadable record counts as a missing one, which makes the node check its last use.
         var reader = ByteReader((try? file.read()) ?? ByteSlice())
         let stored = try? TrustedTime(from: &reader)
         state = .starting(stored)
@@ -216,7 +219,15 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
         var writer = ByteWriter(capacity: 64)
         trusted.write(to: &writer)
         let (bytes, at) = (writer.finishContiguous(), uptime)
-        if await worker.run({ [file] in (try? file.write(bytes)) != nil }) { saved = (trusted, at) }
+        switch await worker.run({ [file] in Result { try file.write(bytes) } }) {
+        case .success: (saved, isUnwritable) = ((trusted, at), false)
+        case .failure(let error):
+            guard !exchange(&isUnwritable, with: true) else { return }
+            localNode.log.warning(
+                "the trusted time cannot be stored, so a restart may trust a wrong clock; check the disk",
+                ["error": "\(error)"]
+            )
+        }
     }
 
     /// The newest record, or the newest upload or the restored point if that is earlier: a tiered log

@@ -7,6 +7,7 @@ import TestSupport
 import Testing
 
 @testable import Broker
+@testable import ControlPlane
 @testable import NodeCore
 @testable import Operations
 @testable import Partitions
@@ -110,6 +111,21 @@ import Testing
         cluster.run(seconds: 3)
         #expect(try cluster.starts() == [0, 0, 0] && cluster.nodesWithClockWarning == [])
         try cluster.wait("all expire", seconds: 70) { try cluster.starts() == [5, 5, 5] }
+    }
+
+    @Test func `a trusted time that cannot be stored is reported, and stored later`() throws {
+        let cluster = try NodeCluster(1, seed: 1) { $0.cluster = nil }
+        let machine = cluster.machine(1)
+        let state = try unwrap(machine.node).admin.cluster
+        let keeper = ClockKeeper(state, worker: state.dataDisk.coldReader)
+        machine.disk.failure = { operation, path in
+            operation == .write && path.hasPrefix("/data/clock") ? .inputOutput : nil
+        }
+        try cluster.perform { _ in await keeper.start() }
+        #expect(try cluster.perform { _ in await keeper.isUnwritable })
+        machine.disk.failure = nil
+        _ = cluster.simulation.run(for: .seconds(2))
+        try expectEqual(cluster.perform { _ in await keeper.isUnwritable }, false)
     }
 
     @Test func `retention goes on beside nodes that do not say their time`() throws {
