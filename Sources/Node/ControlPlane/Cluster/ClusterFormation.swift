@@ -100,7 +100,7 @@ package struct ClusterFormation: Sendable {
         return await discovery.isRefused(byAnyOf: addresses)
     }
 
-    /// `nil` if the node cannot tell yet, or does not respond; the next round asks again.
+    /// `nil` if the node does not know yet, or does not respond; the next round asks again.
     private func introduction(by id: NodeID) async -> Introduction? {
         let call = MetadataCallHandler.introductionCall
         let payload = ByteRope(call.request.encode(network.directoryID))
