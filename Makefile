@@ -147,6 +147,7 @@ test-long: ## before a release: all tests at full size, timing, upgrade, S3 serv
 lint: setup-all-tests ## the layers of the modules, retired words, the Swift formatter, ruff, mypy, shellcheck, ESLint and tsc
 	scripts/check-layers
 	scripts/check-words
+	scripts/check-broker
 	scripts/check-layouts
 	scripts/lint
 	$(JEMALLOC) swift format lint --strict --parallel --recursive $(SOURCES)
