@@ -257,6 +257,33 @@ def test_a_watch_in_json_prints_a_change_that_the_causes_do_not_show(broker, chr
     assert [line["reasons"][0]["reason"] for line in lines] == ["t-0", "t-1"]
 
 
+def test_a_node_that_the_health_finds_down_is_not_listed_as_up(broker, chronik):
+    (node,) = chronik.json("cluster", "health", "--admin", broker.admin_address)["nodes_up"]
+
+    # Just after a kill, the list of members still has the node as alive.
+    class JustKilled(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            admin = http.client.HTTPConnection(broker.admin_address)
+            admin.request("GET", self.path)
+            document = json.load(admin.getresponse())
+            admin.close()
+            if self.path.endswith("/health"):
+                document["healthy"] = False
+                document["reasons"] = [{"kind": "node_down", "node": node, "message": "down"}]
+            self.send_response(200)
+            self.end_headers()
+            self.wfile.write(json.dumps(document).encode())
+
+    with http.server.HTTPServer(("127.0.0.1", free_port()), JustKilled) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            address = f"127.0.0.1:{server.server_port}"
+            health = chronik.json("cluster", "health", "--admin", address, code=1)
+        finally:
+            server.shutdown()
+    assert health["nodes_up"] == []
+
+
 def test_the_admin_port_is_verified_by_the_trust_store_of_a_client_properties(tmp_path):
     ours, other = Authority(tmp_path, "ours"), Authority(tmp_path, "other")
     server, address = ours.server(), free_address()

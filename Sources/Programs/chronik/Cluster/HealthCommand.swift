@@ -124,10 +124,15 @@ struct HealthCommand: Command {
         let summary =
             grouped?["error_count"]?.text
             ?? found.map { "\($0.value.text) \($0.name)" }.joined(separator: ", ")
+        // The health finds a node down at its first failed call, before its heartbeats time out.
+        let down = (document.json["reasons"]?.arrayValue ?? [])
+            .filter { $0["kind"]?.stringValue == "node_down" }
+            .compactMap { $0["node"]?.integerValue }
+        let up = cluster.members.filter { $0.state == .up && !down.contains(Int64($0.id)) }
         var details = Details(
             [
                 "healthy": .bool(isHealthy),
-                "nodes_up": .nodes(cluster.members.filter { $0.state == .up }.map(\.id)),
+                "nodes_up": .nodes(up.map(\.id)),
                 "metadata_leader": .integer(cluster.metadataLeader),
                 ReleasedKey.errors: Cell(text: found.isEmpty ? "none" : summary, json: counts),
             ]
