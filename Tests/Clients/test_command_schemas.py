@@ -347,6 +347,31 @@ def test_another_registry_gets_only_its_own_login(broker, tmp_path):
     assert logins == [None, "Basic dTpw", None]
 
 
+def test_a_registration_says_when_its_risks_could_not_be_checked(chronik):
+    class WriteOnly(http.server.BaseHTTPRequestHandler):
+        def respond(self, status, body):
+            self.send_response(status)
+            self.end_headers()
+            self.wfile.write(json.dumps(body).encode())
+
+        def do_POST(self):
+            self.rfile.read(int(self.headers["Content-Length"]))
+            self.respond(200, {"id": 1, "version": 2})
+
+        def do_GET(self):
+            self.respond(403, {"error_code": 40301, "message": "denied"})
+
+    server = http.server.HTTPServer(("127.0.0.1", 0), WriteOnly)
+    threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+    try:
+        url = f"http://127.0.0.1:{server.server_port}"
+        added = register(chronik, "s", '"int"', "--registry", url)
+    finally:
+        server.shutdown()
+        server.server_close()
+    assert added["warnings"] == ["the versions of s cannot be listed"]
+
+
 def test_a_secured_node_takes_the_login_and_its_bundle_has_no_secret(tmp_path):
     secrets = {
         name: f"{name}-{uuid.uuid4().hex}"

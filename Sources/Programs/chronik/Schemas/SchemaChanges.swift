@@ -120,10 +120,10 @@ enum SchemaRegister: Command {
             )
             version = found?["version"]?.int32Value
         }
-        let earlier = ((try? await registry.liveVersions(of: subject)) ?? [])
-            .filter { $0 < version ?? 0 }
-        let warnings = await SchemaRisks(subject: subject, registry: registry, context: context)
-            .warnings(for: schema, against: earlier)
+        let versions = try? await registry.liveVersions(of: subject)
+        var warnings = await SchemaRisks(subject: subject, registry: registry, context: context)
+            .warnings(for: schema, against: (versions ?? []).filter { $0 < version ?? 0 })
+        if versions == nil { warnings.append("the versions of \(subject) cannot be listed") }
         for warning in warnings { context.output.warn(warning) }
         context.output.print(
             "Schema \(id) is \(version.map { "version \($0)" } ?? "a version") of \(subject).",
