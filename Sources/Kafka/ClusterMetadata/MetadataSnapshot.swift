@@ -34,8 +34,6 @@ package enum MetadataSnapshot {
             self.offset = offset
             self.term = term
         }
-
-        package init(index: UInt64, term: UInt64) { self.init(offset: index, term: term) }
     }
 }
 

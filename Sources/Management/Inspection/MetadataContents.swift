@@ -142,7 +142,7 @@ extension MetadataImage {
     /// A snapshot batch that replaces the whole log before it.
     func snapshotBatch(at offset: Offset, epoch: LeaderEpoch, now: WallTime) -> RecordBatch {
         let position = MetadataSnapshot.Position(
-            index: UInt64(offset.rawValue),
+            offset: UInt64(offset.rawValue),
             term: UInt64(max(0, epoch.rawValue))
         )
         var builder = RecordBatchBuilder(baseTimestamp: now.rawValue)

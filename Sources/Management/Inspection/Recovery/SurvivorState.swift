@@ -77,7 +77,7 @@ package struct SurvivorState {
         writer.write(highestTerm)
         replicas.write(to: &writer)
         Self.snapshot.write(
-            MetadataRecord.snapshot(of: image, at: .init(index: 0, term: 0)),
+            MetadataRecord.snapshot(of: image, at: .init(offset: 0, term: 0)),
             &writer
         )
         let body = writer.finishContiguous()

@@ -130,7 +130,7 @@ package struct RecoveryPoint: Sendable, Equatable {
         key: EncryptionKey? = nil,
         as name: ObjectName
     ) -> (body: ObjectBody, reference: PartReference) {
-        var snapshot = MetadataSnapshotWriter(image.withoutUsers, at: .init(index: 0, term: 0))
+        var snapshot = MetadataSnapshotWriter(image.withoutUsers, at: .init(offset: 0, term: 0))
         var out = ByteWriter(capacity: MetadataSnapshot.pieceBytes)
         while let piece = snapshot.next() { piece.write(to: &out) }
         SavedUsers(image.users, key: key, in: name).write(to: &out)

@@ -191,7 +191,7 @@ import Testing
         let cluster = try Self.cluster(seed: 6)
         try waitForListeners(cluster, [2, 2, 2])
         let image = cluster.machine(1).image
-        let records = MetadataRecord.snapshot(of: image, at: .init(index: 1, term: 1))
+        let records = MetadataRecord.snapshot(of: image, at: .init(offset: 1, term: 1))
         try expectEqual(MetadataImage(log: records).brokers, image.brokers)
         let epoch = try unwrap(image.broker(2)).epoch
         let stale = MetadataCommand(
