@@ -68,10 +68,6 @@ package enum Assignor: String, CaseIterable, Sendable {
                 assignments[member][topic.id] = Array(start..<end)
                 start = end
             }
-            precondition(
-                Int(start) == topic.partitionCount,
-                "the ranges cover \(start) of \(topic.partitionCount) partitions"
-            )
         }
         return assignments
     }

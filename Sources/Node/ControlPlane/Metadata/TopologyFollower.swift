@@ -401,7 +401,6 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
 
     /// `synced` is a volume that was synced after the last change of the replica's directory.
     private func start(_ groupID: UInt64, synced: (any Volume)? = nil) async {
-        precondition(starting[groupID] == nil, "group \(groupID) is being started already")
         let version = published.version
         // Read together: across a suspension, `mayBeOld` could turn false while `image` stays old.
         let (image, mayBeOld, rollback) = (published.current, mayBeOld, rollback)

@@ -30,13 +30,15 @@ final class CoordinatorWriter: @unchecked Sendable {
     let epoch: LeaderEpoch
     private let log: ReplicatedLog
     private let clock: ClusterClock
+    private let loop: EventLoop
     private var mode = Mode.open
     private var inFlight = 0
     private var held: [(write: CoordinatorWrite, proposed: (PendingAppend?) -> Void)] = []
     /// Writes that were reported as failed may still be committed below this offset.
     private var unsettledEnd: Offset = 0
 
-    init(log: ReplicatedLog, epoch: LeaderEpoch, clock: ClusterClock) {
+    init(log: ReplicatedLog, epoch: LeaderEpoch, clock: ClusterClock, loop: EventLoop) {
+        self.loop = loop
         self.log = log
         self.epoch = epoch
         self.clock = clock
@@ -55,7 +57,7 @@ final class CoordinatorWriter: @unchecked Sendable {
     ///
     /// `proposed` is called once, maybe at once, and must pass its argument to ``outcome(of:_:)``.
     func append(_ write: CoordinatorWrite, proposed: @escaping (PendingAppend?) -> Void) {
-        log.partition?.loop.checkIsolated()
+        loop.checkIsolated()
         switch mode {
         case .open:
             precondition(held.isEmpty, "write \(write.id) overtakes \(held.count) held writes")
@@ -68,7 +70,7 @@ final class CoordinatorWriter: @unchecked Sendable {
     func outcome(of write: CoordinatorWrite, _ pending: PendingAppend?) async -> ErrorCode {
         guard let pending else { return .notLeaderOrFollower }
         let error = await pending.wait().error
-        log.partition?.loop.checkIsolated()
+        loop.checkIsolated()
         if error != .none { unsettledEnd = log.partition?.nextOffset ?? 0 }
         precondition(inFlight > 0, "write \(write.id) has finished, but none is in flight")
         inFlight -= 1
@@ -136,7 +138,7 @@ final class CoordinatorWriter: @unchecked Sendable {
 
     /// Holds new writes until ``reopen()``; false, and holding none, if earlier ones are unsettled.
     private func drain() async -> Bool {
-        log.partition?.loop.checkIsolated()
+        loop.checkIsolated()
         guard case .open = mode else { return false }
         mode = .draining(nil)
         #if CHRONIK_PLANT

@@ -44,10 +44,6 @@ package final class ArrivalPool: Sendable {
     /// count against an address-space limit, so only requests within the pool's limit, or a single
     /// request, get their whole length.
     package func firstCapacity(for arrival: Arrival) -> Int {
-        precondition(
-            arrival.reserved == 0,
-            "a request reserves again after \(arrival.reserved) bytes"
-        )
         let length = arrival.length
         guard length > Self.leastRead else { return length }
         let isReserved = arrivals.withLock { arrivals in

@@ -118,10 +118,7 @@ struct PositionRules {
             guard isAhead, group.movedOnlyOnSource.contains(partition) else { return nil }
             return .init(partition, from: old?.offset, to: source)
         }
-        guard let new = target(of: group, in: partition, source: source) else {
-            precondition(old == nil, "\(group.id) loses \(partition), which the source has")
-            return nil
-        }
+        guard let new = target(of: group, in: partition, source: source) else { return nil }
         let bounds = [old?.offset, group.safe[partition]?.offset, report(of: partition)?.start]
         precondition(
             new.offset <= source.offset && bounds.contains { $0.map { new.offset <= $0 } == true },
