@@ -54,6 +54,7 @@ package struct SupportedAPIs {
     let clientMetrics: ClientMetricsReceiver
     let telemetryWorker: Worker
     let clock: any Clock
+    let clusterClock: ClusterClock
     package let delegationTokens: StoredTokens
     /// `nil` while delegation tokens are turned off.
     let tokenHashing: DelegationTokenService.Hashing?
@@ -112,7 +113,7 @@ package struct SupportedAPIs {
         self.worker = worker
         self.clientMetrics = clientMetrics
         telemetryWorker = platform.makeWorker(name: "client-metrics")
-        clock = platform.clock
+        (clock, clusterClock) = (platform.clock, localNode.clusterClock)
         let published = cache.published
         delegationTokens = StoredTokens(
             settings.delegationTokens,

@@ -104,7 +104,7 @@ package struct MirrorHistory: Sendable, Equatable, BinaryCodable {
     /// Visible records below it stay, since they may be the only copy. A rejoin sets it for that.
     package var hiddenBefore: Offset = 0
     /// When a leader first saw those records visible again; or 0.
-    package var undoneAt: WallTime = 0
+    package var undoneAt: ClusterTime = 0
     /// The source has diverged, and has not been found to have the log's records since.
     package var mustCompare = false
     /// Records below this offset may lack a tombstone, until a ``TombstoneAudit`` shows that they
@@ -134,7 +134,7 @@ package struct MirrorHistory: Sendable, Equatable, BinaryCodable {
         .then(\.leaderEpoch)
         .then(\.divergedAt)
         .then(\.hiddenBefore)
-        .then(\.undoneAt, as: Int64.layout.nonNegative.typed(as: WallTime.self))
+        .then(\.undoneAt, as: Int64.layout.nonNegative.typed(as: ClusterTime.self))
         .then(\.mustCompare, as: .nonZero)
         .then(\.doubtBefore)
         .then(\.gap, as: range)

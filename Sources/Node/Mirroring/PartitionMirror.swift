@@ -22,6 +22,7 @@ final class PartitionMirror: @unchecked Sendable {
     private(set) var topic: MirrorConfiguration
     private(set) var source = SourceView()
     private let clock: any Clock
+    private let clusterClock: ClusterClock
     /// When this leader last appended a batch, or began to lead.
     private var appendedAt: MonotonicTime
     private let retentionCheckMilliseconds: Int64
@@ -35,7 +36,7 @@ final class PartitionMirror: @unchecked Sendable {
     ) {
         id = partition.id
         self.topic = topic
-        clock = shard.loop.clock
+        (clock, clusterClock) = (shard.loop.clock, shard.localNode.clusterClock)
         appendedAt = clock.monotonic
         retentionCheckMilliseconds = shard.expiry.retentionNanoseconds / 1_000_000
         writer = MirrorWriter(partition, linkID: topic.linkID, epoch: epoch, clock: clock)
@@ -230,8 +231,7 @@ final class PartitionMirror: @unchecked Sendable {
         let ended = intake.batches.prefix { $0.baseOffset < removed }
             .filter { $0.isControl && !$0.isGap }.map(\.producerID)
         let doubtful = log.producers.transactions.open.first {
-            hasPassed(limit, since: WallTime($0.since.rawValue), monotonic: appendedAt)
-                && !ended.contains($0.producerID)
+            mayBeOlder($0.since, than: limit) && !ended.contains($0.producerID)
         }
         return doubtful.map {
             MirrorFailure(
@@ -263,6 +263,14 @@ final class PartitionMirror: @unchecked Sendable {
     private func hasPassed(_ limit: Int64, since time: WallTime, monotonic: MonotonicTime) -> Bool {
         time < clock.wall - limit
             || Uptime(monotonic.rawValue / 1_000_000) < clock.uptime - limit
+    }
+
+    /// Whether any clock shows more than `limit` milliseconds since a transaction began.
+    ///
+    /// The cluster's time misses a suspension of the machine, so the system clock counts too.
+    private func mayBeOlder(_ began: ClusterTime, than limit: Int64) -> Bool {
+        began < clusterClock.now - limit
+            || hasPassed(limit, since: WallTime(began.rawValue), monotonic: appendedAt)
     }
 
     /// No clock measures the time since an earlier term reliably, so the audit decides then.

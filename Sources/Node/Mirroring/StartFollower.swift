@@ -24,6 +24,7 @@ final class StartFollower: @unchecked Sendable {
     private let writer: MirrorWriter
     private weak var shard: PartitionShard?
     private let loop: EventLoop
+    private let clock: ClusterClock
     private let lineage: SourceLineage
     private var moving: Task<Void, Never>?
     private var retryAt = MonotonicTime.min
@@ -35,7 +36,7 @@ final class StartFollower: @unchecked Sendable {
     init(_ writer: MirrorWriter, _ lineage: SourceLineage, on shard: PartitionShard) {
         self.writer = writer
         self.shard = shard
-        loop = shard.loop
+        (loop, clock) = (shard.loop, shard.localNode.clusterClock)
         self.lineage = lineage
     }
 
@@ -168,7 +169,7 @@ final class StartFollower: @unchecked Sendable {
         if writer.start >= history.hiddenBefore {
             history.undoneAt = 0
         } else if history.undoneAt == 0 {
-            history.undoneAt = max(1, loop.clock.wall)
+            history.undoneAt = max(1, clock.now)
         }
     }
 
@@ -176,8 +177,8 @@ final class StartFollower: @unchecked Sendable {
     private func mustKeep(before target: Offset, undoRetention: Int64) -> Bool {
         if writer.start < history.divergedAt { return true }
         guard history.undoneAt > 0 else { return false }
-        return target <= history.hiddenBefore
-            || loop.clock.wall - history.undoneAt < undoRetention
+        return target <= history.hiddenBefore || !clock.mayExpire(after: undoRetention)
+            || clock.now - history.undoneAt < undoRetention
     }
 
     /// The limits from before any act that has shortened them.

@@ -75,7 +75,8 @@ actor Cut: LoopActor {
                 _ = await self.loop.mapInTasks(everyone) { await self.ask($0, .end) }
             }
         }
-        let time = ClusterTime(localNode.clusterClock.timestamp)
+        // The collector judges by this time whether a restored cluster still reads our objects.
+        let time = localNode.clusterClock.present
         let before = try await capture()
         let references = await perform(.writeParts)
         let confirmed = vouched

@@ -226,11 +226,11 @@ actor PointScheduler: LoopActor {
         schedule.endBackoff()
     }
 
-    /// After a restart the newest point's age is known only by the wall clock.
+    /// After a restart the newest point's age is known only by its time.
     private func remember(_ point: RecoveryPoint) {
         // A restored cluster is due for a point of its own, however young the last one is.
         guard point.id.incarnation == sources.bucket.claim?.incarnation else { return }
-        let time = sources.cluster.localNode.clusterClock.now
+        let time = sources.cluster.localNode.clusterClock.present
         let age = min(max(0, time.rawValue &- point.time.rawValue), Self.maxAgeMilliseconds)
         status.newest = .init(
             cut: CutID(term: 0, number: 0),

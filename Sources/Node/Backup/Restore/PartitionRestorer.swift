@@ -20,15 +20,15 @@ import RaftRuntime
 package final class PartitionRestorer: LeadershipGate {
     private static let retryInterval = Int64.milliseconds(100)
     private static let offsetBatchBytes = 1 << 20
+    /// The clocks may never agree, and the restore must end all the same.
+    private static let comparisonTimeout = Int64.seconds(5)
 
-    private let published: PublishedImage
-    private let leaders: LeaderTable
+    private let localNode: LocalNode
     /// `nil` on a node without an object store.
     package let saved: SavedClusterCache?
 
     package init(bucket: Bucket?, in localNode: LocalNode, dataDisk: DataDisk, on loop: EventLoop) {
-        published = localNode.published
-        leaders = localNode.leaders
+        self.localNode = localNode
         saved = bucket.map {
             SavedClusterCache(source: $0.reader, loop: loop, worker: dataDisk.coldReader)
         }
@@ -42,7 +42,7 @@ package final class PartitionRestorer: LeadershipGate {
     }
 
     private func pendingRestore(of partition: Partition) -> ClusterRestore? {
-        guard let restore = published.read({ $0.isRestoring ? $0.restore : nil }),
+        guard let restore = localNode.published.read({ $0.isRestoring ? $0.restore : nil }),
             restore.includes(group: partition.groupID),
             partition.id.topic != InternalTopic.transactionState.rawValue,
             partition.log.sections.restoreEpoch != restore.epoch
@@ -51,6 +51,9 @@ package final class PartitionRestorer: LeadershipGate {
     }
 
     private func run(_ partition: Partition, in term: Term, on loop: EventLoop) async {
+        if partition.id.topic == InternalTopic.consumerOffsets.rawValue {
+            await awaitClockComparison(on: loop)
+        }
         while partition.isElected(in: term) {
             guard let restore = pendingRestore(of: partition) else {
                 return partition.serve(in: term)
@@ -65,15 +68,25 @@ package final class PartitionRestorer: LeadershipGate {
                 if let error = error as? ObjectStoreError, error.reason != .unavailable,
                     partition.isElected(in: term)
                 {
-                    leaders.abandon(partition.groupID)
+                    localNode.leaders.abandon(partition.groupID)
                 }
                 await loop.sleep(nanoseconds: Self.retryInterval)
             }
         }
     }
 
+    /// Offsets expire by their commit time, and a restored node at first knows only its own clock.
+    private func awaitClockComparison(on loop: EventLoop) async {
+        // A standalone node has nothing to compare, and starts its clock once its partitions lead.
+        guard localNode.calls() != nil else { return }
+        let deadline = loop.clock.monotonic + Self.comparisonTimeout
+        while localNode.clusterClock.isStarting, loop.clock.monotonic < deadline {
+            await loop.sleep(nanoseconds: Self.retryInterval)
+        }
+    }
+
     private func giveUp(_ partition: Partition, _ restore: ClusterRestore) {
-        leaders.abandon(partition.groupID)
+        localNode.leaders.abandon(partition.groupID)
         Logger("restore").error(
             "a partition cannot be restored without the object store; set object.store.url",
             ["partition": "\(partition.id)", "point": restore.point]
@@ -132,7 +145,7 @@ package final class PartitionRestorer: LeadershipGate {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .offsetsNotRestored { return }
         #endif
-        let now = ClusterTime(writer.clock.wall.rawValue)
+        let now = localNode.clusterClock.now
         let records = cluster.offsetRecords(of: writer.partition.id.partition, now: now)
         for batch in records.batches(timestamp: now, maxBytes: Self.offsetBatchBytes) {
             try await writer.commit([batch])

@@ -11,7 +11,7 @@ extension SupportedAPIs {
             )
         },
         API { DescribeTransactionsHandler(transactions: $0.transactions) },
-        API { ListTransactionsHandler(transactions: $0.transactions, clock: $0.clock) },
+        API { ListTransactionsHandler(transactions: $0.transactions, clock: $0.clusterClock) },
         API { AddPartitionsToTxnHandler(cache: $0.cache, transactions: $0.transactions) },
         API {
             AddOffsetsToTxnHandler(

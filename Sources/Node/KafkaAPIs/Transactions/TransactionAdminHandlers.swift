@@ -67,7 +67,7 @@ struct ListTransactionsHandler: RequestHandler {
     )
 
     let transactions: TransactionService
-    let clock: any Clock
+    let clock: ClusterClock
 
     func handle(
         _ request: ListTransactionsRequest,
@@ -83,8 +83,7 @@ struct ListTransactionsHandler: RequestHandler {
             }
         }
         let (states, producerIDs) = (Set(request.stateFilters), Set(request.producerIdFilters))
-        // The starts are in the cluster's time, which differs while this node's clock is wrong.
-        let (now, minDuration) = (clock.wall, request.durationFilter)
+        let (now, minDuration) = (clock.now, request.durationFilter)
         let found = await transactions.readAll { shard in
             shard.transactions.filter { _, metadata in
                 (states.isEmpty || states.contains(metadata.state.name))

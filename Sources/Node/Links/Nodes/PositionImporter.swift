@@ -6,6 +6,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import NodeCore
+import Partitions
 import Platform
 import ShareDelivery
 
@@ -136,7 +137,7 @@ package struct PositionImporter: NodeCallHandler {
 
     private func commit(_ asked: GroupImport) async -> ErrorCode {
         guard !asked.isShareGroup else { return await deliveries.moveStartOffsets(asked) }
-        let time = ClusterTime(cluster.loop.clock.wall.rawValue)
+        let time = cluster.localNode.clusterClock.now
         let reply = await groups.request(key: asked.group) { shard, token, now in
             shard.importOffsets(
                 asked.offsets,

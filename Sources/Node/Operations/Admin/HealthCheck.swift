@@ -95,7 +95,7 @@ final class HealthCheck: NodeCallHandler {
             return view.replicaIssues + ofPartitions + view.awaitingReplicas(among: ofPartitions)
         }
         issues += view.conditions(.error)
-        let now = ClusterTime(cluster.loop.clock.wall.rawValue)
+        let now = cluster.localNode.clusterClock.now
         let (warnings, cachedWrites, dependencies) = await worker.run { [view, issues] in
             let cached = view.cachedWrites
             let others = view.conditions(.warning) + view.oneReplica + view.twoReplicas

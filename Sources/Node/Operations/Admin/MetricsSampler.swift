@@ -88,9 +88,7 @@ final class MetricsSampler: Sendable {
     private func scrapeGroups() async -> [ScrapedGroup] {
         let local = await statistics.localGroups(.all).groups
         let counters = await statistics.localCounters()
-        let (now, limit) = (
-            ClusterTime(cluster.loop.clock.wall.rawValue), topicsAndGroups.maxSeries
-        )
+        let (now, limit) = (cluster.localNode.clusterClock.now, topicsAndGroups.maxSeries)
         var groups = await worker.run {
             ScrapedGroup.ranked(local, counters: counters, now: now, maxSeries: limit)
         }
@@ -117,10 +115,10 @@ final class MetricsSampler: Sendable {
         values.active = sorted.count { $0.value.isActive }
         values.proposals = sorted.map { ($0.key, $0.value.proposals) }
         values.lags = look(at: sorted, now)
-        let wall = Double(cluster.loop.clock.wall.rawValue)
+        let time = Double(cluster.localNode.clusterClock.now.rawValue)
         for (id, reading) in sorted {
             if let since = reading.oldestTransaction {
-                values.transactionAges.append((id, max(0, wall - Double(since.rawValue)) / 1_000))
+                values.transactionAges.append((id, max(0, time - Double(since.rawValue)) / 1_000))
             }
             if reading.abortedTransactions > 0 {
                 values.aborted.append((id, reading.abortedTransactions))

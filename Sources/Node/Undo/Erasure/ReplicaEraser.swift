@@ -69,7 +69,7 @@ final class ReplicaEraser: @unchecked Sendable {
         // Entries that stayed in the Raft log could be written into the WAL's next file.
         partition.releaseWanted(by: partition.replica)
         await shard.flusher.flushAndWait(partition)
-        if log.applyRetention(now: ClusterTime(shard.loop.clock.wall.rawValue), expires: false) {
+        if log.applyRetention(now: shard.localNode.clusterClock.now, expires: false) {
             await shard.flusher.flushAndWait(partition)
         }
         guard partition.replica.storage.firstIndex > deletion.index,

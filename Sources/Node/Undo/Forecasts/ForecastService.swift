@@ -5,6 +5,7 @@ import Coordinators
 import KafkaProtocol
 import KafkaWire
 import NodeCore
+import Partitions
 import Platform
 
 /// Makes the forecasts of all plans, on any node, by asking the code that will keep or end the acts.
@@ -27,7 +28,7 @@ package struct ForecastService: Sendable {
 
     /// Changes nothing; what cannot be found out is reported as unknown.
     package func forecast(for planned: PlannedAct) async -> UndoForecast {
-        var forecast = UndoForecast(time: cluster.loop.clock.wall, retention: 0)
+        var forecast = UndoForecast(time: cluster.localNode.clusterClock.now, retention: 0)
         do throws(MetadataError) {
             try await fill(&forecast, for: planned, in: cluster.metadata.linearizableImage())
         } catch {
@@ -69,12 +70,7 @@ package struct ForecastService: Sendable {
             return
         }
         let settings = await cluster.metadata.controllerSettings
-        let trial = try ActTrial(
-            request,
-            on: image,
-            settings: settings,
-            at: ClusterTime(forecast.time.rawValue)
-        )
+        let trial = try ActTrial(request, on: image, settings: settings, at: forecast.time)
         (forecast.retention, forecast.displaced) = (trial.image.undoRetention, trial.displaced)
         forecast.outcomes = zip(trial.deletions, await outcomes(of: trial)).map {
             (.topic($0.topic), $1)

@@ -33,7 +33,7 @@ package struct UndoForecast: Sendable {
     package var displaced: [Int64] = []
     /// Why not even the subjects are known.
     var failure: String?
-    let time: WallTime
+    let time: ClusterTime
     /// In milliseconds.
     var retention: Int64
 
@@ -41,7 +41,7 @@ package struct UndoForecast: Sendable {
     package var worst: Outcome? { failure.map { .unknown($0) } ?? outcomes.map(\.outcome).max() }
 
     /// `nil` unless all that the change deletes would be kept.
-    package var until: WallTime? { worst == .kept ? time + retention : nil }
+    package var until: ClusterTime? { worst == .kept ? time + retention : nil }
 
     package var sentence: String { sentence { _ in true } }
 

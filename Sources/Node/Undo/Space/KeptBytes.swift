@@ -2,6 +2,7 @@ import ClusterMetadata
 import KafkaProtocol
 import KafkaWire
 import LogStorage
+import NodeCore
 import Partitions
 import Platform
 
@@ -32,7 +33,7 @@ package struct KeptBytes: Sendable {
         _ planned: [KafkaUUID: [UndoAct]]
     ) -> Self {
         var sum = self
-        let (now, undo) = (ClusterTime(shard.loop.clock.wall.rawValue), image.undo)
+        let (now, undo) = (shard.localNode.clusterClock.now, image.undo)
         for partition in shard.partitions.values {
             let source = partition.configuration.undo.copyOf
             let acts = undo.acts(of: source ?? partition.topicID)

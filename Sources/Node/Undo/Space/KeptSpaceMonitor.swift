@@ -85,8 +85,8 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         log = EventLog(Logger("undo"), clock: loop.clock)
         lastLogged = cluster.image.undo.recentlyEnded.last?.act.id
         let (figures, published) = (figures, cluster.published)
-        cluster.localNode.conditions.sample { [clock = loop.clock] in
-            published.current.warning(of: droppedPositions, at: ClusterTime(clock.wall.rawValue))
+        cluster.localNode.conditions.sample { [clock = cluster.localNode.clusterClock] in
+            published.current.warning(of: droppedPositions, at: clock.now)
         }
         metrics.sampled(
             "chronik_undo_acts",

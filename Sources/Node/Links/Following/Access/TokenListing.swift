@@ -1,7 +1,10 @@
 import ClusterMetadata
+import ControlPlane
 import KafkaClient
 import KafkaMessages
 import KafkaProtocol
+import NodeCore
+import Partitions
 import Platform
 
 /// Names the delegation tokens that an event leaves behind; no link carries them.
@@ -17,9 +20,8 @@ struct TokenListing: FollowedState {
         switch scope.occasion {
         case .round, .lastStep: detail = nil
         case .copyBack:
-            let now = ClusterTime(scope.context.loop.clock.wall.rawValue)
-            let hasTokens =
-                scope.context.image.delegationTokens.count { !$0.hasExpired(at: now) } > 0
+            let now = scope.context.cluster.localNode.clusterClock.present
+            let hasTokens = scope.context.image.delegationTokens.count(validAt: now) > 0
             detail = hasTokens ? "this cluster's delegation tokens do not work on the source" : nil
         case .check, .cutOver:
             let mayHaveTokens = try await mayHaveTokens(scope.source.client)

@@ -155,7 +155,7 @@ struct TopicReconfiguration: ConsoleChange {
         _ client: ConsoleClient
     ) async -> RecordLoss {
         let indexes = topic.partitions.map(\.index)
-        let time = change.cutoff(now: client.cluster.loop.clock.wall.rawValue)
+        let time = change.cutoff(now: client.cluster.localNode.clusterClock.now.rawValue)
         let bounds = await client.bounds(of: indexes, in: topic, time: time)
         let statistics =
             change.maxBytes == nil ? [:] : await client.statistics.partitions(of: [topic.name])
