@@ -32,6 +32,7 @@ final class PartitionMirror: @unchecked Sendable {
         _ partition: Partition,
         topic: MirrorConfiguration,
         epoch: LeaderEpoch,
+        startWarnings: LogLimiter,
         on shard: PartitionShard
     ) {
         id = partition.id
@@ -41,7 +42,7 @@ final class PartitionMirror: @unchecked Sendable {
         retentionCheckMilliseconds = shard.expiry.retentionNanoseconds / 1_000_000
         writer = MirrorWriter(partition, linkID: topic.linkID, epoch: epoch, clock: clock)
         lineage = SourceLineage(writer, published: shard.localNode.published)
-        start = StartFollower(writer, lineage, on: shard)
+        start = StartFollower(writer, lineage, warnings: startWarnings, on: shard)
         meter = CopyMeter(at: clock.monotonic)
         if partition.log.mirror?.stage == .copying { CoverageMark.mirrorResumed.hit() }
     }

@@ -18,11 +18,13 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
     private var mirrors: [UInt64: PartitionMirror] = [:]
     private var named: [TopicPartition: PartitionMirror] = [:]
     private var routers: [KafkaUUID: LinkRouter] = [:]
+    private let startWarnings: LogLimiter
 
     /// Must be called before any partition starts.
     package init(of shard: isolated PartitionShard) {
         self.shard = shard
         loop = shard.loop
+        startWarnings = LogLimiter(every: .seconds(60), clock: loop.clock)
         shard.features.add(self)
     }
 
@@ -50,7 +52,13 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
         if mirrors[partition.groupID]?.id != partition.id { forget(partition) }
         let mirror =
             mirrors[partition.groupID]
-            ?? PartitionMirror(partition, topic: topic, epoch: epoch, on: shard)
+            ?? PartitionMirror(
+                partition,
+                topic: topic,
+                epoch: epoch,
+                startWarnings: startWarnings,
+                on: shard
+            )
         (mirrors[partition.groupID], named[mirror.id]) = (mirror, mirror)
         if topic.linkID != mirror.topic.linkID { unroute(mirror) }
         environment?.changes.add(1, ordering: .relaxed)

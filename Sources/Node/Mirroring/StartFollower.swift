@@ -26,6 +26,8 @@ final class StartFollower: @unchecked Sendable {
     private let loop: EventLoop
     private let clock: ClusterClock
     private let lineage: SourceLineage
+    /// Shared by the loop's mirrors, which mostly fail for the same reason.
+    private let warnings: LogLimiter
     private var moving: Task<Void, Never>?
     private var retryAt = MonotonicTime.min
     /// The source's offsets in the last fetch that continued the log.
@@ -33,11 +35,17 @@ final class StartFollower: @unchecked Sendable {
     /// No group would need the records below this offset after a failover; see ``allow(before:)``.
     private var allowedStart: Offset = 0
 
-    init(_ writer: MirrorWriter, _ lineage: SourceLineage, on shard: PartitionShard) {
+    init(
+        _ writer: MirrorWriter,
+        _ lineage: SourceLineage,
+        warnings: LogLimiter,
+        on shard: PartitionShard
+    ) {
         self.writer = writer
         self.shard = shard
         (loop, clock) = (shard.loop, shard.localNode.clusterClock)
         self.lineage = lineage
+        self.warnings = warnings
     }
 
     private var partition: Partition { writer.partition }
@@ -218,9 +226,14 @@ final class StartFollower: @unchecked Sendable {
         }
         // A deletion would also delete the hidden records, so steady retention extends their act.
         var act = isSteady == true ? latestAct(on: shard) : nil
+        var reason = isSteady == nil ? "its log cannot be read" : "the change is not committed"
         if act == nil, isSteady != nil, mayMove(on: shard) {
-            act = try? await shard.localNode.deletionActs
-                .act(for: partition.topicID, isMirror: true)
+            do {
+                act = try await shard.localNode.deletionActs
+                    .act(for: partition.topicID, isMirror: true)
+            } catch {
+                reason = "the deletion cannot be recorded for undo: \(error.message)"
+            }
         }
         if let id = act, id != 0 {
             let (acts, index) = (shard.localNode.deletionActs, partition.id.partition)
@@ -230,7 +243,7 @@ final class StartFollower: @unchecked Sendable {
                 below: limit,
                 for: id
             )
-            if !isSaved { act = nil }
+            if !isSaved { (act, reason) = (nil, "the groups' positions cannot be saved for undo") }
         }
         loop.checkIsolated()
         if let act, mayMove(on: shard), writer.start < limit {
@@ -242,6 +255,16 @@ final class StartFollower: @unchecked Sendable {
         // The log's start shows whether any of these steps has failed.
         guard writer.start < limit else { return CoverageMark.mirrorStartFollowed.hit() }
         retryAt = loop.clock.monotonic + Self.retryInterval
+        if mayMove(on: shard) { warn(because: reason) }
+    }
+
+    private func warn(because reason: String) {
+        warnings.limited { suppressed in
+            Logger("mirror").warning(
+                "a mirror cannot follow a deletion at its source yet; see chronik cluster health",
+                ["partition": "\(partition.id)", "reason": reason, "suppressed": "\(suppressed)"]
+            )
+        }
     }
 
     /// A job that the source has settled is settled here only once its outputs are mirrored.
