@@ -14,7 +14,8 @@ import Testing
     private func commit(
         _ offset: Offset,
         inTransaction: Bool = false,
-        topicID: KafkaUUID = topicID
+        topicID: KafkaUUID = topicID,
+        originalPosition: Offset? = nil
     ) -> RecordBatch {
         let value = CommittedOffset(
             offset: offset,
@@ -24,6 +25,10 @@ import Testing
             topicID: topicID
         )
         let record = GroupRecords.offset(group: "g", topic: "t", partition: 0, value)
+        return batch(originalPosition.map(record.keeping) ?? record, inTransaction: inTransaction)
+    }
+
+    private func batch(_ record: CoordinatorRecord, inTransaction: Bool = false) -> RecordBatch {
         var builder = RecordBatchBuilder(baseTimestamp: 0)
         if inTransaction {
             builder.kind = .transactional
@@ -77,5 +82,31 @@ import Testing
             marker.batch(timestamp: 0)
         )
         expectEqual(found, (isCommitted ? [10] : []))
+    }
+
+    @Test func `a snapshot does not override a transaction that was open during it`() throws {
+        let marker = TransactionMarker(
+            producer: Self.producer,
+            outcome: .commit,
+            coordinatorEpoch: 0
+        )
+        let found = try rewound(
+            commit(4),
+            commit(12, inTransaction: true),
+            commit(4, originalPosition: 0),
+            marker.batch(timestamp: 0)
+        )
+        expectEqual(found, [10])
+    }
+
+    @Test func `the offset of a topic that returns replaces that of its successor`() throws {
+        let undo = KeptOffsetChange(group: "g", topicID: Self.topicID, action: .restore(name: "t"))
+        let found = try rewound(
+            commit(12),
+            commit(1, topicID: KafkaUUID(high: 0, low: 2)),
+            batch(undo.record),
+            commit(12, originalPosition: 0)
+        )
+        expectEqual(found, [10])
     }
 }

@@ -18,22 +18,28 @@ package struct OffsetRewind {
             return
         }
         for record in (try? batch.records()) ?? [] {
-            guard let key = record.key,
-                case .offset(let group, let topic, let partition, let offset) =
-                    try? GroupRecords.decode(
-                        CoordinatorRecord(key: key, value: record.value, headers: record.headers)
-                    )
-            else { continue }
-            let entryKey = OffsetTable.Key(group: group, topic: topic, partition: partition)
-            guard let offset else {
-                table.remove(entryKey)
-                continue
-            }
-            let entry = OffsetTable.Entry(offset: offset, position: record.offset)
-            if batch.isTransactional {
-                table.stage(entry, at: entryKey, by: batch.producerID)
-            } else {
-                table.commit(entry, at: entryKey)
+            guard let key = record.key else { continue }
+            let stored = CoordinatorRecord(key: key, value: record.value, headers: record.headers)
+            switch try? GroupRecords.decode(stored) {
+            case .offset(let group, let topic, let partition, let offset):
+                let entryKey = OffsetTable.Key(group: group, topic: topic, partition: partition)
+                guard let offset else {
+                    table.remove(entryKey)
+                    continue
+                }
+                let position = stored.originalPosition ?? record.offset
+                let entry = OffsetTable.Entry(offset: offset, position: position)
+                if batch.isTransactional {
+                    table.stage(entry, at: entryKey, by: batch.producerID)
+                } else {
+                    table.commit(entry, at: entryKey)
+                }
+            case .kept(let change):
+                guard case .restore(let name) = change.action else { continue }
+                // The returning offsets follow with their original positions, so those of a topic
+                // that had the name meanwhile would override them.
+                _ = table.extract(name, of: change.group) { !$0.belongs(to: change.topicID) }
+            default: continue
             }
         }
     }
