@@ -41,6 +41,7 @@ actor BucketEraser: LoopActor {
         let description: String
     }
 
+    private static let log = Logger("undo")
     private static let objectsPerCall = 8_192
     /// Each further point would push an older one out, so later attempts use the regular ones.
     private static let maxFailuresWithPoints = 3
@@ -71,9 +72,18 @@ actor BucketEraser: LoopActor {
         let known = Set(pass?.acts.map(\.id) ?? [])
         let others = acts.filter { !$0.wasTiered && !known.contains($0.id) }
         guard !others.isEmpty else { return acts }
-        // A partition without a leader could not report its objects. A store that fails must not
-        // hold up the purge of every untiered topic.
-        let roots = bucket.failure == nil ? (try? await bucket.intactPoints()) ?? [] : []
+        // A partition without a leader could not report its objects.
+        var roots: [RecoveryPoint] = []
+        do throws(ObjectStoreError) {
+            if let failure = bucket.failure { throw failure }
+            roots = try await bucket.intactPoints()
+        } catch {
+            // A store that fails must not hold up the purge of every untiered topic.
+            Self.log.warning(
+                "a purge leaves out the bucket, which fails; its topics are not known to be tiered",
+                ["acts": others.map { "\($0.id)" }.joined(separator: ","), "error": "\(error)"]
+            )
+        }
         erased.formUnion(others.filter { !roots.haveRecords(of: $0.holdingTopicID) }.map(\.id))
         return acts.filter { !erased.contains($0.id) }
     }
@@ -228,11 +238,27 @@ actor BucketEraser: LoopActor {
                         + " `chronik backup take-over`."
                 )
             }
+            if let failure = bucket.failure, !isTiered, !tiered.allSatisfy(\.wasTiered) {
+                sentences.append(Self.leavesOutBucket(failure))
+            }
             return sentences
         } catch {
-            guard isTiered || acts.contains(where: \.wasTiered) else { return [] }
-            return ["It deletes recovery points, which cannot be counted now: \(error)"]
+            var sentences: [String] = []
+            if isTiered || acts.contains(where: \.wasTiered) {
+                sentences.append(
+                    "It deletes recovery points, which cannot be counted now: \(error)"
+                )
+            }
+            if !isTiered, !acts.allSatisfy(\.wasTiered) {
+                sentences.append(Self.leavesOutBucket(error))
+            }
+            return sentences
         }
+    }
+
+    private static func leavesOutBucket(_ failure: ObjectStoreError) -> String {
+        "While the object store fails, it does not search the bucket for a topic that is not known"
+            + " to be tiered; if this one ever was, wait until the store works: \(failure)"
     }
 }
 

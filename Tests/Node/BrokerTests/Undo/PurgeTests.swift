@@ -409,7 +409,10 @@ import Testing
         cluster.store.condition = .down
         let act = try cluster.nodes.deleteAndKeep("tiered")
         #expect(try purge(act, in: cluster, seconds: 20) != .done)
-        try expectEqual(purge(cluster.nodes.deleteAndKeep("local"), in: cluster), .done)
+        let local = try cluster.nodes.deleteAndKeep("local")
+        let warnings = try plan(local, in: cluster).warnings
+        #expect(warnings.contains { $0.contains("does not search the bucket") })
+        try expectEqual(purge(local, in: cluster), .done)
         cluster.store.condition = .healthy
         try cluster.wait("the purge ends", seconds: 120) { cluster[1].image.undo[act] == nil }
         expectErased(cluster)
