@@ -64,10 +64,12 @@ package struct WaitingJobsCall: NodeCallHandler {
         guard let led = try? shard.partition(ofGroup: request.groupID),
             await led.partition.confirmsLead()
         else { return Response(.notLeaderOrFollower) }
-        return Response(
-            .none,
-            jobs: await led[request.group]?.waitingJobs(limit: request.limit) ?? []
-        )
+        do {
+            let jobs = try await led[request.group]?.waitingJobs(limit: request.limit)
+            return Response(.none, jobs: jobs ?? [])
+        } catch {
+            return Response(error.code)
+        }
     }
 }
 

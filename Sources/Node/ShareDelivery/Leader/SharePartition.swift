@@ -239,14 +239,14 @@ final class SharePartition: @unchecked Sendable {
         progress.map { queue.waiting($0, now: context.now).count(before: end) } ?? 0
     }
 
-    /// Returns the oldest waiting jobs; not all of them if they lie far apart, or a read fails.
-    func waitingJobs(limit: Int) async -> [WaitingJob] {
+    /// Returns the oldest waiting jobs; not all of them if they lie far apart.
+    func waitingJobs(limit: Int) async throws(ShareError) -> [WaitingJob] {
         await readAhead(to: source.end(for: queue.configuration))
         var (jobs, next) = ([WaitingJob](), Offset(0))
         for _ in 0..<64 where jobs.count < limit {
             guard let before = progress,
                 let first = queue.waiting(before, now: context.now).firstOffset(from: next),
-                let excerpt = try? await source.read(
+                let excerpt = try await source.read(
                     first..<first + Int64(limit),
                     for: queue.configuration
                 ),

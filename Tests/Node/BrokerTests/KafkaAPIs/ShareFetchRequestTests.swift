@@ -125,6 +125,36 @@ extension ShareAcknowledgeRequest {
         return cluster
     }
 
+    @Test func `waiting jobs that cannot be read are an error, not an empty list`() throws {
+        let cluster = try start()
+        let machine = cluster.machine(1)
+        var backoff = IncrementalAlterConfigsRequest()
+        backoff.resources = [.init()]
+        (backoff.resources[0].resourceType, backoff.resources[0].resourceName) = (32, "g")
+        backoff.resources[0].configs = [.init()]
+        backoff.resources[0].configs[0].name = "share.retry.backoff.ms"
+        backoff.resources[0].configs[0].value = "300000"
+        let member = try Member(cluster, on: machine)
+        try expectEqual(member.ask(backoff, version: 1).errors, [])
+        try expectEqual(member.acquire(), [0, 1, 2])
+        try expectEqual(member.acknowledge(0...2, 2), [])
+        // After a restart the records are only in a segment.
+        try cluster.flush(machine)
+        machine.kill()
+        machine.start()
+        try machine.waitReady()
+        try expectEqual(Member(cluster, on: leader(of: "jobs", in: cluster)).acquire(), [])
+        let call = try unwrap(machine.node).clients.apis.shares.waitingJobs
+        let groupID = try unwrap(machine.partition("jobs")).groupID
+        let request = WaitingJobsCall.Request(group: "g", groupID: groupID, limit: 10)
+        try expectEqual(cluster.perform { _ in await call.respond(to: request) }.jobs.count, 3)
+        machine.disk.failure = { operation, path in
+            operation == .read && path.hasPrefix("/data/topics/jobs-0/") ? .inputOutput : nil
+        }
+        let failed = try cluster.perform { _ in await call.respond(to: request) }
+        expectEqual(failed.error, .kafkaStorageError)
+    }
+
     @Test(arguments: [false, true])
     func `hidden jobs that are not settled return with an undo, and else expire`(
         undoes: Bool
