@@ -75,23 +75,35 @@ struct RestoreDifferences {
                 note(.positions, group.id, at: saved.offset, in: id)
             }
         }
+        var unreadable: Set<String> = []
         for topic in untiered.compactMap(cluster.image.topic) {
             for index in topic.partitions.map(\.index) {
                 var features = cluster.manifest(ofTopic: topic.id, index: index)?.state.features
-                try? features?.open([ShareTable.self])
+                do { try features?.open([ShareTable.self]) } catch { unreadable.insert(topic.name) }
                 for (group, progress) in features?[ShareTable.self].groups ?? [:] {
                     let id = TopicPartition(topic: topic.name, partition: index)
                     note(.deliveryState, group, at: progress.start, in: id)
                 }
             }
         }
-        return topics.flatMap { kind, groups in
+        let known = topics.flatMap { kind, groups in
             groups.sorted { $0.key < $1.key }.map { group, topics in
                 let names = topics.sorted().joined(separator: ", ")
                 let detail = "group \(group) skips the records of \(names) that are not restored"
                 return Difference(kind, group, .skips, .decision, detail)
             }
         }
+        guard !unreadable.isEmpty else { return known }
+        let unknown = Difference(
+            .deliveryState,
+            Difference.wholeKind,
+            .skips,
+            .decision,
+            "the state of the share groups in \(unreadable.sorted().joined(separator: ", ")) cannot"
+                + " be read, so any of them may skip records that are not restored",
+            remedy: "restore with the release that wrote the point, or from another point"
+        )
+        return known + [unknown]
     }
 
     private var lostUsers: [Difference] {

@@ -6,6 +6,7 @@ import KafkaProtocol
 import LogStorage
 import ObjectStorage
 import Platform
+import ShareDelivery
 import Simulator
 import TestSupport
 import Testing
@@ -359,6 +360,30 @@ import Testing
         }
         new[3].start()
         #expect(failure(of: new[3]).contains("To join that cluster, delete /data/restore"))
+    }
+
+    /// Takes the share table's place in a recovery point.
+    private struct UnreadableShares: FeatureSection {
+        static var tag: UInt16 { ShareTable.tag }
+        static var outlivesRecords: Bool { true }
+
+        init() {}
+        init(decoding bytes: ByteSlice) {}
+        func encoded() -> ByteSlice? { ByteSlice("?") }
+        func apply(_ command: ShareCommand, producers: inout ProducerTable) {}
+        func truncate(at end: Offset) {}
+    }
+
+    @Test func `a plan names the share groups' state that it cannot read`() throws {
+        let cluster = try TieredCluster.takingPoints(1)
+        try cluster.createTopic("local", ["remote.storage.enable": "false"])
+        try cluster.produce(1, to: "local")
+        _ = try cluster.on(1, "local") { try? $0.log.features.open([UnreadableShares.self]) }
+        try cluster.nextPoint()
+        let plan = try cluster.nodes.perform { [store = cluster.store] _ in
+            try await RestorePreparation.plan(from: store)
+        }
+        expectEqual(plan.differences.filter { $0.effect == .skips }.map(\.kind), [.deliveryState])
     }
 
     @Test func `a damaged restore file and another URL are refused`() throws {
