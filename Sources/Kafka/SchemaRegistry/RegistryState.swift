@@ -343,7 +343,7 @@ struct RegistryState {
             .map { RegistryRecord(key: $0, value: nil) }
     }
 
-    /// The records that complete another registry's deletions.
+    /// The next batch of the records that complete another registry's deletions.
     var repairs: [RegistryRecord] {
         let left = spellings.keys.filter { !exists($0) && !lostKeys.contains($0) }.flatMap(
             tombstones
@@ -351,7 +351,14 @@ struct RegistryState {
         .sorted { $0.key.lexicographicallyPrecedes($1.key) }
         let atRisk = highestIDs.unrecorded.filter { holders[$0] == nil }.sorted()
         // The ids come first: the tombstones may remove the last record that has one.
-        return Array((atRisk.map { highestIDs.record(of: $0.context) } + left).prefix(1_000))
+        let records = (atRisk.map { highestIDs.record(of: $0.context) } + left).prefix(1_000)
+        // Another registry's keys may have any length, and a batch has a limit.
+        var bytes = 0
+        let fitting = records.prefix {
+            bytes += $0.key.count
+            return bytes <= 512 << 10
+        }
+        return Array(records.prefix(max(1, fitting.count)))
     }
 }
 

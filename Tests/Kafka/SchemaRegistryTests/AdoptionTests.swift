@@ -186,4 +186,22 @@ import Testing
         registry.append(repairs)
         #expect(registry.core.repairs.isEmpty)
     }
+
+    @Test func `repairs with long keys are split into several batches`() {
+        let padding = String(repeating: " ", count: 180 << 10)
+        let versions = (1...3).map { number in
+            record(
+                "\(schemaKey("a", number).dropLast())\(padding)}",
+                body(Self.string, #""id":1,"deleted":true"#)
+            )
+        }
+        let clear = record(#"{"keytype":"CLEAR_SUBJECT","subject":"a"}"#, "{}")
+        let registry = TestRegistry(versions + [clear])
+        for tombstones in [2, 1] {
+            let repairs = registry.core.repairs
+            expectEqual(repairs.count { $0.value == nil }, tombstones)
+            registry.append(repairs)
+        }
+        #expect(registry.core.repairs.isEmpty)
+    }
 }
