@@ -56,6 +56,7 @@ package actor RegistryService: LoopActor {
     private let monitor: RegistryMonitor
     private let audit: AuditLog
     private let clusterID: String
+    private let repairLimiter: LogLimiter
     /// This node's changes, of which the first is being made.
     private var writers: [Signal] = []
     private var isStopped = false
@@ -79,6 +80,7 @@ package actor RegistryService: LoopActor {
         let memoryBytes = (settings.stateBytes ?? settings.options.memoryBytes) / 4
         loop = metadata.loop
         (self.audit, self.clusterID) = (audit, clusterID)
+        repairLimiter = LogLimiter(every: .seconds(600), clock: metadata.loop.clock)
         owner = SchemasTopicOwner(
             metadata: metadata,
             adopts: settings.schemaRegistryURL != nil,
@@ -159,10 +161,24 @@ package actor RegistryService: LoopActor {
         let repairs = try? await follower.withReplica {
             ($0.core.skip(after: losses).map { [$0] } ?? $0.core.repairs, $0.position)
         }
-        guard let (records, position) = repairs, let position, !records.isEmpty,
-            let batch = try? batch(of: records)
-        else { return }
-        _ = await log.append(batch, at: position)
+        guard let (records, position) = repairs, let position, !records.isEmpty else { return }
+        do {
+            let response = await log.append(try batch(of: records), at: position)
+            if response.status == .refused, !response.error.isRetriable {
+                reportFailedRepair(response.error.name)
+            }
+        } catch {
+            reportFailedRepair(error.message)
+        }
+    }
+
+    private func reportFailedRepair(_ reason: String) {
+        repairLimiter.limited { _ in
+            Logger("broker").warning(
+                "the records that preserve deletions and used ids cannot be written to _schemas; retrying",
+                ["error": reason]
+            )
+        }
     }
 
     // MARK: Requests

@@ -18,6 +18,7 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
         case undo(topicID: KafkaUUID)
     }
 
+    private static let log = Logger("undo")
     private static let retryInterval = Int64.milliseconds(400)
     /// The longest time between two checks, so that a change of the clock is noticed.
     private static let maxInterval = Int64.seconds(30)
@@ -27,6 +28,7 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
     package nonisolated let loop: EventLoop
     private let cluster: ClusterState
     private let parts: UndoParts
+    private let limiter: LogLimiter
     private var isLeader = false
     private var isStopped = false
     private var running: Set<Job> = []
@@ -38,6 +40,7 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
         loop = cluster.loop
         self.cluster = cluster
         self.parts = parts
+        limiter = LogLimiter(every: .seconds(60), clock: cluster.loop.clock)
     }
 
     package func start() async { await cluster.metadata.addObserver(WeakObserver(self)) }
@@ -212,8 +215,19 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
     /// After a failure the job runs again, and its act stays listed as in progress.
     private func write(_ command: UndoCommand) async -> Bool {
         guard !isStopped else { return false }
-        return (try? await cluster.metadata.write(MetadataCommand(.undo(command))).requireDone())
-            != nil
+        do {
+            try await cluster.metadata.write(MetadataCommand(.undo(command))).requireDone()
+            return true
+        } catch {
+            guard isLeader, !isStopped else { return false }
+            limiter.limited { suppressed in
+                Self.log.warning(
+                    "a step of an undo, a purge or an expiry cannot be recorded; retrying",
+                    ["error": error.message, "suppressed": "\(suppressed)"]
+                )
+            }
+            return false
+        }
     }
 }
 

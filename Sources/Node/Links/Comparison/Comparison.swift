@@ -40,7 +40,7 @@ struct Comparison: Sendable {
             // user.
             FollowedAcls(), FollowedUsers(), FollowedQuotas(), FollowedSubscriptions(),
             // An undo restores a retention before its records, so the records are compared first.
-            TopicFollowing(), FollowedStarts(), TopicConfigs(), RecordFollowing(),
+            TopicFollowing(), FollowedStarts(on: context.loop), TopicConfigs(), RecordFollowing(),
             ProducerListing(), LinkListing(), TokenListing(),
             // A group's configuration is copied before its first job.
             FollowedSchemas(), FollowedGroupConfigs(on: context.loop),

@@ -2,6 +2,7 @@ import ClusterMetadata
 import KafkaProtocol
 import KafkaWire
 import Mirroring
+import Platform
 import Synchronization
 
 /// Undoes the acts of mirrors whose source has undone all that they had followed.
@@ -10,6 +11,9 @@ import Synchronization
 final class EmptiedActs: Sendable {
     /// The acts that concern no such group; they expire.
     private let ignored = Mutex<Set<Int64>>([])
+    private let limiter: LogLimiter
+
+    init(clock: any Clock) { limiter = LogLimiter(every: .seconds(60), clock: clock) }
 
     /// Returns the oldest act from which on none of the topic's acts has an effect any more.
     ///
@@ -43,10 +47,22 @@ final class EmptiedActs: Sendable {
                 let isConsumed = await LocalCoordinators(context: context, link: scope.link)
                     .haveOwnPositions(in: topic)
             else { continue }
-            if isConsumed {
-                try? await context.write(.undo(.begin(act: act.id, name: nil)))
-            } else {
+            guard isConsumed else {
                 ignored.withLock { _ = $0.insert(act.id) }
+                continue
+            }
+            do {
+                try await context.write(.undo(.begin(act: act.id, name: nil)))
+            } catch {
+                limiter.limited { _ in
+                    context.log.warning(
+                        "a mirror cannot follow its source's undo, so its groups have not gone back; retrying",
+                        [
+                            "link": scope.link.name, "topic": act.topic, "act": "\(act.id)",
+                            "error": error.message,
+                        ]
+                    )
+                }
             }
         }
     }

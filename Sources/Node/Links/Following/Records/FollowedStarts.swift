@@ -23,9 +23,11 @@ final class FollowedStarts: FollowedState {
 
     let kind = StateKind.records
     let effectIfUnknown = Difference.Effect.loses
-    private let emptied = EmptiedActs()
+    private let emptied: EmptiedActs
     /// The offsets that the link's start time excludes, about which no round needs to ask again.
     private let excluded = Mutex<[TopicPartition: Excluded]>([:])
+
+    init(on loop: EventLoop) { emptied = EmptiedActs(clock: loop.clock) }
 
     func compare(
         in scope: ComparisonScope
