@@ -57,6 +57,13 @@ import Testing
         expectEqual(Comparison.Findings(differences: [held]).issues, [held.sentence])
     }
 
+    @Test func `a group's name does not make it count as held back`() {
+        let name = "is held back until its outputs are mirrored"
+        let working = DeliveryRules(group: name, use: ShareGroupUse(), carriesWholeState: true)
+            .stillWorking()
+        expectEqual(Comparison.Findings(differences: [working]).issues, [])
+    }
+
     @Test func `a write or an open transaction on the source is named, and cannot be accepted`() {
         var after = mirrors.ends(at: 10)
         after[a1] = SourceEnd(end: 11, lastStable: 8)

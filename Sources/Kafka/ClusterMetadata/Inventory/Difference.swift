@@ -39,6 +39,8 @@ package struct Difference: Sendable, Hashable {
     package let detail: String
     /// What the operator can do; may be empty.
     package let remedy: String
+    /// Whether a share group waits for its outputs to be mirrored; neither stored nor sent.
+    package var isHeldBack = false
 
     package init(
         _ kind: StateKind,

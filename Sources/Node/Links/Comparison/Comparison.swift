@@ -25,7 +25,7 @@ struct Comparison: Sendable {
                     // Such a group falls further behind until the operator acts.
                     || ($0.kind == .positions && $0.effect == .repeats
                         && $0.resolution == .decision)
-                    || ($0.resolution == .decision && DeliveryRules.isHeldBack($0))
+                    || ($0.resolution == .decision && $0.isHeldBack)
             }
             .map(\.sentence)
         }

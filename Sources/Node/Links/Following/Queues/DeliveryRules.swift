@@ -150,20 +150,15 @@ struct DeliveryRules {
         )
     }
 
-    private static let heldBackClause = "is held back until its outputs are mirrored"
-
-    /// A ``Difference`` has no field for its cause, so this looks for the clause of ``heldBack(_:)``.
-    static func isHeldBack(_ difference: Difference) -> Bool {
-        difference.kind == .deliveryState && difference.detail.firstRange(of: heldBackClause) != nil
-    }
-
     func heldBack(_ holdUp: SourceCut.HoldUp) -> Difference {
-        difference(
+        var held = difference(
             .repeats,
             holdUp.needsOperator ? .decision : .waiting,
-            "\(subject) \(Self.heldBackClause): \(holdUp.detail)",
+            "\(subject) is held back until its outputs are mirrored: \(holdUp.detail)",
             remedy: holdUp.remedy
         )
+        held.isHeldBack = true
+        return held
     }
 
     func stillWorking() -> Difference {
