@@ -263,6 +263,7 @@ struct PromotionPlan {
             ("steps", .texts((isForced ? Self.forcedSteps : Self.plannedSteps) + Self.lastSteps)),
         ]
         let rows = topics.filter { audience.mayDescribe($0.topic.name) }.map { known in
+            // The released field cannot be null; a missing report shows as an unknown lag.
             let open = known.partitions.map { reports.partitions[$0]?.openTransactions ?? 0 }
             return JSONValue.object([
                 "name": .string(known.topic.name),
