@@ -273,12 +273,17 @@ final class SegmentWriter {
     ///
     /// It may fail silently: a reader stops at the segment's size, and a writer that resumes the
     /// segment truncates or overwrites the rest.
-    static func trim(_ segment: Segment) {
-        guard let file = try? segment.files.directory.files.open(segment.files.logPath, .readWrite),
-            let size = try? file.size(),
-            size <= segment.size || (try? file.truncate(to: segment.size)) != nil
-        else { return }
-        segment.files.oldBytes = nil
+    static func trim(_ segment: Segment) { try? truncate(segment) }
+
+    /// Like ``trim(_:)``, for bytes that must not stay; a missing file is left to repair.
+    static func truncate(_ segment: Segment) throws(FileError) {
+        do {
+            let file = try segment.files.directory.files.open(segment.files.logPath, .readWrite)
+            if try file.size() > segment.size { try file.truncate(to: segment.size) }
+            segment.files.oldBytes = nil
+        } catch {
+            guard error.reason == .notFound else { throw error }
+        }
     }
 }
 

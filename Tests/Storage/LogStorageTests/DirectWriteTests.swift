@@ -156,6 +156,21 @@ import Testing
         )
     }
 
+    @Test func `a truncated tail that cannot be cut off is left to the next flush`() throws {
+        let replica = try DirectlyWrittenLog()
+        replica.propose(2_000, 2_000)
+        try replica.writeDirectly()
+        replica.elect(keeping: 1)
+        replica.commit()
+        replica.disk.failure = { operation, path in
+            operation == .truncate && path.hasSuffix(".log") ? .inputOutput : nil
+        }
+        #expect(throws: FileError.self) { try replica.flush() }
+        replica.disk.failure = nil
+        try replica.flush()
+        expectEqual(replica.disk.contents(replica.file(0)), replica.batches[0].bytes.array)
+    }
+
     @Test(arguments: [false, true])
     func `a dead file is not removed again once a new one has its name`(isDirect: Bool) throws {
         let replica = try DirectlyWrittenLog(segmentBytes: 3_000)

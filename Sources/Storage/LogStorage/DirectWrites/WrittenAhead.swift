@@ -49,8 +49,8 @@ struct WrittenAhead: Sendable {
             for dead in files { try dead.remove() }
             if !files.isEmpty { try home.files.syncDirectory(home.path) }
             // A repair without a checkpoint would mistake the following bytes for committed
-            // batches.
-            if let last { SegmentWriter.trim(last) }
+            // batches, and an idle partition has no later write that would replace them.
+            if let last { try SegmentWriter.truncate(last) }
         }
     }
 
