@@ -21,7 +21,7 @@ package struct PartitionSurvey {
         package var damage: [DamagedRange] = []
         /// Checked only for an intact segment of an intact checkpoint.
         package var hasDamagedIndex = false
-        /// Whether the newest file has more than padding beyond the checkpoint.
+        /// Whether the newest file may have more than padding beyond the checkpoint.
         package var hasBytesBeyondCheckpoint = false
     }
 
@@ -162,17 +162,18 @@ package struct PartitionSurvey {
         )
     }
 
-    /// Whether the file has more than padding after the segment; false if those bytes cannot be
-    /// read.
+    /// Whether the file has more than padding after the segment; true if those bytes cannot be
+    /// read, so that a repair removes them.
     ///
     /// The bytes that the checkpoint names are checked separately.
     private func hasBytes(beyond segment: Segment) -> Bool {
         guard let file = try? directory.files.open(segment.files.logPath, .read),
-            let size = try? file.size(), size > segment.size
-        else { return false }
+            let size = try? file.size()
+        else { return true }
+        guard size > segment.size else { return false }
         let count = size - segment.size
         guard count < FileSystem.directAlignment else { return true }
-        return (try? file.read(count, at: segment.size))?.array.contains { $0 != 0 } ?? false
+        return (try? file.read(count, at: segment.size))?.array.contains { $0 != 0 } ?? true
     }
 
     private func verified(_ segment: Segment) throws(FileError) -> SegmentState {

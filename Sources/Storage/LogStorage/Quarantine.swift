@@ -161,6 +161,8 @@ package final class Quarantine: Sendable {
         try files.totalBytes(root) / Self.volumeShare
     }
 
+    /// A lower bound: an operator may be deleting entries, and one that cannot be read must not
+    /// prevent the move that lets a partition start.
     private func size(of path: String) -> Int {
         guard files.exists(path) else { return 0 }
         guard let names = try? files.list(path) else {

@@ -259,6 +259,26 @@ import Testing
         try replica.checkIndexes()
     }
 
+    @Test func `unreadable bytes beyond the checkpoint are not taken for padding`() throws {
+        let replica = try DirectlyWrittenLog()
+        replica.propose(2_000)
+        replica.writeInline()
+        replica.commit()
+        try replica.flush()
+        var (reads, failing) = (0, 0)
+        replica.disk.failure = { operation, path in
+            guard operation == .read, path.hasSuffix(".log") else { return nil }
+            reads += 1
+            return reads == failing ? .inputOutput : nil
+        }
+        let place = replica.log.directory.place
+        #expect(try !PartitionSurvey(place).segments[0].hasBytesBeyondCheckpoint)
+        // The padding is read last.
+        failing = 2 * reads
+        let state = try PartitionSurvey(place).segments[0]
+        #expect(state.damage.isEmpty && state.hasBytesBeyondCheckpoint)
+    }
+
     // MARK: Retention and rewrites
 
     @Test func `retention waits for a held segment, and has the next write leave it`() throws {
