@@ -209,6 +209,12 @@ def test_the_initial_controllers_of_a_dynamic_quorum_are_the_peers(checked, tmp_
     assert "bootstrap.servers is ignored" not in said
 
 
+def test_unreadable_initial_controllers_start_no_standalone_node(checked, tmp_path):
+    text = "node.id=1\nprocess.roles=broker,controller\nlisteners=PLAINTEXT://127.0.0.1:9092\n"
+    code, said = checked(text, KAFKA_INITIAL_CONTROLLERS_FILE=str(tmp_path / "missing.txt"))
+    assert code == 78 and "missing.txt" in said, said
+
+
 @pytest.mark.parametrize(
     "line,expected",
     [

@@ -33,9 +33,7 @@ struct KafkaAddresses {
     /// A KRaft quorum whose voters are brokers too is a cluster, with Raft on the controllers' port.
     func quorum(controllerListener: String?, on machine: Machine) -> SettingSource {
         var source = SettingSource(dialect: .kafka)
-        guard let voters = keys.entry("controller.quorum.voters") ?? initialVoters(on: machine),
-            voters.value.unquoted.listItems.count > 1,
-            keys.value(of: "process.roles")?.listItems.sorted() == ["broker", "controller"]
+        guard keys.value(of: "process.roles")?.listItems.sorted() == ["broker", "controller"]
         else { return source }
         // Release 0.2.0 ran a standalone node with these keys, whose directory has a random id.
         if let stored = try? machine.readFile(configuration.dataDirectory + "/meta.properties"),
@@ -43,6 +41,11 @@ struct KafkaAddresses {
         {
             return source
         }
+        guard
+            let voters = keys.entry("controller.quorum.voters")
+                ?? initialVoters(on: machine, errors: &source.errors),
+            voters.value.unquoted.listItems.count > 1
+        else { return source }
         source.add("peers", voters.value, name: voters.name, origin: voters.origin)
         if let address = controllerListener?.split(separator: "://").last,
             let origin = configuration.origins["listen.addr"]
@@ -62,12 +65,17 @@ struct KafkaAddresses {
     }
 
     /// The voters of a dynamic quorum, which Bitnami's image gets as `ID@HOST:PORT:DIRECTORY-ID`.
-    private func initialVoters(on machine: Machine) -> KafkaOnlyKey? {
+    private func initialVoters(on machine: Machine, errors: inout [String]) -> KafkaOnlyKey? {
         let file = keys.entry("initial.controllers.file")
-        // The key of an unreadable file stays unused, so it is reported as ignored.
-        guard let key = file ?? keys.entry("initial.controllers"),
-            let list = file == nil ? key.value : try? machine.readFile(key.value.unquoted)
-        else { return nil }
+        guard let key = file ?? keys.entry("initial.controllers") else { return nil }
+        let list: String
+        do {
+            list = file == nil ? key.value : try machine.readFile(key.value.unquoted)
+        } catch {
+            // The node would otherwise start standalone, and stay so.
+            errors.append("\(key.name): \(error.message); make the file readable, or set peers")
+            return nil
+        }
         let voters = list.unquoted.listItems.map { $0[..<($0.lastIndex(of: ":") ?? $0.endIndex)] }
         let value = voters.joined(separator: ",")
         return KafkaOnlyKey(key: key.key, name: key.name, value: value, origin: key.origin)
