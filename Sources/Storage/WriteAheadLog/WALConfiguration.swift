@@ -1,3 +1,5 @@
+package import Platform
+
 /// The size and wait limits of one group commit; a lone batch never waits.
 package enum WALProfile: String, Sendable, CaseIterable {
     /// Latency first: groups of 256 KiB, gathered for at most 100 µs.
@@ -42,6 +44,8 @@ package struct WALConfiguration: Sendable {
     /// The log's directory, which is created if it does not exist.
     package var directory: String
     package var profile: WALProfile
+    /// Reports the failures of background work, which no caller sees.
+    package var logger = Logger("broker")
     /// Size of a file.
     package var fileBytes: Int
     /// The limit on all files; the log asks its owner to release files at a third of it, and

@@ -70,6 +70,32 @@ import Testing
         expectEqual(harness.found, Array(0..<400))
     }
 
+    @Test func `files that cannot be prepared or released are reported, once a minute`()
+        async throws
+    {
+        let result = await #expect(processExitsWith: .success, observing: [\.standardErrorContent])
+        {
+            let harness = LogHarness()
+            let log = try harness.open()
+            while harness.logSizes.count < 3 { harness.write(1) }
+            harness.files.failure = { operation, path in
+                let isLogFile = path.hasSuffix(".new") || path.hasSuffix(".wal")
+                return operation == .rename && isLogFile ? .inputOutput : nil
+            }
+            for _ in 0..<2 {
+                harness.machine.clock.now += .seconds(1)
+                for _ in 0..<100 { harness.write(2) }
+            }
+            harness.machine.clock.now += .seconds(61)
+            log.release(before: 2)
+            harness.machine.settle()
+        }
+        let text = String(decoding: try unwrap(result).standardErrorContent, as: UTF8.self)
+        let lines = text.split(separator: "\n")
+        expectEqual(lines.count { $0.contains("cannot prepare its next file") }, 1, "\(text)")
+        expectEqual(lines.count { $0.contains("cannot release a file") }, 1, "\(text)")
+    }
+
     @Test func `a file that grew is recycled, at the size of the others`() throws {
         let harness = LogHarness()
         harness.configuration.fileBytes = 64 << 10

@@ -148,13 +148,15 @@ final class OpenedLog: Sendable {
         }
         externalGroups = try files.externalGroups()
         let recovered = RecoveredGroups(replica: configuration.node)
+        var walConfiguration = WALConfiguration(
+            directory: files.directory + "/log",
+            fileBytes: configuration.logFileBytes,
+            totalBytes: configuration.logBytes
+        )
+        walConfiguration.logger = Logger("raft")
         do {
             wal = try GroupCommitWAL.open(
-                WALConfiguration(
-                    directory: files.directory + "/log",
-                    fileBytes: configuration.logFileBytes,
-                    totalBytes: configuration.logBytes
-                ),
+                walConfiguration,
                 files: platform.files,
                 worker: workers.writing,
                 preparer: workers.preparing,

@@ -60,6 +60,7 @@ final class FileInventory: Sendable {
     private let preparer: Worker
     private let clock: any Clock
     private let metrics: WALMetrics
+    private let limiter: LogLimiter
     private let state: Mutex<State>
     private let live = Atomic<Int>(0)
     /// The live bytes above the limit, less space for the next file.
@@ -89,6 +90,7 @@ final class FileInventory: Sendable {
         self.preparer = preparer
         self.clock = clock
         self.metrics = metrics
+        limiter = LogLimiter(every: .seconds(60), clock: clock)
         state = Mutex(
             State(
                 live: found.live,
@@ -208,7 +210,7 @@ final class FileInventory: Sendable {
                 state.free.isEmpty ? nil : state.free.removeFirst(), nextSize(&state)
             )
         }
-        do {
+        do throws(FileError) {
             let isNew = recycled == nil || recycled == FileName.new(sequence)
             if isNew { try checkFreeSpace() } else { CoverageMark.walFileRecycled.hit() }
             let file = try maker.make(
@@ -235,6 +237,16 @@ final class FileInventory: Sendable {
             }
             cannotMake.store(true, ordering: .relaxed)
             if let recycled { try? maker.files.remove(maker.path(recycled)) }
+            if error.reason != .noSpace { warn("prepare its next file", error) }
+        }
+    }
+
+    private func warn(_ step: String, _ error: FileError) {
+        limiter.limited { suppressed in
+            configuration.logger.warning(
+                "the write-ahead log cannot \(step), and grows meanwhile; check its disk",
+                ["error": "\(error)", "suppressed": "\(suppressed)"]
+            )
         }
     }
 
@@ -283,9 +295,12 @@ final class FileInventory: Sendable {
         while let file = state.withLock({ $0.nextToRelease() }) {
             // After an error the remaining files wait for the next release, so the sequence never
             // has a hole.
-            let limit = configuration.fileBytes
-            guard let name = try? setFree(file, atMost: limit) else {
+            let name: String
+            do {
+                name = try setFree(file, atMost: configuration.fileBytes)
+            } catch {
                 state.withLock { $0.isReleasing = false }
+                warn("release a file", error)
                 break
             }
             let isDirty = file.sequence < erasedBelow
