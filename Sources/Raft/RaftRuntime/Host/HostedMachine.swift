@@ -24,6 +24,7 @@ final class HostedMachine<Machine: StateMachine>: StateMachine, @unchecked Senda
     private var waiting: [Completion] = []
     /// `nil` for a group in the WAL.
     private var budget: LogBudget?
+    private let limiter: LogLimiter
 
     init(
         _ machine: Machine,
@@ -39,6 +40,7 @@ final class HostedMachine<Machine: StateMachine>: StateMachine, @unchecked Senda
         self.files = files
         self.worker = worker
         self.loop = loop
+        limiter = LogLimiter(every: .seconds(60), clock: loop.clock)
     }
 
     // MARK: StateMachine
@@ -52,8 +54,19 @@ final class HostedMachine<Machine: StateMachine>: StateMachine, @unchecked Senda
 
     func canApply(_ entry: RaftEntry) -> Bool { machine.canApply(entry) }
 
+    /// Called for a follower; after an error the leader tries again without end.
     func snapshot(lastIndex: LogIndex, lastTerm: Term) throws -> ByteSlice {
-        try machine.snapshot(lastIndex: lastIndex, lastTerm: lastTerm)
+        do {
+            return try machine.snapshot(lastIndex: lastIndex, lastTerm: lastTerm)
+        } catch {
+            limiter.limited { suppressed in
+                Logger("raft").error(
+                    "a follower cannot catch up until the state machine returns a snapshot",
+                    ["group": "\(group)", "error": "\(error)", "suppressed": "\(suppressed)"]
+                )
+            }
+            throw error
+        }
     }
 
     func restore(_ snapshot: ByteSlice, lastIndex: LogIndex, lastTerm: Term) throws {
