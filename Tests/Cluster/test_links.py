@@ -249,6 +249,10 @@ def test_what_only_the_operator_sees_stops_a_cut_over(cluster_factory, secured, 
 
     findings = target.chronik.json("link", "check", *link, *source, code=1)
     assert [one["id"] for one in findings if one["status"] == "failed"] == hidden
+    # The link's own login may not see sizes.
+    own = ["--source-config", credentials / "link.properties"]
+    findings = target.chronik.json("link", "check", *link, *own)
+    assert [one["status"] for one in findings if one["check"] == "space"] == ["skipped"]
     target.chronik.run("link", "create", "move", *link)
     target.chronik.run("link", "status", "move", "--wait", SECONDS)
     promote = ["link", "promote", "move", *source, "--yes"]

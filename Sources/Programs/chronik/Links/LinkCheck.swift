@@ -123,7 +123,7 @@ private struct SourceSurvey {
                 remedy: "check --topic, and the user's ACLs"
             )
         ]
-        if let bytes, let finding = try await space(for: bytes) { findings.append(finding) }
+        findings.append(try await space(for: bytes))
         return await findings + tiering()
     }
 
@@ -148,14 +148,29 @@ private struct SourceSurvey {
         ]
     }
 
-    private func space(for bytes: Int64) async throws -> Finding? {
+    private func space(for bytes: Int64?) async throws -> Finding {
+        guard let bytes else {
+            return Finding(
+                .skipped,
+                "space",
+                "the size of the source's topics is unknown",
+                remedy: "check that its brokers run, and that the user has Describe on its cluster"
+            )
+        }
         var request = DescribeLogDirsRequest()
         request.topics = []
         let free = await here.askEveryBroker(request) { $0.errorCode }.map {
             (try? $0.get())?.results.first?.usableBytes
         }
         guard let total = free.total, total >= 0, let node = here.cluster.routes.brokers.keys.min()
-        else { return nil }
+        else {
+            return Finding(
+                .skipped,
+                "space",
+                "a node here did not report its free space",
+                remedy: "check the nodes with `chronik doctor`"
+            )
+        }
         let key = ConfigValues.Key(
             resource: .broker,
             name: "\(node)",
