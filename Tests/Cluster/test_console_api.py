@@ -504,3 +504,16 @@ def test_a_nodes_usage_names_only_the_topics_that_the_caller_may_describe(shop):
     usage = shop.caller("watcher").get("usage", node=2)["nodes"][0]["usage"]
     assert usage["topics"] == [] and usage["unlisted_bytes"] > 0
     wait(shop.admin.delete_topics(["vault"]))
+
+
+def test_a_live_leader_that_does_not_respond_is_missed(cluster_factory):
+    # The node counts as live for longer than the console waits for its figures.
+    cluster = cluster_factory(options=["--set", "raft.election.timeout.ms=3s"]).start()
+    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
+    wait(admin.create_topics([NewTopic("t", 1, replica_assignment=[[2]])]))
+    caller = Caller(cluster.node(1).admin_address)
+    eventually(lambda: caller.status("topics/t") == 200
+               and caller.get("topics/t")["partitions"][0]["size_bytes"] is not None, "the leader")
+    cluster.node(2).pause()
+    assert caller.get("topics")["missing_nodes"] == [2]
+    cluster.node(2).resume()

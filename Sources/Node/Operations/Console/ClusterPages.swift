@@ -35,6 +35,7 @@ struct ClusterPages {
         let alive = nodes.count(where: client.cluster.isLive)
         return await client.worker.run { [client] in
             let topics = client.image.sortedTopics.filter { !$0.isInternal }
+            let late = client.missingNodes(of: client.image.sortedTopics, found: partitions)
             let size = partitions.values.reduce(0) { $0 &+ ($1.leader?.localBytes ?? 0) }
             return .object([
                 "health": client.caller.json(of: health), "nodes": .integer(nodes.count),
@@ -46,7 +47,9 @@ struct ClusterPages {
                     Self.history(of: Array(activities.values), errors, among: nodes.count)
                 ),
                 "errors": .array(errors.mostFrequent), "errors_complete": .bool(errors.isComplete),
-                "missing_nodes": .nodes(nodes.filter { activities[$0] == nil }),
+                "missing_nodes": .nodes(
+                    nodes.filter { activities[$0] == nil || late.contains($0) }
+                ),
             ])
         }
     }

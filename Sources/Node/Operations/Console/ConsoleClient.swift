@@ -141,6 +141,24 @@ struct ConsoleClient: Sendable {
     /// The registered nodes that cannot be asked.
     var missingNodes: [NodeID] { image.brokers.map(\.id).filter { !canAsk($0) }.sorted() }
 
+    /// ``missingNodes``, and the leaders of these topics whose figures are not among those `found`.
+    func missingNodes(
+        of topics: [MetadataImage.Topic],
+        found: [TopicPartition: PartitionStatistics]
+    ) -> [NodeID] {
+        var missing = Set(missingNodes)
+        for topic in topics {
+            for partition in topic.partitions {
+                let figures = found[TopicPartition(topic: topic.name, partition: partition.index)]
+                guard figures?.leader == nil, let node = leader(of: partition.index, in: topic),
+                    node != cluster.nodeID, figures?.replicas[node] == nil
+                else { continue }
+                missing.insert(node)
+            }
+        }
+        return missing.sorted()
+    }
+
     private func canAsk(_ node: NodeID) -> Bool {
         node == cluster.nodeID || image.featureLevel >= .level2 && cluster.isLive(node)
     }
@@ -349,19 +367,19 @@ struct ConsoleClient: Sendable {
 
     /// The offsets that open transactions hide from a `read_committed` consumer.
     ///
-    /// A partition whose leader does not respond is left out; the scan of its records reports it.
+    /// The offsets are `nil` for a partition whose leader does not respond.
     func openTransactions(
         in partitions: [Int32],
         of topic: MetadataImage.Topic
-    ) async -> [(partition: Int32, offsets: Range<Offset>)] {
+    ) async -> [(partition: Int32, offsets: Range<Offset>?)] {
         // The ends are read first, so that a record that arrives in between does not count as
         // hidden.
         let ends = await offsets(at: .latest, of: partitions, in: topic, isReadCommitted: false)
         let stable = await offsets(at: .latest, of: partitions, in: topic, isReadCommitted: true)
         return partitions.sorted().compactMap { index in
-            guard let end = try? ends[index]?.get(), let first = try? stable[index]?.get(),
-                first >= 0, first < end
-            else { return nil }
+            guard let end = try? ends[index]?.get(), let first = try? stable[index]?.get()
+            else { return (index, nil) }
+            guard first >= 0, first < end else { return nil }
             return (index, Offset(first)..<Offset(end))
         }
     }

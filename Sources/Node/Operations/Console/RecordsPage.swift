@@ -176,18 +176,24 @@ struct RecordsPage {
         of scan: RecordScan,
         isAtEnd: Bool,
         older: [(index: Int32, position: Offset)]?,
-        hidden: [(partition: Int32, offsets: Range<Offset>)]
+        hidden: [(partition: Int32, offsets: Range<Offset>?)]
     ) -> JSONValue {
         func cursor(_ positions: [(index: Int32, position: Offset)]) -> String {
             positions.sorted { $0.index < $1.index }.map { "\($0):\($1)" }.joined(separator: ",")
         }
-        let errors = scan.errors.map {
+        var failures = scan.errors
+        for (index, offsets) in hidden where offsets == nil {
+            guard !failures.contains(where: { $0.partition == index }) else { continue }
+            failures.append((index, "an open transaction may hide later records; retry"))
+        }
+        let errors = failures.map {
             JSONValue.object(["partition": .integer($0.partition), "message": .string($0.message)])
         }
-        let transactions = hidden.map {
-            JSONValue.object([
-                "partition": .integer($0), "offset": .offset($1.lowerBound),
-                "hidden": .integer($1.count),
+        let transactions = hidden.compactMap { index, offsets -> JSONValue? in
+            guard let offsets else { return nil }
+            return .object([
+                "partition": .integer(index), "offset": .offset(offsets.lowerBound),
+                "hidden": .integer(offsets.count),
             ])
         }
         return .object([

@@ -72,7 +72,7 @@ struct TopicPages {
             return .object([
                 "total": .integer(rows.count),
                 "topics": .array(selected.map { figures.json(of: $0, maxGroups: 5) }),
-                "missing_nodes": .nodes(client.missingNodes),
+                "missing_nodes": .nodes(client.missingNodes(of: topics, found: figures.partitions)),
             ])
         }
     }
@@ -110,7 +110,9 @@ struct TopicPages {
                 "topic": figures.json(of: figures.row(of: topic), maxGroups: 100),
                 "partitions": .array(partitions), "configuration": configuration,
                 "may_read": .bool(mayRead), "may": rights, "history": samples,
-                "missing_nodes": .nodes(client.missingNodes),
+                "missing_nodes": .nodes(
+                    client.missingNodes(of: [topic], found: figures.partitions)
+                ),
             ])
         }
     }
@@ -139,7 +141,7 @@ struct TopicPages {
             return .object([
                 "enabled": .bool(client.sources.hasObjectStore),
                 "total": .integer(topics.count), "topics": .array(rows),
-                "missing_nodes": .nodes(client.missingNodes),
+                "missing_nodes": .nodes(client.missingNodes(of: selected, found: found)),
             ])
         }
     }
