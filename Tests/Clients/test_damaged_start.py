@@ -2,6 +2,7 @@
 
 import re
 import shutil
+import time
 
 import pytest
 from confluent_kafka import Producer
@@ -93,3 +94,18 @@ def test_the_files_of_a_topic_deleted_just_before_a_crash_are_not_missed(filled)
     filled.start()
     assert filled.stop() == 0
     assert "ERROR" not in filled.log
+
+
+def test_left_files_that_cannot_be_examined_are_reported(tmp_path):
+    broker = Broker(tmp_path / "data").start()
+    broker.stop()
+    unreadable = broker.data_dir / "topics" / "gone-0" / "partition.metadata"
+    unreadable.mkdir(parents=True)
+    broker.start()
+    try:
+        deadline = time.monotonic() + 30
+        while "files of a removed partition are left" not in broker.read_log(0.1):
+            assert time.monotonic() < deadline, broker.log
+    finally:
+        broker.stop()
+    assert unreadable.exists()

@@ -4,8 +4,13 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import Synchronization
 import TestSupport
 import Testing
+
+@testable import Broker
+@testable import KafkaServer
+@testable import RecordAPIs
 
 /// What a fetch returns, beside Kafka's behaviour.
 @Suite struct FetchResponseTests {
@@ -188,5 +193,47 @@ import Testing
         }
         let notFound = ErrorCode.fetchSessionIdNotFound.rawValue
         expectEqual(codes, [notFound, notFound, 0])
+    }
+
+    @Test func `a session in use is refused to a connection that once had its id`() throws {
+        let cluster = try NodeCluster(1, seed: 7)
+        try cluster.createTopic("t", on: [[1]])
+        let address = cluster.machine(1).address
+        let server = try unwrap(cluster.machine(1).node).clients.server
+        let codes = try cluster.perform { loop in
+            var request = FetchRequest("t", 0, from: 0)
+            let owner = try await TestClient.open(address, on: loop)
+            var others: [TestClient] = []
+            // One on each loop.
+            for _ in 0..<2 {
+                let other = try await TestClient.open(address, on: loop)
+                _ = try await other.call(request, version: 11)
+                others.append(other)
+            }
+            request.sessionEpoch = 0
+            let id = try await owner.call(request, version: 11).sessionId
+            try #require(id != 0)
+            (request.sessionId, request.sessionEpoch) = (id, 1)
+            (request.minBytes, request.maxWaitMs) = (1, 5_000)
+            try await owner.send(TestClient.frame(request, version: 11, correlationID: 1))
+            while await server.reports().allSatisfy({ $0.requestsInProgress == 0 }) {
+                await loop.sleep(nanoseconds: .milliseconds(1))
+            }
+            // Ids are random, so the collision is planted.
+            for client in await server.reports().map(\.client) {
+                await Task(executorPreference: client.loop) {
+                    client.state(FetchInbox.self).session.store(id, ordering: .relaxed)
+                }.value
+            }
+            (request.sessionEpoch, request.maxWaitMs) = (2, 0)
+            var codes: [Int16] = []
+            for other in others {
+                codes.append(try await other.call(request, version: 11).errorCode)
+            }
+            _ = try await owner.receive()
+            return codes
+        }
+        let notFound = ErrorCode.fetchSessionIdNotFound.rawValue
+        expectEqual(codes, [notFound, notFound])
     }
 }
