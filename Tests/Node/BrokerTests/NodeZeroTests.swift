@@ -20,9 +20,11 @@ import Testing
     /// The node on machine 3 has the id 0.
     private static func cluster(seed: UInt64) throws -> NodeCluster {
         try NodeCluster(seed: seed) { settings in
-            settings.broker.nodeID %= 3
+            settings.broker.nodeID = NodeID(settings.broker.nodeID.rawValue % 3)
             let nodes = settings.cluster?.nodes ?? []
-            settings.cluster?.nodes = nodes.map { .init(id: $0.id % 3, raft: $0.raft) }
+            settings.cluster?.nodes = nodes.map {
+                .init(id: NodeID($0.id.rawValue % 3), raft: $0.raft)
+            }
         }
     }
 
@@ -32,7 +34,7 @@ import Testing
         return response.responses[0].partitionResponses[0].baseOffset
     }
 
-    private static func waitLed(_ cluster: NodeCluster, by node: Int32, inSync: Int) throws {
+    private static func waitLed(_ cluster: NodeCluster, by node: NodeID, inSync: Int) throws {
         try cluster.eventually("node \(node) leads") {
             cluster.up.allSatisfy {
                 let led = $0.partition("t")?.leadership
@@ -42,8 +44,8 @@ import Testing
     }
 
     @Test func `other nodes keep their Raft ids`() {
-        for node: Int32 in [1, 2, 1_000, .max] {
-            expectEqual(ReplicaID(node: node).rawValue, UInt64(node))
+        for node: NodeID in [1, 2, 1_000, .max] {
+            expectEqual(ReplicaID(node: node).rawValue, UInt64(node.rawValue))
         }
         expectEqual(ReplicaID(node: 0).rawValue, 1 << 32)
         expectEqual(ReplicaID(node: 0).node, 0)
@@ -88,7 +90,7 @@ import Testing
             await admin.transferLeadership(topic: "t", partition: 0, to: 1)
         }
         expectEqual(moved, .transferred)
-        for replicas: [Int32] in [[1], [0]] {
+        for replicas: [NodeID] in [[1], [0]] {
             try expectEqual(cluster.reassign("t", to: replicas), ErrorCode.none)
             try cluster.eventually("it is on \(replicas)") {
                 zero.partition("t")?.replicas == replicas
