@@ -1,6 +1,7 @@
 import KafkaMessages
 import KafkaServer
 import NodeCore
+import Platform
 import Synchronization
 
 /// Hands the fetches of one connection to the task that serves them.

@@ -1,3 +1,5 @@
+import Platform
+
 /// The finished plans of one event loop, which later produces reuse with their arrays and calls.
 final class AppendPlanPool: @unchecked Sendable {
     // Unchecked: confined to its loop.
