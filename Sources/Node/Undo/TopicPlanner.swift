@@ -188,7 +188,9 @@ struct TopicPlanner {
             case let age = image.clusterConfiguration(of: topic).retentionMilliseconds, age >= 0
         else { return }
         let retention = ConfigUnits.spoken(milliseconds: age)
-        plan.details.append("Its retention of \(retention) has gone on.")
+        plan.details.append(
+            "Its retention of \(retention) kept running, so older records may be gone."
+        )
     }
 
     private func addCompaction(to plan: inout UndoPlan) async {
