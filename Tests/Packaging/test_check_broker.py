@@ -12,7 +12,7 @@ final class Checked: @unchecked Sendable {
         var time: Int64 { clock.wallMilliseconds }
     }
 
-    func change() { loop.checkIsolated() }
+    func change() { loop.preconditionInEventLoop() }
 }
 """
 
@@ -24,5 +24,5 @@ def test_a_bare_time_and_a_confined_class_without_a_check_are_refused(tmp_path):
     assert done.returncode == 1
     assert done.stderr.splitlines() == [
         f"{path}:5: wallMilliseconds is a bare integer; read monotonic, uptime or wall",
-        f"{path}:4: a confined type must call checkIsolated() on its loop",
+        f"{path}:4: a confined type must call preconditionInEventLoop()",
     ]

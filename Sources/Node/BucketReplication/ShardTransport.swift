@@ -45,7 +45,7 @@ package final class ShardTransport: RaftTransport, PartitionObserver, @unchecked
     package func send(_ frame: PeerFrame, to peer: ReplicaID) {
         guard !partitions.isEmpty, case .messages(let messages) = frame, let route = route(to: peer)
         else { return wire.send(frame, to: peer) }
-        partitions.first?.value.loop.checkIsolated()
+        partitions.first?.value.loop.preconditionInEventLoop()
         for item in messages {
             #if CHRONIK_PLANT
             if PlantedMistake.inForce == .heartbeatsHeld, case .heartbeat = item.message.body,
@@ -111,14 +111,14 @@ package final class ShardTransport: RaftTransport, PartitionObserver, @unchecked
     }
 
     package func configurationChanged(of partition: Partition) {
-        partition.loop.checkIsolated()
+        partition.loop.preconditionInEventLoop()
         guard partition.configuration.replicationPath == .bucket else { return removed(partition) }
         partitions[partition.groupID] = partition
         partition.replica.transportDelay = longestDelay
     }
 
     package func removed(_ partition: Partition) {
-        partition.loop.checkIsolated()
+        partition.loop.preconditionInEventLoop()
         guard partitions[partition.groupID] === partition else { return }
         partitions[partition.groupID] = nil
         partition.replica.transportDelay = 0

@@ -23,7 +23,7 @@ final class EarlyRetention: PartitionObserver, @unchecked Sendable {
     }
 
     func retentionIsDue(in partition: Partition) {
-        shard?.loop.checkIsolated()
+        shard?.loop.preconditionInEventLoop()
         due.insert(partition.groupID)
         schedule()
     }

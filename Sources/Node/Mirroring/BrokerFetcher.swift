@@ -60,7 +60,7 @@ final class BrokerFetcher: @unchecked Sendable {
     var isEmpty: Bool { mirrors.isEmpty }
 
     func add(_ mirror: PartitionMirror) {
-        shard.loop.checkIsolated()
+        shard.loop.preconditionInEventLoop()
         restartComparison(mirror)
         mirrors.add(mirror)
     }
@@ -168,7 +168,7 @@ final class BrokerFetcher: @unchecked Sendable {
 
     /// Handles the partitions that the response left out.
     private func finishFetch(sentAt time: WallTime, throttle milliseconds: Int32, hadSpace: Bool) {
-        shard.loop.checkIsolated()
+        shard.loop.preconditionInEventLoop()
         guard let session else { preconditionFailure("a fetch from \(address) without a session") }
         let now = clock.monotonic
         if session.reportsChanges { (mirrors.contact.time, mirrors.contact.arrival) = (time, now) }

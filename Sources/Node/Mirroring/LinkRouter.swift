@@ -54,7 +54,7 @@ final class LinkRouter: @unchecked Sendable {
     // MARK: Members
 
     func add(_ mirror: PartitionMirror) {
-        shard.loop.checkIsolated()
+        shard.loop.preconditionInEventLoop()
         let id = mirror.id
         if let failure = mirror.source.failure {
             preconditionFailure("\(id) is fetched again without a resume, after: \(failure)")
@@ -71,7 +71,7 @@ final class LinkRouter: @unchecked Sendable {
     }
 
     func remove(_ mirror: PartitionMirror) {
-        shard.loop.checkIsolated()
+        shard.loop.preconditionInEventLoop()
         let id = mirror.id
         guard members[id]?.mirror === mirror else { return }
         environment.changes.add(1, ordering: .relaxed)
@@ -287,7 +287,7 @@ final class LinkRouter: @unchecked Sendable {
         to address: SocketAddress,
         _ settings: ClientSettings
     ) {
-        shard.loop.checkIsolated()
+        shard.loop.preconditionInEventLoop()
         precondition(isWaiting(mirror), "\(mirror.id) goes to \(address), but does not wait")
         let fetcher = fetchers[address] ?? BrokerFetcher(address, settings, for: self)
         fetchers[address] = fetcher

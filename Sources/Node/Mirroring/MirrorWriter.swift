@@ -62,7 +62,7 @@ package final class MirrorWriter: @unchecked Sendable {
     }
 
     func propose(_ command: PartitionCommand) throws(RaftError) {
-        partition.loop.checkIsolated()
+        partition.loop.preconditionInEventLoop()
         try checkLead()
         try partition.replica.propose(RaftPayload(command.encoded()))
     }
@@ -119,7 +119,7 @@ package final class MirrorWriter: @unchecked Sendable {
 
     /// Returns once everything that this leader has proposed is applied.
     package func settle() async throws(RaftError) {
-        partition.loop.checkIsolated()
+        partition.loop.preconditionInEventLoop()
         try checkLead()
         _ = try await partition.replica.proposeAndWait(RaftPayload(ByteSlice()))
         try checkLead()

@@ -48,7 +48,7 @@ final class PartitionMirror: @unchecked Sendable {
     }
 
     func configure(_ new: MirrorConfiguration) {
-        partition.loop.checkIsolated()
+        partition.loop.preconditionInEventLoop()
         if new.linkID != topic.linkID {
             (source, writer.linkID) = (SourceView(), new.linkID)
             lineage.forgetSource()
@@ -346,7 +346,7 @@ final class PartitionMirror: @unchecked Sendable {
         fetchedAt time: WallTime,
         done: @escaping () -> Void
     ) throws(RaftError) {
-        partition.loop.checkIsolated()
+        partition.loop.preconditionInEventLoop()
         guard let first = nextOffset else { preconditionFailure("a fetch without a start") }
         precondition(
             checkpoint?.promotion == nil,

@@ -46,7 +46,7 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
     }
 
     package func configurationChanged(of partition: Partition) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         guard let topic = partition.configuration.mirror else { return forget(partition) }
         guard let epoch = partition.leaderEpoch, let shard else { return }
         if mirrors[partition.groupID]?.id != partition.id { forget(partition) }
@@ -103,7 +103,7 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
     }
 
     private func route(_ mirror: PartitionMirror) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         guard mirror.wantsRecords, let environment, let shard else { return unroute(mirror) }
         let link = mirror.topic.linkID
         let router = routers[link] ?? LinkRouter(link: link, shard: shard, environment: environment)

@@ -63,7 +63,7 @@ final class StartFollower: @unchecked Sendable {
     ///
     /// Each fetch calls it until ``isSettled`` holds, so a refused proposal or act is tried again.
     func follow(_ sourceStart: Offset, sourceEnd: Offset) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         guard let checkpoint = writer.checkpoint else { return }
         seen = (sourceStart, sourceEnd)
         defer { lineage.save() }
@@ -245,7 +245,7 @@ final class StartFollower: @unchecked Sendable {
             )
             if !isSaved { (act, reason) = (nil, "the groups' positions cannot be saved for undo") }
         }
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         if let act, mayMove(on: shard), writer.start < limit {
             if act == 0 { return delete(before: limit) }
             let offsets = writer.start..<limit

@@ -220,7 +220,7 @@ final class AuditQueue: @unchecked Sendable {
     private var queued: Set<ObjectIdentifier> = []
 
     func add(_ mirror: PartitionMirror, for router: LinkRouter) {
-        router.shard.loop.checkIsolated()
+        router.shard.loop.preconditionInEventLoop()
         guard queued.insert(ObjectIdentifier(mirror)).inserted else { return }
         queue.append(mirror)
         guard queue.count == 1 else { return }

@@ -37,7 +37,7 @@ package final class Partition: @unchecked Sendable {
     package var loop: EventLoop { stateMachine.context.loop }
     package var configuration: EffectiveTopicConfiguration {
         didSet {
-            loop.checkIsolated()
+            loop.preconditionInEventLoop()
             updateRequiredReplicas()
             updateRules()
         }
@@ -406,7 +406,7 @@ package final class Partition: @unchecked Sendable {
     }
 
     private func leadershipChanged(_ epoch: LeaderEpoch?) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         leaderEpoch = epoch
         log.producers.dropStaged()
         nextOffset = log.logEndOffset
@@ -492,7 +492,7 @@ package final class Partition: @unchecked Sendable {
 
     /// Records damage that a read of the segments has found.
     package func report(_ damage: SegmentDamage) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         guard !isRemoved, log.recordDamage(damage) else { return }
         announceDamage()
     }
@@ -534,7 +534,7 @@ package final class Partition: @unchecked Sendable {
     }
 
     private func ended(_ error: ErrorCode) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         leaderEpoch = nil
         memory.release()
         purgatory.failAll(with: error)
@@ -574,7 +574,7 @@ extension Partition: ReplicaDelegate {
     }
 
     package func entriesApplied(by replica: PartitionReplica) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         switch stateMachine.halt {
         case .forked(let index): return replica.fail(.logConflict(index: index, commit: index))
         case .replayFailed(let error): return replica.fail(.storageFailed, because: error)

@@ -113,7 +113,7 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
         isLast: Bool,
         _ completion: @escaping @Sendable (Result<Void, any Error>) -> Void
     ) {
-        context.loop.checkIsolated()
+        context.loop.preconditionInEventLoop()
         // After a refused chunk the sender backs off, whereas it repeats a refused offer at once.
         guard !context.admission.isBackingOff(context.groupID) else {
             return completion(.failure(ReplicaAdmission.BackingOff()))
@@ -170,7 +170,7 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
     }
 
     func install(_ completion: @escaping @Sendable (Result<Void, any Error>) -> Void) {
-        context.loop.checkIsolated()
+        context.loop.preconditionInEventLoop()
         // A running flush ends before the install, and none begins until the log is replaced.
         stateMachine.log.beginReplacing()
         let loader = stateMachine.replicatedLog?.makeLoader()

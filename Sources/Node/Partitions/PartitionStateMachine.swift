@@ -57,7 +57,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
 
     /// Starts the state machine at the log's applied index, and opens the features' state.
     func begin() throws(MalformedBytes) {
-        context.loop.checkIsolated()
+        context.loop.preconditionInEventLoop()
         lastApplied = LogIndex(log.appliedRaftIndex)
         try log.features.open(states)
         log.features.truncate(at: log.logEndOffset)
@@ -135,7 +135,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
 
     /// Opens a snapshot of the segments; the Raft log has the later entries.
     func openSnapshot(lastIndex: LogIndex, lastTerm: Term) throws -> any SnapshotSource {
-        context.loop.checkIsolated()
+        context.loop.preconditionInEventLoop()
         guard log.trimmed == nil || sharesTrimmedLog else { throw SnapshotWithheld() }
         let format = context.shard?.localNode.logFormat() ?? .initial
         return PartitionSnapshotSource(log.snapshot(format: format), context)
@@ -146,7 +146,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
     }
 
     func restored(to replacement: LogReplacement) {
-        context.loop.checkIsolated()
+        context.loop.preconditionInEventLoop()
         wantsWholeSnapshots = false
         hasHidingChanged = true
         log.finishReplacing(with: replacement)

@@ -60,7 +60,7 @@ package final class ReplicatedLog: @unchecked Sendable {
 
     /// Connects the state to its open partition, after `loader` has replayed the segments.
     func attach(_ partition: Partition, to state: any ReplicatedState, loader: any StateLoader) {
-        shard.loop.checkIsolated()
+        shard.loop.preconditionInEventLoop()
         self.partition = partition
         self.state = state
         loader.install()
@@ -89,7 +89,7 @@ package final class ReplicatedLog: @unchecked Sendable {
         until point: AppendPoint = .committed,
         timeoutMilliseconds: Int32
     ) -> PendingAppend {
-        shard.loop.checkIsolated()
+        shard.loop.preconditionInEventLoop()
         let pending = PendingAppend(on: shard.loop)
         guard let partition else {
             pending.finish([AppendResult(error: .notLeaderOrFollower)])
@@ -112,7 +112,7 @@ package final class ReplicatedLog: @unchecked Sendable {
 
     /// Returns once the log is applied up to `offset`, or this replica has stopped leading.
     package func waitUntilApplied(_ offset: Offset) async {
-        shard.loop.checkIsolated()
+        shard.loop.preconditionInEventLoop()
         await suspend(unless: end >= offset || partition?.leaderEpoch == nil) {
             waiters.append((offset, $0))
         }
@@ -137,7 +137,7 @@ package final class ReplicatedLog: @unchecked Sendable {
         stateRecords: @autoclosure () -> Int,
         write: @escaping @Sendable () async -> Offset?
     ) {
-        shard.loop.checkIsolated()
+        shard.loop.preconditionInEventLoop()
         guard case .idle(let until) = snapshotting, end >= until, let partition,
             partition.leaderEpoch != nil
         else { return }
@@ -183,7 +183,7 @@ package final class PendingAppend: @unchecked Sendable {
 
     /// Waits for the result; only one caller may wait.
     package func wait() async -> AppendResult {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         while true {
             if let result { return result }
             await suspend(unless: result != nil) {

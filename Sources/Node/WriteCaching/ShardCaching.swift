@@ -53,7 +53,7 @@ package final class ShardCaching: PartitionObserver, @unchecked Sendable {
     }
 
     package func configurationChanged(of partition: Partition) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         guard partition.leaderEpoch != nil, !partition.isInternal else { return }
         let isWanted = partition.configuration.cachesWrites
         guard isWanted != proposed[partition.groupID] ?? partition.log.writeCaching.isOn else {
@@ -71,7 +71,7 @@ package final class ShardCaching: PartitionObserver, @unchecked Sendable {
     }
 
     package func cachingChanged(in partition: Partition, to isOn: Bool) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         let policy = isOn && !isStopped ? CachedPartition(partition, owner: self) : nil
         if let old = cached[partition.groupID] { timed.removeAll { $0 === old } }
         cached[partition.groupID] = policy
@@ -113,7 +113,7 @@ package final class ShardCaching: PartitionObserver, @unchecked Sendable {
 
     /// Starts checking the age of a partition's cached entries, and returns the monotonic time.
     func startTiming(_ partition: CachedPartition) -> MonotonicTime {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         timed.append(partition)
         scheduleCheck()
         return loop.clock.monotonic

@@ -120,7 +120,15 @@ open class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable {
         UnownedTaskExecutor(ordinary: self)
     }
 
-    public final func checkIsolated() { precondition(isCurrent, "isolation to another loop") }
+    /// Traps unless the caller runs on this loop.
+    ///
+    /// ``checkIsolated()`` is only for Swift's runtime: in a file that does not import this module,
+    /// that name means the standard library's version, which always traps.
+    package final func preconditionInEventLoop() {
+        precondition(isCurrent, "isolation to another loop")
+    }
+
+    public final func checkIsolated() { preconditionInEventLoop() }
 
     public final func isIsolatingCurrentContext() -> Bool? { isCurrent }
 }

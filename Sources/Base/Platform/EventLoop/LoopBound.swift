@@ -10,7 +10,7 @@ package struct LoopBound<Value>: @unchecked Sendable {
     }
 
     package var value: Value {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         return wrapped
     }
 }

@@ -39,7 +39,7 @@ package final class OfflineMetadataWatch: PartitionObserver, @unchecked Sendable
 
     /// A replica that fails also reports that it does not lead.
     package func leadershipChanged(of partition: Partition, to epoch: LeaderEpoch?) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         guard state == .watching, partition.groupID == MetadataPartition.groupID,
             let fault = partition.fault, checksClients
         else { return }
@@ -51,7 +51,7 @@ package final class OfflineMetadataWatch: PartitionObserver, @unchecked Sendable
     }
 
     package func stop() {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         state = .stopped
     }
 

@@ -111,7 +111,7 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
     }
 
     private func unload() {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         guard let shard, let writer else { return }
         CoverageMark.coordinatorUnloaded.hit()
         self.writer = nil
@@ -151,7 +151,7 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
 
     /// Calls the shard if this node leads, and carries out the effects.
     func run(_ body: (Shard, _ now: Uptime) -> Shard.Effects) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         guard let shard, let writer else { return }
         let records = shard.recordCount
         let effects = body(shard, now)

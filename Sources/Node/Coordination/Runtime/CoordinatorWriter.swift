@@ -57,7 +57,7 @@ final class CoordinatorWriter: @unchecked Sendable {
     ///
     /// `proposed` is called once, maybe at once, and must pass its argument to ``outcome(of:_:)``.
     func append(_ write: CoordinatorWrite, proposed: @escaping (PendingAppend?) -> Void) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         switch mode {
         case .open:
             precondition(held.isEmpty, "write \(write.id) overtakes \(held.count) held writes")
@@ -70,7 +70,7 @@ final class CoordinatorWriter: @unchecked Sendable {
     func outcome(of write: CoordinatorWrite, _ pending: PendingAppend?) async -> ErrorCode {
         guard let pending else { return .notLeaderOrFollower }
         let error = await pending.wait().error
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         if error != .none { unsettledEnd = log.partition?.nextOffset ?? 0 }
         precondition(inFlight > 0, "write \(write.id) has finished, but none is in flight")
         inFlight -= 1
@@ -138,7 +138,7 @@ final class CoordinatorWriter: @unchecked Sendable {
 
     /// Holds new writes until ``reopen()``; false, and holding none, if earlier ones are unsettled.
     private func drain() async -> Bool {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         guard case .open = mode else { return false }
         mode = .draining(nil)
         #if CHRONIK_PLANT

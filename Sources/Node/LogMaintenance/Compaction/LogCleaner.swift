@@ -104,7 +104,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
 
     /// Keeps the captured state restorable for as long as the capture exists.
     package func hold(_ capture: PartitionManifest.Capture, of partition: Partition) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         progress[partition].holds.add(capture)
     }
 
@@ -123,7 +123,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
     // MARK: Checks
 
     private func scheduleCheck(after delay: Int64) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         timer?.cancel()
         nextCheck = loop.clock.monotonic + delay
         timer = loop.schedule(after: delay) { [weak self] in
@@ -319,7 +319,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
 
     /// Waits until the replica has applied every decision so far, and extends its lease.
     private func renewLease(of partition: Partition) async -> Bool {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         let asked = loop.clock.monotonic
         guard await partition.confirmsLead() else { return false }
         let retention = partition.configuration.compaction?.deleteRetentionMilliseconds ?? .max

@@ -33,7 +33,7 @@ final class PrefixDownloader: @unchecked Sendable {
     }
 
     func enqueue(_ partitions: [Partition], for cleaner: LogCleaner) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         for partition in partitions where partition.log.needsPrefix { queue.append(partition) }
         guard !isRunning, !queue.isEmpty else { return }
         isRunning = true

@@ -100,7 +100,7 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
     }
 
     private func follow(_ partition: Partition) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         let keeps =
             !partition.log.hidden.entries.isEmpty || partition.configuration.undo.retention != nil
         watched[partition.groupID] = keeps && !partition.isRemoved ? partition : nil

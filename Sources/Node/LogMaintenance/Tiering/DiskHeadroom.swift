@@ -24,7 +24,7 @@ final class DiskHeadroom: @unchecked Sendable {
 
     /// Checks the free space for as long as `isBehind` holds.
     func watch(while isBehind: @escaping @Sendable () -> Bool) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         guard !isWatching else { return }
         isWatching = true
         Task(executorPreference: loop) { [self] in

@@ -146,7 +146,7 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
     }
 
     private func start() {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         guard state == .idle, hasWork else { return }
         state = .running
         Task.immediate(executorPreference: loop) { [self] in

@@ -25,7 +25,7 @@ final class RemoteLogRefresh: @unchecked Sendable {
             .filter { $0.bytes > 0 }
             .sorted { ($1.bytes, $0.partition.groupID) < ($0.bytes, $1.partition.groupID) }
             .prefix(Self.partitionsPerRound).map(\.partition)
-        shard.loop.checkIsolated()
+        shard.loop.preconditionInEventLoop()
         isRunning = true
         Task(executorPreference: shard.loop) { [self] in
             for partition in largest { await refresh(partition, on: shard) }

@@ -174,7 +174,7 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
 
     /// Brings a partition's gauges and waiters up to date, and queues it if an upload is due.
     private func evaluate(_ uploads: PartitionUploads) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         guard uploads.scheduling != .ended else { return }
         let (log, isUploading) = (uploads.log, uploads.partition.isUploading)
         let pending = isUploading ? log.estimatedBytes(from: log.uploadedEndOffset) : 0

@@ -58,14 +58,14 @@ final class ReplicaAdmission: @unchecked Sendable {
     }
 
     private func begin(_ wait: Wait, of partition: Partition, because cause: String) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         waits[partition.groupID] = (partition, wait)
         let canCancel = assignment(of: partition.groupID)?.adding.contains(nodeID) ?? false
         localNode.incoming.waits(partition, because: cause, canCancel: canCancel)
     }
 
     func endWait(of groupID: UInt64) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         guard let partition = waits.removeValue(forKey: groupID)?.partition else { return }
         partition.replica.messenger.ignoresPeers = false
         localNode.incoming.endWait(of: groupID)
@@ -94,7 +94,7 @@ final class ReplicaAdmission: @unchecked Sendable {
 
     /// Ends the waits whose cause is gone; measures at most once a second.
     func check(at now: MonotonicTime) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         guard !waits.isEmpty, now >= nextCheck else { return }
         nextCheck = .max
         Task(executorPreference: loop) { [self] in

@@ -151,7 +151,7 @@ final class BatchIntake: @unchecked Sendable {
     }
 
     private func startJob(for backlog: Backlog) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         if due.isEmpty { loop.execute { self.sendJobs() } }
         due.append(backlog)
     }

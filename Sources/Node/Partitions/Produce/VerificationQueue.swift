@@ -90,7 +90,7 @@ final class VerificationQueue: @unchecked Sendable {
     /// Every shard of a request with a `shared` verification calls this once, even with no
     /// backlogs.
     func verify(_ unverified: [Backlog], sharing shared: SharedVerification? = nil) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         let claim = unverified.first?.entries[0].claim
         let together = unverified.filter { $0.entries[0].claim == claim }
         let others = unverified.filter { $0.entries[0].claim != claim }

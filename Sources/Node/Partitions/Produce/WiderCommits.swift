@@ -11,12 +11,12 @@ package final class InSyncTable: @unchecked Sendable {
     init(loop: EventLoop) { self.loop = loop }
 
     package func set(_ group: UInt64, _ voters: [ReplicaID], in term: Term) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         groups[group] = (term, voters)
     }
 
     package func remove(_ group: UInt64) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         groups[group] = nil
     }
 

@@ -112,7 +112,7 @@ final class DirectWriter: @unchecked Sendable {
     /// Queues a partition for a direct write of the offered entries; false if they should go to the
     /// WAL.
     func enqueue(_ store: PartitionEntryStore, _ offer: EntryOffer) -> Bool {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         if queue.isEmpty { updateRounds() }
         guard store.state != .writing, rounds.state != .off || isWorthOwnWrite(offer),
             isAvailable(at: now), localNode.logFormat() >= .level2
@@ -165,7 +165,7 @@ final class DirectWriter: @unchecked Sendable {
     }
 
     private func beginWrites() {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         defer { planQueueCheck() }
         updateRounds()
         guard rounds.state == .off else {
@@ -376,7 +376,7 @@ final class DirectWriter: @unchecked Sendable {
     /// A disk that is low on space allows no delay. Once it is full, a flush cannot write the batches
     /// that came through the WAL meanwhile, and retention cannot drop a segment that is still held.
     func flushOverdue(at now: MonotonicTime) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         let timeout = now < lowOnSpaceUntil ? 0 : Self.holdTimeout
         for store in holders {
             let log = store.partition.log

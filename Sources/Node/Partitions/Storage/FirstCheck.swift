@@ -18,7 +18,7 @@ package final class FirstCheck: @unchecked Sendable {
         interval: Int64,
         _ check: @escaping @Sendable () -> Void
     ) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         guard !isScheduled else { return }
         isScheduled = true
         _ = loop.schedule(after: min(interval / 8, Self.longestDelay)) { [self] in

@@ -26,7 +26,7 @@ final class PartitionEntryStore: EntryStore, @unchecked Sendable {
 
     let partition: Partition
     let leastEntryBytes: Int
-    var state = State.idle { didSet { partition.loop.checkIsolated() } }
+    var state = State.idle { didSet { partition.loop.preconditionInEventLoop() } }
     /// When its last direct write began.
     var lastWrite: MonotonicTime?
     /// The time since which the partition has had bytes beyond the checkpoint without a flush;

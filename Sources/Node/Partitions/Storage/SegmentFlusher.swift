@@ -61,7 +61,7 @@ package final class SegmentFlusher: @unchecked Sendable {
     private final class Entry: @unchecked Sendable {
         // Unchecked: confined to the flusher's loop.
         let partition: Partition
-        var state = State.idle { didSet { partition.loop.checkIsolated() } }
+        var state = State.idle { didSet { partition.loop.preconditionInEventLoop() } }
         /// The memory that its queued or running flush will free.
         var flushingBytes = 0
         var retryDelay = SegmentFlusher.firstRetry
@@ -230,7 +230,7 @@ package final class SegmentFlusher: @unchecked Sendable {
     /// Requests a flush, which updates the partition's segments and checkpoint and removes retired
     /// files.
     package func requestFlush(_ partition: Partition) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         guard let entry = entries[partition.groupID] else { return }
         request(entry)
         guard entry.state == .waitingForSpace else { return }
@@ -247,7 +247,7 @@ package final class SegmentFlusher: @unchecked Sendable {
 
     /// Flushes several partitions in order, and skips the remaining ones when the time is up.
     func flushAndWait(_ partitions: [Partition], within nanoseconds: Int64 = .max) async {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         guard nanoseconds > 0 else { return }
         let wanted = partitions.compactMap { entries[$0.groupID] }
         let signals = wanted.map { entry in

@@ -85,7 +85,7 @@ package final class StorageScheduler: @unchecked Sendable {
         _ round: DirectWriteRound,
         completion: @escaping @Sendable ([DirectWriteResult]) -> Void
     ) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         precondition(takesDirectWrite, "\(directWrites) direct writes already have all threads")
         let job = job({ round.perform() }) { [self] results in
             directWrites -= 1
@@ -116,7 +116,7 @@ package final class StorageScheduler: @unchecked Sendable {
         _ priority: Priority,
         _ step: @escaping @Sendable () -> (result: Result, bytes: Int)
     ) async -> Result {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         return await withUnsafeContinuation { continuation in
             steps[priority.rawValue].append {
                 let (result, bytes) = step()

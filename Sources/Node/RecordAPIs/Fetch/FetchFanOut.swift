@@ -44,7 +44,7 @@ final class FetchFanOut: @unchecked Sendable {
 
     /// Performs a round; the watches that it sets report to `list`.
     func read(_ watching: ShardFetch.Watching, for list: ChangedPartitions) async {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         // The caller's task does one part itself, so that a fetch from one loop needs no other.
         let own = due.count == 1 ? due[0] : due.first { $0.shard.loop === loop }
         let others = due.count - (own == nil ? 0 : 1)

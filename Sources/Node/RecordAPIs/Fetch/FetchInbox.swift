@@ -28,7 +28,7 @@ final class FetchInbox: ConnectionState, @unchecked Sendable {
     ///
     /// - Returns: Whether the caller must start the task.
     func put(_ fetch: Fetch) -> Bool {
-        fetch.context.client.loop.checkIsolated()
+        fetch.context.client.loop.preconditionInEventLoop()
         precondition(waiting == nil, "fetch \(fetch.response.correlationID) overtakes another")
         waiting = fetch
         signal.fire()

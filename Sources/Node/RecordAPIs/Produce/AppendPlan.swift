@@ -335,7 +335,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
     }
 
     private func endCall() {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         precondition(pendingCalls > 0, "a call of a produce ends after all have")
         pendingCalls -= 1
         guard pendingCalls == 0 else { return }

@@ -19,7 +19,7 @@ final class AppendPlanPool: @unchecked Sendable {
     /// A plan to which nothing else refers any more, if there is one.
     func take() -> AppendPlan? {
         guard var plan = plans.popLast() else { return nil }
-        plan.loop.checkIsolated()
+        plan.loop.preconditionInEventLoop()
         weight -= Self.weight(of: plan)
         precondition(plans.isEmpty == (weight == 0), "\(plans.count) plans weigh \(weight)")
         return isKnownUniquelyReferenced(&plan) ? plan : nil

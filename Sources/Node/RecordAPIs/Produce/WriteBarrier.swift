@@ -85,7 +85,7 @@ final class OpenProduces: @unchecked Sendable {
 
     /// Counts a produce, and returns the generation to pass to ``end(_:)``.
     func begin() -> Int {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         current += 1
         return generation
     }
@@ -99,7 +99,7 @@ final class OpenProduces: @unchecked Sendable {
     }
 
     func beginGeneration() {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         (earlier, current) = (earlier + current, 0)
         generation += 1
     }

@@ -55,7 +55,7 @@ final class DeadLetterWriter: @unchecked Sendable {
     }
 
     func start() {
-        context.loop.checkIsolated()
+        context.loop.preconditionInEventLoop()
         guard !isWriting, !owed().isEmpty else { return }
         state = .writing
         Task(executorPreference: context.loop) { [owner] in
@@ -212,7 +212,7 @@ final class DeadLetterWriter: @unchecked Sendable {
     }
 
     private func commit(_ updates: [ShareUpdate]) async throws(ShareError) {
-        context.loop.checkIsolated()
+        context.loop.preconditionInEventLoop()
         let error = await withUnsafeContinuation { continuation in
             owner.propose(updates) { continuation.resume(returning: $0) }
         }

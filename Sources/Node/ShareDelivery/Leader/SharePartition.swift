@@ -263,7 +263,7 @@ final class SharePartition: @unchecked Sendable {
 
     /// Starts whatever the last change of the queue calls for.
     private func proceed() {
-        context.loop.checkIsolated()
+        context.loop.preconditionInEventLoop()
         guard state == .serving else { return }
         charge.bytes = queue.byteCount
         if !isProposalDue, queue.hasUpdates || !acknowledgements.isEmpty {
@@ -301,7 +301,7 @@ final class SharePartition: @unchecked Sendable {
 
     /// Calls `completion` on the loop, with `nil` once the updates are committed and have applied.
     func propose(_ updates: [ShareUpdate], _ completion: @escaping (ShareError?) -> Void) {
-        context.loop.checkIsolated()
+        context.loop.preconditionInEventLoop()
         guard progress != nil, partition.replica.takesProposals(in: leaderEpoch.term)
         else {
             retire()
@@ -336,7 +336,7 @@ final class SharePartition: @unchecked Sendable {
 
     /// A successor must wait for the proposals in flight: it would deliver their records again.
     func retire() {
-        context.loop.checkIsolated()
+        context.loop.preconditionInEventLoop()
         // A fetch that waits for the successor calls this again, and must not be woken by that.
         guard state == .serving || state == .retiring && proposalCount == 0 else { return }
         if state == .serving, queue.window.lockedCount > 0 {

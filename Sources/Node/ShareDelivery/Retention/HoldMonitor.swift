@@ -79,7 +79,7 @@ final class HoldMonitor: @unchecked Sendable {
     func forget(_ partition: Partition) { watched[partition.groupID] = nil }
 
     func stop() {
-        context.loop.checkIsolated()
+        context.loop.preconditionInEventLoop()
         if case .waiting(let timer, _) = state { timer.cancel() }
         (state, watched) = (.stopped, [:])
     }
@@ -92,7 +92,7 @@ final class HoldMonitor: @unchecked Sendable {
     }
 
     private func scheduleCheck(after delay: Int64) {
-        context.loop.checkIsolated()
+        context.loop.preconditionInEventLoop()
         switch state {
         case .stopped: return
         case .checking: return state = .checking(again: true)
@@ -122,7 +122,7 @@ final class HoldMonitor: @unchecked Sendable {
     private func check() async -> Bool {
         let dataDisk = context.dataDisk
         let space = await DiskSpace.measure(in: dataDisk, on: dataDisk.coldReader)
-        context.loop.checkIsolated()
+        context.loop.preconditionInEventLoop()
         // The WAL may have a disk of its own, on which dropping jobs would free nothing.
         let lacksSpace = space.free < space.reserve / 2
         let isFull =

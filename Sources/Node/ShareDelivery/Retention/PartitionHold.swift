@@ -90,7 +90,7 @@ final class PartitionHold: @unchecked Sendable {
     }
 
     func keep(_ jobs: CapturedJobs) {
-        partition.loop.checkIsolated()
+        partition.loop.preconditionInEventLoop()
         captures = captures.filter { $0.jobs != nil } + [Capture(jobs: jobs)]
     }
 
@@ -100,7 +100,7 @@ final class PartitionHold: @unchecked Sendable {
     }
 
     func release(_ held: HeldGroup, before offset: Offset) {
-        partition.loop.checkIsolated()
+        partition.loop.preconditionInEventLoop()
         // The simulation must be able to report `holdEndsBeforeLetter`.
         #if !CHRONIK_PLANT
         if case .untilLetter = held.policy {
@@ -120,7 +120,7 @@ final class PartitionHold: @unchecked Sendable {
 
     /// The topic's limits have changed, so jobs that were beyond the bound may be within it again.
     func forgetReleases() {
-        partition.loop.checkIsolated()
+        partition.loop.preconditionInEventLoop()
         (releases, droppedBefore, yieldedBefore, compactionEnd) = ([:], 0, 0, 0)
     }
 }

@@ -43,7 +43,7 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
     var loop: EventLoop { context.loop }
 
     private func hold(of partition: Partition) -> PartitionHold {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         if let known = holds[partition.groupID], known.partition === partition { return known }
         let new = PartitionHold(partition, context.configurations)
         if !partition.isRemoved { holds[partition.groupID] = new }

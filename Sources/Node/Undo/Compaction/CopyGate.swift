@@ -48,7 +48,7 @@ final class CopyGate: CompactionGate, PartitionObserver, @unchecked Sendable {
     func stop() { progress = [:] }
 
     func copiedEnd(of partition: Partition, in copies: [KafkaUUID], wanted: Offset) -> Offset {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         // Without a copy to wait for, the gate would let everything pass.
         precondition(!copies.isEmpty, "\(partition.id) waits for no copy")
         let known = progress[partition.groupID] ?? Progress()

@@ -49,7 +49,7 @@ final class ShardCopies: PartitionObserver, @unchecked Sendable {
     // MARK: Calls
 
     func perform(_ call: CopyCall) async -> CopyReport? {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         guard let shard else { return nil }
         return await perform(call, on: shard)
     }
@@ -110,7 +110,7 @@ final class ShardCopies: PartitionObserver, @unchecked Sendable {
     // MARK: Turns
 
     private func enqueue(_ copy: PartitionCopy, failures: Int) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         queue.append((copy, failures))
         guard running < Self.maxRunning else { return }
         running += 1

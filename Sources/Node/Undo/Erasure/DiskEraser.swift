@@ -281,7 +281,7 @@ private final class ShardErasure: @unchecked Sendable {
     }
 
     private func replicas(on shard: isolated PartitionShard) -> [(Partition, ReplicaEraser)] {
-        self.shard.loop.checkIsolated()
+        self.shard.loop.preconditionInEventLoop()
         let partitions = shard.partitions.values.filter { $0.topicID == topicID }
         return partitions.sorted { $0.groupID < $1.groupID }.map { partition in
             let known = erasers[partition.groupID].flatMap { $0.partition === partition ? $0 : nil }

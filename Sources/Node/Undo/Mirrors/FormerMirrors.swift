@@ -35,7 +35,7 @@ package final class FormerMirrors: PartitionObserver, @unchecked Sendable {
     package func stop() { metadata = nil }
 
     private func check(_ partition: Partition) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         guard isLeftBehind(partition), promoting.insert(ObjectIdentifier(partition)).inserted else {
             return
         }

@@ -29,7 +29,7 @@ package final class KeptJobsRelease: PartitionObserver, @unchecked Sendable {
     package func stop() { (positions, due) = (nil, [:]) }
 
     package func retentionDue(for partition: Partition, now: ClusterTime, expires: Bool) {
-        loop.checkIsolated()
+        loop.preconditionInEventLoop()
         guard partition.leaderEpoch != nil else { return }
         for group in partition.log.shares.keptJobs.keys {
             due[group, default: [:]][partition.groupID] = partition
