@@ -163,6 +163,8 @@ def test_the_document_describes_the_server(tmp_path):
 
         shop.node(3).kill()
         eventually(lambda: caller.get("topics")["missing_nodes"] == [3], "node 3 is missed")
+        # A leader is missed at its first failed call, and is down only when its heartbeats stop.
+        eventually(lambda: caller.get("usage")["nodes"][2]["error"] == "it is down", "it is down")
         page = caller.get("topics/shop.orders/records", **{"from": "start", "limit": 500})
         assert keys(page) == [n for n in range(90) if n % 3 != 2]
         assert [problem["partition"] for problem in page["problems"]] == [2]
