@@ -44,7 +44,7 @@ enum DelegationTokenManager {
         // Both nodes must find a token expired, so that one wrong clock removes nothing.
         let now = min(token.issuedAt, draft.origin.time)
         let expired = tokens.all { $0.hasExpired(at: now) && $0.id != token.id }
-        let ofOwner = tokens.count { $0.owner == token.owner && !$0.hasExpired(at: now) }
+        let ofOwner = tokens.count(validAt: now) { $0.owner == token.owner }
         guard
             tokens[token.id] != nil
                 || tokens.count - expired.count < Table.maxCount && ofOwner < Table.maxPerOwner

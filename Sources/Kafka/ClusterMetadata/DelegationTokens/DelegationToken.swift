@@ -111,9 +111,14 @@ package struct DelegationTokenTable: Sendable {
         }
     }
 
-    package func count(where isIncluded: (DelegationToken) -> Bool) -> Int {
+    package func count(
+        validAt time: ClusterTime,
+        where isIncluded: (DelegationToken) -> Bool = { _ in true }
+    ) -> Int {
         var count = 0
-        tokens.forEach { _, token in if isIncluded(token) { count += 1 } }
+        tokens.forEach { _, token in
+            if !token.hasExpired(at: time) && isIncluded(token) { count += 1 }
+        }
         return count
     }
 

@@ -74,16 +74,6 @@ package struct StoredTokens: DelegationTokenSource {
     }
 }
 
-extension DelegationTokenTable {
-    /// The table keeps expired tokens until the next one is created.
-    package func count(
-        validAt time: ClusterTime,
-        where isIncluded: (DelegationToken) -> Bool = { _ in true }
-    ) -> Int {
-        count { !$0.hasExpired(at: time) && isIncluded($0) }
-    }
-}
-
 /// The delegation token behind a session, which ends when that token expires or is removed.
 package struct SessionToken {
     private let tokens: StoredTokens
