@@ -41,7 +41,7 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
     private var saved: (trusted: TrustedTime, at: Uptime)?
     private var issue: ClockIssue?
     /// Whether the last write of the record failed, so that a lasting failure is logged once.
-    private(set) var isUnwritable = false
+    private var isUnwritable = false
 
     /// Reads the record; this blocks.
     package init(_ cluster: ClusterState, worker: Worker) {
@@ -58,6 +58,13 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
         let stored = try? TrustedTime(from: &reader)
         state = .starting(stored)
         comparedAt = loop.clock.uptime
+        if stored == nil, dataDisk.files.exists(file.path) {
+            localNode.log.warning(
+                "the stored trusted time is unreadable, so a past jump of the clock is forgotten;"
+                    + " check the system clock and the disk",
+                ["file": file.path]
+            )
+        }
         guard var estimate = stored else { return }
         estimate.resume(at: loop.clock.wall)
         localNode.clusterClock.set(to: estimate, systemClock: .isUncompared)

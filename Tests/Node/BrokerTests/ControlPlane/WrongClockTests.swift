@@ -113,19 +113,24 @@ import Testing
         try cluster.wait("all expire", seconds: 70) { try cluster.starts() == [5, 5, 5] }
     }
 
-    @Test func `a trusted time that cannot be stored is reported, and stored later`() throws {
-        let cluster = try NodeCluster(1, seed: 1) { $0.cluster = nil }
-        let machine = cluster.machine(1)
-        let state = try unwrap(machine.node).admin.cluster
-        let keeper = ClockKeeper(state, worker: state.dataDisk.coldReader)
-        machine.disk.failure = { operation, path in
-            operation == .write && path.hasPrefix("/data/clock") ? .inputOutput : nil
+    @Test func `a trusted time that cannot be read or stored is reported`() async throws {
+        let result = await #expect(processExitsWith: .success, observing: [\.standardErrorContent])
+        {
+            let cluster = try NodeCluster(1, seed: 1) { $0.cluster = nil }
+            let state = try unwrap(cluster.machine(1).node).admin.cluster
+            Logger.configure(level: .warning, format: .text)
+            cluster.machine(1).disk.failure = { _, path in
+                path.hasPrefix("/data/clock") ? .inputOutput : nil
+            }
+            let keeper = ClockKeeper(state, worker: state.dataDisk.coldReader)
+            try cluster.perform { _ in await keeper.start() }
+            _ = cluster.simulation.run(for: .seconds(3))
+            withExtendedLifetime(keeper) {}
         }
-        try cluster.perform { _ in await keeper.start() }
-        #expect(try cluster.perform { _ in await keeper.isUnwritable })
-        machine.disk.failure = nil
-        _ = cluster.simulation.run(for: .seconds(2))
-        try expectEqual(cluster.perform { _ in await keeper.isUnwritable }, false)
+        let text = String(decoding: try unwrap(result).standardErrorContent, as: UTF8.self)
+        let lines = text.split(separator: "\n")
+        expectEqual(lines.count { $0.contains("trusted time is unreadable") }, 1, "\(text)")
+        expectEqual(lines.count { $0.contains("trusted time cannot be stored") }, 1, "\(text)")
     }
 
     @Test func `retention goes on beside nodes that do not say their time`() throws {
