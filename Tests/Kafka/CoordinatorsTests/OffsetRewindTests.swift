@@ -42,20 +42,79 @@ import Testing
         return builder.finish()
     }
 
-    /// The offsets that are written for a log that ends at 10; `nil` removes the group's.
-    private func rewound(_ batches: RecordBatch...) throws -> [Offset?] {
-        var rewind = OffsetRewind()
+    /// The records that are written for a log that ends at 10, and is stored under `name`.
+    private func records(
+        after batches: [RecordBatch],
+        name: String = "t"
+    ) throws -> [GroupRecords.Decoded] {
+        let log = TopicPartition(topic: name, partition: 0)
+        var rewind = OffsetRewind(to: [log: (topicID: Self.topicID, end: 10)])
         for (place, batch) in batches.enumerated() {
             batch.assign(baseOffset: Offset(Int64(place)), leaderEpoch: LeaderEpoch(1))
             rewind.replay(batch)
         }
-        let ends = [
-            TopicPartition(topic: "t", partition: 0): (topicID: Self.topicID, end: Offset(10))
-        ]
-        return try rewind.records(for: ends).map {
-            guard case .offset(_, _, _, let offset) = try GroupRecords.decode($0) else { return -1 }
+        return try rewind.records { SavedDelivery(start: min($0.start, $1), progress: nil) }
+            .map(GroupRecords.decode)
+    }
+
+    /// `nil` removes the group's offset.
+    private func rewound(_ batches: RecordBatch..., name: String = "t") throws -> [Offset?] {
+        try records(after: batches, name: name).map {
+            guard case .offset(_, _, _, let offset) = $0 else { return -1 }
             return offset?.offset
         }
+    }
+
+    private func change(_ action: KeptOffsetChange.Action) -> RecordBatch {
+        batch(KeptOffsetChange(group: "g", topicID: Self.topicID, action: action).record)
+    }
+
+    @Test func `a deleted topic's offsets go back, whether they were moved aside or not`() throws {
+        try expectEqual(rewound(commit(12), name: "deleted"), [10])
+        func kept(_ batches: RecordBatch...) throws -> [Offset?] {
+            try records(after: batches, name: "deleted").map {
+                guard case .kept(let change) = $0, case .offset(0, let entry, 5) = change.action
+                else { return nil }
+                return entry.offset.offset
+            }
+        }
+        let keep = { change(.keep(name: "t", act: 5)) }
+        try expectEqual(kept(commit(12), keep()), [10])
+        try expectEqual(kept(commit(9), keep()), [])
+        try expectEqual(kept(commit(4), commit(12, inTransaction: true), keep()), [4])
+        try expectEqual(kept(commit(12, inTransaction: true), keep()), [-1])
+        try expectEqual(kept(commit(12), keep(), change(.status(.init(act: 5, stage: .ended)))), [])
+    }
+
+    @Test func `the positions that an act has saved go back`() throws {
+        let key = PositionAct.PartitionKey(topic: "t", id: .init(topic: Self.topicID, index: 0))
+        func act(_ position: PositionAct.Position) -> RecordBatch {
+            var act = PositionAct(
+                group: "g",
+                number: 1,
+                kind: .reset,
+                isOfShareGroup: false,
+                principal: nil,
+                time: 0
+            )
+            act.positions = [key: position]
+            return batch(act.records[0])
+        }
+        func saved(_ batches: RecordBatch...) throws -> [Offset?] {
+            try records(after: batches).map {
+                guard case .act("g", 1, let act) = $0 else { return nil }
+                return switch act?.positions[key] {
+                case .offset(let offset): offset.offset
+                case .delivery(let state): state.start
+                default: nil
+                }
+            }
+        }
+        try expectEqual(saved(commit(12), act(.current), commit(0)), [10])
+        try expectEqual(saved(commit(9), act(.current), commit(0)), [])
+        try expectEqual(saved(act(.delivery(SavedDelivery(start: 12, progress: nil)))), [10])
+        let ended = batch(PositionAct.tombstone(1, of: "g"))
+        try expectEqual(saved(commit(12), act(.current), commit(0), ended), [])
     }
 
     @Test func `only the last commit counts, and only one of the same topic`() throws {
@@ -100,11 +159,10 @@ import Testing
     }
 
     @Test func `the offset of a topic that returns replaces that of its successor`() throws {
-        let undo = KeptOffsetChange(group: "g", topicID: Self.topicID, action: .restore(name: "t"))
         let found = try rewound(
             commit(12),
             commit(1, topicID: KafkaUUID(high: 0, low: 2)),
-            batch(undo.record),
+            change(.restore(name: "t")),
             commit(12, originalPosition: 0)
         )
         expectEqual(found, [10])

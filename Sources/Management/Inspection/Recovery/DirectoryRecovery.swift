@@ -8,6 +8,7 @@ import LogStorage
 import NodeCore
 import Partitions
 import Platform
+import ShareDelivery
 import WriteAheadLog
 
 /// Prepares a stopped node to continue after its cluster has permanently lost a majority; blocks.
@@ -199,10 +200,10 @@ package final class DirectoryRecovery {
         _ rebuild: PartitionRebuild,
         now: WallTime
     ) throws {
-        var rewind = OffsetRewind()
+        var rewind = OffsetRewind(to: plan.shortenedLogs)
         try partition.forEachBatch(inspection.wal) { rewind.replay($0) }
         var end = partition.endOffset
-        for record in rewind.records(for: plan.shortenedLogs) {
+        for record in rewind.records(truncating: Self.truncate) {
             var builder = RecordBatchBuilder(baseTimestamp: now.rawValue)
             builder.append(
                 key: record.key,
@@ -214,6 +215,13 @@ package final class DirectoryRecovery {
             try rebuild.append(batch)
             end = batch.nextOffset
         }
+    }
+
+    private static func truncate(_ state: SavedDelivery, at end: Offset) -> SavedDelivery {
+        // An undo refuses a state that it cannot read.
+        let saved = state.progress.flatMap { try? ShareProgress(decoding: $0) }
+        let progress = saved.map { $0.restarted(in: $0.stateEpoch, end: end).encoded() }
+        return SavedDelivery(start: min(state.start, end), progress: progress ?? state.progress)
     }
 
     /// An unregistered directory is the only one that may start with data and an empty WAL.

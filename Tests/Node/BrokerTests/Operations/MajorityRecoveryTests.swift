@@ -37,65 +37,13 @@ import Testing
         try #require(response.responses[0].partitionResponses[0].errorCode == 0)
     }
 
-    /// Runs a process on the disk of a stopped node.
-    private func run<T>(
-        on id: NodeID,
-        of cluster: NodeCluster,
-        _ body: (SimulatedFileSystem) throws -> T
-    ) rethrows -> T {
-        let disk = cluster.machine(id).disk
-        if !disk.isOn { disk.powerOn() }
-        let process = SimulatedPlatform(cluster.simulation, host: "tool", files: disk)
-        defer { process.end() }
-        return try body(disk)
-    }
-
-    private func recover(
-        _ disk: SimulatedFileSystem,
-        with states: [String] = [],
-        save: String? = nil,
-        apply plan: String? = nil
-    ) throws -> String {
-        var request = DirectoryRecovery.Request()
-        (request.stateFiles, request.savePath, request.confirmedPlan) = (states, save, plan)
-        return try DirectoryRecovery.run(request, in: "/data", files: disk, now: WallTime(1 << 40))
-    }
-
-    private func planID(in text: String) -> String { String(text.split(separator: " ")[1]) }
-
-    /// Gives each of the nodes the states of all, and returns the paths.
-    private func saveStates(of ids: [NodeID], in cluster: NodeCluster) throws -> [String] {
-        try ids.map { id in
-            let path = "/data/node\(id).state"
-            _ = try run(on: id, of: cluster) { try recover($0, save: path) }
-            let bytes = ByteSlice(cluster.machine(id).disk.contents(path))
-            for other in ids {
-                try run(on: other, of: cluster) { try $0.replaceAtomically(path, with: bytes) }
-            }
-            return path
-        }
-    }
-
-    private func recoverAndStart(_ ids: [NodeID], of cluster: NodeCluster) throws {
-        for machine in cluster.machines { machine.kill() }
-        let states = try saveStates(of: ids, in: cluster)
-        for id in ids {
-            try run(on: id, of: cluster) { disk in
-                let plan = planID(in: try recover(disk, with: states))
-                _ = try recover(disk, with: states, apply: plan)
-            }
-            cluster.machine(id).start()
-        }
-        for id in ids { try cluster.machine(id).waitReady() }
-    }
-
     @Test func `a kept topic and its name's next one both survive`() throws {
         let cluster = try cluster(3)
         let act = try cluster.deleteAndKeep("t")
         try cluster.createTopic("t", on: [[3, 2, 1]])
         try produce(ByteSlice("new"), in: cluster)
         _ = cluster.simulation.run(for: .seconds(1))
-        try recoverAndStart([1], of: cluster)
+        try cluster.recoverAndStart([1])
         try cluster.bringBack(act, as: "first")
         try expectEqual(cluster.content(of: "first", on: cluster.machine(1)), [first])
         try expectEqual(cluster.content(of: "t", on: cluster.machine(1)), [ByteSlice("new")])
@@ -103,7 +51,7 @@ import Testing
 
     @Test func `empty nodes with the old configuration join the survivor`() throws {
         let cluster = try cluster(5)
-        try recoverAndStart([1], of: cluster)
+        try cluster.recoverAndStart([1])
         for machine in cluster.machines.dropFirst() {
             machine.disk.replace()
             machine.start()
@@ -148,7 +96,7 @@ import Testing
         let cluster = try cluster(5) {
             $0.cluster?.raftAdvertised = SocketAddress(host: "nowhere", port: 5001)
         }
-        try recoverAndStart([1, 2], of: cluster)
+        try cluster.recoverAndStart([1, 2])
         try cluster.waitPlaced("t", on: [1, 2])
     }
 
@@ -158,7 +106,7 @@ import Testing
         id.write(try unwrap(cluster.machine(1).topic("t")).id)
         let topicID = id.finishContiguous().withUnsafeBytes { Array($0) }
         for machine in cluster.machines { machine.kill() }
-        let saved = try saveStates(of: [1, 2], in: cluster).map {
+        let saved = try cluster.saveStates(of: [1, 2]).map {
             Array(cluster.machine(1).disk.contents($0).dropFirst(4))
         }
         func source(_ conditions: SurvivorState.Replica.Condition...) throws -> NodeID? {
@@ -194,27 +142,27 @@ import Testing
         _ = cluster.simulation.run(for: .seconds(1))
         for machine in cluster.machines { machine.kill() }
         let original = disk.paths.sorted().map { ($0, ByteSlice(disk.contents($0))) }
-        let plan = planID(in: try run(on: 1, of: cluster) { try recover($0) })
+        let plan = cluster.planID(in: try cluster.runTool(on: 1) { try cluster.recover($0) })
         var refusals = 0
         for changes in stride(from: 1, to: 10_000, by: cutsPower ? 2 : 3) {
             disk.replace()
-            let isDone = try run(on: 1, of: cluster) { disk in
+            let isDone = try cluster.runTool(on: 1) { disk in
                 for (path, bytes) in original {
                     try disk.createDirectory(FileSystem.parent(of: path))
                     try disk.replaceAtomically(path, with: bytes)
                 }
                 if cutsPower { disk.changesUntilPowerCut = changes }
                 if !cutsPower { disk.changesUntilKill = changes }
-                return (try? recover(disk, apply: plan)) != nil
+                return (try? cluster.recover(disk, apply: plan)) != nil
             }
             disk.changesUntilPowerCut = .max
-            if run(on: 1, of: cluster, { $0.exists("/data/repair-journal") }) {
+            if cluster.runTool(on: 1, { $0.exists("/data/repair-journal") }) {
                 survivor.start()
                 #expect(throws: DataDirectoryError.self) { try survivor.waitReady() }
                 survivor.kill()
                 refusals += 1
             }
-            _ = try run(on: 1, of: cluster) { try recover($0, apply: plan) }
+            _ = try cluster.runTool(on: 1) { try cluster.recover($0, apply: plan) }
             survivor.start()
             try survivor.waitReady()
             let served = try cluster.content(of: "t", on: survivor)

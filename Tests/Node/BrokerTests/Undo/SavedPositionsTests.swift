@@ -47,6 +47,19 @@ import Undo
         }
     }
 
+    @Test(arguments: [false, true])
+    func `an undo after a recovery brings back no offset beyond the log`(ofTopic: Bool) throws {
+        let cluster = try start()
+        try fill(cluster)
+        try cluster.commit(10)
+        if ofTopic { try cluster.deleteAndKeep("t") } else { try cluster.commit(0) }
+        _ = cluster.simulation.run(for: .seconds(2))
+        try cluster.recoverAndStart([1])
+        _ = try cluster.coordinator()
+        try cluster.undo(ofTopic ? .topic("t") : .group("g"))
+        try expectEqual(cluster.committed(), 3)
+    }
+
     @Test func `a topic's offsets are back before it is, though its coordinator failed`() throws {
         let cluster = try start()
         try cluster.commit(10)

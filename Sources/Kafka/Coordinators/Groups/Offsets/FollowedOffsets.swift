@@ -152,7 +152,8 @@ package struct FollowedOffsets {
                 topic.partitions.indices.contains(Int(index))
             else { throw GroupRefusal(.unknownTopicOrPartition) }
             let id = PositionAct.PartitionKey(topic: topic.name, id: change.partition)
-            guard shard.offsets.committedOffset(of: group, at: id)?.offset == change.old else {
+            guard shard.offsets.table.committedOffset(of: group, at: id)?.offset == change.old
+            else {
                 throw GroupRefusal(.invalidUpdateVersion)
             }
             if change.isBackward { undone.append(.init(topic: topic.name, partition: index)) }

@@ -270,12 +270,6 @@ final class OffsetStore {
         table[.init(group: group, topic: topic, partition: partition)]?.committed?.offset
     }
 
-    /// `nil` also if the offset is in another topic of that name.
-    func committedOffset(of group: String, at key: PositionAct.PartitionKey) -> CommittedOffset? {
-        table[.init(group: group, topic: key.topic, partition: key.id.index)]?.committed
-            .flatMap { $0.belongs(to: key.id.topic) ? $0.offset : nil }
-    }
-
     /// All committed offsets of a group, sorted.
     func committedOffsets(
         group id: String,

@@ -48,6 +48,12 @@ struct OffsetTable {
 
     subscript(key: Key) -> Slot? { groups[key.group]?[key.topic]?[key.partition] }
 
+    /// `nil` also if the offset is in another topic of that name.
+    func committedOffset(of group: String, at key: PositionAct.PartitionKey) -> CommittedOffset? {
+        self[Key(group: group, topic: key.topic, partition: key.id.index)]?.committed
+            .flatMap { $0.belongs(to: key.id.topic) ? $0.offset : nil }
+    }
+
     /// A group's slots, sorted by topic and partition.
     func slots(of group: String) -> [(key: Key, slot: Slot)] {
         (groups[group] ?? [:]).sorted { $0.key < $1.key }.flatMap { topic, partitions in

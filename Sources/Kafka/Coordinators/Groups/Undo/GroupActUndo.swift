@@ -59,7 +59,7 @@ package struct GroupActUndo {
                 topic: partition.topic,
                 topicID: partition.id.topic,
                 partition: partition.id.index,
-                current: shard.offsets.committedOffset(of: group, at: partition)?.offset,
+                current: shard.offsets.table.committedOffset(of: group, at: partition)?.offset,
                 restored: restored
             )
         }
@@ -142,7 +142,7 @@ package struct GroupActUndo {
             var offset: CommittedOffset?
             if case .offset(let saved) = position {
                 offset = saved.returning(to: partition.id.topic, at: time)
-                if shard.offsets.committedOffset(of: group, at: partition) == nil {
+                if shard.offsets.table.committedOffset(of: group, at: partition) == nil {
                     growth += OffsetTable.byteCount(of: saved, in: partition.topic)
                 }
             }

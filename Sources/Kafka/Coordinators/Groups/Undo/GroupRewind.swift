@@ -237,11 +237,10 @@ package struct GroupRewind {
             target = committed
         }
         if let deletion {
-            let last = slot.entries.map(\.position).max() ?? 0
-            let entry = OffsetTable.Entry(offset: target, position: Offset(last.rawValue &+ 1))
-            let action = KeptOffsetChange.Action.offset(
-                partition: key.id.index,
-                entry,
+            let action = KeptOffsetChange.Action.replacing(
+                slot,
+                of: key.id.index,
+                with: target,
                 act: deletion
             )
             change.records.append(

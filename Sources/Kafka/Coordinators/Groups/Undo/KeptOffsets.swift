@@ -18,9 +18,7 @@ final class KeptOffsets {
 
     private unowned let context: GroupContext
     private unowned let live: OffsetStore
-    /// Its topics are named by ``name(of:)``.
-    private var table = OffsetTable()
-    private var statuses: [KafkaUUID: Status] = [:]
+    private var stored = KeptOffsetTable()
     private let charge: MemoryCharge
 
     init(_ context: GroupContext, live: OffsetStore) {
@@ -29,7 +27,8 @@ final class KeptOffsets {
         charge = MemoryCharge(to: context.settings.savedShare)
     }
 
-    private static func name(of id: KafkaUUID) -> String { "\(id.high).\(id.low)" }
+    private var table: OffsetTable { stored.table }
+    private var statuses: [KafkaUUID: Status] { stored.statuses }
 
     var byteCount: Int { charge.bytes }
 
@@ -41,39 +40,12 @@ final class KeptOffsets {
     // MARK: The log
 
     func replay(_ change: KeptOffsetChange) {
-        defer { charge.bytes = table.byteCount }
-        let (group, id, own) = (change.group, change.topicID, Self.name(of: change.topicID))
-        switch change.action {
-        case .keep(let name, let act):
-            noteKept(id, under: act)
-            let slots = live.change(group) { $0.extract(name, of: group) { $0.belongs(to: id) } }
-            table.merge(slots, into: own, of: group)
-        case .restore(let name):
-            let slots = table.extract(own, of: group) { _ in true }
-            live.change(group) {
-                // The offsets of a topic that had the name meanwhile are later in the log, and
-                // would override these.
-                _ = $0.extract(name, of: group) { !$0.belongs(to: id) }
-                $0.merge(slots, into: name, of: group)
-            }
-        case .offset(let partition, let entry, let act):
-            noteKept(id, under: act)
-            table.commit(entry, at: .init(group: group, topic: own, partition: partition))
-        case .status(let status):
-            // The topic may have been deleted again while this record was in flight.
-            guard status.act >= statuses[id]?.act ?? .min else { return }
-            statuses[id] = status.stage == .ended ? nil : status
-            guard status.stage == .lost || status.stage == .ended else { return }
-            for group in groups(in: id) { _ = table.extract(own, of: group) { _ in true } }
-        }
-    }
-
-    private func noteKept(_ id: KafkaUUID, under act: Int64) {
-        if act > statuses[id]?.act ?? .min { statuses[id] = Status(act: act, stage: .kept) }
+        live.change(change.group) { stored.replay(change, live: &$0) }
+        charge.bytes = table.byteCount
     }
 
     func replay(_ marker: TransactionMarker) {
-        if !table.end(marker).isEmpty { charge.bytes = table.byteCount }
+        if stored.end(marker) { charge.bytes = table.byteCount }
     }
 
     /// Pending offsets are left out, like those of ``OffsetStore``.
@@ -90,10 +62,7 @@ final class KeptOffsets {
     // MARK: Queries
 
     /// Sorted.
-    func groups(in id: KafkaUUID) -> [String] {
-        let name = Self.name(of: id)
-        return table.groups.filter { $1[name] != nil }.keys.sorted()
-    }
+    func groups(in id: KafkaUUID) -> [String] { stored.groups(in: id) }
 
     /// Without those whose id a share group has taken, which cannot have offsets.
     func returningGroups(in id: KafkaUUID) -> [String] {
@@ -103,7 +72,7 @@ final class KeptOffsets {
     }
 
     func slots(of group: String, in id: KafkaUUID) -> [Int32: OffsetTable.Slot] {
-        table.groups[group]?[Self.name(of: id)] ?? [:]
+        stored.slots(of: group, in: id)
     }
 
     /// The committed ones, by ascending partition.
@@ -234,7 +203,7 @@ final class KeptOffsets {
         }
         var (records, left): ([CoordinatorRecord], Int) = ([], bytes)
         for (id, status) in statuses.sorted(by: { $0.value.act < $1.value.act }) where left > 0 {
-            guard let size = sizes[Self.name(of: id)] else { continue }
+            guard let size = sizes[KeptOffsetTable.name(of: id)] else { continue }
             left -= size
             records.append(Self.record(Status(act: status.act, stage: .lost), of: id))
         }

@@ -127,6 +127,21 @@ extension PositionAct {
         return parts.map { CoordinatorRecord(key: key, value: layout.encode($0)) }
     }
 
+    /// The act after this record of it; `old` is the act before, and `offsets` are those at the record.
+    func adding(to old: PositionAct?, offsets: OffsetTable) -> PositionAct {
+        var act = self
+        act.positions = old?.positions ?? [:]
+        for (partition, position) in positions {
+            if position != .current {
+                act.positions[partition] = position
+            } else if act.positions[partition] == nil {
+                act.positions[partition] =
+                    offsets.committedOffset(of: group, at: partition).map { .offset($0) } ?? .absent
+            }
+        }
+        return act
+    }
+
     /// Reads a record whose key, after its type, is in `key`; a tombstone has no act.
     static func decode(
         key: inout ByteReader,

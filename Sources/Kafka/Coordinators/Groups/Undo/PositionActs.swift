@@ -41,24 +41,15 @@ final class PositionActs {
         _ part: PositionAct?,
         number: Int64,
         of group: String,
-        current: (PositionAct.PartitionKey) -> CommittedOffset?
+        offsets: OffsetTable
     ) {
         lastNumber = max(lastNumber, number)
         var acts = self[group]
         let old = acts.firstIndex { $0.number == number }.map { acts.remove(at: $0) }
-        if var act = part {
-            var positions = old?.positions ?? [:]
-            for (partition, position) in act.positions {
-                if position != .current {
-                    positions[partition] = position
-                } else if positions[partition] == nil {
-                    positions[partition] = current(partition).map { .offset($0) } ?? .absent
-                }
-            }
-            act.positions = positions
+        if let act = part?.adding(to: old, offsets: offsets) {
             acts.insert(act, at: acts.firstIndex { $0.number > number } ?? acts.count)
             charge.bytes += act.byteCount
-            recordCount += positions.count
+            recordCount += act.positions.count
         }
         charge.bytes -= old?.byteCount ?? 0
         recordCount -= old?.positions.count ?? 0

@@ -28,7 +28,7 @@ final class PositionHistory {
     // MARK: The log
 
     func replay(_ act: PositionAct?, number: Int64, of group: String) {
-        acts.replay(act, number: number, of: group) { offsets.committedOffset(of: group, at: $0) }
+        acts.replay(act, number: number, of: group, offsets: offsets.table)
     }
 
     var recordCount: Int { acts.recordCount + kept.recordCount + overtaken.recordCount }
