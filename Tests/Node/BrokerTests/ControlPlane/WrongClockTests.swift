@@ -113,18 +113,24 @@ import Testing
         try cluster.wait("all expire", seconds: 70) { try cluster.starts() == [5, 5, 5] }
     }
 
-    @Test func `a trusted time that cannot be read or stored is reported`() async throws {
+    @Test func `a trusted time that cannot be read or stored is reported, and stored later`()
+        async throws
+    {
         let result = await #expect(processExitsWith: .success, observing: [\.standardErrorContent])
         {
             let cluster = try NodeCluster(1, seed: 1) { $0.cluster = nil }
             let state = try unwrap(cluster.machine(1).node).admin.cluster
             Logger.configure(level: .warning, format: .text)
-            cluster.machine(1).disk.failure = { _, path in
-                path.hasPrefix("/data/clock") ? .inputOutput : nil
-            }
+            let disk = cluster.machine(1).disk
+            let old = disk.contents("/data/clock")
+            disk.failure = { _, path in path.hasPrefix("/data/clock") ? .inputOutput : nil }
             let keeper = ClockKeeper(state, worker: state.dataDisk.coldReader)
             try cluster.perform { _ in await keeper.start() }
             _ = cluster.simulation.run(for: .seconds(3))
+            try #require(disk.contents("/data/clock") == old)
+            disk.failure = nil
+            _ = cluster.simulation.run(for: .seconds(2))
+            try #require(disk.contents("/data/clock") != old)
             withExtendedLifetime(keeper) {}
         }
         let text = String(decoding: try unwrap(result).standardErrorContent, as: UTF8.self)
