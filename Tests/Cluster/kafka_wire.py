@@ -14,7 +14,7 @@ import record_batches
 PRODUCE, PRODUCE_VERSION = 0, 8
 FETCH, FETCH_VERSION = 1, 11
 METADATA, METADATA_VERSION = 3, 7
-NONE, OFFSET_OUT_OF_RANGE, NOT_LEADER_OR_FOLLOWER, OFFSET_NOT_AVAILABLE = 0, 1, 6, 78
+NONE, OFFSET_OUT_OF_RANGE, NOT_LEADER_OR_FOLLOWER = 0, 1, 6
 # How long leadership may take to be handed over.
 HANDOVER_SECONDS = 10
 CLIENT = b"replica-reader"
@@ -172,6 +172,8 @@ class ReplicaReader:
     def watermarks(self, topic, partition):
         """Log start and high watermark, as this node knows them; and the error."""
         fetched = self.fetch(topic, partition, 0, max_bytes=1)
+        if fetched.low > 0:
+            fetched = self.fetch(topic, partition, fetched.low, max_bytes=1)
         return fetched.error, fetched.low, fetched.high
 
     def served(self, topic, partition, offset):
@@ -180,15 +182,16 @@ class ReplicaReader:
         pause = threading.Event()
         while True:
             fetched = self.fetch(topic, partition, offset)
-            if fetched.error != NOT_LEADER_OR_FOLLOWER or time.monotonic() > deadline:
+            # A follower leaves it to the leader to say that an offset is gone.
+            in_handover = fetched.error == NOT_LEADER_OR_FOLLOWER and fetched.low <= offset
+            if not in_handover or time.monotonic() > deadline:
                 return fetched
             pause.wait(0.005)
 
     def read_all(self, topic, partition, offset=0):
         """Low and high watermark and every whole batch between them, as raw bytes."""
         fetched = self.served(topic, partition, offset)
-        # A follower leaves it to the leader to say that an offset is gone.
-        if fetched.error in (OFFSET_OUT_OF_RANGE, OFFSET_NOT_AVAILABLE):
+        if fetched.low > offset:
             offset = fetched.low
             fetched = self.served(topic, partition, offset)
         if fetched.error != NONE:

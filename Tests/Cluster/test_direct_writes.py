@@ -166,23 +166,10 @@ def wait_for(writers):
         assert len(writer.acknowledged) >= writer.goal
 
 
-def wait_equal(cluster, topic, partition, start):
-    """Until all replicas have the same high watermark; none answers for a deleted offset."""
-
-    def is_equal():
-        fetched = []
-        for node in cluster.nodes:
-            with node.reader() as reader:
-                fetched.append(reader.fetch(topic, partition, start, max_bytes=1))
-        return all(not one.error and one.high == fetched[0].high for one in fetched)
-
-    eventually(is_equal, f"the replicas of {topic}-{partition} are level", 60)
-
-
 def assert_replicas_hold(cluster, topic, writers, start):
+    cluster.wait_equal(topic, PARTITIONS)
     for partition in range(PARTITIONS):
         first = start if partition == 0 else 0
-        wait_equal(cluster, topic, partition, first)
         logs = []
         for node in cluster.nodes:
             with node.reader() as reader:

@@ -141,6 +141,10 @@ def test_a_follower_sends_a_consumer_to_the_leader_for_what_it_lacks(racks, hist
         assert reader.fetch(topic, 0, 5, rack=rack(near)).preferred == -1
         # Without a rack it has come by old metadata, and must refresh that.
         assert reader.fetch(topic, 0, 2).error == NOT_LEADER_OR_FOLLOWER
+    (end,) = racks.wait_equal(topic, 1)
+    for node in racks.nodes:
+        with node.reader() as reader:
+            assert reader.read_all(topic, 0)[:2] == (5, end)
 
 
 def test_replicas_are_spread_over_racks(cluster_factory, history, topic):
