@@ -380,10 +380,14 @@ class Cluster:
         return clean
 
     def crashes(self):
-        """What nodes wrote that no node may write."""
+        """What nodes wrote that no node may write, and the nodes that a fatal signal ended."""
         bad = re.compile(r"(?m)^.*(Fatal error|Precondition failed|AddressSanitizer|Stack dump).*")
-        return [f"{node}: {match.group(0)}" for node in self.nodes
-                for match in bad.finditer(node.log(whole=True))]
+        written = [f"{node}: {match.group(0)}" for node in self.nodes
+                   for match in bad.finditer(node.log(whole=True))]
+        # A C library may abort without a word in the log.
+        return written + [f"{node} ended by {fatal.name}" for node in self.nodes
+                          for fatal in (signal.SIGABRT, signal.SIGSEGV, signal.SIGBUS)
+                          if node.process and node.process.poll() == -fatal]
 
     # Who leads, as clients are told
 

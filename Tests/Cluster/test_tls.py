@@ -29,6 +29,8 @@ SETTINGS_FRAME = 4
 # sent then. What begins no frame is not answered; the connection just ends.
 FRAMES, CALLS = ((), b"no frame"), (("h2",), PREFACE)
 SPOKEN = {"framed": [FRAMES, CALLS], "grpc": [CALLS]}
+UNUSABLE = ("cert.pem", ""), ("key.pem", ""), ("cert.pem", "no certificate")
+KEPT = "the old ones stay in force"
 
 
 def query(channel, node=0, seconds=30):
@@ -102,6 +104,9 @@ def refused(node, context, sent=PREFACE):
     """Whether it is told so, or cut off; gRPC does not say why."""
     try:
         exchange(node, context, sent)
+    except ConnectionRefusedError:
+        # A node that does not listen has judged no certificate.
+        raise
     except (ssl.SSLError, ConnectionError):
         return True
     return False
@@ -252,17 +257,23 @@ def test_changed_certificates_are_used_without_a_restart(secured, authority, tra
     node.start(*options(node)).wait_ready()
     cluster.wait_healthy()
     load.wait_acknowledged(sized(STEP, full=30))
-    # Files that cannot be used change nothing for frames; gRPC lets nobody new in meanwhile.
-    (node.directory / "tls/cert.pem").write_text("no certificate")
-    for caller, greeting in new:
-        if greeting is PREFACE:
-            eventually(lambda: refused(node, caller), "gRPC has nothing to show")
-        else:
-            exchange(node, caller, greeting)
+    # Unusable files change nothing. A file is empty for a moment whenever it is overwritten.
+    working = {node: (node.directory / "tls/cert.pem").read_text() for node in cluster.nodes}
+    logged = {node: node.log().count(KEPT) for node in cluster.nodes}
+    for node, (name, text) in zip(cluster.nodes, UNUSABLE):
+        (node.directory / "tls" / name).write_text(text)
+    for node in cluster.nodes:
+        eventually(lambda: node.lives() and node.log().count(KEPT) > logged[node], "it is logged")
     load.wait_acknowledged(sized(STEP, full=30))
-    successor.install(node)
-    for caller, greeting in new:
-        eventually(lambda: exchange(node, caller, greeting), "it is mended")
+    for node in cluster.nodes:
+        for caller, greeting in new:
+            assert exchange(node, caller, greeting)[1].split() == working[node].split()
+        successor.install(node)
+    for node in cluster.nodes:
+        installed = (node.directory / "tls/cert.pem").read_text().split()
+        for caller, greeting in new:
+            eventually(lambda: exchange(node, caller, greeting)[1].split() == installed,
+                       "the repaired files are in force")
     load.wait_acknowledged(sized(STEP, full=30))
     load.finish()
     verify(cluster, topic, 3)

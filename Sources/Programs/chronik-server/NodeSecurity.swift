@@ -52,7 +52,6 @@ struct NodeSecurity {
     ) throws -> NodeTLS {
         try NodeTLS(
             listener.flatMap { listeners?[$0] } ?? stores,
-            areOfListener: listener != nil,
             hosts: hosts,
             checking: check,
             fileSystem: platform.files,

@@ -11,8 +11,6 @@ final class Identity {
     let key: OpaquePointer
     /// The key's certificate, followed by each certificate's issuer.
     private(set) var chain: [Certificate] = []
-    /// Whether the files are PEM with the key's certificate first, as other libraries need them.
-    private(set) var isPlainPEM = false
 
     deinit { EVP_PKEY_free(key) }
 
@@ -36,15 +34,14 @@ final class Identity {
                     + "nor of another (\(ErrorQueue.take().text))"
             )
         }
-        isPlainPEM = own === all[0] && !KeyStore.isBinary(contents.certificate)
         chain = [own]
         for index in 0..<Self.maxChainLength where index < chain.count {
             let issuers = all.filter(chain[index].isIssued(by:))
             append(issuers.sorted { $0.validUntil > $1.validUntil })
         }
-        // A file in this form is meant as a chain, so that a gap in it is reported. A key store
-        // may hold any other certificates.
-        if isPlainPEM { append(all) }
+        // A PEM file that begins with the key's certificate is meant as a chain, so that a gap in
+        // it is reported. A key store may hold any other certificates.
+        if own === all[0], !KeyStore.isBinary(contents.certificate) { append(all) }
         ErrorQueue.clear()
     }
 

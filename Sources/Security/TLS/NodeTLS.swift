@@ -13,9 +13,7 @@ import Synchronization
 /// share an identity.
 package final class NodeTLS: HostCheckingStage {
     let store: CredentialStore
-    /// The same credentials for gRPC.
-    package let pemFiles: CredentialFiles
-    private let export: PEMExport?
+    private let export: PEMExport
     private let hosts: Mutex<[ReplicaID: String]>
 
     /// Reads the files synchronously; `worker` detects later changes.
@@ -23,7 +21,6 @@ package final class NodeTLS: HostCheckingStage {
     /// The stores of a listener may be replaced by others, in any format.
     package init(
         _ stores: KeyStoreOptions,
-        areOfListener: Bool = false,
         hosts: [ReplicaID: String],
         checking check: NodeCertificateCheck,
         fileSystem: FileSystem,
@@ -31,19 +28,12 @@ package final class NodeTLS: HostCheckingStage {
         clock: any Clock
     ) throws(TLSError) {
         store = try CredentialStore(.node(stores, check), fileSystem, worker: worker, clock: clock)
-        if !areOfListener, store.latest.identity?.isPlainPEM == true,
-            let certificate = stores.certificateFile, let key = stores.keyFile,
-            let authority = stores.authorityFile
-        {
-            export = nil
-            pemFiles = CredentialFiles(certificate: certificate, key: key, authority: authority)
-        } else {
-            let export = try PEMExport(store)
-            self.export = export
-            pemFiles = export.files
-        }
+        export = try PEMExport(store)
         self.hosts = Mutex(hosts)
     }
+
+    /// The same credentials for gRPC.
+    package var pemFiles: CredentialFiles { export.files }
 
     /// Replaces the hosts at which the nodes are reached.
     package func setHosts(_ hosts: [ReplicaID: String]) { self.hosts.withLock { $0 = hosts } }

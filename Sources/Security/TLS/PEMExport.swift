@@ -4,7 +4,8 @@ import Platform
 
 /// A node's credentials as PEM files for gRPC, which reads nothing else.
 ///
-/// The files exist only in memory, so that a decrypted key reaches no disk.
+/// gRPC never gets the operator's own files, because it aborts the process when it reads an empty
+/// certificate or key. These exist only in memory, so that a decrypted key reaches no disk.
 final class PEMExport: Sendable {
     private let store: CredentialStore
     private let identity: MemoryFile
