@@ -83,6 +83,11 @@ def host_of(node):
     return node.raft_address.split(":")[0]
 
 
+def installed_on(node):
+    """The certificate in the node's file, split so that line ends do not matter."""
+    return (node.directory / "tls/cert.pem").read_text().split()
+
+
 def options(node):
     settings = []
     for setting, name in (("cert", "cert.pem"), ("key", "key.pem"), ("ca", "ca.pem")):
@@ -235,14 +240,13 @@ def test_changed_certificates_are_used_without_a_restart(secured, authority, tra
     old = [(authority.caller(protocols), greeting) for protocols, greeting in SPOKEN[transport]]
     for node in cluster.nodes:
         for caller, greeting in old:
-            shown = (node.directory / "tls/cert.pem").read_text()
-            assert exchange(node, caller, greeting)[1].split() == shown.split()
+            assert exchange(node, caller, greeting)[1].split() == installed_on(node)
     successor = Authority(tmp_path / "successor", "their next authority")
     for node in cluster.nodes:
         successor.install(node)
     new = [(successor.caller(protocols), greeting) for protocols, greeting in SPOKEN[transport]]
     for node in cluster.nodes:
-        installed = (node.directory / "tls/cert.pem").read_text().split()
+        installed = installed_on(node)
         for (stale, greeting), (caller, _) in zip(old, new):
             # gRPC refuses everybody for a second if it reads the new certificate with the old key.
             eventually(lambda: exchange(node, caller, greeting)[1].split() == installed,
@@ -258,7 +262,7 @@ def test_changed_certificates_are_used_without_a_restart(secured, authority, tra
     cluster.wait_healthy()
     load.wait_acknowledged(sized(STEP, full=30))
     # Unusable files change nothing. A file is empty for a moment whenever it is overwritten.
-    working = {node: (node.directory / "tls/cert.pem").read_text() for node in cluster.nodes}
+    working = {node: installed_on(node) for node in cluster.nodes}
     logged = {node: node.log().count(KEPT) for node in cluster.nodes}
     for node, (name, text) in zip(cluster.nodes, UNUSABLE):
         (node.directory / "tls" / name).write_text(text)
@@ -267,10 +271,10 @@ def test_changed_certificates_are_used_without_a_restart(secured, authority, tra
     load.wait_acknowledged(sized(STEP, full=30))
     for node in cluster.nodes:
         for caller, greeting in new:
-            assert exchange(node, caller, greeting)[1].split() == working[node].split()
+            assert exchange(node, caller, greeting)[1].split() == working[node]
         successor.install(node)
     for node in cluster.nodes:
-        installed = (node.directory / "tls/cert.pem").read_text().split()
+        installed = installed_on(node)
         for caller, greeting in new:
             eventually(lambda: exchange(node, caller, greeting)[1].split() == installed,
                        "the repaired files are in force")
