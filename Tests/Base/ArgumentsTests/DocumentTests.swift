@@ -1,22 +1,23 @@
+import TestSupport
 import Testing
 
-@Suite struct `Generated documents` {
+struct `Generated documents` {
     @Test func `a manual page does not take text for a request`() throws {
         let page = try Sample.text("--generate man")
-        #expect(page.hasPrefix(#".TH TOOL 1 "" "tool 1.2.3""#))
-        #expect(page.contains("\n\\&.begins with a dot\n"))
-        #expect(page.contains(".nf\n    tool topic create a\n.fi\n"))
+        expectTrue(page.hasPrefix(#".TH TOOL 1 "" "tool 1.2.3""#))
+        expectTrue(page.contains("\n\\&.begins with a dot\n"))
+        expectTrue(page.contains(".nf\n    tool topic create a\n.fi\n"))
     }
 
     @Test func `a bar does not end a cell of the reference`() throws {
-        #expect(
+        expectTrue(
             try Sample.text("--generate markdown").contains(#"| `--mode fast\|safe` | The mode. |"#)
         )
     }
 
     @Test(arguments: [("zsh", #"it'\''s"#), ("fish", #"it\'s"#)])
     func `a quote in a help text is escaped for its shell`(shell: String, quoted: String) throws {
-        #expect(try Sample.text("--generate \(shell)").contains(quoted))
+        expectTrue(try Sample.text("--generate \(shell)").contains(quoted))
     }
 
     @Test func `an unknown kind is refused`() {

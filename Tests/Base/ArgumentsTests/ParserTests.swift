@@ -52,7 +52,7 @@ enum Sample {
     }
 }
 
-@Suite struct `Reading a command line` {
+struct `Reading a command line` {
     @Test(arguments: [
         "topic create a -p 3", "topic create --partitions=3 a", "--partitions 3 topic create a",
         "topic -p=3 create a", "topic create a -p 1 -p 3",
@@ -60,7 +60,7 @@ enum Sample {
     func `an option may stand anywhere, and the last wins`(line: String) throws {
         let parsed = try Sample.parse(line)
         expectEqual(parsed.command, ["topic", "create"])
-        #expect(parsed[Sample.name] == "a" && parsed[Sample.partitions] == 3)
+        expectTrue(parsed[Sample.name] == "a" && parsed[Sample.partitions] == 3)
     }
 
     @Test func `a value may be the name of a command`() throws {
@@ -101,8 +101,8 @@ enum Sample {
 
     @Test func `help and version are given despite errors`() throws {
         let help = try Sample.text("topic create --nonsense -h")
-        #expect(help.hasPrefix("Usage: tool topic create TOPIC [N...] [options]\n"))
-        #expect(help.contains("  --partitions, -p N  ") && help.contains("  --brokers "))
+        expectTrue(help.hasPrefix("Usage: tool topic create TOPIC [N...] [options]\n"))
+        expectTrue(help.contains("  --partitions, -p N  ") && help.contains("  --brokers "))
         try expectEqual(Sample.text("-V"), "tool 1.2.3\n")
     }
 }

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Bytes
 
-@Suite struct ByteReaderTests {
+struct ByteReaderTests {
     @Test func `integers are read most significant byte first`() throws {
         var reader = ByteReader(ByteSlice((1...29).map { UInt8($0) }))
         try expectEqual(reader.readInt8(), 0x01)
@@ -92,12 +92,12 @@ import Testing
         expectEqual(slice.array, expected)
         #expect(slice.owner === bytes.owner)
         expectEqual(reader.position, 30)
-        #expect(try reader.readSlice(0).isEmpty)
+        expectTrue(try reader.readSlice(0).isEmpty)
     }
 
     @Test func `an empty slice can be read to its end`() throws {
         var reader = ByteReader(ByteSlice())
-        #expect(try reader.readSlice(0).isEmpty)
+        expectTrue(try reader.readSlice(0).isEmpty)
         try expectEqual(reader.readUTF8(0), "")
         #expect(throws: MalformedBytes.truncated(needed: 1, available: 0)) {
             try reader.readInt8()

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Bytes
 
-@Suite struct ByteRopeTests {
+struct ByteRopeTests {
     private final class OpenFile {}
 
     @Test func `pieces keep their order and their lengths add up`() {
@@ -13,7 +13,7 @@ import Testing
         rope.append(ByteSlice([3]))
         var outer = ByteRope(ByteSlice([0]))
         outer.append(rope)
-        #expect(outer.count == 4 && !outer.isEmpty)
+        expectTrue(outer.count == 4 && !outer.isEmpty)
         expectEqual(outer.pieces.count, 3)
         expectEqual(outer.joined()?.array, [0, 1, 2, 3])
     }
@@ -22,7 +22,7 @@ import Testing
         var rope = ByteRope(ByteSlice())
         rope.append(ByteRope.FileRegion(file: OpenFile(), offset: 9, count: 0))
         rope.append(ByteRope())
-        #expect(rope.pieces.isEmpty && rope.isEmpty)
+        expectTrue(rope.pieces.isEmpty && rope.isEmpty)
         expectEqual(rope.joined()?.isEmpty, true)
     }
 

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Bytes
 
-@Suite struct ByteSliceTests {
+struct ByteSliceTests {
     private let numbers = ByteSlice((0..<100).map { UInt8($0) })
 
     @Test func `a slice of a slice shares its memory`() {
@@ -11,7 +11,7 @@ import Testing
         let inner = part[5..<8]
         expectEqual(inner.array, [15, 16, 17])
         #expect(inner.owner === numbers.owner)
-        #expect(inner[0] == 15 && inner[2] == 17)
+        expectTrue(inner[0] == 15 && inner[2] == 17)
     }
 
     @Test func `an empty slice holds on to nothing`() {
@@ -27,7 +27,7 @@ import Testing
         expectEqual(numbers.prefix(1000), numbers)
         expectEqual(numbers.dropFirst(97).array, [97, 98, 99])
         #expect(numbers.dropFirst(1000).isEmpty)
-        #expect(ByteSlice().prefix(1).isEmpty && ByteSlice().dropFirst(1).isEmpty)
+        expectTrue(ByteSlice().prefix(1).isEmpty && ByteSlice().dropFirst(1).isEmpty)
     }
 
     @Test func `the memory stays allocated as long as any part of it is used`() {
@@ -48,10 +48,10 @@ import Testing
             )
             part = whole[2..<4]
         }
-        #expect(!isGone)
+        expectTrue(!isGone)
         expectEqual(part.count, 2)
         part = ByteSlice()
-        #expect(isGone)
+        expectTrue(isGone)
     }
 
     @Test func `a copy has memory of its own, no larger than it is`() {
@@ -77,7 +77,7 @@ import Testing
             bytes.patchBigEndian(UInt64(0x0102_0304_0506_0708), at: place)
             expectEqual(bytes.loadBigEndian(at: place, as: UInt64.self), 0x0102_0304_0506_0708)
             expectEqual(bytes.loadLittleEndian(at: place, as: UInt64.self), 0x0807_0605_0403_0201)
-            #expect(bytes[place] == 1 && bytes[place + 7] == 8)
+            expectTrue(bytes[place] == 1 && bytes[place + 7] == 8)
         }
         bytes.patchBigEndian(Int16(-2), at: 14)
         expectEqual(bytes.dropFirst(14).array, [0xff, 0xfe])
@@ -99,7 +99,7 @@ import Testing
 }
 
 /// What would read or write foreign memory stops the program, in every build.
-@Suite struct ByteSliceBoundsTests {
+struct ByteSliceBoundsTests {
     @Test func `a range outside the slice stops the program`() async {
         await #expect(processExitsWith: .failure) { _ = ByteSlice([1, 2, 3])[1..<4] }
     }

@@ -1,7 +1,8 @@
 import Bytes
+import TestSupport
 import Testing
 
-@Suite struct ByteWriterLimitTests {
+struct ByteWriterLimitTests {
     @Test(arguments: [64, 1_000, 100_000])
     func `bytes up to the limit are kept whole`(limit: Int) {
         var writer = ByteWriter(capacity: 64, limit: limit)
@@ -9,7 +10,7 @@ import Testing
         for byte in bytes { writer.write(byte) }
         let exceeds = writer.exceedsLimit
         let written = writer.finishContiguous()
-        #expect(!exceeds && written.array == bytes)
+        expectTrue(!exceeds && written.array == bytes)
     }
 
     @Test(arguments: [10, 64, 1_000, 100_000])
@@ -17,14 +18,14 @@ import Testing
         var writer = ByteWriter(capacity: 64, limit: limit)
         for _ in 0...limit { writer.write(UInt8(1)) }
         let exceeds = writer.exceedsLimit
-        #expect(exceeds)
+        expectTrue(exceeds)
     }
 
     @Test func `spliced slices count`() {
         var writer = ByteWriter(capacity: 64, limit: 5_000)
         writer.write(ByteSlice([UInt8](repeating: 1, count: 5_001)))
         let exceeds = writer.exceedsLimit
-        #expect(exceeds)
+        expectTrue(exceeds)
     }
 
     @Test func `what goes past the limit is not kept`() {
@@ -36,6 +37,6 @@ import Testing
             most = max(most, writer.count)
         }
         let exceeds = writer.exceedsLimit
-        #expect(exceeds && most <= 100_000)
+        expectTrue(exceeds && most <= 100_000)
     }
 }

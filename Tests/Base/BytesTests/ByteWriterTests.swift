@@ -3,7 +3,7 @@ import Testing
 
 @testable import Bytes
 
-@Suite struct ByteWriterTests {
+struct ByteWriterTests {
     @Test func `integers are written most significant byte first`() {
         var writer = ByteWriter()
         writer.write(Int8(-2))
@@ -56,7 +56,7 @@ import Testing
             Issue.record("no piece in memory")
             return
         }
-        #expect(second.owner === large.owner && second.start == large.start)
+        expectTrue(second.owner === large.owner && second.start == large.start)
         expectEqual(rope.joined()?.array, [9] + small.array + large.array + [8] + small.array)
     }
 
@@ -114,7 +114,7 @@ import Testing
             return
         }
         expectEqual(front.array, [0, 1, 2, 3])
-        #expect(region.file === owner && region.offset == 5 && region.count == 10)
+        expectTrue(region.file === owner && region.offset == 5 && region.count == 10)
         expectEqual(back.array, [4])
     }
 

@@ -55,7 +55,7 @@ private struct Lease: Equatable, BinaryCodable {
     ])
 }
 
-@Suite struct LayoutTests {
+struct LayoutTests {
     private func expect<Value: Equatable>(
         _ layout: Layout<Value>,
         _ value: Value,

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Bytes
 
-@Suite struct VarintTests {
+struct VarintTests {
     private func bytes(_ body: (inout ByteWriter) -> Void) -> ByteSlice {
         var writer = ByteWriter()
         body(&writer)

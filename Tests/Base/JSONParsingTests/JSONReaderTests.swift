@@ -3,7 +3,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct JSONReaderTests {
+struct JSONReaderTests {
     @Test func `members keep their order, and numbers are rounded down`() throws {
         let value = try JSONReader.parse(#"{"b":[9223372036854775807,-1.5,2e0],"a":[true,null]}"#)
         expectEqual(value.text, #"{"b":[9223372036854775807,-2,2],"a":[true,null]}"#)

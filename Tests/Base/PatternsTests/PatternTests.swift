@@ -2,7 +2,7 @@ import Patterns
 import TestSupport
 import Testing
 
-@Suite struct PatternTests {
+struct PatternTests {
     @Test(arguments: [
         ("orders", "orders", true), ("orders", "orders-eu", false), ("ders", "orders", false),
         ("orders-.*", "orders-eu", true), ("^orders-.*$", "orders-", true),
@@ -16,9 +16,9 @@ import Testing
     }
 
     @Test func `a zero byte ends neither a pattern nor a name`() throws {
-        #expect(try Pattern("a\0b").matchesWhole("a\0b"))
-        #expect(try !Pattern("a\0b").matchesWhole("a"))
-        #expect(try !Pattern("a").matchesWhole("a\0b"))
+        expectTrue(try Pattern("a\0b").matchesWhole("a\0b"))
+        expectTrue(try !Pattern("a\0b").matchesWhole("a"))
+        expectTrue(try !Pattern("a").matchesWhole("a\0b"))
     }
 
     @Test(arguments: ["(", "a)", "[a", "*", "a**", #"(a)\1"#, "(?!a).*", "a{1001}", "\\", "[z-a]"])
@@ -33,7 +33,7 @@ import Testing
 
     @Test func `the length is limited in bytes`() throws {
         let longest = String(repeating: "a", count: Pattern.maxLength)
-        #expect(try Pattern(longest).matchesWhole(longest))
+        expectTrue(try Pattern(longest).matchesWhole(longest))
         #expect(throws: InvalidPattern.tooLong(length: Pattern.maxLength + 1)) {
             try Pattern(longest.dropLast() + "é")
         }
@@ -45,18 +45,18 @@ import Testing
     }
 
     @Test func `a repetition as long as the longest topic name is within the limit`() throws {
-        #expect(try Pattern(".{1,249}").matchesWhole(String(repeating: "a", count: 249)))
+        expectTrue(try Pattern(".{1,249}").matchesWhole(String(repeating: "a", count: 249)))
     }
 
     @Test func `a pattern that would backtrack exponentially returns a result`() throws {
         let pattern = try Pattern("(a*)*(a|aa)+b")
-        #expect(!pattern.matchesWhole(String(repeating: "a", count: 249)))
+        expectTrue(!pattern.matchesWhole(String(repeating: "a", count: 249)))
     }
 
     @Test func `the deepest nesting that fits the length is compiled`() throws {
         let depth = (Pattern.maxLength - 1) / 3
         let text =
             String(repeating: "(", count: depth) + "a" + String(repeating: ")+", count: depth)
-        #expect(try Pattern(text).matchesWhole("aaa"))
+        expectTrue(try Pattern(text).matchesWhole("aaa"))
     }
 }

@@ -50,7 +50,7 @@ import Testing
         await withCheckedContinuation { begun in
             loop.execute { [loop, worker] in
                 loop.executeBlocking(orOn: worker) {
-                    #expect(!loop.isCurrent)
+                    expectTrue(!loop.isCurrent)
                     begun.resume()
                     gate?.wait()
                 }
@@ -62,7 +62,7 @@ import Testing
     private func threadOfLoop() async -> pthread_t {
         await withCheckedContinuation { found in
             loop.execute { [loop] in
-                #expect(loop.isCurrent)
+                expectTrue(loop.isCurrent)
                 found.resume(returning: pthread_self())
             }
         }
@@ -91,7 +91,7 @@ import Testing
     @Test func `while one call blocks, the next is the worker's`() async {
         defer { worker.stop() }
         let gate = Gate()
-        #expect(await begin(gate))
+        expectTrue(await begin(gate))
         await expectEqual(begin(nil), false)
         gate.open()
     }
@@ -119,7 +119,7 @@ import Testing
         defer { worker.stop() }
         let (count, isBusy) = (Box(0), Box(false))
         let step: @Sendable () -> Void = { [loop] in
-            #expect(loop.isCurrent && !isBusy.value)
+            expectTrue(loop.isCurrent && !isBusy.value)
             isBusy.value = true
             sched_yield()
             count.value += 1

@@ -3,7 +3,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct ChecksumTests {
+struct ChecksumTests {
     private func checksum(_ bytes: [UInt8], continuing previous: UInt32 = 0) -> UInt32 {
         bytes.withUnsafeBytes { CRC32C.checksum($0, continuing: previous) }
     }
@@ -61,7 +61,7 @@ import Testing
     }
 }
 
-@Suite struct SeededGeneratorTests {
+struct SeededGeneratorTests {
     @Test func `the same seed draws the same numbers, on every machine`() {
         var generator = SeededGenerator(seed: 1_234_567)
         let drawn = (0..<5).map { _ in generator.next() }
@@ -87,7 +87,7 @@ import Testing
         var generator = SeededGenerator(seed: 2)
         let hits = (0..<10_000).filter { _ in generator.chance(1, in: 4) }.count
         #expect((2_300...2_700).contains(hits))
-        #expect(!generator.chance(0, in: 4) && generator.chance(4, in: 4))
+        expectTrue(!generator.chance(0, in: 4) && generator.chance(4, in: 4))
     }
 
     @Test func `a fork is not disturbed by what its parent draws afterwards`() {

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Platform
 
-@Suite struct `Limits of control groups` {
+struct `Limits of control groups` {
     private static let unified = "30 25 0:26 / /cg rw,nosuid shared:4 - cgroup2 cgroup2 rw\n"
 
     private func read(

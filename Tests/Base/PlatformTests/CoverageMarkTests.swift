@@ -4,7 +4,7 @@ import Synchronization
 import TestSupport
 import Testing
 
-@Suite struct CoverageMarkTests {
+struct CoverageMarkTests {
     @Test func `a watcher is notified of the marks of its own thread`() {
         let watched = CoverageMark("watched")
         let recorder = Mutex<[UInt64]>([])

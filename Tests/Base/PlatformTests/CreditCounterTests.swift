@@ -2,7 +2,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct CreditCounterTests {
+struct CreditCounterTests {
     private static let limit = 1 << 30
     private let counter = CreditCounter(limit: CreditCounterTests.limit)
 
@@ -27,10 +27,10 @@ import Testing
         }
         expectEqual(counter.value, 16_000)
         counter.add(Self.limit - 16_001)
-        #expect(!counter.reaches(Self.limit))
+        expectTrue(!counter.reaches(Self.limit))
         counter.add(1)
-        #expect(counter.reaches(Self.limit))
+        expectTrue(counter.reaches(Self.limit))
         counter.add(-1)
-        #expect(!counter.reaches(Self.limit))
+        expectTrue(!counter.reaches(Self.limit))
     }
 }

@@ -27,7 +27,7 @@ import Testing
             }
         }
         expectEqual(seen.value, Array(0..<1_000))
-        #expect(strangers.value == 0 && !loop.isCurrent)
+        expectTrue(strangers.value == 0 && !loop.isCurrent)
     }
 
     @Test func `hand-overs of many turns run on their destination, in order`() async {
@@ -96,7 +96,7 @@ import Testing
                 done()
             }
         }
-        #expect(!goesOn.value)
+        expectTrue(!goesOn.value)
     }
 
     @Test func `timers fire in the order of their deadlines, never before`() async {
@@ -125,7 +125,7 @@ import Testing
             _ = loop.schedule(after: .milliseconds(2)) { done() }
             timer.cancel()
         }
-        #expect(!fired.value)
+        expectTrue(!fired.value)
     }
 
     @Test func `a timer set for sooner than the alarm moves the alarm`() async {
@@ -194,10 +194,10 @@ import Testing
             waiter.value?.resume()
         }
         await suspend(unless: hasRun.value) {
-            #expect(loop.isCurrent)
+            expectTrue(loop.isCurrent)
             waiter.value = $0
         }
-        #expect(hasRun.value)
+        expectTrue(hasRun.value)
     }
 
     @Test(.timeLimit(.minutes(1)))
@@ -217,7 +217,7 @@ import Testing
             await Task.yield()
             return hasRun.value
         }
-        #expect(seen)
+        expectTrue(seen)
     }
 
     @Test func `an actor of a loop runs there, whoever calls`() async {
@@ -230,7 +230,7 @@ import Testing
             return await group.reduce(into: []) { $0.append($1) }
         }
         expectEqual(results.map(\.0).sorted(), Array(1...200))
-        #expect(results.allSatisfy { $0.1 })
+        expectTrue(results.allSatisfy { $0.1 })
     }
 
     @Test func `loops hand work to one another without losing any`() async {

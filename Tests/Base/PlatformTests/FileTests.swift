@@ -4,7 +4,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct FileTests {
+struct FileTests {
     private let files = Machine.platform.files
 
     private func bytes(_ count: Int, seed: UInt64 = 1) -> [UInt8] {
@@ -39,21 +39,21 @@ import Testing
             let first = try unwrap(file.version())
             try expectEqual(files.size(of: file.path), 10_000)
             try expectEqual(files.open(file.path, .read).version(), first)
-            #expect(file.isCached(5_000..<10_000))
+            expectTrue(file.isCached(5_000..<10_000))
             // Older kernels take the time of a change from a clock that ticks every few milliseconds.
             usleep(20_000)
             try file.truncate(to: 8 << 20)
-            #expect(file.version() != first && !file.isCached(5_000..<8 << 20))
+            expectTrue(file.version() != first && !file.isCached(5_000..<8 << 20))
         }
     }
 
     @Test func `a file knows of its other names and descriptors`() throws {
         try Machine.withDirectory { directory in
             let file = try files.open(directory + "/f", .create)
-            #expect(file.linkCount() == 1 && file.isOnlyHandle())
+            expectTrue(file.linkCount() == 1 && file.isOnlyHandle())
             try files.link(file.path, to: directory + "/g")
             let other = try files.open(directory + "/g", .read)
-            #expect(!file.isOnlyHandle() && other.linkCount() == 2)
+            expectTrue(!file.isOnlyHandle() && other.linkCount() == 2)
         }
     }
 
@@ -72,14 +72,14 @@ import Testing
         try Machine.withDirectory { directory in
             let file = try files.open(directory + "/f", .create)
             try expectEqual(file.size(), 0)
-            #expect(try read(10, of: file, at: 0).isEmpty)
+            expectTrue(try read(10, of: file, at: 0).isEmpty)
             let data = bytes(10_000)
             try write(data, to: file, at: 100)
             try expectEqual(file.size(), 10_100)
             try expectEqual(read(100, of: file, at: 0), [UInt8](repeating: 0, count: 100))
             try expectEqual(read(50, of: file, at: 5_000), Array(data[4_900..<4_950]))
             try expectEqual(read(500, of: file, at: 10_000), Array(data[9_900...]))
-            #expect(try read(5, of: file, at: 20_000).isEmpty)
+            expectTrue(try read(5, of: file, at: 20_000).isEmpty)
             try write([1, 2, 3], to: file, at: 101)
             try expectEqual(read(5, of: file, at: 100), [data[0], 1, 2, 3, data[4]])
             try file.sync()
@@ -139,12 +139,12 @@ import Testing
             let path = directory + "/f"
             expectEqual(reason { _ = try files.open(path, .read) }, .notFound)
             expectEqual(reason { _ = try files.open(path, .readWrite) }, .notFound)
-            #expect(!files.exists(path))
+            expectTrue(!files.exists(path))
             try write([1, 2], to: files.open(path, .create), at: 0)
             try expectEqual(files.open(path, .create).size(), 2)
             try expectEqual(files.open(path, .readWrite).size(), 2)
             try expectEqual(files.open(path, .replace).size(), 0)
-            #expect(files.exists(path))
+            expectTrue(files.exists(path))
         }
     }
 
@@ -165,7 +165,7 @@ import Testing
     @Test func `directories are made with those above them, and again without harm`() throws {
         try Machine.withDirectory { directory in
             for _ in 0..<2 { try files.createDirectory(directory + "/x/y/z") }
-            #expect(files.exists(directory + "/x/y/z"))
+            expectTrue(files.exists(directory + "/x/y/z"))
             try files.syncDirectory(directory + "/x")
             _ = try files.open(directory + "/file", .create)
             #expect(reason { try files.createDirectory(directory + "/file/x") } != nil)
@@ -192,7 +192,7 @@ import Testing
             _ = try files.open(directory + "/x/y/f", .create)
             #expect(reason { try files.remove(directory + "/x") } != nil)
             try files.removeTree(directory + "/x")
-            #expect(!files.exists(directory + "/x"))
+            expectTrue(!files.exists(directory + "/x"))
             try files.removeTree(directory + "/x")
             expectEqual(reason { try files.remove(directory + "/x") }, .notFound)
         }
@@ -201,10 +201,10 @@ import Testing
     @Test func `a file is missing only if the system says so`() throws {
         try Machine.withDirectory { directory in
             _ = try files.open(directory + "/f", .create)
-            #expect(!files.exists(directory + "/g") && !files.exists(directory + "/f/g"))
+            expectTrue(!files.exists(directory + "/g") && !files.exists(directory + "/f/g"))
             let circle = directory + "/circle"
             try #require(symlink(circle, circle) == 0)
-            #expect(files.exists(circle + "/g"))
+            expectTrue(files.exists(circle + "/g"))
         }
     }
 
@@ -226,7 +226,7 @@ import Testing
             expectEqual(reason { _ = try files.readAll(path, limit: 4) }, .tooLarge)
             try expectEqual(files.list(directory), ["f"])
             try files.replaceAtomically(path, with: ByteSlice())
-            #expect(try files.readAll(path, limit: 0).isEmpty)
+            expectTrue(try files.readAll(path, limit: 0).isEmpty)
         }
     }
 
@@ -258,7 +258,7 @@ import Testing
     ) {
         let error = FileError(errno: code, operation: "write", path: "/x/y")
         expectEqual(error.reason, reason)
-        #expect("\(error)".hasPrefix("write /x/y: "))
+        expectTrue("\(error)".hasPrefix("write /x/y: "))
         #expect("\(error)".count > "write /x/y: ".count)
     }
 
@@ -271,7 +271,7 @@ import Testing
     }
 
     @Test func `an existing disk has free space`() throws {
-        #expect(try files.availableBytes("/var/tmp") > 0)
+        expectTrue(try files.availableBytes("/var/tmp") > 0)
         expectEqual(reason { _ = try files.availableBytes("/no/such/place") }, .notFound)
     }
 

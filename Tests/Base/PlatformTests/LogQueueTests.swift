@@ -57,10 +57,10 @@ private final class Destination: Sendable {
         while destination.attempts.load(ordering: .sequentiallyConsistent) == 0 { sched_yield() }
         for number in 1000..<2000 { queue.append("\(number)") }
         expectEqual(queue.dropped.current, 998)
-        #expect(!queue.flush(nanoseconds: .milliseconds(1)))
+        expectTrue(!queue.flush(nanoseconds: .milliseconds(1)))
 
         destination.isBlocked.store(false, ordering: .sequentiallyConsistent)
-        #expect(queue.flush(nanoseconds: .seconds(3600)))
+        expectTrue(queue.flush(nanoseconds: .seconds(3600)))
         expectEqual(destination.written, ["first", "dropped 998", "1998", "1999"])
     }
 

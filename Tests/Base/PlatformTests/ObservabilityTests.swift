@@ -3,7 +3,7 @@ import Testing
 
 @testable import Platform
 
-@Suite struct MetricsTests {
+struct MetricsTests {
     private let registry = MetricsRegistry()
 
     @Test func `a sum of times that is full goes on from 0`() {
@@ -45,7 +45,7 @@ import Testing
 
     @Test func `a label's value is quoted`() {
         _ = registry.gauge("g", "G.", labels: ["a": "x\"\\\n", "b": ""])
-        #expect(registry.prometheusText().contains(#"g{a="x\"\\\n",b=""} 0"#))
+        expectTrue(registry.prometheusText().contains(#"g{a="x\"\\\n",b=""} 0"#))
     }
 
     @Test func `a histogram counts into buckets that hold all below them`() throws {
@@ -56,12 +56,12 @@ import Testing
         expectEqual(lines[1], "# TYPE latency_seconds histogram")
         expectEqual(lines[2], #"latency_seconds_bucket{p="q",le="2e-06"} 5"#)
         expectEqual(lines[3], #"latency_seconds_bucket{p="q",le="4e-06"} 5"#)
-        #expect(lines.contains(#"latency_seconds_bucket{p="q",le="+Inf"} 7"#))
+        expectTrue(lines.contains(#"latency_seconds_bucket{p="q",le="+Inf"} 7"#))
         expectEqual(lines.last, #"latency_seconds_count{p="q"} 7"#)
         let counts = try lines.filter { $0.contains("_bucket") }.map { line in
             try #require(line.split(separator: " ").last.flatMap { Int($0) })
         }
-        #expect(counts == counts.sorted() && counts.count == 26 && counts[24] == 6)
+        expectTrue(counts == counts.sorted() && counts.count == 26 && counts[24] == 6)
         let sum = try unwrap(lines.first { $0.contains("_sum") }?.split(separator: " ").last)
         #expect(abs((Double(sum) ?? 0) - 60.003005998) < 1e-6)
     }
@@ -75,14 +75,14 @@ import Testing
             #"size_bytes_bucket{le="16"} 6"#, #"size_bytes_bucket{le="+Inf"} 8"#,
             "size_bytes_count 8",
         ]
-        for line in expected { #expect(text.contains(line + "\n"), "\(text)") }
+        for line in expected { expectTrue(text.contains(line + "\n"), "\(text)") }
     }
 
     @Test func `help and labels know only the format's own escapes`() {
         _ = registry.gauge("g", "A \"b\"\\\n\tc.", labels: ["a": "\t\u{1}é\n"])
         let text = registry.prometheusText()
-        #expect(text.hasPrefix("# HELP g A \"b\"\\\\\\n\tc.\n# TYPE g gauge\n"))
-        #expect(text.hasSuffix("g{a=\"\t\u{1}é\\n\"} 0\n"))
+        expectTrue(text.hasPrefix("# HELP g A \"b\"\\\\\\n\tc.\n# TYPE g gauge\n"))
+        expectTrue(text.hasSuffix("g{a=\"\t\u{1}é\\n\"} 0\n"))
     }
 
     @Test func `the same name and labels are one metric`() {
@@ -90,7 +90,7 @@ import Testing
         let second = registry.counter("c_total", "C.", labels: ["a": "1"])
         #expect(first === second)
         registry.remove("c_total", labels: ["a": "2"])
-        #expect(registry.prometheusText().contains("c_total{a=\"1\"} 0\n"))
+        expectTrue(registry.prometheusText().contains("c_total{a=\"1\"} 0\n"))
         registry.remove("c_total", labels: ["a": "1"])
         #expect(registry.prometheusText().isEmpty)
     }
@@ -102,7 +102,7 @@ import Testing
         }
         expectEqual(registry.prometheusText(), "# HELP lag L.\n# TYPE lag gauge\n")
         gauge.set(2)
-        #expect(
+        expectTrue(
             registry.prometheusText().hasSuffix(
                 """
                 lag{topic="t\\"",partition="0"} 0
@@ -119,7 +119,7 @@ import Testing
     ])
     func `numbers are written as the format has them`(_ value: Double, _ text: String) {
         registry.sampled("n", "N.", kind: .gauge) { value }
-        #expect(registry.prometheusText().hasSuffix("\nn \(text)\n"))
+        expectTrue(registry.prometheusText().hasSuffix("\nn \(text)\n"))
     }
 
     @Test func `the process reports its resource usage`() {
@@ -145,11 +145,11 @@ import Testing
             }
         }
         expectEqual(counter.current, 8_000)
-        #expect(registry.prometheusText().contains("h_count 8000"))
+        expectTrue(registry.prometheusText().contains("h_count 8000"))
     }
 }
 
-@Suite struct LogTests {
+struct LogTests {
     private final class HandClock: Clock, @unchecked Sendable {
         // Unchecked: a test runs on one thread.
         var now: Int64 = 0
@@ -207,12 +207,12 @@ import Testing
         }
         let text = String(decoding: try unwrap(result).standardErrorContent, as: UTF8.self)
         let line = #" WARNING test: to a\n2026 ERROR b failed peer=\u{1B}[2K\u{009B}é"#
-        #expect(text.contains(line + "\n"), "\(text)")
+        expectTrue(text.contains(line + "\n"), "\(text)")
     }
 
     @Test func `levels have names`() {
         expectEqual(Logger.Level(name: "warning"), .warning)
         expectNil(Logger.Level(name: "WARNING"))
-        #expect(Logger.Level.trace < .debug && Logger.Level.error > .warning)
+        expectTrue(Logger.Level.trace < .debug && Logger.Level.error > .warning)
     }
 }

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Platform
 
-@Suite struct QueueTests {
+struct QueueTests {
     @Test(arguments: 1...20 as ClosedRange<UInt64>)
     func `what goes in comes out in its order`(seed: UInt64) {
         var generator = SeededGenerator(seed: seed)
@@ -27,7 +27,7 @@ import Testing
     @Test func `the memory of a burst is given back`() {
         var queue = Queue<Int>()
         for value in 0..<10_000 { queue.append(value) }
-        #expect((0..<10_000).allSatisfy { queue.popFirst() == $0 })
+        expectTrue((0..<10_000).allSatisfy { queue.popFirst() == $0 })
         #expect(queue.slots.count <= 256)
     }
 

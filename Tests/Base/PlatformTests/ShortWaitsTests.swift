@@ -3,7 +3,7 @@ import Testing
 
 @testable import Platform
 
-@Suite struct ShortWaitsTests {
+struct ShortWaitsTests {
     private static let limit = ShortWaits.nanoseconds
 
     /// Waits from `start` for `length`; how long the loop looked on before it slept.
@@ -45,10 +45,10 @@ import Testing
         let looks = [100_000, 100_000 + Self.limit, 100_005 + Self.limit].map {
             (now: Int64) in waits.looksAgain(at: now)
         }
-        #expect(looks == [true, false, false] && waits.isWaiting)
+        expectTrue(looks == [true, false, false] && waits.isWaiting)
         waits.ended(at: 100_006 + Self.limit)
-        #expect(!waits.isWaiting)
+        expectTrue(!waits.isWaiting)
         let next = waits.looksAgain(at: 300_000)
-        #expect(!next)
+        expectTrue(!next)
     }
 }

@@ -180,7 +180,7 @@ import Testing
             let message = [UInt8](repeated[..<8_000_000])
             let bytes = ByteSlice(message)
             let written = near.writeNow(bytes)
-            #expect(written > 0 && written < bytes.count, "\(written)")
+            expectTrue(written > 0 && written < bytes.count, "\(written)")
             expectEqual(near.writeNow(bytes), 0)
             async let received = Self.read(message.count, from: far)
             try await near.write(ByteRope(bytes.dropFirst(written)))
@@ -206,7 +206,7 @@ import Testing
             }
             let count = rope.count
             let written = near.writeNow(rope)
-            #expect(written > 0 && (written == count) == (pieces == 3), "\(written)")
+            expectTrue(written > 0 && (written == count) == (pieces == 3), "\(written)")
             async let received = Self.read(count, from: far)
             try await near.write(rope.remainder(after: written))
             try await expectEqual(ByteSlice(received), rope.joined())
@@ -237,7 +237,7 @@ import Testing
             expectEqual(send(plain, "question", 8, 0), 8)
             expectEqual(shutdown(plain, Int32(SHUT_WR)), 0)
             try await expectEqual(Self.read(100, from: socket), Array("question".utf8))
-            #expect(try await Self.read(100, from: socket).isEmpty)
+            expectTrue(try await Self.read(100, from: socket).isEmpty)
             try await socket.write(ByteRope(ByteSlice("result")))
             socket.close()
             var buffer = [UInt8](repeating: 0, count: 100)
@@ -263,10 +263,10 @@ import Testing
                     Machine.loop.execute { turn.resume() }
                 }
             }
-            #expect(!isDone.value)
+            expectTrue(!isDone.value)
             for _ in 0..<32 { try await expectEqual(Self.read(1 << 20, from: far), block) }
             try await writing.value
-            #expect(isDone.value)
+            expectTrue(isDone.value)
             for end in [near, far] { end.close() }
             listener.close()
         }
@@ -339,7 +339,7 @@ import Testing
             let far = try Machine.loop.adopt(try await listener.accept())
             #expect(near?.peer != nil)
             near = nil
-            #expect(try await Self.read(1, from: far).isEmpty)
+            expectTrue(try await Self.read(1, from: far).isEmpty)
             far.close()
             listener.close()
         }

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Platform
 
-@Suite struct StripedCellsTests {
+struct StripedCellsTests {
     @Test func `what many threads count adds up`() async {
         let (counter, histogram) = (Counter(), Histogram(first: 1, bounds: 20))
         await withTaskGroup(of: Void.self) { group in
@@ -19,7 +19,7 @@ import Testing
         }
         expectEqual(counter.current, 48_000)
         let found = histogram.snapshot
-        #expect(found.buckets.allSatisfy { $0.count == 16_000 })
+        expectTrue(found.buckets.allSatisfy { $0.count == 16_000 })
         expectEqual(found.total, 32_000)
         let pair: Int = 1 + (1 << 21)
         let sum = Double(16_000 * pair)

@@ -2,7 +2,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct TimerQueueTests {
+struct TimerQueueTests {
     private func deadlines(_ queue: inout TimerQueue, until now: Int64) -> [Int64] {
         var due: [Int64] = []
         while let timer = queue.popDue(at: now) { due.append(timer.deadline) }

@@ -2,7 +2,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct TransferBufferTests {
+struct TransferBufferTests {
     private final class Borrower {
         let buffer = TransferBuffer()
         var bytes: UnsafeMutableRawBufferPointer {
@@ -17,8 +17,8 @@ import Testing
                 (borrower.bytes[0], borrower.bytes[TransferBuffer.capacity - 1]) = (mark, mark)
             }
             let starts = borrowers.map { Int(bitPattern: $0.buffer.start) }.sorted()
-            #expect(starts.allSatisfy { $0.isMultiple(of: 2 << 20) })
-            #expect(
+            expectTrue(starts.allSatisfy { $0.isMultiple(of: 2 << 20) })
+            expectTrue(
                 zip(starts, starts.dropFirst()).allSatisfy { $1 - $0 >= TransferBuffer.capacity }
             )
             expectEqual(borrowers.map(\.bytes.last), [1, 2, 3])

@@ -2,7 +2,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct UTCTextTests {
+struct UTCTextTests {
     @Test(
         arguments: [
             (0, "1970-01-01T00:00:00", "000"), (951_786_123_007, "2000-02-29T01:02:03", "007"),

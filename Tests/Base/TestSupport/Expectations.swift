@@ -16,6 +16,17 @@ package func expectEqual<Value: Equatable>(
     #expect(actual == expected, comment(), sourceLocation: location(file, line))
 }
 
+/// Like `#expect(condition)`, for conditions of which the macro would show no useful values.
+package func expectTrue(
+    _ condition: Bool,
+    _ comment: @autoclosure () -> Comment? = .none,
+    file: StaticString = #filePath,
+    line: Int = #line
+) {
+    if condition { return }
+    #expect(condition, comment(), sourceLocation: location(file, line))
+}
+
 /// Like `#expect(value == nil)`.
 package func expectNil<Value>(
     _ value: Value?,

@@ -2,7 +2,7 @@ import TestSupport
 import Testing
 
 /// Most other tests could not fail if these functions recorded nothing.
-@Suite struct ExpectationTests {
+struct ExpectationTests {
     /// Fails unless `check` records an issue at the caller's line, whose text has all of `words`.
     private func expectIssue(naming words: [String], line: Int = #line, _ check: () -> Void) {
         withKnownIssue {
@@ -16,6 +16,11 @@ import Testing
     @Test func `different values fail the test, and both are shown`() {
         expectEqual(41, 41)
         expectIssue(naming: ["41", "42", "seed 7"]) { expectEqual(41, 42, "seed 7") }
+    }
+
+    @Test func `a false condition fails the test`() {
+        expectTrue(true)
+        expectIssue(naming: ["seed 7"]) { expectTrue(false, "seed 7") }
     }
 
     @Test func `a value in place of nil fails the test, and is shown`() {

@@ -4,7 +4,7 @@ import Security
 import TestSupport
 import Testing
 
-@Suite struct AclFilterTests {
+struct AclFilterTests {
     private static let (any, match, literal, prefixed): (Int8, Int8, Int8, Int8) = (1, 2, 3, 4)
     private static let alice = Principal(user: "alice")
     private static let acls = [

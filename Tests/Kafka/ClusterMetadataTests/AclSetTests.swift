@@ -6,7 +6,7 @@ import Testing
 
 @testable import ClusterMetadata
 
-@Suite struct AclSetTests {
+struct AclSetTests {
     private let alice = Principal(user: "alice")
     private let everyone = Principal(user: "*")
 
@@ -94,7 +94,7 @@ import Testing
         expectEqual(allowed(acls, "t", to: local), [.read, .write, .describe])
         acls.remove(respelled)
         expectEqual(allowed(acls, "t", to: local), [.write, .describe])
-        #expect(before.count == 3 && before.contains(read) && acls.count == 1)
+        expectTrue(before.count == 3 && before.contains(read) && acls.count == 1)
     }
 
     // KIP-679.
@@ -103,15 +103,17 @@ import Testing
             AclSet(bindings).allows(client(), .write, onAny: .topic)
         }
         let prefix = AclBinding(.allow, everyone, .all, on: .topic, "ab", pattern: .prefixed)
-        #expect(mayWrite(prefix, .init(.deny, alice, .write, on: .topic, "ab")))
-        #expect(
+        expectTrue(mayWrite(prefix, .init(.deny, alice, .write, on: .topic, "ab")))
+        expectTrue(
             mayWrite(prefix, .init(.deny, alice, .write, on: .topic, "abc", pattern: .prefixed))
         )
-        #expect(!mayWrite(prefix, .init(.deny, alice, .write, on: .topic, "a", pattern: .prefixed)))
-        #expect(!mayWrite(prefix, .init(.deny, alice, .all, on: .topic, "*")))
-        #expect(!mayWrite(.init(.allow, alice, host: "10.0.0.2", .write, on: .topic, "t")))
-        #expect(!mayWrite(.init(.allow, alice, .write, on: .transactionalID, "t")))
-        #expect(!mayWrite(.init(.allow, alice, .read, on: .topic, "t")))
+        expectTrue(
+            !mayWrite(prefix, .init(.deny, alice, .write, on: .topic, "a", pattern: .prefixed))
+        )
+        expectTrue(!mayWrite(prefix, .init(.deny, alice, .all, on: .topic, "*")))
+        expectTrue(!mayWrite(.init(.allow, alice, host: "10.0.0.2", .write, on: .topic, "t")))
+        expectTrue(!mayWrite(.init(.allow, alice, .write, on: .transactionalID, "t")))
+        expectTrue(!mayWrite(.init(.allow, alice, .read, on: .topic, "t")))
     }
 
     @Test func `the index agrees with a scan of all bindings through random changes`() {

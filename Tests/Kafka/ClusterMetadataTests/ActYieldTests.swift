@@ -7,7 +7,7 @@ import Testing
 @testable import ClusterMetadata
 
 /// Which acts end early, and what a trial says of that beforehand; the topics are `t1` to `t3`.
-@Suite struct ActYieldTests {
+struct ActYieldTests {
     private var cluster = Cluster(maxPartitions: 4)
 
     init() {

@@ -5,7 +5,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct BrokerTests {
+struct BrokerTests {
     private var cluster = Cluster()
 
     private mutating func register(_ broker: BrokerRegistration) -> MetadataResult {
@@ -15,7 +15,7 @@ import Testing
     @Test mutating func `brokers register, each under an epoch of its own`() {
         expectEqual(cluster.image.brokers.map(\.id), [1, 2, 3])
         expectEqual(cluster.image.brokers.map(\.epoch), [1, 2, 3])
-        #expect(cluster.image.brokers.allSatisfy { $0.isUsable })
+        expectTrue(cluster.image.brokers.allSatisfy { $0.isUsable })
     }
 
     @Test mutating func `a restart from the same disk gets a higher epoch`() {
@@ -44,33 +44,33 @@ import Testing
         let wiped = Cluster.broker(2, disk: 9, run: 1)
         let result = register(wiped)
         expectEqual(result.code, .duplicateBrokerRegistration)
-        #expect(result.text.contains("\(wiped.directoryID)"))
-        #expect(result.text.contains("\(Cluster.broker(2).directoryID)"))
+        expectTrue(result.text.contains("\(wiped.directoryID)"))
+        expectTrue(result.text.contains("\(Cluster.broker(2).directoryID)"))
         expectEqual(cluster.image.broker(2)?.registration, Cluster.broker(2))
     }
 
     @Test mutating func `a second node under an id that is alive is refused, with both named`() {
         let result = register(Cluster.broker(2, disk: 9, host: "other"))
         expectEqual(result.code, .duplicateBrokerRegistration)
-        #expect(result.text.contains("node2:5001") && result.text.contains("other:5001"))
+        expectTrue(result.text.contains("node2:5001") && result.text.contains("other:5001"))
     }
 
     @Test
     mutating func `a copied disk is refused while the original runs, here or under another id`() {
         let elsewhere = register(Cluster.broker(2, run: 1, host: "copy"))
         expectEqual(elsewhere.code, .duplicateBrokerRegistration)
-        #expect(elsewhere.text.contains("copy:5001") && elsewhere.text.contains("node2:5001"))
+        expectTrue(elsewhere.text.contains("copy:5001") && elsewhere.text.contains("node2:5001"))
         var copy = Cluster.broker(4)
         copy.directoryID = Cluster.broker(2).directoryID
         let other = register(copy)
         expectEqual(other.code, .duplicateBrokerRegistration)
-        #expect(other.text.contains("node 4") && other.text.contains("node 2"))
+        expectTrue(other.text.contains("node 4") && other.text.contains("node 2"))
     }
 
     @Test mutating func `a node of another cluster is refused, and both clusters are named`() {
         let result = cluster.run(.registerBroker(Cluster.broker(4), clusterID: "BBBB"))
         expectEqual(result.code, .inconsistentClusterId)
-        #expect(result.text.contains("BBBB") && result.text.contains(Cluster.clusterID))
+        expectTrue(result.text.contains("BBBB") && result.text.contains(Cluster.clusterID))
         expectNil(cluster.image.broker(4))
     }
 
@@ -133,8 +133,8 @@ import Testing
     @Test mutating func `a broker leaves the cluster when it has no replicas`() {
         cluster.create("t", assignments: [[1, 2]])
         cluster.silence(2)
-        #expect(cluster.run(.unregisterBroker(id: 2)).text.contains("1 partitions"))
-        #expect(cluster.run(.unregisterBroker(id: 3)).text.contains("alive at node3:5001"))
+        expectTrue(cluster.run(.unregisterBroker(id: 2)).text.contains("1 partitions"))
+        expectTrue(cluster.run(.unregisterBroker(id: 3)).text.contains("alive at node3:5001"))
         cluster.silence(3)
         expectEqual(cluster.run(.unregisterBroker(id: 3)).code, ErrorCode.none)
         expectEqual(cluster.run(.unregisterBroker(id: 3)).code, .brokerIdNotRegistered)

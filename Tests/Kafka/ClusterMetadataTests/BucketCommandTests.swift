@@ -7,7 +7,7 @@ import Security
 import TestSupport
 import Testing
 
-@Suite struct BucketCommandTests {
+struct BucketCommandTests {
     private static let first = BucketClaim(incarnation: 1, token: Cluster.id(11))
     private static let second = BucketClaim(incarnation: 2, token: Cluster.id(12))
     private static let restore = ClusterRestore(
@@ -58,7 +58,7 @@ import Testing
 
     @Test func `the first claim stays, and none is made below level 2`() {
         var old = Cluster()
-        #expect(refusal(old.run(.bucket(.claim(Self.first)))).contains("needs level 2"))
+        expectTrue(refusal(old.run(.bucket(.claim(Self.first)))).contains("needs level 2"))
         var cluster = cluster()
         for claim in [Self.first, Self.second] { cluster.run(.bucket(.claim(claim))) }
         expectEqual(cluster.image.bucketClaim, Self.first)
@@ -77,7 +77,7 @@ import Testing
         let other = BucketGenerations(written: BucketGeneration(number: 1, token: 4, fence: 4))
         var cluster = cluster()
         let early = cluster.run(.bucket(.replaceGenerations(.init(), with: one)))
-        #expect(refusal(early).contains("needs level 3"))
+        expectTrue(refusal(early).contains("needs level 3"))
         var image = cluster.image
         image.replay(.featureLevel(.level3))
         cluster.log.append(.featureLevel(.level3))
@@ -140,37 +140,37 @@ import Testing
         for stray in strays {
             var used = cluster()
             used.run(.security(.alter(changes: [[stray]], validateOnly: false)))
-            #expect(refusal(used.run(.bucket(Self.steps[0]))).contains("users, ACLs or quotas"))
+            expectTrue(refusal(used.run(.bucket(Self.steps[0]))).contains("users, ACLs or quotas"))
             expectNil(used.image.restore)
         }
         var new = cluster()
         new.run(.security(.bootstrap(user: "root", credentials)))
         new.run(.bucket(Self.steps[0]))
-        #expect(new.image.users.names == ["root"] && new.image.restore != nil)
+        expectTrue(new.image.users.names == ["root"] && new.image.restore != nil)
     }
 
     @Test func `only a new cluster is restored, from one point`() {
         var used = cluster()
         used.create("t")
-        #expect(refusal(used.run(.bucket(Self.steps[0]))).contains("has topics already"))
-        #expect(refusal(used.run(.bucket(Self.steps[2]))).contains("not being restored"))
+        expectTrue(refusal(used.run(.bucket(Self.steps[0]))).contains("has topics already"))
+        expectTrue(refusal(used.run(.bucket(Self.steps[2]))).contains("not being restored"))
         var cluster = cluster()
         cluster.run(.bucket(Self.steps[0]))
         let other = ClusterRestore(point: "1-6", epoch: 1, firstProducerID: 1)
-        #expect(refusal(cluster.run(.bucket(.beginRestore(Self.first, other)))).contains("1-5"))
+        expectTrue(refusal(cluster.run(.bucket(.beginRestore(Self.first, other)))).contains("1-5"))
         let creation = MetadataCommand.Request.createTopics(
             [.init(id: Cluster.id(7), name: "a")],
             validateOnly: false
         )
-        #expect(refusal(cluster.run(creation)).contains("being restored"))
+        expectTrue(refusal(cluster.run(creation)).contains("being restored"))
         let foreign = BucketCommand.restoreConfigs([.removeTopic(id: Cluster.id(1))])
-        #expect(refusal(cluster.run(.bucket(foreign))).contains("not a configuration"))
+        expectTrue(refusal(cluster.run(.bucket(foreign))).contains("not a configuration"))
     }
 
     @Test func `topics beyond the limit of partitions leave nothing decided`() {
         var cluster = cluster(maxPartitions: 2)
         cluster.run(.bucket(Self.steps[0]))
-        #expect(refusal(cluster.run(.bucket(Self.steps[2]))).contains("limit of 2"))
+        expectTrue(refusal(cluster.run(.bucket(Self.steps[2]))).contains("limit of 2"))
         expectEqual(cluster.image.topicCount, 0)
     }
 

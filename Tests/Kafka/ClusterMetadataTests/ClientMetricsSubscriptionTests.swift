@@ -3,7 +3,7 @@ import KafkaProtocol
 import TestSupport
 import Testing
 
-@Suite struct ClientMetricsSubscriptionTests {
+struct ClientMetricsSubscriptionTests {
     private var cluster = Cluster()
 
     init() { raise(to: .level3) }

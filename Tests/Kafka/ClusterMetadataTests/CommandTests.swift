@@ -6,7 +6,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct CommandTests {
+struct CommandTests {
     private static let id = KafkaUUID(high: 1, low: 2)
 
     static let requests: [MetadataCommand.Request] = [

@@ -5,7 +5,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct ConfigurationChangeTests {
+struct ConfigurationChangeTests {
     private typealias Change = MetadataController.ConfigChange
 
     private var controller = MetadataController(
@@ -100,7 +100,7 @@ import Testing
             let changes = [(key: key, change: Change.delete)]
             let ofTopic = try controller.alterTopicConfigs("t", changes, validateOnly: false)
             let ofBrokers = try controller.alterBrokerConfigs(changes, validateOnly: false)
-            #expect(ofTopic.records.isEmpty && ofBrokers.records.isEmpty)
+            expectTrue(ofTopic.records.isEmpty && ofBrokers.records.isEmpty)
         }
     }
 
@@ -165,7 +165,7 @@ import Testing
     }
 }
 
-@Suite struct ConfigurationLookupTests {
+struct ConfigurationLookupTests {
     private func key(_ name: String) throws -> TopicConfigurationKey {
         try #require(TopicConfigurationKey.named(name))
     }
@@ -206,8 +206,8 @@ import Testing
         func effective(_ topic: [String: String]) -> EffectiveTopicConfiguration {
             ConfigurationLookup(topic: topic, dynamicBroker: [:], staticBroker: [:]).effective
         }
-        #expect(!effective([:]).usesLogAppendTime)
-        #expect(effective(["message.timestamp.type": "LogAppendTime"]).usesLogAppendTime)
+        expectTrue(!effective([:]).usesLogAppendTime)
+        expectTrue(effective(["message.timestamp.type": "LogAppendTime"]).usesLogAppendTime)
     }
 
     @Test func `every key is named once, in order, and its default is a value it may have`() throws

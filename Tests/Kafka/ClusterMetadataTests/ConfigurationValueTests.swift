@@ -4,7 +4,7 @@ import TestSupport
 import Testing
 
 /// Values of topic configurations, as Kafka 4.3 parses and prints them.
-@Suite struct ConfigurationValueTests {
+struct ConfigurationValueTests {
     private static let throttled = "follower.replication.throttled.replicas"
 
     private func validated(
@@ -125,13 +125,13 @@ import Testing
         #expect(throws: MetadataError.self) {
             try validated("write.caching", "true", at: .level3)
         }
-        #expect(!effective([:]).cachesWrites)
+        expectTrue(!effective([:]).cachesWrites)
         let cached = ["write.caching": "true"]
         for (key, least) in [("flush.ms", 5000), ("flush.messages", 1_000_000)] {
-            #expect(effective(cached.merging([key: "\(least)"]) { $1 }).cachesWrites)
-            #expect(!effective(cached.merging([key: "\(least - 1)"]) { $1 }).cachesWrites)
+            expectTrue(effective(cached.merging([key: "\(least)"]) { $1 }).cachesWrites)
+            expectTrue(!effective(cached.merging([key: "\(least - 1)"]) { $1 }).cachesWrites)
         }
-        #expect(!effective(cached, broker: ["log.flush.interval.ms": "1"]).cachesWrites)
+        expectTrue(!effective(cached, broker: ["log.flush.interval.ms": "1"]).cachesWrites)
     }
 
     @Test func `the internal segment size wins, and is listed only where it is set`() {

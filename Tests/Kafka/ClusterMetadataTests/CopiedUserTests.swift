@@ -6,7 +6,7 @@ import Testing
 
 @testable import ClusterMetadata
 
-@Suite struct CopiedUserTests {
+struct CopiedUserTests {
     private var cluster = Cluster()
     private let link = ClusterLink(
         id: Cluster.id(100),

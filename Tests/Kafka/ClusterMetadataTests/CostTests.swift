@@ -4,7 +4,7 @@ import Testing
 @testable import ClusterMetadata
 
 /// What a record costs an image that was published, and so is shared, after every change.
-@Suite struct CostTests {
+struct CostTests {
     /// An image of so many topics, and the one that another topic makes of it.
     private func images(topics: Int) -> (before: MetadataImage, after: MetadataImage) {
         var cluster = Cluster()

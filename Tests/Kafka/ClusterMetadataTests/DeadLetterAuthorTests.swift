@@ -8,7 +8,7 @@ import Testing
 @testable import ClusterMetadata
 
 /// Who the metadata holds responsible for a group's dead letters.
-@Suite struct DeadLetterAuthorTests {
+struct DeadLetterAuthorTests {
     private static let target = "errors.deadletterqueue.topic.name"
     private static let copies = "errors.deadletterqueue.copy.record.enable"
 
@@ -103,7 +103,7 @@ import Testing
             MetadataCommand.ConfigAlteration(DeadLetterKeys.requireReadName, .set("true"))
         ]
         let ofOne = cluster.run(.alterEntityConfigs(.broker(1), changes, validateOnly: false))
-        #expect(ofOne != .outcomes([.done]) && !cluster.image.deadLettersRequireRead)
+        expectTrue(ofOne != .outcomes([.done]) && !cluster.image.deadLettersRequireRead)
         for level in [FeatureLevel.level3, .level4] {
             start(at: level)
             cluster.run(.alterBrokerConfigs(changes, validateOnly: false))

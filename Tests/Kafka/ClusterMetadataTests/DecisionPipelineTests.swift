@@ -4,7 +4,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct DecisionPipelineTests {
+struct DecisionPipelineTests {
     private var pipeline = DecisionPipeline(settings: .init(nodeID: 1))
 
     private mutating func create(
@@ -103,17 +103,17 @@ import Testing
     func `nothing is given twice over changes of leadership`(_ seed: UInt64) throws {
         var world = LeadershipWorld(seed: seed)
         for _ in 0..<600 { try world.step() }
-        #expect(world.acknowledgedBlocks > 20 && world.terms > 10)
+        expectTrue(world.acknowledgedBlocks > 20 && world.terms > 10)
         for node in world.nodes.indices { world.catchUp(node) }
         let prints = world.nodes.map(\.committed.fingerprint)
-        #expect(prints[0] == prints[1] && prints[1] == prints[2])
+        expectTrue(prints[0] == prints[1] && prints[1] == prints[2])
         for name in world.acknowledgedTopics {
             #expect(world.nodes[0].committed.topic(name) != nil)
         }
         var groups: Set<UInt64> = []
         for topic in world.nodes[0].committed.sortedTopics {
             for partition in topic.partitions {
-                #expect(groups.insert(partition.groupID).inserted)
+                expectTrue(groups.insert(partition.groupID).inserted)
             }
         }
     }

@@ -8,7 +8,7 @@ import Testing
 
 @testable import ClusterMetadata
 
-@Suite struct DelegationTokenManagerTests {
+struct DelegationTokenManagerTests {
     private static func token(
         _ number: Int,
         of owner: String,
@@ -74,8 +74,8 @@ import Testing
             let command = MetadataCommand(.delegationToken(.setExpiry(token.id, end, now: now)))
             return controller.handle(command, at: time).result == .outcomes([.done])
         }
-        #expect(setExpiry(5, now: 5, at: 5) && setExpiry(5, now: 5, at: 6))
-        #expect(!setExpiry(14, now: 4, at: 7))
+        expectTrue(setExpiry(5, now: 5, at: 5) && setExpiry(5, now: 5, at: 6))
+        expectTrue(!setExpiry(14, now: 4, at: 7))
     }
 
     @Test func `the bootstrap user does not inherit the tokens of its name`() {
@@ -83,7 +83,7 @@ import Testing
         var image = controller(with: tokens).decided
         image.replay(.security(.bootstrapMark(user: "admin", isSuperUser: true)))
         expectEqual(image.delegationTokens.all(), [tokens[1]])
-        #expect(image.hasCredentials)
+        expectTrue(image.hasCredentials)
     }
 
     @Test func `a snapshot has the tokens, and neither a recovery point nor a text has their keys`()
@@ -94,6 +94,6 @@ import Testing
         let snapshot = MetadataRecord.snapshot(of: image, at: .init(offset: 1, term: 1))
         try expectEqual(MetadataImage(log: snapshot).delegationTokens.all(), tokens)
         expectEqual(image.withoutUsers.delegationTokens.count, 0)
-        #expect(!"\(MetadataRecord.delegationToken(.token(tokens[0])))".contains("77"))
+        expectTrue(!"\(MetadataRecord.delegationToken(.token(tokens[0])))".contains("77"))
     }
 }

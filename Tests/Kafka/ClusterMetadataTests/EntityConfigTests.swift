@@ -6,7 +6,7 @@ import TestSupport
 import Testing
 
 /// The configurations of single brokers and of groups, and the throttles that follow from them.
-@Suite struct EntityConfigTests {
+struct EntityConfigTests {
     private static let retention = "log.retention.ms"
     private static let session = "consumer.session.timeout.ms"
     private static let heartbeat = "consumer.heartbeat.interval.ms"
@@ -98,7 +98,7 @@ import Testing
     @Test mutating func `a broker takes valid values, and its values leave with it`() throws {
         let before = cluster.image
         expectNil(alter(.broker(3), [Self.retention: "5"]))
-        #expect(MetadataDelta(from: before, to: cluster.image).brokerConfigsChanged)
+        expectTrue(MetadataDelta(from: before, to: cluster.image).brokerConfigsChanged)
         expectNil(alter(.broker(3), ["log.preallocate": "true"], validateOnly: true))
         // Needs level 3.
         expectEqual(alter(.broker(3), ["num.io.threads": "3"]), .invalidRequest)

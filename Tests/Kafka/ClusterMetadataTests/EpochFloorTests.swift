@@ -5,7 +5,7 @@ import Testing
 
 @testable import ClusterMetadata
 
-@Suite struct EpochFloorTests {
+struct EpochFloorTests {
     private var cluster = Cluster()
 
     private mutating func delete(after epoch: LeaderEpoch, at level: FeatureLevel = .level3) {
@@ -23,7 +23,7 @@ import Testing
         cluster.create("t", number: 3)
         cluster.create("other", number: 4)
         let third = try unwrap(cluster.image.topic("t")).epochFloor
-        #expect(second > 500 && third > second)
+        expectTrue(second > 500 && third > second)
         expectEqual(cluster.image.topic("other")?.epochFloor, 0)
     }
 
@@ -45,7 +45,7 @@ import Testing
         )
         expectEqual(restored.fingerprint, image.fingerprint)
         restored.replay(.topic(id: Cluster.id(3), name: "t"))
-        #expect(try unwrap(restored.topic("t")).epochFloor > 500)
+        expectTrue(try unwrap(restored.topic("t")).epochFloor > 500)
         expectEqual(restored.topic("stays")?.epochFloor, 0)
     }
 }

@@ -8,7 +8,7 @@ import Testing
 @testable import ClusterMetadata
 
 /// When the feature level rises, and whom it keeps out.
-@Suite struct FeatureLevelTests {
+struct FeatureLevelTests {
     private struct Cluster {
         var controller = MetadataController(settings: .init(nodeID: 1), committed: MetadataImage())
         var running: [NodeID: UInt64] = [:]

@@ -6,7 +6,7 @@ import Testing
 @testable import ClusterMetadata
 
 /// The configuration of share groups and streams groups.
-@Suite struct GroupKeyTests {
+struct GroupKeyTests {
     private static let target = "errors.deadletterqueue.topic.name"
     private static let prefix = "errors.deadletterqueue.topic.name.prefix"
 

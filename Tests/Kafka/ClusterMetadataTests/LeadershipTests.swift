@@ -5,7 +5,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct LeadershipTests {
+struct LeadershipTests {
     private var cluster = Cluster()
     private var epoch: LeaderEpoch = 10
 
@@ -118,7 +118,7 @@ import Testing
             partitions.allSatisfy { LeaderBalance.isSettled($0, in: cluster.image) }
         )
         let areUsable = cluster.image.brokers.allSatisfy(\.isUsable)
-        #expect(transfers.isEmpty || !balance.isSettled || !areUsable)
+        expectTrue(transfers.isEmpty || !balance.isSettled || !areUsable)
         return transfers
     }
 
@@ -169,7 +169,7 @@ import Testing
         expectEqual(counts, [0, 0, 30])
         expectEqual(transfers(limit: 4).count, 4)
         expectEqual(settle(limit: 4), 5)
-        #expect(counts.max() ?? 0 <= 11 && counts.min() ?? 0 >= 9)
+        expectTrue(counts.max() ?? 0 <= 11 && counts.min() ?? 0 >= 9)
         #expect(transfers().isEmpty)
     }
 
@@ -205,12 +205,12 @@ import Testing
         #expect(transfers().isEmpty)
         cluster.run(.stopBroker(id: 2, epoch: 2))
         expectEqual(settle(), 1)
-        #expect(counts[1] == 0 && abs(counts[0] - counts[2]) <= 1)
+        expectTrue(counts[1] == 0 && abs(counts[0] - counts[2]) <= 1)
         cluster.run(
             .registerBroker(Cluster.broker(2, run: 1), clusterID: Cluster.clusterID)
         )
         expectEqual(settle(), 1)
-        #expect(counts.allSatisfy { (9...11).contains($0) }, "\(counts)")
+        expectTrue(counts.allSatisfy { (9...11).contains($0) }, "\(counts)")
     }
 
     @Test mutating func `a replica that is behind or on its way is given no leadership`() {

@@ -8,7 +8,7 @@ import Testing
 
 @testable import ClusterMetadata
 
-@Suite struct LinkTests {
+struct LinkTests {
     private static let link = ClusterLink(
         id: Cluster.id(100),
         name: "move",
@@ -86,7 +86,7 @@ import Testing
 
     @Test mutating func `a link needs feature level 3`() {
         cluster = Cluster()
-        #expect(run(.create(Self.link)) == .invalidRequest && cluster.image.links.all.isEmpty)
+        expectTrue(run(.create(Self.link)) == .invalidRequest && cluster.image.links.all.isEmpty)
     }
 
     @Test mutating func `a command that is sent again changes nothing`() {
@@ -109,7 +109,7 @@ import Testing
         throws
     {
         let topic = try unwrap(cluster.image.topic("a"))
-        #expect(topic.isReadOnly && topic.epochFloor > 70)
+        expectTrue(topic.isReadOnly && topic.epochFloor > 70)
         cluster.run(.createPartitions([.init(topic: "a", count: 3)], validateOnly: false))
         expectEqual(cluster.image.topic("a")?.partitions.count, 1)
         run(.addPartitions([.init(topic: "a", count: 3)]))
@@ -131,7 +131,7 @@ import Testing
         #expect(move(1, to: Self.promoted) != nil)
         move(1, to: Self.forced)
         // All or none.
-        #expect(move(2, 1, to: .paused) != nil && state(2) == .mirroring)
+        expectTrue(move(2, 1, to: .paused) != nil && state(2) == .mirroring)
         run(.fail(topicID: Cluster.id(1), reason: "late"))
         expectEqual(state(1), Self.forced)
         expectEqual(cluster.image.topic("a")?.isReadOnly, true)
@@ -154,7 +154,7 @@ import Testing
             move(number, to: Self.promoted)
         }
         expectEqual(cluster.image.links["move"]?.state, .promoted)
-        #expect(run(.delete(id: Self.link.id)) == nil && cluster.image.links.all.isEmpty)
+        expectTrue(run(.delete(id: Self.link.id)) == nil && cluster.image.links.all.isEmpty)
         expectEqual(cluster.image.links.configuration(of: Cluster.id(1))?.state, .promoted)
     }
 
@@ -180,7 +180,7 @@ import Testing
         run(.fail(topicID: Cluster.id(3), reason: "longer"))
         expectNil(rejoin(3, mayMoveAside: true))
         expectNil(run(anew))
-        #expect(
+        expectTrue(
             cluster.image.topic("own")?.id == Cluster.id(4) && cluster.image.removedTopics.isEmpty
         )
         expectEqual(MetadataDelta(from: before, to: cluster.image).vanishedTopics, [Cluster.id(3)])
@@ -190,7 +190,7 @@ import Testing
     {
         run(.raiseProducerIDs(above: 5_000))
         let raised = cluster.image.nextProducerID
-        #expect(raised > 5_000 && cluster.image.links.producerIDFloor == raised)
+        expectTrue(raised > 5_000 && cluster.image.links.producerIDFloor == raised)
         for id in [4, Int64.max - 1, .max, -1] { run(.raiseProducerIDs(above: id)) }
         expectEqual(cluster.image.nextProducerID, raised)
     }
@@ -293,7 +293,7 @@ import Testing
         let saved = try MetadataImage(
             log: MetadataRecord.snapshot(of: cluster.image, at: .init(offset: 1, term: 1))
         )
-        #expect(saved.links.promotions(of: kept) == [cancelled] && saved.links["move"] == kept)
+        expectTrue(saved.links.promotions(of: kept) == [cancelled] && saved.links["move"] == kept)
         expectEqual(saved.links.releases(of: kept).count, 2)
     }
 

@@ -5,7 +5,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct `Draining, removing and recovering brokers` {
+struct `Draining, removing and recovering brokers` {
     private func cluster() -> Cluster {
         var cluster = Cluster(brokers: 1...4)
         let image = try? MetadataImage(log: cluster.log + [.featureLevel(.level2)])
@@ -22,17 +22,17 @@ import Testing
 
     @Test func `nothing is drained below feature level 2`() {
         var cluster = Cluster()
-        #expect(!set(3, .draining, in: &cluster))
+        expectTrue(!set(3, .draining, in: &cluster))
     }
 
     @Test func `a draining broker gets no replica, also after it registers again`() {
         var cluster = cluster()
         cluster.create("old", assignments: [[1, 2, 3]])
-        #expect(set(4, .draining, in: &cluster))
+        expectTrue(set(4, .draining, in: &cluster))
         #expect(cluster.create("named", number: 2, assignments: [[4]])?.code != ErrorCode.none)
         cluster.run(.reassign([.init(topic: "old", partition: 0, replicas: [1, 2, 4])]))
         cluster.create("new", number: 3, partitions: 8)
-        #expect(cluster.image.partitionCount == 9 && cluster.image.loads[4] == nil)
+        expectTrue(cluster.image.partitionCount == 9 && cluster.image.loads[4] == nil)
         var image = cluster.image
         image.replay(.brokerRegistration(Cluster.broker(4, run: 1), epoch: 99))
         expectEqual(image.broker(4)?.status, .draining)
@@ -41,14 +41,14 @@ import Testing
     @Test func `a broker leaves only drained, empty, and with a majority of the rest up`() throws {
         var cluster = cluster()
         cluster.create("t", assignments: [[3]])
-        #expect(!set(4, .leaving, in: &cluster))
-        #expect(set(3, .draining, in: &cluster) && set(4, .draining, in: &cluster))
-        #expect(!set(3, .leaving, in: &cluster))
+        expectTrue(!set(4, .leaving, in: &cluster))
+        expectTrue(set(3, .draining, in: &cluster) && set(4, .draining, in: &cluster))
+        expectTrue(!set(3, .leaving, in: &cluster))
         cluster.silence(1)
         cluster.silence(2)
-        #expect(!set(4, .leaving, in: &cluster))
+        expectTrue(!set(4, .leaving, in: &cluster))
         cluster.unfence(2)
-        #expect(set(4, .leaving, in: &cluster) && !set(4, .active, in: &cluster))
+        expectTrue(set(4, .leaving, in: &cluster) && !set(4, .active, in: &cluster))
         let joint = GroupMembers(voters: [1, 2, 3], outgoing: [1, 2, 3, 4])
         let early = cluster.controller.decide {
             BrokerManager.finishRemovals(members: joint, in: &$0)

@@ -5,7 +5,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct MetadataControllerTests {
+struct MetadataControllerTests {
     private var controller = MetadataController(
         settings: .init(nodeID: 1, defaultPartitions: 3, maxPartitions: 10),
         committed: MetadataImage()
@@ -38,7 +38,7 @@ import Testing
         let first = try create(NewTopic(name: "t"))
         expectEqual(first.partitions.map(\.index), [0, 1, 2])
         expectEqual(first.partitions.map(\.groupID), [1, 2, 3])
-        #expect(first.partitions.allSatisfy { $0.replicas == [1] })
+        expectTrue(first.partitions.allSatisfy { $0.replicas == [1] })
         let second = try create(
             NewTopic(
                 name: "u",
@@ -140,7 +140,7 @@ import Testing
         expectEqual(records, [.removeTopic(id: topic.id)])
         #expect(throws: MetadataError.self) { try controller.deleteTopic(topic) }
         let again = try create(NewTopic(name: "t"))
-        #expect(again.id != topic.id && again.partitions[0].groupID == 4)
+        expectTrue(again.id != topic.id && again.partitions[0].groupID == 4)
     }
 
     /// Nothing else helps where a partition of it is lost.
@@ -197,7 +197,7 @@ import Testing
             assignments: nil,
             validateOnly: true
         )
-        #expect(decision.records.isEmpty && controller.decided.partitionCount == 3)
+        expectTrue(decision.records.isEmpty && controller.decided.partitionCount == 3)
     }
 
     @Test mutating func `the broker's own topics keep their number of partitions`() throws {

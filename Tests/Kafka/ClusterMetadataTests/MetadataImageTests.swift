@@ -4,7 +4,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct MetadataImageTests {
+struct MetadataImageTests {
     private let a = KafkaUUID(high: 1, low: 1)
     private let b = KafkaUUID(high: 2, low: 2)
 
@@ -16,7 +16,7 @@ import Testing
 
     @Test func `an image begins empty`() {
         let image = MetadataImage()
-        #expect(image.topicCount == 0 && image.brokers.isEmpty && image.partitionCount == 0)
+        expectTrue(image.topicCount == 0 && image.brokers.isEmpty && image.partitionCount == 0)
         expectEqual(image.nextGroupID, 1)
         expectEqual(image.nextProducerID, 0)
     }

@@ -5,7 +5,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct MetadataRecordTests {
+struct MetadataRecordTests {
     private static let id = KafkaUUID(high: 0x0123_4567_89ab_cdef, low: 0xfedc_ba98_7654_3210)
 
     static let records: [MetadataRecord] = [

@@ -6,7 +6,7 @@ import TestSupport
 import Testing
 
 /// Records as the version before clusters wrote them into the log of a standalone node, byte by byte.
-@Suite struct OldRecordTests {
+struct OldRecordTests {
     private static let written = [
         "07000000000100096c6f63616c686f73742384ffff",
         "070000000001000a62312e6578616d706c65238400027231",
@@ -39,13 +39,13 @@ import Testing
         let topic = try unwrap(image.topic("orders"))
         expectEqual(topic.id, KafkaUUID(high: 0x0123_4567_89ab_cdef, low: 0xfedc_ba98_7654_3210))
         expectEqual(topic.partitions.map(\.groupID), [1, 2])
-        #expect(topic.partitions.allSatisfy { $0.replicas == [1] })
+        expectTrue(topic.partitions.allSatisfy { $0.replicas == [1] })
         expectEqual(topic.partitions[0].beginning(on: 1), .initialVoter(voters: [1]))
         expectEqual(topic.configs, ["retention.ms": "5"])
         expectEqual(image.brokerConfigs, ["log.retention.ms": "9"])
         expectEqual(image.nextProducerID, 1_000)
         expectEqual(image.nextGroupID, 3)
-        #expect(image.brokers.map(\.host) == ["b1.example"] && image.brokers[0].rack == "r1")
-        #expect(image.brokers[0].isUsable && image.topicCount == 1)
+        expectTrue(image.brokers.map(\.host) == ["b1.example"] && image.brokers[0].rack == "r1")
+        expectTrue(image.brokers[0].isUsable && image.topicCount == 1)
     }
 }

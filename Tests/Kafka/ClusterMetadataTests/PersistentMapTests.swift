@@ -3,7 +3,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct PersistentMapTests {
+struct PersistentMapTests {
     /// Few hashes for many keys, alike in their low bits.
     private struct Awkward: Hashable, Sendable {
         let number: Int
@@ -44,13 +44,13 @@ import Testing
             }
             if step % 500 == 0 { kept.append((map, model)) }
         }
-        #expect(agree(map, model))
+        expectTrue(agree(map, model))
         // No copy has felt the changes of another, and the differences lead from one to the other.
         for (copy, then) in kept {
-            #expect(agree(copy, then))
+            expectTrue(agree(copy, then))
             var patched = then
             map.forEachDifference(from: copy) { key, old, new in
-                #expect(old == then[key] && new == model[key])
+                expectTrue(old == then[key] && new == model[key])
                 patched[key] = new
             }
             expectEqual(patched, model)
@@ -74,6 +74,6 @@ import Testing
         var seen: [Int] = []
         changed.forEachDifference(from: map) { key, _, _ in seen.append(key) }
         // Beside these, some that an insertion or a removal has put on another level.
-        #expect(seen.count < 9 && Set([5, 77, 10_001]).isSubset(of: seen))
+        expectTrue(seen.count < 9 && Set([5, 77, 10_001]).isSubset(of: seen))
     }
 }

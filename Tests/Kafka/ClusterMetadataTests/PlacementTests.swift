@@ -4,7 +4,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct PlacementTests {
+struct PlacementTests {
     private func spread(_ cluster: Cluster, _ name: String) -> (leads: [Int], replicas: [Int]) {
         let partitions = cluster.image.topic(name).map { Array($0.partitions) } ?? []
         return (
@@ -34,8 +34,8 @@ import Testing
             replicationFactor: Int16(replicas)
         )
         let found = spread(cluster, "t")
-        #expect(isEven(found.leads), "\(found.leads)")
-        #expect(isEven(found.replicas, within: 2), "\(found.replicas)")
+        expectTrue(isEven(found.leads), "\(found.leads)")
+        expectTrue(isEven(found.replicas, within: 2), "\(found.replicas)")
         for partition in cluster.image.topic("t").map({ Array($0.partitions) }) ?? [] {
             expectEqual(Set(partition.replicas).count, replicas)
         }
@@ -45,7 +45,7 @@ import Testing
         var cluster = Cluster(brokers: 1...5)
         for number in 0..<200 { cluster.create("t\(number)", number: number + 1) }
         let loads = cluster.image.loads.values
-        #expect(isEven(loads.map(\.preferred)) && isEven(loads.map(\.replicas), within: 3))
+        expectTrue(isEven(loads.map(\.preferred)) && isEven(loads.map(\.replicas), within: 3))
     }
 
     @Test func `a broker that joins late gets its share of a new topic and no more`() {
@@ -63,7 +63,7 @@ import Testing
             let racks = partition.replicas.compactMap { cluster.image.broker($0)?.rack }
             expectEqual(Set(racks).count, 3, "\(partition.replicas)")
         }
-        #expect(
+        expectTrue(
             isEven(spread(cluster, "t").leads) && isEven(spread(cluster, "t").replicas, within: 2)
         )
         var two = Cluster(brokers: 1...4, racks: ["a", "b"])
@@ -87,7 +87,7 @@ import Testing
             cluster.create("t", number: number, partitions: 30)
             return cluster.image.topic("t")?.partitions.map(\.replicas)
         }
-        #expect(places[0] == places[1] && places[0] != places[2])
+        expectTrue(places[0] == places[1] && places[0] != places[2])
     }
 
     @Test func `a broker that is down is chosen only where it must be`() {

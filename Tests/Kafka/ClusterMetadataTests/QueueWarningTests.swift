@@ -5,7 +5,7 @@ import Testing
 @testable import ClusterMetadata
 
 /// Which configurations of a share group and its topics are warned of.
-@Suite struct QueueWarningTests {
+struct QueueWarningTests {
     private static let target = "errors.deadletterqueue.topic.name"
     private static let copies = "errors.deadletterqueue.copy.record.enable"
     private static let enable = "errors.deadletterqueue.group.enable"
@@ -47,12 +47,12 @@ import Testing
         let jobs = ["retention.ms": "1000"]
         expectEqual(warnings([Self.delay: "1500", Self.extra: "500"], jobs: jobs), [])
         let group = [Self.delay: "1501", Self.extra: "500"]
-        #expect(isOne(warnings(group, jobs: jobs), saying: "may remove a job after 1500 ms"))
+        expectTrue(isOne(warnings(group, jobs: jobs), saying: "may remove a job after 1500 ms"))
         expectEqual(warnings(group, jobs: ["retention.ms": "-1"]), [])
         expectEqual(warnings(group, jobs: ["retention.ms": "\(Int64.max)"]), [])
-        #expect(isOne(warnings(group, jobs: ["retention.bytes": "9"]), saying: "after 500 ms"))
+        expectTrue(isOne(warnings(group, jobs: ["retention.bytes": "9"]), saying: "after 500 ms"))
         let early = warnings(group, cluster: ["log.retention.ms": "1000"], topics: [])
-        #expect(isOne(early, saying: "a topic with the cluster's defaults"))
+        expectTrue(isOne(early, saying: "a topic with the cluster's defaults"))
     }
 
     @Test func `back-offs add up to the last attempt`() {
@@ -62,33 +62,33 @@ import Testing
             "share.retry.backoff.max.ms": "300",
         ]
         expectEqual(warnings(group, jobs: ["retention.ms": "950"]), [])
-        #expect(isOne(warnings(group, jobs: ["retention.ms": "949"]), saying: "after 950 ms"))
+        expectTrue(isOne(warnings(group, jobs: ["retention.ms": "949"]), saying: "after 950 ms"))
     }
 
     @Test func `a queue on a compacted topic is warned of, whatever its settings`() {
         let jobs = ["cleanup.policy": "compact"]
-        #expect(isOne(warnings([:], jobs: jobs), saying: "compaction removes"))
-        #expect(isOne(warnings(["share.ordering": "key"], jobs: jobs), saying: "stands still"))
+        expectTrue(isOne(warnings([:], jobs: jobs), saying: "compaction removes"))
+        expectTrue(isOne(warnings(["share.ordering": "key"], jobs: jobs), saying: "stands still"))
         expectEqual(warnings([:], cluster: ["log.cleanup.policy": "compact"], topics: []), [])
     }
 
     @Test func `a dead-letter topic must take and keep whole letters`() {
         let group = [Self.target: "dlq.jobs"]
-        #expect(isOne(warnings(group, letters: nil), saying: "does not exist"))
+        expectTrue(isOne(warnings(group, letters: nil), saying: "does not exist"))
         let creating = ["errors.deadletterqueue.auto.create.topics.enable": "true"]
         expectEqual(warnings(group, letters: nil, cluster: creating), [])
-        #expect(isOne(warnings(group, letters: [:]), saying: "takes no letters"))
+        expectTrue(isOne(warnings(group, letters: [:]), saying: "takes no letters"))
         let compacted = [Self.enable: "true", "cleanup.policy": "compact"]
-        #expect(isOne(warnings(group, letters: compacted), saying: "is compacted"))
+        expectTrue(isOne(warnings(group, letters: compacted), saying: "is compacted"))
         let large = ["max.message.bytes": "5000000"]
-        #expect(isOne(warnings(group, jobs: large), saying: "lose their value"))
+        expectTrue(isOne(warnings(group, jobs: large), saying: "lose their value"))
         let huge = [Self.enable: "true", "max.message.bytes": "9000000"]
-        #expect(isOne(warnings(group, jobs: huge, letters: huge), saying: "another node leads"))
+        expectTrue(isOne(warnings(group, jobs: huge, letters: huge), saying: "another node leads"))
     }
 
     @Test func `copies that are turned off matter where jobs can expire`() {
         let group = [Self.target: "dlq.jobs", Self.copies: "false"]
-        #expect(isOne(warnings(group), saying: "without its key and value"))
+        expectTrue(isOne(warnings(group), saying: "without its key and value"))
         expectEqual(warnings(group, jobs: ["retention.ms": "-1"]), [])
         expectEqual(warnings([Self.copies: "false"]), [])
     }

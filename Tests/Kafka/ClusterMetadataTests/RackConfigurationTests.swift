@@ -7,7 +7,7 @@ import Testing
 @testable import ClusterMetadata
 
 /// The topic keys that depend on racks: `replication.path` and `preferred.leader.rack`.
-@Suite struct RackConfigurationTests {
+struct RackConfigurationTests {
     private static let bucket = [ReplicationPath.key: "bucket"]
 
     /// Six nodes, which take these racks in turn.
@@ -76,18 +76,18 @@ import Testing
         try expectEqual(path(of: "t", at: .level5), .bucket)
         try expectEqual(path(of: "t", at: .level4), .direct)
         let raised = MetadataDelta(from: cluster(at: .level4).image, to: cluster().image)
-        #expect(raised.brokerConfigsChanged)
+        expectTrue(raised.brokerConfigsChanged)
         for name in ["__consumer_offsets", "__transaction_state", "_schemas"] {
             try expectEqual(path(of: name, at: .level5), .direct)
             var cluster = cluster()
-            #expect(cluster.refusal(creating: name, Self.bucket).contains("replicated directly"))
+            expectTrue(cluster.refusal(creating: name, Self.bucket).contains("replicated directly"))
         }
     }
 
     @Test func `new partitions begin evenly in the preferred rack, which must exist`() throws {
         var cluster = cluster()
         let refusal = cluster.refusal(creating: "t", [PreferredRack.key: "d"])
-        #expect(refusal.hasSuffix("racks: a, b, c"))
+        expectTrue(refusal.hasSuffix("racks: a, b, c"))
         expectEqual(cluster.refusal(creating: "t", [PreferredRack.key: "a"]), "")
         _ = try cluster.controller.addPartitions(
             to: "t",
@@ -97,7 +97,7 @@ import Testing
         )
         let partitions = try unwrap(cluster.image.topic("t")).partitions
         expectEqual([3, 6].map { node in partitions.count { $0.replicas[0] == node } }, [6, 6])
-        #expect(partitions.allSatisfy { Set($0.replicas.map { $0.rawValue % 3 }).count == 3 })
+        expectTrue(partitions.allSatisfy { Set($0.replicas.map { $0.rawValue % 3 }).count == 3 })
     }
 }
 

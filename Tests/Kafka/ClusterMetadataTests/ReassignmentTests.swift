@@ -4,7 +4,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct ReassignmentTests {
+struct ReassignmentTests {
     private var cluster = Cluster(brokers: 1...6)
 
     init() {
@@ -97,7 +97,7 @@ import Testing
         expectEqual(reassign([3, 1, 2]), ErrorCode.none)
         expectEqual(cluster.partition("t")?.replicas, [3, 1, 2])
         expectEqual(cluster.partition("t")?.assignment.isMoving, false)
-        #expect(cluster.image.loads[3]?.preferred == 1 && cluster.image.loads[1]?.preferred == 0)
+        expectTrue(cluster.image.loads[3]?.preferred == 1 && cluster.image.loads[1]?.preferred == 0)
     }
 
     @Test mutating func `targets that cannot be are refused`() {
@@ -309,7 +309,7 @@ import Testing
                 members.learners += learners
                 members.voters += voters
                 members.voters.removeAll { remove.contains($0) }
-                #expect(!members.voters.isEmpty && !remove.contains(leader))
+                expectTrue(!members.voters.isEmpty && !remove.contains(leader))
             case .transferLeadership(let candidates):
                 if let next = candidates.first { leader = next }
             case .awaitCatchUp, .report: break

@@ -6,7 +6,7 @@ import TestSupport
 import Testing
 
 /// What a node keeps when its defaults of retention are not the cluster's.
-@Suite struct RetentionDefaultTests {
+struct RetentionDefaultTests {
     private static let day: Int64 = 86_400_000
     private static let tiered = ["remote.storage.enable": "true"]
 
@@ -69,7 +69,7 @@ import Testing
         let before = image
         declare(days: [nil, 7, 7])
         expectEqual(days(own: nil), 7)
-        #expect(MetadataDelta(from: before, to: image).brokerConfigsChanged)
+        expectTrue(MetadataDelta(from: before, to: image).brokerConfigsChanged)
     }
 
     @Test mutating func `one node's shorter setting deletes only its own copies`() {
@@ -101,7 +101,7 @@ import Testing
 
     @Test mutating func `below level 3 a node goes by its own settings`() {
         image = Cluster().image
-        #expect(image.featureLevel < .level3 && days(own: 1, Self.tiered) == 1)
+        expectTrue(image.featureLevel < .level3 && days(own: 1, Self.tiered) == 1)
     }
 
     @Test func `each default but those of acts and offsets is the broker key of a topic's key`() {

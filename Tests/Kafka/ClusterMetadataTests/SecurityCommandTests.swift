@@ -7,7 +7,7 @@ import Security
 import TestSupport
 import Testing
 
-@Suite struct SecurityCommandTests {
+struct SecurityCommandTests {
     private static let alice = QuotaEntity(user: .named("alice"), clientID: .default)
     private static let records: [SecurityRecord] = [
         .credential(user: "alice", credential()),
@@ -88,7 +88,7 @@ import Testing
             cluster.alter([.removeCredential(user: "former", mechanism)])
         }
         cluster.alter([.credential(user: "former", Self.credential())])
-        #expect(cluster.alter(Self.records).allSatisfy { $0 == .none })
+        expectTrue(cluster.alter(Self.records).allSatisfy { $0 == .none })
         let image = try MetadataImage(
             log: MetadataRecord.snapshot(of: cluster.image, at: .init(offset: 1, term: 1))
         )
@@ -98,7 +98,7 @@ import Testing
         expectEqual(image.users.names, ["alice", "former", "root"])
         expectEqual(image.users.credentials(of: "alice"), [Self.credential(.sha512)])
         expectEqual(image.users.names.filter(image.users.isBootstrapUser), ["root"])
-        #expect(image.users.wasBootstrapped("former"))
+        expectTrue(image.users.wasBootstrapped("former"))
         expectEqual(image.acls.all, [Self.acl("b")])
         expectEqual(image.quotas[Self.alice]?.all.map(\.value), [0.5])
         expectEqual(image.withoutUsers.securityRecords, Array(image.securityRecords.suffix(2)))
@@ -108,19 +108,19 @@ import Testing
         var cluster = cluster()
         // Somebody took the name first, while the cluster was open.
         cluster.alter([.credential(user: "root", Self.credential(fill: 9))])
-        #expect(!cluster.image.users.isBootstrapUser("root"))
+        expectTrue(!cluster.image.users.isBootstrapUser("root"))
         for fill: UInt8 in [1, 5] { cluster.run(Self.bootstrap("root", fill: fill)) }
         expectEqual(cluster.image.users.credential(of: "root", .sha256), Self.credential(fill: 1))
         cluster.alter([
             .credential(user: "root", Self.credential(fill: 7)),
             .removeCredential(user: "root", .sha512),
         ])
-        #expect(cluster.image.users.isBootstrapUser("root"))
+        expectTrue(cluster.image.users.isBootstrapUser("root"))
         cluster.alter([.removeCredential(user: "root", .sha256)])
         cluster.run(Self.bootstrap("root"))
         #expect(cluster.image.users.isEmpty)
         cluster.alter([.credential(user: "root", Self.credential())])
-        #expect(!cluster.image.users.isBootstrapUser("root"))
+        expectTrue(!cluster.image.users.isBootstrapUser("root"))
     }
 
     @Test func `no other command makes a super user`() {
@@ -140,7 +140,7 @@ import Testing
         cluster.run(Self.bootstrap("ren\u{e9}"))
         let users = cluster.image.users
         for other in ["rene\u{301}", String(wireBytes: "rene\u{301}".utf8)] {
-            #expect(users.credentials(of: other).isEmpty && !users.isBootstrapUser(other))
+            expectTrue(users.credentials(of: other).isEmpty && !users.isBootstrapUser(other))
         }
     }
 
@@ -187,7 +187,7 @@ import Testing
         let result = cluster.run(.security(.alter(changes: changes, validateOnly: true)))
         expectEqual(result.errorCodes, [.invalidRequest, .none])
         cluster.run(.security(.alter(changes: [changes[0]], validateOnly: false)))
-        #expect(cluster.image.quotas.isEmpty && cluster.log.count == before)
+        expectTrue(cluster.image.quotas.isEmpty && cluster.log.count == before)
     }
 
     @Test func `a full cluster takes removals, replacements and a bootstrap user`() {
@@ -209,7 +209,7 @@ import Testing
         )
         expectEqual(cluster.alter([user(1)]), [.policyViolation])
         cluster.run(Self.bootstrap(padding))
-        #expect(cluster.image.users.isBootstrapUser(padding))
+        expectTrue(cluster.image.users.isBootstrapUser(padding))
     }
 
     @Test func `at the limit of entities only a known one gets another quota`() {

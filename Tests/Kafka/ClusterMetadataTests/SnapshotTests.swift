@@ -3,7 +3,7 @@ import ClusterMetadata
 import TestSupport
 import Testing
 
-@Suite struct SnapshotTests {
+struct SnapshotTests {
     private static let position = MetadataSnapshot.Position(offset: 77, term: 3)
 
     private func pieces(_ image: MetadataImage) -> [ByteSlice] {
@@ -103,7 +103,7 @@ import Testing
         cluster.create("wide", number: 1_000, partitions: 3_000)
         let pieces = pieces(cluster.image)
         #expect(pieces.count > 10)
-        #expect(pieces.allSatisfy { $0.count < MetadataSnapshot.pieceBytes + 4_096 })
+        expectTrue(pieces.allSatisfy { $0.count < MetadataSnapshot.pieceBytes + 4_096 })
         try expectEqual(restore(pieces).fingerprint, cluster.image.fingerprint)
         let restored = try restore(pieces)
         expectEqual(restored.topicConfusable(with: "topic_7"), "topic.7")

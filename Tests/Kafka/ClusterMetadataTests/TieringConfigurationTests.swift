@@ -7,7 +7,7 @@ import Testing
 @testable import ClusterMetadata
 
 /// The topic keys of tiered storage, and the rules between them.
-@Suite struct TieringConfigurationTests {
+struct TieringConfigurationTests {
     private static let enable = "remote.storage.enable"
 
     private struct Cluster {
@@ -57,9 +57,9 @@ import Testing
 
     @Test func `without an object store it cannot be switched on`() {
         var cluster = Cluster(hasStore: false)
-        #expect(cluster.create("t", [Self.enable: "true"]).contains("object.store.url"))
+        expectTrue(cluster.create("t", [Self.enable: "true"]).contains("object.store.url"))
         expectEqual(cluster.create("t", [Self.enable: "false"]), "")
-        #expect(cluster.alter("t", [Self.enable: "TRUE"]).contains("object.store.url"))
+        expectTrue(cluster.alter("t", [Self.enable: "TRUE"]).contains("object.store.url"))
         let error = #expect(throws: MetadataError.self) {
             try cluster.controller.alterBrokerConfigs(
                 [("log.remote.storage.enable", .set("true"))],
@@ -72,7 +72,9 @@ import Testing
     @Test func `the broker's own topics are never tiered`() {
         var cluster = Cluster(defaults: ["log.remote.storage.enable": "true"])
         expectEqual(cluster.create("__consumer_offsets", [:]), "")
-        #expect(cluster.alter("__consumer_offsets", [Self.enable: "true"]).contains("never tiered"))
+        expectTrue(
+            cluster.alter("__consumer_offsets", [Self.enable: "true"]).contains("never tiered")
+        )
         expectEqual(cluster.alter("__consumer_offsets", [Self.enable: "false"]), "")
     }
 
@@ -86,7 +88,7 @@ import Testing
         #expect(cluster.alter("t", [total: "99"]).hasPrefix(local))
         expectEqual(cluster.alter("t", [total: "-1", local: "-1"]), "")
         expectEqual(cluster.alter("t", [local: "5"]), "")
-        #expect(cluster.alter("t", ["remote.log.copy.disable": "true"]).contains("must be -2"))
+        expectTrue(cluster.alter("t", ["remote.log.copy.disable": "true"]).contains("must be -2"))
         expectEqual(cluster.alter("t", ["remote.log.copy.disable": "true", local: "-2"]), "")
         expectEqual(cluster.create("untiered", [total: "1", local: "2"]), "")
     }
@@ -102,7 +104,7 @@ import Testing
     func `switching it off needs the consent to delete`(defaults: [String: String]) {
         var cluster = Cluster(defaults: defaults)
         expectEqual(cluster.create("t", defaults.isEmpty ? [Self.enable: "true"] : [:]), "")
-        #expect(
+        expectTrue(
             cluster.alter("t", [Self.enable: "false"]).contains("remote.log.delete.on.disable=true")
         )
         if defaults.isEmpty { #expect(cluster.alter("t", [Self.enable: nil]) != "") }
@@ -131,7 +133,7 @@ import Testing
         let (lag, local) = ("remote.copy.lag.\(unit)", "local.retention.\(unit)")
         let topic = [Self.enable: "true", "retention.\(unit)": "100", lag: "100"]
         var held = Cluster(at: .level3)
-        #expect(held.create("t", topic).contains("needs level 4"))
+        expectTrue(held.create("t", topic).contains("needs level 4"))
         var cluster = Cluster(at: .level4)
         expectEqual(cluster.create("t", topic), "")
         #expect(cluster.alter("t", [lag: "101"]).hasPrefix(lag))

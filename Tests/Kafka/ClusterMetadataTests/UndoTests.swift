@@ -7,7 +7,7 @@ import Testing
 
 @testable import ClusterMetadata
 
-@Suite struct UndoTests {
+struct UndoTests {
     private static let day: Int64 = 86_400_000
 
     private var cluster = Cluster(maxPartitions: 10)
@@ -65,12 +65,12 @@ import Testing
         expectNil(image.topic(name))
         expectNil(image.topic(Cluster.id(1)))
         expectNil(image.group(of: name, 0))
-        #expect(image.allTopics.isEmpty && image.topicCount == 0 && image.topicNames.isEmpty)
+        expectTrue(image.allTopics.isEmpty && image.topicCount == 0 && image.topicNames.isEmpty)
         expectEqual(image.allGroups, before.allGroups)
         let delta = MetadataDelta(from: before, to: image)
         expectEqual(delta.deletedTopics.map(\.name), ["t"])
         expectEqual(delta.renamedTopics.count, 1)
-        #expect(delta.removedTopics.isEmpty && delta.removed(from: 1).isEmpty)
+        expectTrue(delta.removedTopics.isEmpty && delta.removed(from: 1).isEmpty)
         expectEqual(cluster.run(.deleteTopics([Cluster.id(1)]), isRetry: true).outcome, .done)
         try checkReplay()
     }
@@ -85,7 +85,7 @@ import Testing
         try checkReplay()
         cluster.run(.undo(.finish(act: 1)))
         let back = try unwrap(cluster.image.topic("old"))
-        #expect(back.id == Cluster.id(1) && back.directoryName == "t" && acts.isEmpty)
+        expectTrue(back.id == Cluster.id(1) && back.directoryName == "t" && acts.isEmpty)
         expectEqual(cluster.image.groups[back.partitions[2].groupID]?.topic, "old")
         try checkReplay()
     }
@@ -96,12 +96,12 @@ import Testing
         cluster.run(.undo(.begin(act: 2, name: "u")))
         cluster.now = ClusterTime(Self.day - 1)
         cluster.run(.undo(.expire))
-        #expect(acts == [1, 2] && !cluster.image.undo.isFinal(1))
+        expectTrue(acts == [1, 2] && !cluster.image.undo.isFinal(1))
         cluster.now = ClusterTime(Self.day)
         cluster.run(.undo(.expire))
         expectEqual(acts, [2])
         expectEqual(cluster.image.removedTopics, [Cluster.id(1)])
-        #expect(cluster.image.undo.isFinal(1) && !cluster.image.undo.isFinal(3))
+        expectTrue(cluster.image.undo.isFinal(1) && !cluster.image.undo.isFinal(3))
     }
 
     @Test mutating func `with undo off, or below its level, nothing is kept`() {
@@ -109,7 +109,7 @@ import Testing
         setDefault("undo.retention.ms", "0")
         expectEqual(deleteRecords(), .act(0))
         cluster.run(.deleteTopics([Cluster.id(1)]))
-        #expect(acts.isEmpty && cluster.image.partitionCount == 0)
+        expectTrue(acts.isEmpty && cluster.image.partitionCount == 0)
 
         var old = Cluster()
         old.log += old.controller.decide { $0.add([.featureLevel(.level3)]) }.records
@@ -117,7 +117,7 @@ import Testing
         let off = MetadataCommand.ConfigAlteration("undo.retention.ms", .set("0"))
         #expect(old.run(.alterBrokerConfigs([off], validateOnly: false)).code != ErrorCode.none)
         old.run(.deleteTopics([Cluster.id(1)]))
-        #expect(!old.log.contains { if case .undo = $0 { true } else { false } })
+        expectTrue(!old.log.contains { if case .undo = $0 { true } else { false } })
     }
 
     @Test mutating func `kept topics yield to a creation, oldest first, and only if it then fits`()
@@ -134,7 +134,7 @@ import Testing
         expectEqual(cluster.run(.createPartitions([growth], validateOnly: true)).outcome, .done)
         expectEqual(acts, [2])
         expectEqual(cluster.run(.createPartitions([growth], validateOnly: false)).outcome, .done)
-        #expect(acts.isEmpty && cluster.image.partitionCount == 10)
+        expectTrue(acts.isEmpty && cluster.image.partitionCount == 10)
     }
 
     @Test mutating func `one request's deletions are one act, and a day of them a bounded number`()
@@ -165,7 +165,7 @@ import Testing
         expectEqual(cluster.image.topic("t")?.configs, ["retention.ms": "\(Self.day)"])
         undo(1)
         expectEqual(cluster.image.topic("t")?.configs, ["retention.ms": "\(30 * Self.day)"])
-        #expect(acts.isEmpty && configuration?.retention == nil)
+        expectTrue(acts.isEmpty && configuration?.retention == nil)
     }
 
     @Test mutating func `a shorter default is an act on each topic that it reaches`() {
@@ -193,7 +193,7 @@ import Testing
         let copy = try unwrap(
             configuration?.copies.first.flatMap { cluster.image.storedTopic($0) }
         )
-        #expect(copy.isKept && copy.partitions.count == 3)
+        expectTrue(copy.isKept && copy.partitions.count == 3)
         expectEqual(cluster.image.undoConfiguration(of: copy).copyOf, Cluster.id(1))
         setDefault("log.cleanup.policy", "compact")
         expectEqual(acts, [1])
@@ -212,7 +212,7 @@ import Testing
         deleteRecords()
         cluster.run(.undo(.purge(act: 3)))
         expectEqual(cluster.image.undo.all.map(\.isPurging), [true, true, true, false])
-        #expect(cluster.image.partitionCount == 3 && cluster.image.undo.isFinal(3))
+        expectTrue(cluster.image.partitionCount == 3 && cluster.image.undo.isFinal(3))
         expectEqual(cluster.run(.undo(.begin(act: 3, name: nil))).code, .invalidRequest)
     }
 
@@ -224,7 +224,7 @@ import Testing
         set("cleanup.policy", "compact")
         set("retention.ms", "7")
         undo(2)
-        #expect(cluster.image.topic("t")?.configs == ["retention.ms": "-1"] && acts.isEmpty)
+        expectTrue(cluster.image.topic("t")?.configs == ["retention.ms": "-1"] && acts.isEmpty)
     }
 
     @Test mutating func `a copy keeps what a shortened retention only hides`() throws {

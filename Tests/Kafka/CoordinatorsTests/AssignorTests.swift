@@ -45,7 +45,7 @@ extension AssignmentInput {
     }
 }
 
-@Suite struct AssignorTests {
+struct AssignorTests {
     private typealias Member = AssignmentInput.Member
 
     private let a = topic(0)
@@ -145,7 +145,7 @@ extension AssignmentInput {
         input.adopt(Assignor.uniform.assign(input))
         input.members += (1..<500).map { Member(id: "m\($0)", topics: topics) }
         let target = Assignor.uniform.assign(input)
-        #expect(target.count == 500 && target.values.allSatisfy { load($0) == 20 })
+        expectTrue(target.count == 500 && target.values.allSatisfy { load($0) == 20 })
         expectEqual(input.moves(to: target), 9980)
     }
 
@@ -161,9 +161,9 @@ extension AssignmentInput {
                 }
                 let place: Comment = "seed \(seed), step \(step)"
                 let target = assignor.assign(input)
-                #expect(isComplete(target, for: input), place)
+                expectTrue(isComplete(target, for: input), place)
                 if assignor == .uniform {
-                    #expect(isBalanced(target, for: input), place)
+                    expectTrue(isBalanced(target, for: input), place)
                     if alike { expectEqual(input.moves(to: target), fewestMoves(input), place) }
                 }
                 input.members.shuffle(using: &random)

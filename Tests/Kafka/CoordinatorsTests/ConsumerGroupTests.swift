@@ -10,7 +10,7 @@ import Testing
 
 private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
 
-@Suite struct ConsumerGroupTests {
+struct ConsumerGroupTests {
     private let coordinator = Coordinator.withTopic()
 
     /// Makes member a revoke two of four partitions for b; returns the two that a keeps.
@@ -40,7 +40,7 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
     @Test func `records have Kafka's key types, in one write`() throws {
         coordinator.commitsAtOnce = false
         let token = coordinator.send(.join("a"))
-        #expect(coordinator.isWaiting(token) && coordinator.underWay.count == 1)
+        expectTrue(coordinator.isWaiting(token) && coordinator.underWay.count == 1)
         coordinator.commit()
         expectEqual(coordinator.log.map { $0.key.array[1] }, [5, 3, 7, 6, 8])
         expectEqual(coordinator.log[0].key.array, [0, 5, 0, 1, 103, 0, 1, 97])
@@ -92,7 +92,7 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
         expectEqual(left.assignment, [:])
         expectEqual(left.epoch, 2)
         try coordinator.poll("b")
-        #expect(try coordinator.owned(by: "a") == all && coordinator.owned(by: "b") == [:])
+        expectTrue(try coordinator.owned(by: "a") == all && coordinator.owned(by: "b") == [:])
         try coordinator.poll("a", owning: kept)
         try coordinator.poll("b")
         try expectEqual(coordinator.owned(by: "b"), [:])
@@ -329,7 +329,7 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
     @Test func `patterns are checked and limited`() throws {
         for pattern in ["t(", "(?=t)", String(repeating: "t", count: 4_097)] {
             let refused = try coordinator.ask(.join("a", pattern: pattern))
-            #expect(refused.code == .invalidRegularExpression && refused.message != nil)
+            expectTrue(refused.code == .invalidRegularExpression && refused.message != nil)
         }
         #expect(coordinator.log.isEmpty)
         for number in 0..<ConsumerGroupSettings.maxPatterns {
@@ -359,7 +359,7 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
             var heartbeat = Heartbeat.join("a")
             change(&heartbeat)
             let refused = try coordinator.ask(heartbeat)
-            #expect(refused.code == .invalidRequest && refused.message != nil)
+            expectTrue(refused.code == .invalidRequest && refused.message != nil)
         }
         try expectEqual(coordinator.ask(.join("a", assignor: "sticky")).code, .unsupportedAssignor)
         try expectEqual(coordinator.ask(Heartbeat(member: "a", epoch: 1)).code, .groupIdNotFound)
@@ -433,7 +433,7 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
         expectEqual(coordinator.groupType, .consumer)
         expectEqual(coordinator.state(), "Dead")
         try expectEqual(coordinator.deleted(coordinator.delete()), ErrorCode.none)
-        #expect(coordinator.shard.list().isEmpty && coordinator.replayed().recordCount == 0)
+        expectTrue(coordinator.shard.list().isEmpty && coordinator.replayed().recordCount == 0)
     }
 
     @Test func `offsets are kept while subscribed, and for the retention after the last member`()
@@ -452,6 +452,6 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
         expectEqual(coordinator.offset("t"), 5)
         coordinator.pass(1)
         coordinator.take(coordinator.shard.expireOffsets())
-        #expect(coordinator.shard.list().isEmpty && coordinator.replayed().list().isEmpty)
+        expectTrue(coordinator.shard.list().isEmpty && coordinator.replayed().list().isEmpty)
     }
 }

@@ -6,7 +6,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct FollowedOffsetTests {
+struct FollowedOffsetTests {
     private let log = PositionLog()
 
     private var place: PartitionID {

@@ -7,7 +7,7 @@ import TestSupport
 import Testing
 
 /// Many consumers that come and go, in virtual time.
-@Suite struct GroupChurnTests {
+struct GroupChurnTests {
     struct Plan: Sendable, CustomTestStringConvertible {
         /// The kind of the first consumers, and of those that replace them in each later phase.
         let phases: [ModelConsumer.Kind]
@@ -39,8 +39,8 @@ import Testing
             ? Int64(settings.heartbeatInterval) : ModelConsumer.classicHeartbeatInterval
         func expectRecovery() throws {
             try population.run(Int64(settings.sessionTimeout) + 2 * heartbeat)
-            #expect(population.isFullyOwned && population.doubleOwnerships == 0)
-            #expect(population.consumers.allSatisfy { !$0.owned.isEmpty })
+            expectTrue(population.isFullyOwned && population.doubleOwnerships == 0)
+            expectTrue(population.consumers.allSatisfy { !$0.owned.isEmpty })
         }
         for _ in 0..<10 * waves { population.start(plan.phases[0]) }
         try expectRecovery()
@@ -87,7 +87,7 @@ import Testing
         population.start(kinds[0])
         for consumer in population.consumers { consumer.subscribe(to: Population.topics) }
         try population.run(120_000)
-        #expect(population.isFullyOwned && population.doubleOwnerships == 0)
+        expectTrue(population.isFullyOwned && population.doubleOwnerships == 0)
         try expectConsistentState(population)
     }
 

@@ -6,7 +6,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct GroupLifecycleTests {
+struct GroupLifecycleTests {
     private let coordinator = Coordinator()
 
     // MARK: Deleting
@@ -110,7 +110,7 @@ import Testing
         expectEqual(description.groupState, "PreparingRebalance")
         expectEqual(description.members.map(\.groupInstanceId), [nil, "i"])
         expectEqual(description.members[0].memberAssignment, ByteSlice("of " + first))
-        #expect(description.members.allSatisfy { $0.memberMetadata.isEmpty })
+        expectTrue(description.members.allSatisfy { $0.memberMetadata.isEmpty })
     }
 
     @Test func `the list has every group with its type and state, sorted`() throws {
@@ -127,7 +127,7 @@ import Testing
         coordinator.join(JoiningMember(version: 9))
         expectEqual(coordinator.shard.list().count, 1)
         coordinator.wait(10_100)
-        #expect(coordinator.shard.list().isEmpty && coordinator.shard.nextDeadline == .max)
+        expectTrue(coordinator.shard.list().isEmpty && coordinator.shard.nextDeadline == .max)
     }
 
     // MARK: Where a group belongs

@@ -35,7 +35,7 @@ extension Coordinator {
     }
 }
 
-@Suite struct GroupMigrationTests {
+struct GroupMigrationTests {
     private let coordinator = Coordinator.withTopic()
 
     @Test func `an empty group changes its protocol in both directions and keeps its offsets`()
@@ -60,14 +60,16 @@ extension Coordinator {
     @Test func `a cooperative member hands over partitions after the upgrade`() throws {
         let id = try coordinator.formClassicGroup()
         try expectEqual(coordinator.ask(.join("a")).assignment, [:])
-        #expect(try coordinator.groupType == .consumer && coordinator.described(id).memberType == 0)
+        expectTrue(
+            try coordinator.groupType == .consumer && coordinator.described(id).memberType == 0
+        )
         try expectEqual(
             coordinator.commitCode([0], member: id, epoch: 1, version: 7),
             ErrorCode.none
         )
         expectEqual(coordinator.heartbeat(id, generation: 1), .rebalanceInProgress)
         let first = try coordinator.rejoin(id, owning: all)
-        #expect(first.generation == 1 && first.assignment["t"]?.count == 2)
+        expectTrue(first.generation == 1 && first.assignment["t"]?.count == 2)
         try expectNil(coordinator.poll("a").assignment)
         let second = try coordinator.rejoin(id, owning: first.assignment)
         expectEqual(second.generation, 2)

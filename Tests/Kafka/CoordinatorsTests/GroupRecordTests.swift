@@ -6,7 +6,7 @@ import Testing
 
 @testable import Coordinators
 
-@Suite struct GroupRecordTests {
+struct GroupRecordTests {
     @Test func `a group's record has version 1 wherever that loses nothing`() throws {
         let cases: [(FeatureLevel, instance: String?, version: Int16)] = [
             (.level5, nil, 1), (.level5, "static", 3), (.level4, nil, 3),

@@ -6,14 +6,14 @@ import Testing
 
 @testable import Coordinators
 
-@Suite struct GroupScaleTests {
+struct GroupScaleTests {
     private func expectLinearWork(_ incarnation: (_ members: Int) throws -> Void) rethrows {
         let visits = try [30, 300].map { members in
             let visited = Gauge()
             try GroupScans.visited.withValue(visited) { try incarnation(members) }
             return visited.current
         }
-        #expect(visits[0] > 0 && visits[1] <= 12 * visits[0], "\(visits)")
+        expectTrue(visits[0] > 0 && visits[1] <= 12 * visits[0], "\(visits)")
     }
 
     @Test(arguments: [false, true])
@@ -84,7 +84,7 @@ import Testing
         var copy = map
         (copy[0], copy[7]) = (nil, 7)
         map[1] = nil
-        #expect(copy.all == [1: 1, 2: 2, 7: 7] && copy.count == 3 && copy[0] == nil)
+        expectTrue(copy.all == [1: 1, 2: 2, 7: 7] && copy.count == 3 && copy[0] == nil)
         copy = LayeredMap()
         map[2] = 9
         expectEqual(map.all, [0: 0, 2: 9])

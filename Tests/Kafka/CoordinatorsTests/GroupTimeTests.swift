@@ -6,7 +6,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct GroupTimeTests {
+struct GroupTimeTests {
     @Test func `a member without a heartbeat for a session is removed`() throws {
         let coordinator = Coordinator()
         let members = try coordinator.formGroup([JoiningMember(), JoiningMember()])
@@ -38,7 +38,7 @@ import Testing
         let members = try coordinator.formGroup([newMember, newMember])
         let third = coordinator.join(newMember)
         coordinator.wait(19_900)
-        #expect(coordinator.isWaiting(third))
+        expectTrue(coordinator.isWaiting(third))
         coordinator.wait(200)
         try expectEqual(coordinator.joined(third).generationId, 3)
         try expectEqual(coordinator.joined(third).leader, coordinator.joined(third).memberId)
@@ -53,7 +53,7 @@ import Testing
         back.id = members[0].id
         let token = coordinator.join(back)
         coordinator.take(coordinator.shard.clientIsGone(token, group: "g", now: coordinator.now))
-        #expect(!coordinator.isWaiting(token))
+        expectTrue(!coordinator.isWaiting(token))
         coordinator.wait(5_900)
         #expect(coordinator.memberIDs().contains(members[0].id))
         coordinator.wait(200)
@@ -71,7 +71,7 @@ import Testing
             coordinator.wait(5_000)
             expectEqual(coordinator.heartbeat(members[1].id, generation: 2), .rebalanceInProgress)
         }
-        #expect(coordinator.isWaiting(token))
+        expectTrue(coordinator.isWaiting(token))
         coordinator.wait(10_100)
         try expectEqual(coordinator.joined(token).generationId, 3)
     }
@@ -126,7 +126,7 @@ import Testing
         let coordinator = Coordinator(delay: 3_000)
         let first = coordinator.join(JoiningMember())
         coordinator.wait(2_900)
-        #expect(coordinator.isWaiting(first))
+        expectTrue(coordinator.isWaiting(first))
         coordinator.wait(200)
         try expectEqual(coordinator.joined(first).generationId, 1)
     }
@@ -141,7 +141,7 @@ import Testing
             tokens.append(coordinator.join(newMember))
         }
         coordinator.wait(1_900)
-        #expect(tokens.allSatisfy { coordinator.isWaiting($0) })
+        expectTrue(tokens.allSatisfy { coordinator.isWaiting($0) })
         coordinator.wait(200)
         for token in tokens { try expectEqual(coordinator.joined(token).generationId, 1) }
         try expectEqual(coordinator.joined(tokens[0]).members.count, 5)

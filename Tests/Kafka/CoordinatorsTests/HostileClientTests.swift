@@ -6,7 +6,7 @@ import TestSupport
 import Testing
 
 /// What one client may cost the others.
-@Suite struct HostileClientTests {
+struct HostileClientTests {
     @Test func `a commit whose records would not fit into memory is refused as a whole`() throws {
         let coordinator = Coordinator()
         let group = String(repeating: "g", count: 32_000)
@@ -16,7 +16,7 @@ import Testing
         )
         let token = coordinator.askToCommit(offsets, group: group)
         try expectEqual(Set(coordinator.commitCodes(token)), [.invalidCommitOffsetSize])
-        #expect(coordinator.log.isEmpty && coordinator.shard.list().isEmpty)
+        expectTrue(coordinator.log.isEmpty && coordinator.shard.list().isEmpty)
     }
 
     @Test func `an offset that is deleted a thousand times becomes one record`() throws {
@@ -61,7 +61,7 @@ import Testing
             return response.memberId
         }
         try expectEqual(join("h").code, .coordinatorNotAvailable)
-        #expect(!coordinator.shard.list().map(\.id).contains("h"))
+        expectTrue(!coordinator.shard.list().map(\.id).contains("h"))
         expectEqual(coordinator.leave(ids[0], group: "g0"), ErrorCode.none)
         try expectEqual(join("h").code, ErrorCode.none)
     }

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Coordinators
 
-@Suite struct ImportedOffsetTests {
+struct ImportedOffsetTests {
     private let coordinator = Coordinator()
 
     @discardableResult
@@ -44,7 +44,7 @@ import Testing
         offer(20, wasPrimary: true)
         expectEqual(coordinator.leave(member.id), ErrorCode.none)
         coordinator.restart()
-        #expect(try coordinator.commitCodes(offer(5)).isEmpty)
+        expectTrue(try coordinator.commitCodes(offer(5)).isEmpty)
         try expectEqual(coordinator.commitCodes(offer(20)), [.nonEmptyGroup])
         expectEqual(coordinator.offset("t"), 8)
     }

@@ -6,7 +6,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct LeadershipTests {
+struct LeadershipTests {
     private let coordinator = Coordinator()
 
     @Test func `a waiting request gets one error that makes it look for the coordinator again`()

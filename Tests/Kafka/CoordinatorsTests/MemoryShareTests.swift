@@ -5,7 +5,7 @@ import ServerDefaults
 import TestSupport
 import Testing
 
-@Suite struct MemoryShareTests {
+struct MemoryShareTests {
     private let share = MemoryShare(limit: 16_000)
     private let success: ErrorCode? = ErrorCode.none
 
@@ -28,7 +28,7 @@ import Testing
         expectEqual(groups.count, 27)
         try expectEqual(commit(other, "h"), .coordinatorNotAvailable)
         let added = try (1..<20).map { try commit(one, "g0", partition: Int32($0)) }
-        #expect(added[0] == success && added[18] == .invalidCommitOffsetSize)
+        expectTrue(added[0] == success && added[18] == .invalidCommitOffsetSize)
         try expectEqual(commit(one, "g1", metadata: 60), success)
         try expectEqual(commit(one, "g1", metadata: 4_000), .invalidCommitOffsetSize)
         #expect(share.bytes <= share.limit)
@@ -45,7 +45,7 @@ import Testing
         let loaded = share.bytes
         small.restart()
         small.lead()
-        #expect(share.isFull && share.bytes == loaded && small.shard.list().count == 50)
+        expectTrue(share.isFull && share.bytes == loaded && small.shard.list().count == 50)
         try expectEqual(commit(small, "g49"), success)
         try expectEqual(small.formGroup([JoiningMember(group: "g49")]).count, 1)
     }
@@ -56,7 +56,7 @@ import Testing
         let coordinator = Coordinator.withTopic { $0.memberShare = share }
         let member = try coordinator.formGroup([JoiningMember(group: "c")])[0]
         let codes = try (0..<30).map { try coordinator.ask(.join("m\($0)")).code }
-        #expect(codes[10] == success && codes[29] == .coordinatorNotAvailable)
+        expectTrue(codes[10] == success && codes[29] == .coordinatorNotAvailable)
         let again = try coordinator.joined(
             coordinator.join(JoiningMember(group: "c", id: member.id))
         )
@@ -71,7 +71,7 @@ import Testing
         let producer = try harness.begin(.original)
         let request = TransactionRequest.initialize(timeoutMilliseconds: 1_000, current: nil)
         let codes = try (0..<70).map { try harness.call(request, for: "id\($0)").code }
-        #expect(codes[40] == success && codes[69] == .policyViolation && !share.isFull)
+        expectTrue(codes[40] == success && codes[69] == .policyViolation && !share.isFull)
         try expectEqual(harness.call(.end(.commit, producer, .original)).code, success)
         _ = try harness.begin(.epochPerTransaction)
         harness.pass(harness.settings.options.idExpiration)

@@ -7,7 +7,7 @@ import Testing
 
 @testable import Coordinators
 
-@Suite struct OffsetRewindTests {
+struct OffsetRewindTests {
     private static let topicID = KafkaUUID(high: 0, low: 1)
     private static let producer = ProducerIdentity(id: 7, epoch: 0)
 

@@ -8,7 +8,7 @@ import Testing
 
 @testable import Coordinators
 
-@Suite struct OffsetTests {
+struct OffsetTests {
     private static let day: Int64 = 86_400_000
     private let coordinator = Coordinator()
 
@@ -26,9 +26,9 @@ import Testing
 
     @Test func `no stored commit time overflows the check for expiry`() {
         var stored = CommittedOffset(offset: 0, leaderEpoch: 0, metadata: "", commitTimestamp: .min)
-        #expect(stored.isExpired(at: 1_000, retention: 10))
+        expectTrue(stored.isExpired(at: 1_000, retention: 10))
         stored.commitTimestamp = .max
-        #expect(!stored.isExpired(at: 1_000, retention: .max))
+        expectTrue(!stored.isExpired(at: 1_000, retention: .max))
     }
 
     @Test func `a consumer without a group commits, and finds what it committed`() throws {
@@ -70,9 +70,9 @@ import Testing
     @Test func `an offset is neither acknowledged nor visible before it is written`() throws {
         coordinator.commitsAtOnce = false
         let token = coordinator.askToCommit([("t", 0, 5)])
-        #expect(coordinator.isWaiting(token) && coordinator.offset("t") == nil)
+        expectTrue(coordinator.isWaiting(token) && coordinator.offset("t") == nil)
         coordinator.commit()
-        #expect(!coordinator.isWaiting(token) && coordinator.offset("t") == 5)
+        expectTrue(!coordinator.isWaiting(token) && coordinator.offset("t") == 5)
     }
 
     @Test(arguments: [
@@ -125,7 +125,7 @@ import Testing
     @Test func `a generation of a group that is not there is illegal; no name is a name`() throws {
         let token = coordinator.askToCommit([("t", 0, 5)], member: "x", generation: 1)
         try expectEqual(coordinator.commitCodes(token), [.illegalGeneration])
-        #expect(coordinator.shard.list().isEmpty && coordinator.log.isEmpty)
+        expectTrue(coordinator.shard.list().isEmpty && coordinator.log.isEmpty)
         let unnamed = coordinator.askToCommit([("t", 0, 5)], group: "")
         try expectEqual(coordinator.commitCodes(unnamed), [ErrorCode.none])
         expectEqual(coordinator.offset("t", group: ""), 5)

@@ -7,7 +7,7 @@ import TestSupport
 import Testing
 
 /// The responses that clients get while a group rebalances.
-@Suite struct RebalanceResponseTests {
+struct RebalanceResponseTests {
     @Test func `members are described with their assignment until a generation is abandoned`()
         throws
     {
@@ -41,6 +41,6 @@ import Testing
         let refused = try coordinator.joined(
             coordinator.join(JoiningMember(id: ids[1], version: 5))
         )
-        #expect(refused.code == .groupMaxSizeReached && refused.memberId.isEmpty)
+        expectTrue(refused.code == .groupMaxSizeReached && refused.memberId.isEmpty)
     }
 }

@@ -6,7 +6,7 @@ import ServerDefaults
 import TestSupport
 import Testing
 
-@Suite struct RebalanceTests {
+struct RebalanceTests {
     @Test func `two members join, the leader assigns, both get their part`() throws {
         let coordinator = Coordinator()
         let first = coordinator.join(JoiningMember(protocols: [("range", "one")]))
@@ -14,7 +14,7 @@ import Testing
         try expectEqual(coordinator.joined(first).leader, id)
 
         let second = coordinator.join(JoiningMember(protocols: [("range", "two")]))
-        #expect(coordinator.isWaiting(second))
+        expectTrue(coordinator.isWaiting(second))
         expectEqual(coordinator.heartbeat(id, generation: 1), .rebalanceInProgress)
         let again = coordinator.join(JoiningMember(id: id, protocols: [("range", "one")]))
 
@@ -31,7 +31,7 @@ import Testing
         #expect(following.members.isEmpty)
 
         let waiting = coordinator.sync(following.memberId, generation: 2)
-        #expect(coordinator.isWaiting(waiting))
+        expectTrue(coordinator.isWaiting(waiting))
         let assignments = [id: "A", following.memberId: "B"]
         let leads = coordinator.sync(id, generation: 2, assigning: assignments)
         try expectEqual(coordinator.synced(leads).text, "A")
@@ -91,7 +91,7 @@ import Testing
         let pending = try coordinator.joined(coordinator.join(JoiningMember(version: 9))).memberId
 
         let again = coordinator.join(JoiningMember(id: id))
-        #expect(coordinator.isWaiting(again))
+        expectTrue(coordinator.isWaiting(again))
         expectEqual(coordinator.leave(pending), ErrorCode.none)
         try expectEqual(coordinator.joined(again).generationId, 2)
     }
@@ -103,7 +103,7 @@ import Testing
         let pending = try coordinator.joined(coordinator.join(JoiningMember(version: 9))).memberId
         let again = coordinator.join(JoiningMember(id: id))
         coordinator.wait(9_900)
-        #expect(coordinator.isWaiting(again))
+        expectTrue(coordinator.isWaiting(again))
         coordinator.wait(200)
         try expectEqual(coordinator.joined(again).generationId, 2)
         let late = coordinator.join(JoiningMember(id: pending, version: 9))
@@ -241,12 +241,12 @@ import Testing
         let coordinator = Coordinator()
         let members = try coordinator.formGroup([JoiningMember(), JoiningMember()])
         let repeated = try coordinator.joined(coordinator.join(JoiningMember(id: members[1].id)))
-        #expect(repeated.generationId == 2 && repeated.members.isEmpty)
+        expectTrue(repeated.generationId == 2 && repeated.members.isEmpty)
         expectEqual(coordinator.state(), "Stable")
         let changed = coordinator.join(
             JoiningMember(id: members[1].id, protocols: [("range", "new")])
         )
-        #expect(coordinator.isWaiting(changed))
+        expectTrue(coordinator.isWaiting(changed))
         expectEqual(coordinator.state(), "PreparingRebalance")
     }
 
@@ -254,7 +254,7 @@ import Testing
         let coordinator = Coordinator()
         let members = try coordinator.formGroup([JoiningMember(), JoiningMember()])
         let again = coordinator.join(JoiningMember(id: members[0].id))
-        #expect(coordinator.isWaiting(again))
+        expectTrue(coordinator.isWaiting(again))
         coordinator.join(JoiningMember(id: members[1].id))
         try expectEqual(coordinator.joined(again).generationId, 3)
     }
@@ -276,7 +276,7 @@ import Testing
         let id = try coordinator.joined(coordinator.join(JoiningMember())).memberId
         coordinator.commitsAtOnce = false
         let token = coordinator.sync(id, generation: 1, assigning: [id: "A"])
-        #expect(coordinator.isWaiting(token))
+        expectTrue(coordinator.isWaiting(token))
         expectEqual(coordinator.state(), "CompletingRebalance")
         coordinator.commit()
         try expectEqual(coordinator.synced(token).text, "A")

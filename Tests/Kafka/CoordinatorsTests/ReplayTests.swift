@@ -158,7 +158,7 @@ private final class RandomRun {
             let response = try coordinator.synced(token)
             guard response.code == ErrorCode.none, !response.assignment.isEmpty else { continue }
             synced += 1
-            #expect(response.text.hasPrefix("\(generation)/"))
+            expectTrue(response.text.hasPrefix("\(generation)/"))
         }
         syncs.removeAll { !coordinator.isWaiting($0.token) }
     }
@@ -214,7 +214,7 @@ private final class RandomRun {
         }
         coordinator.commit()
         try readResponses()
-        #expect(joins.isEmpty && syncs.isEmpty)
+        expectTrue(joins.isEmpty && syncs.isEmpty)
         expectEqual(coordinator.shard.nextDeadline, .max)
         for group in coordinator.shard.list() { expectEqual(group.state, .empty) }
         try expectReplayEqualsLive()
@@ -234,7 +234,7 @@ struct DrawnNumbers {
     }
 }
 
-@Suite struct ReplayTests {
+struct ReplayTests {
     @Test(arguments: 0..<sized(7, full: 20))
     func `replay of the log makes the group that wrote it`(_ chapter: Int) throws {
         var synced = 0
@@ -262,6 +262,6 @@ struct DrawnNumbers {
         let back = try coordinator.joined(
             coordinator.join(JoiningMember(instance: "a", version: 9))
         )
-        #expect(back.generationId == 2 && back.skipAssignment)
+        expectTrue(back.generationId == 2 && back.skipAssignment)
     }
 }

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Coordinators
 
-@Suite struct ShareAssignorTests {
+struct ShareAssignorTests {
     private static let topic = KafkaUUID(high: 1, low: 1)
 
     private func assign(_ partitions: Int32, current: [[Int32]]) -> [[Int32]] {
@@ -26,14 +26,14 @@ import Testing
             shares = assign(partitions, current: shares)
             let sharing = (shares.count + Int(partitions) - 1) / Int(partitions)
             let sizes = shares.map(\.count).sorted()
-            #expect(
+            expectTrue(
                 (0..<partitions).allSatisfy { index in
                     shares.count { $0.contains(index) } == sharing
                 },
                 "\(shares)"
             )
-            #expect(sizes[0] >= 1 && sizes[sizes.count - 1] - sizes[0] <= 1, "\(shares)")
-            #expect(shares.allSatisfy { Set($0).count == $0.count }, "\(shares)")
+            expectTrue(sizes[0] >= 1 && sizes[sizes.count - 1] - sizes[0] <= 1, "\(shares)")
+            expectTrue(shares.allSatisfy { Set($0).count == $0.count }, "\(shares)")
             expectEqual(assign(partitions, current: shares), shares)
         }
     }

@@ -6,7 +6,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct ShareGroupTests {
+struct ShareGroupTests {
     private let coordinator = Coordinator.forShares()
 
     private var members: [String]? {
@@ -15,13 +15,13 @@ import Testing
 
     @Test func `a partition is assigned only once its leader has started it`() throws {
         let joined = try coordinator.shareHeartbeat("a")
-        #expect(joined.epoch > 0 && joined.assignment == [:] && joined.interval == 100)
+        expectTrue(joined.epoch > 0 && joined.assignment == [:] && joined.interval == 100)
         let intents = coordinator.respondToShareCalls {
             $0.partition == 1 ? .none : .notLeaderOrFollower
         }
         expectEqual(intents.map(\.start), [.latest, .latest])
         let half = try coordinator.shareHeartbeat("a", epoch: joined.epoch)
-        #expect(half.assignment == ["t": [1]] && half.epoch > joined.epoch)
+        expectTrue(half.assignment == ["t": [1]] && half.epoch > joined.epoch)
         coordinator.wait(100)
         expectEqual(coordinator.respondToShareCalls(), [intents[0]])
         let whole = try coordinator.shareHeartbeat("a", epoch: half.epoch)
@@ -29,7 +29,7 @@ import Testing
         expectEqual(whole.interval, 5_000)
         let written = coordinator.log.count
         try expectNil(coordinator.shareHeartbeat("a", epoch: whole.epoch).assignment)
-        #expect(coordinator.log.count == written && coordinator.shareCalls.isEmpty)
+        expectTrue(coordinator.log.count == written && coordinator.shareCalls.isEmpty)
     }
 
     @Test func `no leader learns of an intent that is not committed`() throws {
@@ -38,7 +38,7 @@ import Testing
         #expect(coordinator.shareCalls.isEmpty)
         coordinator.fail(.requestTimedOut)
         try expectEqual(coordinator.shareCodes(token), [.coordinatorNotAvailable])
-        #expect(coordinator.shareCalls.isEmpty && coordinator.shard.list().isEmpty)
+        expectTrue(coordinator.shareCalls.isEmpty && coordinator.shard.list().isEmpty)
     }
 
     @Test func `twenty members share two partitions evenly`() throws {
@@ -87,8 +87,8 @@ import Testing
         for name in names { try coordinator.startShareGroup(name) }
         coordinator.failOver(to: 2)
         expectEqual(coordinator.shard.list().map(\.id), names)
-        #expect(names.allSatisfy { coordinator.startedShares(of: $0) == [[0, 1]] })
-        #expect(coordinator.shard.unknownRecords == 0 && coordinator.shareCalls.isEmpty)
+        expectTrue(names.allSatisfy { coordinator.startedShares(of: $0) == [[0, 1]] })
+        expectTrue(coordinator.shard.unknownRecords == 0 && coordinator.shareCalls.isEmpty)
     }
 
     // Scenario 58: KAFKA-18931.
@@ -184,7 +184,7 @@ import Testing
         try coordinator.shareHeartbeat("a")
         coordinator.respondToShareCalls()
         try coordinator.shareHeartbeat("a")
-        #expect(groups.bytes > 0 && members.bytes > 0)
+        expectTrue(groups.bytes > 0 && members.bytes > 0)
         try coordinator.shareHeartbeat("a", epoch: -1)
         coordinator.perform { $0.delete("g", token: $1, now: coordinator.now) }
         coordinator.respondToShareCalls()

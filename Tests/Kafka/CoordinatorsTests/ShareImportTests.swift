@@ -7,7 +7,7 @@ import TestSupport
 import Testing
 
 /// A link's imports of delivery state.
-@Suite struct ShareImportTests {
+struct ShareImportTests {
     private let coordinator = Coordinator.forShares()
     private var epoch: GroupEpoch { coordinator.shard.shares.epoch(of: "g") }
 
@@ -35,7 +35,7 @@ import Testing
             let intents = coordinator.respondToShareCalls()
             expectEqual(intents.map(\.start), [.offset(start)])
             expectEqual(intents.map(\.progress), [ByteSlice([1, 2])])
-            #expect(try coordinator.shareCodes(token).allSatisfy { $0 == ErrorCode.none })
+            expectTrue(try coordinator.shareCodes(token).allSatisfy { $0 == ErrorCode.none })
         }
         expectEqual(coordinator.shard.shares.use(of: "g"), ShareGroupUse())
     }

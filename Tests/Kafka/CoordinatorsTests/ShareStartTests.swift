@@ -8,7 +8,7 @@ import TestSupport
 import Testing
 
 /// Where share groups start without members.
-@Suite struct ShareStartTests {
+struct ShareStartTests {
     private let coordinator = Coordinator.forShares()
 
     private func noticeTopics() {
@@ -89,7 +89,7 @@ import Testing
         noticeTopics()
         coordinator.wait(1_000)
         expectEqual(coordinator.respondToShareCalls().map(\.start), [nil, nil])
-        #expect(coordinator.startedShares() == [] && coordinator.shareCalls.isEmpty)
+        expectTrue(coordinator.startedShares() == [] && coordinator.shareCalls.isEmpty)
     }
 
     @Test func `a mirror's partitions are left to its link until the promotion`() throws {

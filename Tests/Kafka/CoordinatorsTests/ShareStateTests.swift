@@ -7,7 +7,7 @@ import TestSupport
 import Testing
 
 /// Resets, deletions and restores of the delivery state of share groups.
-@Suite struct ShareStateTests {
+struct ShareStateTests {
     private let coordinator = Coordinator.forShares()
 
     private func deleteGroup() -> ReplyToken {
@@ -20,7 +20,7 @@ import Testing
         var epochs = [try coordinator.startShareGroup()[0].stateEpoch]
         func reset() throws {
             let token = coordinator.resetShares([0: 5])
-            #expect(coordinator.isWaiting(token))
+            expectTrue(coordinator.isWaiting(token))
             let intents = coordinator.respondToShareCalls()
             expectEqual(intents.map(\.start), [.offset(5)])
             try expectEqual(coordinator.shareCodes(token), [ErrorCode.none])
@@ -41,7 +41,7 @@ import Testing
     @Test func `the confirmation of an older reset does not count for a newer one`() throws {
         let (first, second) = (coordinator.resetShares([0: 5]), coordinator.resetShares([0: 9]))
         expectEqual(coordinator.respondToShareCalls().map(\.start), [.offset(5)])
-        #expect(coordinator.isWaiting(second) && coordinator.startedShares() == [])
+        expectTrue(coordinator.isWaiting(second) && coordinator.startedShares() == [])
         expectEqual(coordinator.respondToShareCalls().map(\.start), [.offset(9)])
         try expectEqual(
             coordinator.shareCodes(first) + coordinator.shareCodes(second),
@@ -112,7 +112,7 @@ import Testing
         try expectEqual(coordinator.shareCodes(token), [ErrorCode.none, .unknownTopicOrPartition])
         try coordinator.shareHeartbeat("a", epoch: joined.epoch)
         let starts = coordinator.respondToShareCalls()
-        #expect(
+        expectTrue(
             starts.map(\.start) == [.latest, .latest]
                 && starts[0].stateEpoch > deletions[0].stateEpoch
         )
@@ -125,10 +125,10 @@ import Testing
         coordinator.failOver(to: 2)
         try expectEqual(coordinator.shareCodes(token), [.notCoordinator])
         let again = deleteGroup()
-        #expect(coordinator.isWaiting(again) && coordinator.shard.list().count == 1)
+        expectTrue(coordinator.isWaiting(again) && coordinator.shard.list().count == 1)
         expectEqual(coordinator.respondToShareCalls().map(\.start), [nil, nil])
         try expectEqual(coordinator.shareCodes(again), [ErrorCode.none])
-        #expect(coordinator.shard.list().isEmpty && coordinator.replayed().recordCount == 0)
+        expectTrue(coordinator.shard.list().isEmpty && coordinator.replayed().recordCount == 0)
     }
 
     @Test func `a deleted topic is forgotten, and ends the wait for its leaders`() throws {
@@ -137,7 +137,7 @@ import Testing
         let id = try unwrap(coordinator.image.topic("t")).id
         coordinator.deleteTopic("t")
         coordinator.take(coordinator.shard.topicDeleted("t", id: id, now: coordinator.now))
-        #expect(!coordinator.isWaiting(token) && coordinator.shard.recordCount == 1)
+        expectTrue(!coordinator.isWaiting(token) && coordinator.shard.recordCount == 1)
         coordinator.respondToShareCalls { _ in .unknownTopicId }
         coordinator.wait(2_000)
         #expect(coordinator.shareCalls.isEmpty)
@@ -156,7 +156,7 @@ import Testing
         let joined = try coordinator.shareHeartbeat("a")
         coordinator.image = current
         let next = try coordinator.shareHeartbeat("a", epoch: joined.epoch)
-        #expect(
+        expectTrue(
             next.assignment == ["t": [0, 1]] && next.epoch > joined.epoch
                 && coordinator.shareCalls.isEmpty
         )
@@ -169,7 +169,7 @@ import Testing
             let refused = try coordinator.shareHeartbeat("a", topics: topics, inDoubt: true)
             expectEqual(refused.code, .coordinatorNotAvailable)
         }
-        #expect(coordinator.shareCalls.isEmpty && coordinator.shard.recordCount == 0)
+        expectTrue(coordinator.shareCalls.isEmpty && coordinator.shard.recordCount == 0)
         try coordinator.startShareGroup()
         try expectEqual(coordinator.shareHeartbeat("a", inDoubt: true).assignment, ["t": [0, 1]])
     }

@@ -6,7 +6,7 @@ import TestSupport
 import Testing
 
 /// KIP-345: a member with an instance id keeps its place over restarts.
-@Suite struct StaticMembershipTests {
+struct StaticMembershipTests {
     private let coordinator = Coordinator()
 
     private func pair() throws -> [Member] {
@@ -18,7 +18,7 @@ import Testing
             coordinator.join(JoiningMember(instance: "a", version: 9))
         )
         expectEqual(response.code, ErrorCode.none)
-        #expect(response.memberId.hasPrefix("a-"))
+        expectTrue(response.memberId.hasPrefix("a-"))
         expectEqual(response.members.map(\.groupInstanceId), ["a"])
     }
 
@@ -29,7 +29,7 @@ import Testing
         expectEqual(back.code, ErrorCode.none)
         expectEqual(back.generationId, 2)
         #expect(back.memberId != members[1].id)
-        #expect(back.leader == members[0].id && back.members.isEmpty)
+        expectTrue(back.leader == members[0].id && back.members.isEmpty)
         expectEqual(coordinator.state(), "Stable")
         expectEqual(coordinator.heartbeat(members[0].id, generation: 2), ErrorCode.none)
         let sync = coordinator.sync(back.memberId, generation: 2, instance: "b")
@@ -81,7 +81,7 @@ import Testing
         coordinator.commitsAtOnce = false
         let token = coordinator.join(JoiningMember(instance: "b", protocols: [("range", "new")]))
         coordinator.join(JoiningMember(id: members[0].id, instance: "a"))
-        #expect(coordinator.isWaiting(token))
+        expectTrue(coordinator.isWaiting(token))
         if fails { coordinator.fail(.requestTimedOut) } else { coordinator.commit() }
         let response = try coordinator.joined(token)
         expectEqual(response.code, (fails ? .coordinatorNotAvailable : ErrorCode.none))
@@ -92,11 +92,11 @@ import Testing
         let old = try pair()[1]
         coordinator.commitsAtOnce = false
         let token = coordinator.join(JoiningMember(instance: "b"))
-        #expect(coordinator.isWaiting(token))
+        expectTrue(coordinator.isWaiting(token))
         coordinator.commit()
         let new = try coordinator.joined(token).memberId
         let members = coordinator.replayed().describe("g").members.map(\.memberId)
-        #expect(members.contains(new) && !members.contains(old.id))
+        expectTrue(members.contains(new) && !members.contains(old.id))
     }
 
     @Test func `a restart that cannot be written is refused`() throws {
@@ -112,16 +112,16 @@ import Testing
     {
         _ = try pair()
         let new = try coordinator.joined(coordinator.join(JoiningMember(instance: "a", version: 9)))
-        #expect(new.skipAssignment && new.leader == new.memberId && new.members.count == 2)
+        expectTrue(new.skipAssignment && new.leader == new.memberId && new.members.count == 2)
         let old = try coordinator.joined(coordinator.join(JoiningMember(instance: "a", version: 5)))
-        #expect(!old.skipAssignment && old.leader == new.memberId && old.members.isEmpty)
+        expectTrue(!old.skipAssignment && old.leader == new.memberId && old.members.isEmpty)
         expectEqual(coordinator.state(), "Stable")
     }
 
     @Test func `a restarted member that subscribes to something else starts a rebalance`() throws {
         let members = try pair()
         let token = coordinator.join(JoiningMember(instance: "b", protocols: [("range", "new")]))
-        #expect(coordinator.isWaiting(token))
+        expectTrue(coordinator.isWaiting(token))
         expectEqual(coordinator.heartbeat(members[0].id, generation: 2), .rebalanceInProgress)
         coordinator.join(JoiningMember(id: members[0].id, instance: "a"))
         try expectEqual(coordinator.joined(token).generationId, 3)
@@ -133,7 +133,7 @@ import Testing
         let third = coordinator.join(JoiningMember(instance: "c"))
         let again = coordinator.join(JoiningMember(instance: "c"))
         try expectEqual(coordinator.joined(third).code, .fencedInstanceId)
-        #expect(coordinator.isWaiting(again))
+        expectTrue(coordinator.isWaiting(again))
         coordinator.join(JoiningMember(id: members[1].id, instance: "b"))
         try expectEqual(coordinator.joined(again).code, ErrorCode.none)
         expectEqual(coordinator.memberIDs().count, 3)

@@ -119,7 +119,7 @@ extension GroupCoordinatorShard {
     fileprivate var unstable: Set<Int32> { unstablePartitions(group: "g")["t"] ?? [] }
 }
 
-@Suite struct TransactionalOffsetTests {
+struct TransactionalOffsetTests {
     private static let month: Int64 = 30 * 86_400_000
     private let log = OffsetsLog()
 
@@ -130,14 +130,14 @@ extension GroupCoordinatorShard {
         expectEqual(log.shard.offset(), 5)
         expectEqual(log.shard.unstable, [0])
         log.end(1, .commit)
-        #expect(log.shard.offset() == 9 && log.shard.unstable.isEmpty)
+        expectTrue(log.shard.offset() == 9 && log.shard.unstable.isEmpty)
     }
 
     @Test func `an aborted offset leaves nothing, not even its group`() {
         log.commit(9, by: 1)
         expectEqual(log.shard.snapshotKeys, ["g"])
         log.end(1, .abort)
-        #expect(log.shard.offset() == nil && log.shard.snapshotKeys.isEmpty)
+        expectTrue(log.shard.offset() == nil && log.shard.snapshotKeys.isEmpty)
     }
 
     // KAFKA-19163
@@ -159,7 +159,7 @@ extension GroupCoordinatorShard {
         log.commit(9, by: 1)
         expectEqual(log.take(log.shard.delete("g", token: ReplyToken(2), now: 0)), [.delete(0)])
         log.end(1, .commit)
-        #expect(log.shard.offset() == nil && log.restarted().snapshotKeys.isEmpty)
+        expectTrue(log.shard.offset() == nil && log.restarted().snapshotKeys.isEmpty)
     }
 
     @Test(arguments: [false, true])

@@ -4,7 +4,7 @@ import Synchronization
 import TestSupport
 import Testing
 
-@Suite struct OffsetBoundsTests {
+struct OffsetBoundsTests {
     private typealias Bounds = [Int: Result<OffsetBounds, ClientError>]
 
     @Test func `a record that arrives after the lookup of a time is not skipped`() async {

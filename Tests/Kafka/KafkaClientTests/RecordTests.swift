@@ -54,7 +54,7 @@ struct RecordTests {
         try expectEqual(produce([3, 2]), 5)
         let batches = try brokers.calls(of: .produce).map(batch)
         expectEqual(batches.map(\.baseSequence), [0, 0, 3])
-        #expect(batches[0] == batches[1] && batches[0].producerID == 7)
+        expectTrue(batches[0] == batches[1] && batches[0].producerID == 7)
     }
 
     @Test func `a batch that is too large is split`() throws {
@@ -136,7 +136,7 @@ struct RecordTests {
     @Test func `a damaged record is an error`() {
         var bytes = log([data(-1)])
         bytes[bytes.count - 2] ^= 1
-        #expect(
+        expectTrue(
             "\(#expect(throws: ClientError.self) { try offsets(bytes) } as Any)".contains("CRC")
         )
     }

@@ -4,7 +4,7 @@ import Testing
 
 @testable import KafkaClient
 
-@Suite struct RequeueProgressTests {
+struct RequeueProgressTests {
     private let partition = TopicPartition(topic: "dlq", partition: 0)
 
     @Test func `letters that were sent alone survive a commit, and move the position`() throws {

@@ -3,7 +3,7 @@ import KafkaProtocol
 import TestSupport
 import Testing
 
-@Suite struct RetentionChangeTests {
+struct RetentionChangeTests {
     private let old = [
         "retention.ms": "604800000", "retention.bytes": "-1", "cleanup.policy": "delete",
     ]

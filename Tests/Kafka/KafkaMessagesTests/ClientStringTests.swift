@@ -3,7 +3,7 @@ import KafkaMessages
 import TestSupport
 import Testing
 
-@Suite struct ClientStringTests {
+struct ClientStringTests {
     /// Pairs that Unicode calls equivalent, bytes that are not UTF-8, and the escapes themselves.
     private static let samples: [[UInt8]] =
         [

@@ -4,7 +4,7 @@ import TestSupport
 import Testing
 
 /// Bytes that lie throw: they never stop the program, and never make it take memory for nothing.
-@Suite struct HostileBytesTests {
+struct HostileBytesTests {
     @Test(arguments: Subject.all)
     func `every message cut short throws`(subject: Subject) throws {
         func check<M: SampledMessage>(_ type: M.Type) throws {

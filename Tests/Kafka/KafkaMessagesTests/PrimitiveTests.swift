@@ -5,7 +5,7 @@ import TestSupport
 import Testing
 
 /// The primitives of the protocol guide, byte by byte.
-@Suite struct PrimitiveTests {
+struct PrimitiveTests {
     private func written(_ body: (inout ByteWriter) throws -> Void) rethrows -> [UInt8] {
         var writer = ByteWriter()
         try body(&writer)
@@ -121,7 +121,7 @@ import Testing
                 let request = key.requestHeaderVersion(for: version)
                 let response = key.responseHeaderVersion(for: version)
                 expectEqual(request, (key.isFlexible(version: version) ? 2 : 1))
-                #expect(response == request - 1 || key == .apiVersions && response == 0)
+                expectTrue(response == request - 1 || key == .apiVersions && response == 0)
             }
         }
     }

@@ -4,7 +4,7 @@ import TestSupport
 import Testing
 
 /// Every message in every version comes back as it was written.
-@Suite struct RoundTripTests {
+struct RoundTripTests {
     @Test func `every message of the catalog has a sample`() {
         expectEqual(Subject.all.count, MessageCatalog.all.count)
         expectEqual(Set(Subject.all.map { $0.type.name }).count, MessageCatalog.all.count)

@@ -4,7 +4,7 @@ import TestSupport
 import Testing
 
 /// The protocol gives a string's length 15 bits; in compact form more could be written.
-@Suite struct StringLengthTests {
+struct StringLengthTests {
     private func request(groupBytes: Int) throws -> ByteSlice {
         var request = HeartbeatRequest()
         request.groupId = String(repeating: "g", count: groupBytes)

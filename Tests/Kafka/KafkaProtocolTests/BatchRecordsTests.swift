@@ -6,7 +6,7 @@ import Testing
 
 @testable import KafkaProtocol
 
-@Suite struct BatchRecordsTests {
+struct BatchRecordsTests {
     /// Ten records at offset 100, whose timestamps rise and then fall.
     private static func batch(_ codec: Codec) -> RecordBatch {
         var builder = RecordBatchBuilder(baseTimestamp: 1_000)
@@ -36,7 +36,7 @@ import Testing
         let batch = Self.batch(codec)
         let removed: [Int64] = [100, 105, 109]
         let thinned = try Self.thin(batch, removing: removed)
-        #expect(try RecordBatch.framed(thinned.bytes).isIntact)
+        expectTrue(try RecordBatch.framed(thinned.bytes).isIntact)
         expectEqual(thinned.baseOffset, Offset(100))
         expectEqual(thinned.lastOffset, Offset(109))
         expectEqual(thinned.partitionLeaderEpoch, LeaderEpoch(9))
@@ -60,7 +60,7 @@ import Testing
     @Test(arguments: Codec.allCases)
     func `a batch that loses everything is a bare header`(codec: Codec) throws {
         let empty = try Self.thin(Self.batch(codec), removing: Array(100..<110))
-        #expect(empty.bytes.count == RecordBatch.headerBytes && empty.isIntact)
+        expectTrue(empty.bytes.count == RecordBatch.headerBytes && empty.isIntact)
         expectEqual(empty.recordCount, 0)
         expectEqual(empty.codec, 0)
         expectEqual(empty.maxTimestamp, -1)
@@ -72,7 +72,7 @@ import Testing
         let batch = Self.batch(.lz4)
         batch.setLogAppendTime(5_000)
         let thinned = try Self.thin(batch, removing: [105])
-        #expect(thinned.usesLogAppendTime)
+        expectTrue(thinned.usesLogAppendTime)
         try expectEqual(thinned.records().map(\.timestamp), Array(repeating: 5_000, count: 9))
     }
 

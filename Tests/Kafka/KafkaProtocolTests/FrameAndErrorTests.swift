@@ -5,7 +5,7 @@ import Testing
 
 @testable import KafkaProtocol
 
-@Suite struct FrameLengthTests {
+struct FrameLengthTests {
     private func check(_ bytes: [UInt8], limit: Int = 1_000_000) throws(FrameLengthError) -> Int {
         try FrameLength.check(ByteSlice(bytes), limit: limit)
     }
@@ -51,7 +51,7 @@ import Testing
     }
 }
 
-@Suite struct ErrorCodeTests {
+struct ErrorCodeTests {
     @Test func `codes are those of the protocol guide, without a gap`() {
         expectEqual(ErrorCode.allCases.map(\.rawValue), Array(-1...133))
         expectEqual(ErrorCode.none.rawValue, 0)
@@ -82,11 +82,11 @@ import Testing
             ErrorCode.none, .offsetOutOfRange, .messageTooLarge, .outOfOrderSequenceNumber,
             .duplicateSequenceNumber, .invalidProducerEpoch, .unsupportedVersion,
             .unknownServerError, .invalidRecord, .unsupportedForMessageFormat,
-        ] { #expect(!code.isRetriable, "\(code.name)") }
+        ] { expectTrue(!code.isRetriable, "\(code.name)") }
         for code in [
             ErrorCode.notLeaderOrFollower, .leaderNotAvailable, .coordinatorLoadInProgress,
             .notCoordinator, .requestTimedOut, .unknownTopicOrPartition, .kafkaStorageError,
-        ] { #expect(code.isRetriable, "\(code.name)") }
+        ] { expectTrue(code.isRetriable, "\(code.name)") }
     }
 
     @Test func `no error in a batch is reported as success`() {
@@ -102,9 +102,9 @@ import Testing
     }
 }
 
-@Suite struct NumberTests {
+struct NumberTests {
     @Test func `offsets and epochs are ordered as their numbers`() {
-        #expect(Offset(1) < Offset(2) && Offset(-1) < .zero)
+        expectTrue(Offset(1) < Offset(2) && Offset(-1) < .zero)
         expectEqual(Offset(5) + 3, Offset(8))
         expectEqual(Offset(5) - 3, Offset(2))
         #expect(LeaderEpoch.none < LeaderEpoch(0))

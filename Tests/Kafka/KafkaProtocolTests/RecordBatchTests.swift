@@ -6,7 +6,7 @@ import Testing
 @testable import KafkaProtocol
 
 /// What is let into a partition, and what the broker changes in it.
-@Suite struct RecordBatchTests {
+struct RecordBatchTests {
     private func failure(_ bytes: ByteSlice) -> InvalidBatch? {
         do throws(InvalidBatch) {
             _ = try RecordBatch.validated(bytes)
@@ -25,8 +25,8 @@ import Testing
         expectEqual(batch.baseTimestamp, 1_000)
         expectEqual(batch.maxTimestamp, 1_004)
         expectEqual(batch.checksum, BatchFixture.checksum(of: made.bytes))
-        #expect(!batch.hasProducer && !batch.isControl && !batch.isTransactional)
-        #expect(batch.codec == 0 && !batch.usesLogAppendTime)
+        expectTrue(!batch.hasProducer && !batch.isControl && !batch.isTransactional)
+        expectTrue(batch.codec == 0 && !batch.usesLogAppendTime)
     }
 
     @Test func `every length that is cut short is refused`() {
@@ -36,7 +36,7 @@ import Testing
             switch found {
             case .truncated(count): #expect(count < RecordBatch.headerBytes)
             case .length(let stated):
-                #expect(Int(stated) == bytes.count - 12 && count >= RecordBatch.headerBytes)
+                expectTrue(Int(stated) == bytes.count - 12 && count >= RecordBatch.headerBytes)
             default: Issue.record("\(count) bytes: \(String(describing: found))")
             }
         }
@@ -171,7 +171,7 @@ import Testing
             expectEqual(cut.dropFirst(17).array, made.dropFirst(17).array)
             expectEqual(records?.count, 20)
         }
-        #expect(signedAccepted > 0 && unsignedAccepted > 0)
+        expectTrue(signedAccepted > 0 && unsignedAccepted > 0)
     }
 
     // MARK: What the broker changes
@@ -185,7 +185,7 @@ import Testing
         expectEqual(batch.partitionLeaderEpoch.rawValue, 77)
         expectEqual(batch.lastOffset, Offset(1 << 40 + 3))
         expectEqual(batch.nextOffset, Offset(1 << 40 + 4))
-        #expect(batch.checksum == before && batch.isIntact)
+        expectTrue(batch.checksum == before && batch.isIntact)
         try expectEqual(batch.records().map(\.offset.rawValue), (0..<4).map { 1 << 40 + $0 })
     }
 
@@ -193,16 +193,16 @@ import Testing
         let made = BatchFixture.batch(records: 3)
         made.setLogAppendTime(99_000)
         let batch = try RecordBatch.validated(made.bytes)
-        #expect(batch.usesLogAppendTime && batch.maxTimestamp == 99_000)
+        expectTrue(batch.usesLogAppendTime && batch.maxTimestamp == 99_000)
         expectEqual(batch.checksum, BatchFixture.checksum(of: made.bytes))
         try expectEqual(batch.records().map(\.timestamp), [99_000, 99_000, 99_000])
     }
 
     @Test func `damage on a disk is seen`() {
         let made = BatchFixture.batch()
-        #expect(made.isIntact)
+        expectTrue(made.isIntact)
         made.bytes.patchBigEndian(made.bytes[70] ^ 1, at: 70)
-        #expect(!made.isIntact)
+        expectTrue(!made.isIntact)
     }
 
     @Test func `sequences go on at 0 after the largest`() {
@@ -234,7 +234,7 @@ import Testing
             $0.patchBigEndian(Int64.min, at: 35)
         }
         let batch = try RecordBatch.validated(bytes)
-        #expect(batch.lastOffset < batch.baseOffset && batch.nextOffset < batch.baseOffset)
+        expectTrue(batch.lastOffset < batch.baseOffset && batch.nextOffset < batch.baseOffset)
         try expectEqual(batch.records().count, 3)
     }
 }

@@ -7,7 +7,7 @@ import Testing
 @testable import KafkaProtocol
 
 /// What a produced batch must be, record by record, in every codec.
-@Suite struct RecordRulesTests {
+struct RecordRulesTests {
     private static let compressed = Codec.allCases.filter { $0 != .none }
 
     private func batch(

@@ -5,7 +5,7 @@ import Testing
 @testable import KafkaProtocol
 
 /// Records written by the builder and read back.
-@Suite struct RecordsTests {
+struct RecordsTests {
     @Test func `records come back as they were put in`() throws {
         var builder = RecordBatchBuilder(baseTimestamp: 5_000)
         builder.append(key: ByteSlice("k"), value: ByteSlice("v"))
@@ -29,7 +29,7 @@ import Testing
         expectEqual(records.map(\.offset.rawValue), [0, 1, 2])
         expectEqual(records.map(\.timestamp), [5_000, 4_000, 9_000])
         expectEqual(records.map(\.key), [ByteSlice("k"), nil, ByteSlice()])
-        #expect(records[1].value == nil && records[2].value?.count == 5_000)
+        expectTrue(records[1].value == nil && records[2].value?.count == 5_000)
         expectEqual(
             records[2].headers,
             [

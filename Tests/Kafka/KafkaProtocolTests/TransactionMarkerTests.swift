@@ -4,7 +4,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct TransactionMarkerTests {
+struct TransactionMarkerTests {
     private let producer = ProducerIdentity(id: 7, epoch: 3)
 
     @Test(arguments: [TransactionMarker.Outcome.abort, .commit])
@@ -13,7 +13,7 @@ import Testing
     ) throws {
         let marker = TransactionMarker(producer: producer, outcome: outcome, coordinatorEpoch: 258)
         let batch = marker.batch(timestamp: 1_000)
-        #expect(batch.isIntact && batch.attributes == 0x30 && batch.baseSequence == -1)
+        expectTrue(batch.isIntact && batch.attributes == 0x30 && batch.baseSequence == -1)
         let records = try batch.records()
         expectEqual(records.map(\.key), [ByteSlice([0, 0, 0, outcome == .commit ? 1 : 0])])
         expectEqual(records.map(\.value), [ByteSlice([0, 0, 0, 0, 1, 2])])
@@ -27,6 +27,6 @@ import Testing
         builder.kind = .transactional
         builder.append(key: ByteSlice([0, 0, 0, 1]), value: ByteSlice([0, 0, 0, 0, 0, 0]))
         let batch = builder.finish()
-        #expect(batch.isTransactional && TransactionMarker(batch) == nil)
+        expectTrue(batch.isTransactional && TransactionMarker(batch) == nil)
     }
 }

@@ -3,7 +3,7 @@ import SchemaRegistry
 import TestSupport
 import Testing
 
-@Suite struct `Adopting the log of another registry` {
+struct `Adopting the log of another registry` {
     private static func version(
         _ subject: String,
         _ number: Int = 1,
@@ -56,7 +56,7 @@ import Testing
             Self.version("a", id: 1, Self.string, seq: 0),
             Self.version("b", id: 2, Self.bytes, seq: 0),
         ])
-        #expect(registry.core.repairs.allSatisfy { $0.value != nil })
+        expectTrue(registry.core.repairs.allSatisfy { $0.value != nil })
         expectEqual(registry.register("b", Self.bytes), 3)
         let named = registry.core.statistics.warnings.named
         expectEqual(named.map { $0.hasPrefix("subject 'b', version 1, id 2: ") }, [true])

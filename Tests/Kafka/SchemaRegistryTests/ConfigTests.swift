@@ -7,7 +7,7 @@ import Testing
 /// It cannot read what `avro()` writes.
 private let strict = #"{"type":"record","name":"R","fields":[{"name":"y","type":"int"}]}"#
 
-@Suite struct `Configs of the registry` {
+struct `Configs of the registry` {
     private let registry = TestRegistry()
 
     private func level(_ scope: String) -> String? {
@@ -120,7 +120,7 @@ private let strict = #"{"type":"record","name":"R","fields":[{"name":"y","type":
     }
 }
 
-@Suite struct `Modes of the registry` {
+struct `Modes of the registry` {
     private let registry = TestRegistry()
 
     private func mode(_ scope: String) -> String? {
@@ -160,7 +160,7 @@ private let strict = #"{"type":"record","name":"R","fields":[{"name":"y","type":
     }
 }
 
-@Suite struct `The audit details of a change` {
+struct `The audit details of a change` {
     @Test func `they have a config's members, but not the values of metadata`() throws {
         let json = #"{"alias":"b","defaultMetadata":{"properties":{"password":"secret"}}}"#
         let decision = try TestRegistry().decide("PUT /config/a", json)

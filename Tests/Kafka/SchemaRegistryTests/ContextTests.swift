@@ -13,7 +13,7 @@ extension TestRegistry {
     }
 }
 
-@Suite struct `Contexts of the registry` {
+struct `Contexts of the registry` {
     private let registry = TestRegistry()
     private let price = avro("cents")
     private let heat = avro("degrees")
@@ -58,9 +58,11 @@ extension TestRegistry {
     }
 
     @Test func `only an id that its subject has is served from an old state`() throws {
-        #expect(try !registry.decide("GET /schemas/ids/1?subject=prices-value").needsCurrentState)
-        #expect(try !registry.decide("GET /contexts/.plant/schemas/ids/1").needsCurrentState)
-        #expect(try registry.decide("GET /schemas/ids/1?subject=new-value").needsCurrentState)
+        expectTrue(
+            try !registry.decide("GET /schemas/ids/1?subject=prices-value").needsCurrentState
+        )
+        expectTrue(try !registry.decide("GET /contexts/.plant/schemas/ids/1").needsCurrentState)
+        expectTrue(try registry.decide("GET /schemas/ids/1?subject=new-value").needsCurrentState)
     }
 
     @Test func `lists cover the contexts that their prefix names`() {
@@ -108,7 +110,7 @@ extension TestRegistry {
 
     @Test func `a context that is deleted and compacted gives out no id again`() {
         let key = #"{"keytype":"CONTEXT","tenant":"default","context":".plant","magic":0}"#
-        #expect(registry.log.contains(record(key, #"{"tenant":"default","context":".plant"}"#)))
+        expectTrue(registry.log.contains(record(key, #"{"tenant":"default","context":".plant"}"#)))
         registry.ask("DELETE /subjects/:.plant:heat-value")
         expectEqual(registry.code("DELETE /contexts/.plant"), 42211)
         registry.ask("DELETE /subjects/:.plant:heat-value?permanent=true")
@@ -171,7 +173,7 @@ extension TestRegistry {
         }
         // Another node may have changed the alias.
         registry.ask("PUT /config/oven-value", #"{"alias":":.plant:heat-value"}"#)
-        #expect(try registry.decide("GET /schemas/ids/1?subject=oven-value").needsCurrentState)
+        expectTrue(try registry.decide("GET /schemas/ids/1?subject=oven-value").needsCurrentState)
     }
 
     private func referring(to subject: String, name: String = "R") -> String {
@@ -255,10 +257,10 @@ extension TestRegistry {
             let own = SchemaAdmission(.topicValue, topic: topic, context: context, .id(1))
             return counts[own.following(registry.core.aliases) ?? own] == 1
         }
-        #expect(admits("heat", in: ".plant") && !admits("heat", in: "."))
+        expectTrue(admits("heat", in: ".plant") && !admits("heat", in: "."))
         registry.ask("PUT /config/oven-value", #"{"alias":"prices-value"}"#)
-        #expect(admits("oven", in: "."))
+        expectTrue(admits("oven", in: "."))
         registry.ask("DELETE /config/oven-value")
-        #expect(!admits("oven", in: ".") && admits("prices", in: "."))
+        expectTrue(!admits("oven", in: ".") && admits("prices", in: "."))
     }
 }

@@ -3,7 +3,7 @@ import SchemaRegistry
 import TestSupport
 import Testing
 
-@Suite struct `Parsing and comparing in jobs` {
+struct `Parsing and comparing in jobs` {
     private let registry = TestRegistry()
     private let findings = SchemaFindings()
 
@@ -66,14 +66,18 @@ import Testing
     @Test func `a comparison is large if an earlier version is`() throws {
         registry.register("small", avro("a"))
         registry.register("large", Self.large("a"))
-        #expect(try jobs("POST", "subjects/small/versions", avro("b")).contains(.smallComparison))
-        #expect(try jobs("POST", "subjects/large/versions", avro("b")).contains(.largeComparison))
+        expectTrue(
+            try jobs("POST", "subjects/small/versions", avro("b")).contains(.smallComparison)
+        )
+        expectTrue(
+            try jobs("POST", "subjects/large/versions", avro("b")).contains(.largeComparison)
+        )
     }
 
     @Test func `a verdict holds until the version that it depends on changes`() throws {
         let path = "subjects/s/versions"
         registry.register("s", avro())
-        #expect(try jobs("POST", path, avro("a"), knowing: findings).contains(.smallComparison))
+        expectTrue(try jobs("POST", path, avro("a"), knowing: findings).contains(.smallComparison))
         registry.register("other", avro("b"))
         try expectEqual(jobs("POST", path, avro("a"), knowing: findings), [])
         // Another schema under the same version number.

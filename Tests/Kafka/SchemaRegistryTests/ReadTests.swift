@@ -3,7 +3,7 @@ import SchemaRegistry
 import TestSupport
 import Testing
 
-@Suite struct `The parameters of reads` {
+struct `The parameters of reads` {
     private let registry = TestRegistry()
 
     init() {
@@ -24,7 +24,7 @@ import Testing
     @Test func `an id names its subject and the highest id on request`() {
         expectNil(registry.ask("GET /schemas/ids/1")["subject"])
         let asked = registry.ask("GET /schemas/ids/1?subject=a&fetchMaxId=true")
-        #expect(asked["subject"]?.stringValue == "a" && asked["maxId"]?.integerValue == 3)
+        expectTrue(asked["subject"]?.stringValue == "a" && asked["maxId"]?.integerValue == 3)
     }
 
     @Test func `references are written out on request, also for a registration`() {
@@ -81,7 +81,7 @@ import Testing
         let value = #","schema":"\"int\"","padding":"\#(String(repeating: "x", count: 1 << 20))"}"#
         registry.append((1...9).map { record(schemaKey("z", $0), #"{"id":9"# + value) })
         let error = registry.ask("GET /schemas?subjectPrefix=z")
-        #expect(error["error_code"]?.integerValue == 42209 && error.text.contains("limit=8"))
+        expectTrue(error["error_code"]?.integerValue == 42209 && error.text.contains("limit=8"))
         expectEqual(registry.ask("GET /schemas?subjectPrefix=z&limit=8").arrayValue?.count, 8)
     }
 }

@@ -15,7 +15,7 @@ private func ruleNames(_ version: ExactJSON) -> [String]? {
     version["ruleSet"]?["domainRules"]?.arrayValue?.compactMap { $0["name"]?.stringValue }
 }
 
-@Suite struct `Metadata and rules` {
+struct `Metadata and rules` {
     private let registry = TestRegistry()
 
     @discardableResult
@@ -45,7 +45,7 @@ private func ruleNames(_ version: ExactJSON) -> [String]? {
         expectEqual(registry.register("a", avro()), 1)
         expectEqual(registry.register("a", avro(), mistyped), 1)
         let message = post(body(avro("x")))["message"]?.stringValue ?? ""
-        #expect(message.contains("TRANSFROM") && message.contains("version 1"))
+        expectTrue(message.contains("TRANSFROM") && message.contains("version 1"))
         post(#"{"ruleSet":\#(rules(rule("r", #""type":"ENCRYPT""#)))}"#)
         let third = post(body(avro("x")))
         expectEqual(third["version"]?.integerValue, 3)
@@ -61,7 +61,7 @@ private func ruleNames(_ version: ExactJSON) -> [String]? {
         expectEqual(first["guid"]?.stringValue, "86269ba0-507d-2342-5a97-eb79b12ccbc3")
         let served =
             #""metadata":\#(first["metadata"]?.text ?? ""),"ruleSet":\#(first["ruleSet"]?.text ?? "")"#
-        #expect(served.contains(#""kind":"TRANSFORM","mode":"WRITEREAD""#))
+        expectTrue(served.contains(#""kind":"TRANSFORM","mode":"WRITEREAD""#))
         expectEqual(registry.register("b", #""int""#, served), 1)
     }
 
@@ -91,7 +91,7 @@ private func ruleNames(_ version: ExactJSON) -> [String]? {
     @Test func `a schema without rules gets the id that has none`() {
         post(body(avro()))
         let second = post(#"{"ruleSet":\#(rules(rule("r")))}"#)
-        #expect(second["id"]?.integerValue == 2 && second["schema"]?.stringValue == avro())
+        expectTrue(second["id"]?.integerValue == 2 && second["schema"]?.stringValue == avro())
         expectEqual(registry.register("a", avro()), 1)
         expectEqual(registry.code("POST /subjects/b/versions", #"{"metadata":{}}"#), 42201)
     }
@@ -161,7 +161,7 @@ private func ruleNames(_ version: ExactJSON) -> [String]? {
     }
 }
 
-@Suite struct `References of a registration` {
+struct `References of a registration` {
     private let registry = TestRegistry()
 
     private func order(_ first: String, _ second: String) -> String {
@@ -207,6 +207,6 @@ private func ruleNames(_ version: ExactJSON) -> [String]? {
             expectEqual(version["id"]?.integerValue, 3)
             return version["guid"]?.stringValue
         }
-        #expect(guids[0] == guids[1] && guids[0] != guids[2])
+        expectTrue(guids[0] == guids[1] && guids[0] != guids[2])
     }
 }

@@ -5,7 +5,7 @@ import Security
 import TestSupport
 import Testing
 
-@Suite struct `Registering schemas` {
+struct `Registering schemas` {
     private let registry = TestRegistry()
 
     @Test func `scenario 73: an unknown route's 404 has the error shape`() {
@@ -35,9 +35,9 @@ import Testing
         expectEqual(registry.register("a%2fb", text, type), 1)
         let served = registry.ask("GET /schemas/ids/1?format=serialized")
         let descriptor = try unwrap(served["schema"]?.stringValue)
-        #expect(!descriptor.contains("message M"))
+        expectTrue(!descriptor.contains("message M"))
         let found = registry.ask("POST /subjects/a%2fb", body(descriptor, type))
-        #expect(found["id"]?.integerValue == 1 && found["subject"]?.stringValue == "a%2fb")
+        expectTrue(found["id"]?.integerValue == 1 && found["subject"]?.stringValue == "a%2fb")
     }
 
     @Test func `records are in Confluent's format`() throws {
@@ -55,12 +55,12 @@ import Testing
         let error = registry.ask("POST /subjects/a/versions", strict)
         let message = try unwrap(error["message"]?.stringValue)
         expectEqual(error["error_code"]?.integerValue, 409)
-        #expect(message.contains("/y") && message.contains("MISSING_DEFAULT"))
+        expectTrue(message.contains("/y") && message.contains("MISSING_DEFAULT"))
         let test = registry.ask(
             "POST /compatibility/subjects/a/versions/latest?verbose=True",
             strict
         )
-        #expect(
+        expectTrue(
             test["is_compatible"]?.boolValue == false && test["messages"]?.arrayValue?.count == 1
         )
         expectEqual(registry.code("GET /config/a"), 40408)
@@ -140,14 +140,14 @@ import Testing
             return counts[SchemaAdmission(subject, topic: topic, .id(1))] == 1
         }
         for subject in ["t-value", "R", "u-R"] { registry.register(subject, avro()) }
-        #expect(admits(.topicValue, "t") && admits(.record, "") && admits(.topicRecord, "u"))
-        #expect(!admits(.topicKey, "t") && !admits(.topicRecord, "t"))
+        expectTrue(admits(.topicValue, "t") && admits(.record, "") && admits(.topicRecord, "u"))
+        expectTrue(!admits(.topicKey, "t") && !admits(.topicRecord, "t"))
         registry.ask("DELETE /subjects/t-value")
-        #expect(!admits(.topicValue, "t") && admits(.record, ""))
+        expectTrue(!admits(.topicValue, "t") && admits(.record, ""))
     }
 }
 
-@Suite struct `Deleting schemas` {
+struct `Deleting schemas` {
     private let registry = TestRegistry()
 
     @Test func `scenario 75: a key in two spellings stays gone after compaction`() {
@@ -227,11 +227,11 @@ import Testing
         expectEqual(registry.register(":.other:b", avro()), 10)
         registry.ask("DELETE /subjects/a/versions/1")
         let rewritten = String(decoding: try unwrap(registry.log.last?.value), as: UTF8.self)
-        #expect(rewritten.hasSuffix(#""schema":"{ }","ts":1.50,"deleted":true}"#))
+        expectTrue(rewritten.hasSuffix(#""schema":"{ }","ts":1.50,"deleted":true}"#))
     }
 }
 
-@Suite struct `The ACLs of subjects` {
+struct `The ACLs of subjects` {
     private let registry = TestRegistry()
 
     init() {
@@ -279,7 +279,7 @@ import Testing
         expectEqual(registry.ask("GET /subjects").text, #"["open-value"]"#)
         expectEqual(registry.ask("GET /schemas").arrayValue?.count, 1)
         let error = registry.ask("GET /schemas/ids/2/subjects").text
-        #expect(error.contains("40301") && !error.contains("secret"))
+        expectTrue(error.contains("40301") && !error.contains("secret"))
         let stolen = body(
             #"["S"]"#,
             #""references":[{"name":"S","subject":"secret-value","version":1}]"#
@@ -294,7 +294,7 @@ import Testing
     }
 }
 
-@Suite struct `After a restore or a lost response` {
+struct `After a restore or a lost response` {
     @Test func `no restored cluster gives out the ids of a lost one`() {
         let original = TestRegistry()
         expectEqual(original.register("a", avro("x")), 1)
@@ -332,7 +332,7 @@ import Testing
         expectEqual(restarted.register("c", avro("z")), first + 1)
 
         restarted.losses.events = ["recovery-1-west", "failover-1-west"]
-        #expect(try unwrap(restarted.register("d", avro("w"))) > first + 100_000)
+        expectTrue(try unwrap(restarted.register("d", avro("w"))) > first + 100_000)
         expectNil(restarted.core.skip(after: restarted.losses))
     }
 
@@ -357,7 +357,7 @@ import Testing
         let ifLost = try registry.decide(line)
         registry.append(first.records)
         let ifCommitted = try registry.decide(line)
-        #expect(ifLost.mayRepeat(first, of: request))
-        #expect(!ifCommitted.mayRepeat(first, of: request))
+        expectTrue(ifLost.mayRepeat(first, of: request))
+        expectTrue(!ifCommitted.mayRepeat(first, of: request))
     }
 }

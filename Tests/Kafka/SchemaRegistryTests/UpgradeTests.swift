@@ -4,7 +4,7 @@ import Schemas
 import TestSupport
 import Testing
 
-@Suite struct `What the previous release stored and accepted` {
+struct `What the previous release stored and accepted` {
     private static let protobuf = #""schemaType":"PROTOBUF""#
     /// The descriptor of `message M { string a = 1 [debug_redact = true]; }`.
     private static let redacted = "IhMKAU0SDgoBYRgBIAEoCUIDgAEBYgZwcm90bzM="

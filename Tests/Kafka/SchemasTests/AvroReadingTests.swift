@@ -55,7 +55,7 @@ struct AvroReadingTests {
             try expectEqual(schema.resolvedCanonicalForm(), form)
         }
         let javaString = try avro(#"{"type":"string","avro.java.string":"String"}"#)
-        #expect(
+        expectTrue(
             try javaString.resolvedCanonicalForm() != avro(#""string""#).resolvedCanonicalForm()
         )
     }
@@ -96,6 +96,6 @@ struct AvroReadingTests {
         let user = try avro(#"["n.R"]"#, ["n.R": tagged])
         try expectEqual(user.taggedEntities(), entities)
         expectEqual(refusal { try user.text(after: [.remove(entities[0])]) }?.kind, .invalidSchema)
-        #expect(plain.hasTopLevelField("p") && !plain.hasTopLevelField("ssn"))
+        expectTrue(plain.hasTopLevelField("p") && !plain.hasTopLevelField("ssn"))
     }
 }

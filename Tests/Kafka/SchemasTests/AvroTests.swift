@@ -139,7 +139,7 @@ struct AvroTests {
                 [], [], ["backward 0"], ["forward 1"], ["forward 1"], ["forward 1"], ["forward 1"],
             ]
         )
-        #expect(try CompatibilityLevel.full.violations(of: new, against: []).isEmpty)
+        expectTrue(try CompatibilityLevel.full.violations(of: new, against: []).isEmpty)
     }
 
     @Test(
@@ -189,7 +189,7 @@ struct AvroTests {
             expectEqual(refusal { try schema.encode(json) }?.description, message)
         }
         let money = try avro(#"{"type":"bytes","logicalType":"decimal","precision":4,"scale":2}"#)
-        #expect(
+        expectTrue(
             refusal { try money.encode("1.234") } != nil
                 && refusal { try money.encode("100") } != nil
         )

@@ -87,7 +87,7 @@ struct AvroValueTests {
         for value in [#"{"hex":"31322e3530"}"#, #""0Abcd""#] {
             let payload = try schema.encode(record(value))
             let printed = try schema.decode(payload[...]).json
-            #expect(try printed.contains(value) && schema.encode(printed) == payload)
+            expectTrue(try printed.contains(value) && schema.encode(printed) == payload)
         }
     }
 

@@ -37,7 +37,7 @@ struct BoundedWorkTests {
                 + "message K { google.protobuf.Any a = 1; }"
         )
         let payload: [UInt8] = [0, 0x0a, 6, 0x0a, 4] + Array("/\u{212a}".utf8)
-        #expect(try schema.decode(payload[...]).json.hasSuffix(#","value":""}}"#))
+        expectTrue(try schema.decode(payload[...]).json.hasSuffix(#","value":""}}"#))
     }
 
     @Test(arguments: [

@@ -71,7 +71,7 @@ struct JSONSchemaPolicyTests {
     ) throws {
         let found = try json(new).incompatibilities(reading: json(old), policy: .lenient)
         expectEqual(names(found), [failure])
-        #expect(try !names(json(new).risks(reading: json(old))).contains(failure))
+        expectTrue(try !names(json(new).risks(reading: json(old))).contains(failure))
     }
 
     /// The writer, the reader, the risk, and a document that shows it.

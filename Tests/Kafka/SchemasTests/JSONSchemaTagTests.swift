@@ -38,7 +38,7 @@ struct JSONSchemaTagTests {
         let (schema, entity) = (try json(text), TaggedEntity(kind, path: path, tags: ["PII"]))
         try expectEqual(schema.taggedEntities(), [entity])
         let plain = try Schema(.json, text: schema.text(after: [.remove(entity)]))
-        #expect(!plain.text.contains("confluent:tags"))
+        expectTrue(!plain.text.contains("confluent:tags"))
         try expectEqual(plain.text(after: [.add(entity), .add(entity)]), schema.text)
     }
 

@@ -78,7 +78,7 @@ struct JSONSchemaTests {
         let schema = try json(text)
         try expectEqual(schema.encode(quoted(valid)), Array(quoted(valid).utf8))
         let error = refusal { try schema.encode(quoted(invalid)) }
-        #expect(
+        expectTrue(
             error?.kind == .invalidData && error?.place == place,
             "\(String(describing: error))"
         )

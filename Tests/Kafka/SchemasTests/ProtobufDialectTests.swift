@@ -33,7 +33,7 @@ struct ProtobufIndexTests {
             writtenOut.text, writtenOut.normalizedText, try writtenOut.text(as: .serialized),
         ] {
             let again = try Schema(.protobuf, text: text)
-            #expect(again.text.contains("message LabelsEntry {") && again.warning == nil)
+            expectTrue(again.text.contains("message LabelsEntry {") && again.warning == nil)
             try expectEqual(index(of: "M.A", in: text), 1)
         }
         try expectEqual(writtenOut.decode([0, 10, 3, 10, 1, 107]).json, #"{"labels":{"k":""}}"#)
@@ -117,7 +117,7 @@ struct ProtobufIndexTests {
 
     @Test func `a file that only exports another has that one's messages`() throws {
         let schema = try proto3(#"import public "m";"#, [.init(name: "m", schema: writtenOut)])
-        #expect(schema.recordName == "p.M" && schema.hasTopLevelField("labels"))
+        expectTrue(schema.recordName == "p.M" && schema.hasTopLevelField("labels"))
         try expectEqual(schema.decode([4, 0, 4, 8, 1]).messageName, "p.M.B")
     }
 }
@@ -170,7 +170,7 @@ struct ProtobufDialectTests {
 
     @Test func `a wrong option is served, but named and refused as new`() throws {
         let schema = try proto3(#"message M { string a = 1 [(confluent.field_meta).tag = "x"]; }"#)
-        #expect(schema.text.contains(#"{ tag: "x" }"#))
+        expectTrue(schema.text.contains(#"{ tag: "x" }"#))
         expectEqual(schema.warning?.contains("p.M.a"), true)
         expectEqual(refusal { try schema.validate() }?.place, "p.M.a")
     }
@@ -180,7 +180,7 @@ struct ProtobufDialectTests {
             .protobuf,
             text: "message M { optional bytes b = 1 [default = 0]; }"
         )
-        #expect(schema.text.contains(#"[default = "0"]"#))
+        expectTrue(schema.text.contains(#"[default = "0"]"#))
     }
 
     @Test(arguments: [
@@ -191,7 +191,7 @@ struct ProtobufDialectTests {
         ("message M { optional bytes bytes = 1 [(o) = { a: 1; }, default = 0]; }", #"= "0""#),
     ])
     func `a name that is also a keyword changes no value`(text: String, part: String) throws {
-        #expect(try Schema(.protobuf, text: text).text.contains(part))
+        expectTrue(try Schema(.protobuf, text: text).text.contains(part))
     }
 
     @Test(arguments: [
@@ -207,7 +207,7 @@ struct ProtobufDialectTests {
             package confluent; option (own) = 1;
             extend google.protobuf.FileOptions { optional int32 own = 5000; }
             """
-        #expect(try !Schema(.protobuf, text: text).text.contains("meta.proto"))
+        expectTrue(try !Schema(.protobuf, text: text).text.contains("meta.proto"))
     }
 
     @Test func `a misspelled option gets a warning`() throws {
@@ -231,7 +231,7 @@ struct ProtobufDialectTests {
             .add(.init(.record, path: "M.N", tags: ["N"])),
             .remove(.init(.field, path: "M.a", tags: ["X"])),
         ])
-        #expect(text.contains(#"{ doc: "d" tags: "Y" }"#))
+        expectTrue(text.contains(#"{ doc: "d" tags: "Y" }"#))
         try expectEqual(
             Schema(.protobuf, text: text).taggedEntities(),
             [
@@ -243,7 +243,7 @@ struct ProtobufDialectTests {
             let change = TagChange.add(.init(.field, path: path, tags: ["T"]))
             expectEqual(refusal { try schema.text(after: [change]) }?.kind, .invalidSchema)
         }
-        #expect(schema.hasTopLevelField("a") && !schema.hasTopLevelField("b"))
+        expectTrue(schema.hasTopLevelField("a") && !schema.hasTopLevelField("b"))
     }
 
     @Test func `ignoring extensions keeps Confluent's options`() throws {
@@ -255,8 +255,8 @@ struct ProtobufDialectTests {
                 [(own) = true, (other) = 1, deprecated = true, (confluent.field_meta).doc = "d"]; }
                 """
         ).text(as: .ignoreExtensions)
-        #expect(text.contains(#"[deprecated = true, (confluent.field_meta) = { doc: "d" }];"#))
-        #expect(!text.contains("exten"))
+        expectTrue(text.contains(#"[deprecated = true, (confluent.field_meta) = { doc: "d" }];"#))
+        expectTrue(!text.contains("exten"))
     }
 }
 

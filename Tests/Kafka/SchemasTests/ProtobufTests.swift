@@ -54,7 +54,7 @@ struct ProtobufSchemaTests {
         )
         #expect(one.text != two.text)
         expectEqual(one.normalizedText, two.normalizedText)
-        #expect(
+        expectTrue(
             try proto("message A {} message B {}").canonicalForm
                 != proto("message B {} message A {}").canonicalForm
         )
@@ -83,7 +83,7 @@ struct ProtobufSchemaTests {
         let schema = try proto(
             #"message M { string s = 1 [(confluent.field_meta).tags = "PII"]; }"#
         )
-        #expect(schema.text.contains(#"[(confluent.field_meta) = { tags: "PII" }]"#))
+        expectTrue(schema.text.contains(#"[(confluent.field_meta) = { tags: "PII" }]"#))
         try expectEqual(Schema(.protobuf, text: schema.text(as: .serialized)).text, schema.text)
     }
 
@@ -226,7 +226,7 @@ struct ProtobufCompatibilityTests {
             let node = try proto("package t; message Node { Node next = 1; \(type) v = 2; }")
             return try proto(#"import "n"; message M { t.Node root = 1; }"#, ["n": node])
         }
-        #expect(try schema("int64").errors(reading: schema("int32")).isEmpty)
+        expectTrue(try schema("int64").errors(reading: schema("int32")).isEmpty)
         try expectEqual(
             schema("float").errors(reading: schema("int32")),
             [

@@ -80,7 +80,7 @@ private func basic(_ pair: String) -> String {
 
 private func login(_ user: String) -> String { basic(user + ":pass:word") }
 
-@Suite struct `The admin routes with users` {
+struct `The admin routes with users` {
     private let view = ScriptedView()
     private let access = ScriptedAccess()
 
@@ -116,7 +116,7 @@ private func login(_ user: String) -> String { basic(user + ":pass:word") }
         await expectEqual(status(login("nobody")), 403)
         await expectEqual(ask(path, nil, method: method, users: .optional).status, 403)
         expectEqual((await status(login("reader")) == 403), (method == "POST"))
-        #expect(view.asked == nil && !access.events.contains { "\($0)".contains(".changed") })
+        expectTrue(view.asked == nil && !access.events.contains { "\($0)".contains(".changed") })
         let served = path.contains("recovery-point") ? 503 : 200
         await expectEqual(status(login("operator")), served)
         await expectEqual(
@@ -134,7 +134,7 @@ private func login(_ user: String) -> String { basic(user + ":pass:word") }
         expectEqual(response.headers.first?.value.hasPrefix("Basic "), true)
         let delays = access.delays.load(ordering: .relaxed)
         expectEqual(delays, 1)
-        #expect(access.events.count == 1 && !"\(access.events)".contains("pass:word"))
+        expectTrue(access.events.count == 1 && !"\(access.events)".contains("pass:word"))
     }
 
     @Test(arguments: LinkRoute.Action.allCases)
@@ -145,10 +145,10 @@ private func login(_ user: String) -> String { basic(user + ":pass:word") }
         await expectEqual(ask(path, nil, method: "POST").status, 401)
         await expectEqual(ask(path, login("reader"), method: "POST").status, 403)
         await expectEqual(ask(path, login("operator")).status, 405)
-        #expect(!access.events.contains { "\($0)".contains("link:move") })
+        expectTrue(!access.events.contains { "\($0)".contains("link:move") })
         let status = await ask(path, login("operator"), method: "POST").status
         expectEqual(status, (action == .rejoin ? 400 : 200))
-        #expect(access.events.contains { "\($0)".contains("link:move") })
+        expectTrue(access.events.contains { "\($0)".contains("link:move") })
     }
 
     @Test(arguments: ["/admin/links", "/admin/links/move"])
@@ -166,7 +166,7 @@ private func login(_ user: String) -> String { basic(user + ":pass:word") }
         await expectEqual(ask(path, login("nobody"), method: "POST").status, 403)
         await expectEqual(ask(path, login("reader"), method: "POST").body, "\"some\"\n")
         await expectEqual(ask(path, login("reader")).status, 405)
-        #expect(!access.events.contains { "\($0)".contains("link:move") })
+        expectTrue(!access.events.contains { "\($0)".contains("link:move") })
     }
 
     @Test func `with a token nobody is anonymous`() async {
@@ -209,14 +209,16 @@ private func login(_ user: String) -> String { basic(user + ":pass:word") }
             _ = view.metrics.gauge("lag", "", labels: ["consumergroup": group, "topic": topic])
         }
         _ = view.metrics.gauge("lag", "", labels: ["consumergroup": "open", "topic": "open"])
-        #expect(await ask("/metrics", login("reader")).body.contains("lag{consumergroup=\"open\""))
+        expectTrue(
+            await ask("/metrics", login("reader")).body.contains("lag{consumergroup=\"open\"")
+        )
         for path in ["/metrics", "/admin/cluster/health"] {
             let body = await ask(path, login("reader")).body
-            #expect(body.contains("\"open\"") && !body.contains("hidden"), "\(body)")
-            #expect(await ask(path, login("operator")).body.contains("hidden"))
+            expectTrue(body.contains("\"open\"") && !body.contains("hidden"), "\(body)")
+            expectTrue(await ask(path, login("operator")).body.contains("hidden"))
         }
         let health = await ask("/admin/cluster/health", login("reader")).body
-        #expect(health.hasPrefix(#"{"healthy":false,"counts":{"leaderless":2,"#))
+        expectTrue(health.hasPrefix(#"{"healthy":false,"counts":{"leaderless":2,"#))
         let partitions = await ask("/admin/cluster/partitions", login("reader")).body
         expectEqual(partitions, #"{"partitions":[]}"# + "\n")
     }
@@ -231,8 +233,8 @@ private func login(_ user: String) -> String { basic(user + ":pass:word") }
         _ = view.metrics.gauge("size", "", labels: ["topic": "open"])
         for path in ["/metrics", "/admin/cluster/health"] {
             let body = await ask(path, login("watcher")).body
-            #expect(body.contains("open") && !body.contains("hidden"), "\(body)")
-            #expect(await ask(path, login("operator")).body.contains("hidden"))
+            expectTrue(body.contains("open") && !body.contains("hidden"), "\(body)")
+            expectTrue(await ask(path, login("operator")).body.contains("hidden"))
         }
     }
 
@@ -266,6 +268,6 @@ private func login(_ user: String) -> String { basic(user + ":pass:word") }
         let others = (0..<100).count { logins.begin("\($0)") }
         expectEqual(others, PendingLogins.limit - PendingLogins.limitPerHost)
         logins.end("a")
-        #expect(logins.begin("a") && !logins.begin("b"))
+        expectTrue(logins.begin("a") && !logins.begin("b"))
     }
 }

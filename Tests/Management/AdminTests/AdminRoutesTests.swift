@@ -5,7 +5,7 @@ import Testing
 
 @testable import Admin
 
-@Suite struct `The admin routes` {
+struct `The admin routes` {
     private let view = ScriptedView()
 
     private func routes(token: String? = nil) -> AdminRoutes {
@@ -64,14 +64,14 @@ import Testing
     }
 
     @Test func `health reports every reason, and counts them`() async {
-        #expect(await get("/admin/cluster/health").body.hasPrefix(#"{"healthy":true,"counts":"#))
+        expectTrue(await get("/admin/cluster/health").body.hasPrefix(#"{"healthy":true,"counts":"#))
         view.health = ClusterHealth([
             .leaderless(topic: "t", partition: 3),
             .underReplicated(topic: "t", partition: 4, missing: [2, 3]), .nodeDown(2),
             .diskFull(node: 3), .other("x"),
         ])
         let body = await get("/admin/cluster/health").body
-        #expect(
+        expectTrue(
             body.hasPrefix(
                 #"{"healthy":false,"counts":{"leaderless":1,"under_replicated":1,"#
                     + #""node_down":1,"disk_full":1,"other":1,"offline":0,"damaged":0,"#
@@ -93,22 +93,22 @@ import Testing
             unlistedDamage: 6
         )
         let body = await get("/admin/cluster/health").body
-        #expect(body.contains(#""offline":1,"damaged":7,"#))
-        #expect(
+        expectTrue(body.contains(#""offline":1,"damaged":7,"#))
+        expectTrue(
             body.contains(
                 #"{"kind":"damaged","node":2,"topic":"t","partition":4,"file":"0.log","#
                     + #""first_offset":5,"last_offset":7,"#
                     + #""message":"offsets 5 to 7 of t-4 are damaged in 0.log on node 2"}"#
             )
         )
-        #expect(body.contains(#"{"kind":"offline","node":3,"topic":"t","partition":1,"#))
+        expectTrue(body.contains(#"{"kind":"offline","node":3,"topic":"t","partition":1,"#))
     }
 
     @Test func `health names failures of the object store`() async {
         view.health = ClusterHealth([
             .objectStore(node: 2, "full"), .objectStore(node: nil, "late"),
         ])
-        #expect(
+        expectTrue(
             await get("/admin/cluster/health").body.contains(
                 #""object_store":2},"reasons":["#
                     + #"{"kind":"object_store","node":2,"message":"node 2: full"},"#
@@ -126,7 +126,7 @@ import Testing
             401
         )
         await expectEqual(get(take, method: "POST").status, 409)
-        #expect(await get(list).body.contains("object.store.url"))
+        expectTrue(await get(list).body.contains("object.store.url"))
         view.point = .failed(reason: "t-0 has no leader")
         await expectEqual(get(take, method: "POST"), .error(503, "t-0 has no leader"))
         view.point = .written(.init(id: "1-2", time: 7, topics: 3, tieredTopics: 2, byteCount: 9))
@@ -153,23 +153,23 @@ import Testing
         expectEqual(all("causes", "kind"), kinds)
         expectEqual(all("reasons", "kind"), Array(repeating: "leaderless", count: 96) + kinds)
         let last = try unwrap(all("causes", "message").last)
-        #expect(last.hasPrefix("300 partitions are not in sync on node 3: a-0, a-1,"))
-        #expect(last.hasSuffix("a-9 and 290 more"))
+        expectTrue(last.hasPrefix("300 partitions are not in sync on node 3: a-0, a-1,"))
+        expectTrue(last.hasSuffix("a-9 and 290 more"))
         expectEqual(json["counts"]?["odd"]?.integerValue, 1)
     }
 
     @Test func `a warning leaves the cluster healthy`() async {
         view.health = ClusterHealth(warnings: [.condition(node: 2, kind: "odd", message: "m")])
         let body = await get("/admin/cluster/health").body
-        #expect(body.hasPrefix(#"{"healthy":true,"#))
+        expectTrue(body.hasPrefix(#"{"healthy":true,"#))
         let warning = #""warnings":[{"kind":"odd","node":2,"count":1,"message":"node 2: m","#
-        #expect(body.contains(warning + #""runbook":"/#/runbooks/odd"}]"#))
+        expectTrue(body.contains(warning + #""runbook":"/#/runbooks/odd"}]"#))
     }
 
     @Test func `many reasons are counted, and not all written`() async {
         view.health = ClusterHealth((0..<5_000).map { .leaderless(topic: "t", partition: $0) })
         let body = await get("/admin/cluster/health").body
-        #expect(body.contains(#""leaderless":5000"#))
+        expectTrue(body.contains(#""leaderless":5000"#))
         expectEqual(body.split(separator: "has no leader").count, 101)
     }
 
@@ -199,15 +199,17 @@ import Testing
     func `a transfer that names no partition is refused`(_ rest: String, _ says: String) async {
         let path = "/admin/cluster/transfer-leader/\(rest)"
         let response = await get(path, method: "POST")
-        #expect(response.status == 400 && response.body.contains(says), "\(response.body)")
+        expectTrue(response.status == 400 && response.body.contains(says), "\(response.body)")
         expectNil(view.asked)
     }
 
     @Test func `unknown paths name the nearest`() async {
         let response = await get("/admin/cluster/member")
         expectEqual(response.status, 404)
-        #expect(response.body.contains("did you mean /admin/cluster/members?"))
-        #expect(await get("/quite/unlike/any/other/path").body.contains("expected one of /livez"))
+        expectTrue(response.body.contains("did you mean /admin/cluster/members?"))
+        expectTrue(
+            await get("/quite/unlike/any/other/path").body.contains("expected one of /livez")
+        )
         await expectEqual(get("").status, 404)
     }
 
@@ -225,14 +227,14 @@ import Testing
         let path = "/admin/cluster/replace-node/"
         await expectEqual(get(path + "3").headers, [.init(name: "Allow", value: "POST")])
         let done = await get(path + "3", method: "POST")
-        #expect(done.status == 200 && done.body.contains(#""may_be_replaced":true"#))
+        expectTrue(done.status == 200 && done.body.contains(#""may_be_replaced":true"#))
         await expectEqual(get(path + "1", method: "POST").status, 409)
         await expectEqual(get(path + "9", method: "POST").status, 404)
-        #expect(await get(path + "x", method: "POST").body.contains("node is 'x'"))
+        expectTrue(await get(path + "x", method: "POST").body.contains("node is 'x'"))
         let removed = await get("/admin/cluster/remove-node/3", method: "POST")
-        #expect(removed.status == 200 && removed.body.contains(#""removed":true"#))
+        expectTrue(removed.status == 200 && removed.body.contains(#""removed":true"#))
         let drained = await get("/admin/cluster/drain-node/3", method: "POST")
-        #expect(drained.status == 200 && drained.body.contains(#""draining":true"#))
+        expectTrue(drained.status == 200 && drained.body.contains(#""draining":true"#))
     }
 
     @Test func `web pages give no orders`() async {
@@ -246,14 +248,14 @@ import Testing
         await expectEqual(get("/readyz"), .plain("ready\n"))
         view.ready = .notReady(reason: "the log is gone")
         let response = await get("/readyz")
-        #expect(response.status == 503 && response.body.contains("the log is gone"))
+        expectTrue(response.status == 503 && response.body.contains("the log is gone"))
     }
 
     @Test func `a node that only a restart can help is not alive, and says why`() async {
         await expectEqual(get("/livez"), .plain("live\n"))
         view.reasonToRestart = "the log failed"
         let response = await get("/livez")
-        #expect(response.status == 503 && response.body.contains("the log failed"))
+        expectTrue(response.status == 503 && response.body.contains("the log failed"))
     }
 
     @Test func `before the node and after it nothing is ready, and all is alive`() async {
@@ -273,11 +275,11 @@ import Testing
         view.metrics.counter("c_total", "C.").increment()
         let response = await get("/metrics")
         expectEqual(response.contentType, "text/plain; version=0.0.4; charset=utf-8")
-        #expect(response.body.hasSuffix("c_total 1\n"))
+        expectTrue(response.body.hasSuffix("c_total 1\n"))
     }
 }
 
-@Suite struct `The admin token` {
+struct `The admin token` {
     private let secret = "0123456789abcdef"
 
     @Test func `what could be guessed or not be sent is not a token`() {
@@ -290,13 +292,13 @@ import Testing
 
     @Test func `only the whole token admits`() throws {
         let token = try unwrap(AdminToken(secret))
-        #expect(token.admits("Bearer \(secret)") && token.admits("bearer \(secret)"))
+        expectTrue(token.admits("Bearer \(secret)") && token.admits("bearer \(secret)"))
         let wrong = [
             nil, "", "Bearer", "Bearer ", secret, "Basic \(secret)", "Bearer \(secret)0",
             "Bearer \(secret)\(secret)", "Bearer \(secret.dropLast())", "Bearer 0123456789abcdeF",
             "Bearer 1123456789abcdef", "Bearer  \(secret)",
         ]
-        for given in wrong { #expect(!token.admits(given), "\(given ?? "none")") }
+        for given in wrong { expectTrue(!token.admits(given), "\(given ?? "none")") }
     }
 
     @Test func `it is asked for everywhere but where probes look`() async {

@@ -63,7 +63,7 @@ import Testing
         let response = try await exchange(one + one + last, with: server)
         expectEqual(response.split(separator: "HTTP/1.1 200 OK").count, 3)
         expectEqual(response.split(separator: "\"cluster_id\"").count, 3)
-        #expect(response.hasSuffix("\r\nlive\n"))
+        expectTrue(response.hasSuffix("\r\nlive\n"))
     }
 
     @Test func `escapes of a path are undone, and its query is passed over`() async throws {
@@ -71,7 +71,7 @@ import Testing
         defer { server.stop() }
         let path = "/admin/cluster/transfer-leader/my%2Dtopic/0/1?x=y"
         let response = try await get(path, method: "POST", with: server)
-        #expect(response.hasPrefix("HTTP/1.1 200 OK\r\n"))
+        expectTrue(response.hasPrefix("HTTP/1.1 200 OK\r\n"))
         expectEqual(view.asked, "my-topic 0 1")
     }
 
@@ -84,10 +84,10 @@ import Testing
         defer { server.stop() }
         view.stall()
         let response = try await get("/admin/cluster/members", with: server)
-        #expect(response.hasPrefix("HTTP/1.1 503 "))
-        #expect(response.contains("the node did not respond in time"))
+        expectTrue(response.hasPrefix("HTTP/1.1 503 "))
+        expectTrue(response.contains("the node did not respond in time"))
         view.release()
-        #expect(try await get("/admin/cluster/members", with: server).contains(" 200 OK"))
+        expectTrue(try await get("/admin/cluster/members", with: server).contains(" 200 OK"))
     }
 
     @Test func `a stuck loop keeps nobody waiting, and liveness probes do not need it`()
@@ -107,8 +107,8 @@ import Testing
         let response = try await get("/admin/cluster/health", with: server)
         let alive = try await get("/livez", with: server)
         stuck.turn()
-        #expect(response.hasPrefix("HTTP/1.1 503 ") && alive.contains(" 200 OK"))
-        #expect(try await get("/admin/cluster/health", with: server).contains(" 200 OK"))
+        expectTrue(response.hasPrefix("HTTP/1.1 503 ") && alive.contains(" 200 OK"))
+        expectTrue(try await get("/admin/cluster/health", with: server).contains(" 200 OK"))
     }
 
     @Test func `a stop ends waiting requests, and their late responses are dropped`() async throws {
@@ -120,7 +120,7 @@ import Testing
         async let response = get("/admin/cluster/members", with: server)
         while !server.isAnyoneWaiting { await Task.yield() }
         server.stop()
-        #expect(try await !response.contains(" 200 "))
+        expectTrue(try await !response.contains(" 200 "))
         view.release()
     }
 
@@ -132,14 +132,14 @@ import Testing
                 + "Content-Length: 5\r\n\r\nhello",
             with: server
         )
-        #expect(small.hasPrefix("HTTP/1.1 200 "))
+        expectTrue(small.hasPrefix("HTTP/1.1 200 "))
         let large = try await get(
             "/admin/cluster/transfer-leader/t/0/1",
             method: "POST",
             "Content-Length: 1000000\r\n",
             with: server
         )
-        #expect(large.hasPrefix("HTTP/1.1 413 "))
+        expectTrue(large.hasPrefix("HTTP/1.1 413 "))
         let chunks = String(
             repeating: "1000\r\n" + String(repeating: "x", count: 4096) + "\r\n",
             count: 4
@@ -150,7 +150,7 @@ import Testing
             "Transfer-Encoding: chunked\r\n\r\n" + chunks + "0\r\n",
             with: server
         )
-        #expect(!endless.contains(" 200 ") && view.asked == "t 0 1")
+        expectTrue(!endless.contains(" 200 ") && view.asked == "t 0 1")
     }
 
     @Test func `a head too long for a connection is refused`() async throws {
@@ -158,8 +158,8 @@ import Testing
         defer { server.stop() }
         let long = "X: " + String(repeating: "x", count: 40_000) + "\r\n"
         let response = try await get("/livez", long, with: server)
-        #expect(!response.contains(" 200 "))
-        #expect(try await get("/livez", with: server).contains(" 200 "))
+        expectTrue(!response.contains(" 200 "))
+        expectTrue(try await get("/livez", with: server).contains(" 200 "))
     }
 
     @Test(arguments: ["\0\0\0\u{1}", "GET\r\n\r\n", "\r\n\r\n\r\n", "A B C D\r\n\r\n"])
@@ -168,8 +168,8 @@ import Testing
         limits.idleSeconds = 1
         let server = try start(limits)
         defer { server.stop() }
-        #expect(try await !exchange(text, with: server).contains(" 200 "))
-        #expect(try await get("/livez", with: server).contains(" 200 "))
+        expectTrue(try await !exchange(text, with: server).contains(" 200 "))
+        expectTrue(try await get("/livez", with: server).contains(" 200 "))
     }
 
     @Test func `connections that never finish a request do not keep a probe out`() async throws {
@@ -189,8 +189,8 @@ import Testing
                 rope.append(ByteSlice("GET /li"))
                 try await socket.write(rope)
             }
-            #expect(try await get("/livez", with: server).contains(" 200 OK"))
-            #expect(try await get("/admin/cluster/members", with: server).contains(" 200 OK"))
+            expectTrue(try await get("/livez", with: server).contains(" 200 OK"))
+            expectTrue(try await get("/admin/cluster/members", with: server).contains(" 200 OK"))
         }.value
     }
 
@@ -203,10 +203,12 @@ import Testing
         view.stall()
         async let waiting = get("/admin/cluster/members", with: server)
         while !server.isAnyoneWaiting { await Task.yield() }
-        #expect(try await get("/admin/cluster/members", with: server).contains("too many requests"))
-        #expect(try await get("/livez", with: server).contains(" 200 OK"))
+        expectTrue(
+            try await get("/admin/cluster/members", with: server).contains("too many requests")
+        )
+        expectTrue(try await get("/livez", with: server).contains(" 200 OK"))
         view.release()
-        #expect(try await waiting.contains(" 200 OK"))
+        expectTrue(try await waiting.contains(" 200 OK"))
     }
 
     @Test func `an address that is taken says so`() throws {

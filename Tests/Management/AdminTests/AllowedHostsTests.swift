@@ -3,7 +3,7 @@ import Testing
 
 @testable import Admin
 
-@Suite struct `The Host of an admin request` {
+struct `The Host of an admin request` {
     private func status(_ host: String?, allowed: [String] = [], token: String? = nil) -> Int? {
         let routes = AdminRoutes(
             token: token.flatMap(AdminToken.init),

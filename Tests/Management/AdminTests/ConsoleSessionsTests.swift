@@ -22,22 +22,22 @@ struct ConsoleSessionsTests {
         let (idle, busy) = (begin("a", at: 0), begin("a", at: 0))
         let step = ConsoleSessions.idleTimeout - 1
         for now in stride(from: step, to: ConsoleSessions.lifetime, by: Int(step)) {
-            #expect(isValid(busy, at: now))
+            expectTrue(isValid(busy, at: now))
         }
-        #expect(!isValid(idle, at: ConsoleSessions.idleTimeout))
-        #expect(!isValid(busy, at: ConsoleSessions.lifetime))
+        expectTrue(!isValid(idle, at: ConsoleSessions.idleTimeout))
+        expectTrue(!isValid(busy, at: ConsoleSessions.lifetime))
     }
 
     @Test func `a changed password ends a session for good`() {
         let secrets = begin("a", at: 0)
         expectNil(sessions.use(secrets, now: 1) { _ in [8] })
-        #expect(!isValid(secrets, at: 2))
+        expectTrue(!isValid(secrets, at: 2))
     }
 
     @Test func `one user's logins displace only that user's sessions`() {
         let other = begin("other", at: 0)
         let own = (1...ConsoleSessions.limitPerPrincipal + 1).map { begin("a", at: Int64($0)) }
-        #expect(isValid(other, at: 100))
+        expectTrue(isValid(other, at: 100))
         expectEqual(own.indices.filter { !isValid(own[$0], at: 100) }, [0])
     }
 

@@ -6,7 +6,7 @@ import Testing
 @testable import Admin
 
 /// One cause is one issue, with its consequences beneath it.
-@Suite struct HealthGroupTests {
+struct HealthGroupTests {
     private typealias Issue = ClusterHealth.Issue
 
     /// Each group as its message, and then those of its consequences.

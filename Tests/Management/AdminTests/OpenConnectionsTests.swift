@@ -3,7 +3,7 @@ import Testing
 
 @testable import AdminHTTP
 
-@Suite struct `Which admin connection is closed` {
+struct `Which admin connection is closed` {
     @Test func `the one whose last request is oldest`() {
         var connections = OpenConnections(limit: 2)
         var closed = [connections.accept(1), connections.accept(2)]
@@ -22,7 +22,7 @@ import Testing
         let second = connections.waitForNode(3)
         connections.respond(1)
         closed.append(connections.accept(4))
-        #expect(first && !second)
+        expectTrue(first && !second)
         expectEqual(closed, [[], [], [2], [3, 1]])
     }
 

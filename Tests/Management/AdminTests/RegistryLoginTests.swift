@@ -44,7 +44,7 @@ private struct EchoingRegistry: RegistryBackend {
     }
 }
 
-@Suite struct `A login at the registry` {
+struct `A login at the registry` {
     private static let adminToken = "0123456789abcdef"
     private let access = ScriptedAccess()
 

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Configuration
 
-@Suite struct `Settings as people write them` {
+struct `Settings as people write them` {
     private let node = "cluster --node-id 1 --listen-addr node1:9092 --node-addr node1:5001"
 
     @Test func `a list is the same repeated, as an array and with commas`() throws {
@@ -44,7 +44,7 @@ import Testing
     ])
     func `a path is what was meant`(_ text: String) throws {
         let parsed = try Parsed(environment: ["HOME": "/home/me", "CHRONIK_DATA_DIR": text])
-        #expect(parsed.server.dataDirectory == "/home/me/d" && parsed.warnings.isEmpty)
+        expectTrue(parsed.server.dataDirectory == "/home/me/d" && parsed.warnings.isEmpty)
     }
 
     @Test func `every path is expanded, that of the file too`() throws {
@@ -58,7 +58,7 @@ import Testing
     @Test(arguments: ["~/d", "~other/d", "$DATA/d", "/srv/${NAME}", "/a\nb"])
     func `a path that cannot be expanded is refused in one line`(_ text: String) {
         let message = Parsed.refusal { try Parsed(environment: ["CHRONIK_DATA_DIR": text]) }
-        #expect(message.contains("; expected a path") && !message.contains("\n"))
+        expectTrue(message.contains("; expected a path") && !message.contains("\n"))
     }
 
     @Test(arguments: ["~/d", "/d\r", "\"/d\"", "$DATA"])
@@ -115,7 +115,7 @@ import Testing
         let parsed = try Parsed(
             environment: Dictionary(uniqueKeysWithValues: names.map { ($0, text) })
         )
-        #expect(parsed.server.origins.isEmpty && parsed.warnings.isEmpty)
+        expectTrue(parsed.server.origins.isEmpty && parsed.warnings.isEmpty)
     }
 
     @Test func `a duration need not be a whole number of the key's unit`() throws {
@@ -141,13 +141,13 @@ import Testing
                 log.message.timestamp.type = "logappendtime"
                 """
         ).server
-        #expect(
+        expectTrue(
             server.logLevel == .warning && server.logFormat == .json
                 && !server.broker.autoCreateTopics
         )
         expectEqual(server.timestampType, "LogAppendTime")
         expectEqual(server.adminAddress, AdminAddress.none)
-        #expect(server.cluster.transport == .grpc && !server.cluster.producesAreProxied)
+        expectTrue(server.cluster.transport == .grpc && !server.cluster.producesAreProxied)
     }
 
     @Test(arguments: [
@@ -167,11 +167,11 @@ import Testing
     }
 }
 
-@Suite struct `Settings that follow the machine` {
+struct `Settings that follow the machine` {
     @Test(arguments: [(64 << 30, 1024), (1 << 30, 256), (1_000_000_000, 238), (200 << 20, 64)])
     func `memory is a quarter of the cgroup's limit`(_ limit: Int, _ mebibytes: Int) throws {
         let parsed = try Parsed(memoryLimit: limit)
-        #expect(parsed.server.broker.memoryBytes == mebibytes << 20 && parsed.warnings.isEmpty)
+        expectTrue(parsed.server.broker.memoryBytes == mebibytes << 20 && parsed.warnings.isEmpty)
     }
 
     @Test func `memory that is set stays, with a warning when it cannot fit`() throws {

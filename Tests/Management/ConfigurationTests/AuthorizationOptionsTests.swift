@@ -5,17 +5,17 @@ import Testing
 
 @testable import Configuration
 
-@Suite struct AuthorizationOptionsTests {
+struct AuthorizationOptionsTests {
     @Test func `super users are separated by semicolons, as their names may have commas`() throws {
         let server = try Parsed(
             properties: "authorization.enable=true\nsuper.users= User:a ;User:CN=b,O=c;"
         ).server
         expectEqual(server.authorization.superUsers, ["a", "CN=b,O=c"].map(Principal.init(user:)))
-        #expect(server.authorization.warnings == [] && server.authenticationIsOn)
+        expectTrue(server.authorization.warnings == [] && server.authenticationIsOn)
     }
 
     @Test func `a super user without a type is an error`() {
-        #expect(
+        expectTrue(
             Parsed.refusal { try Parsed(properties: "super.users=admin") }.contains("User:admin")
         )
     }
@@ -27,6 +27,6 @@ import Testing
     ])
     func `super users without effect get a warning`(properties: String, remedy: String) throws {
         let warnings = try Parsed(properties: properties).warnings
-        #expect(warnings.contains { $0.contains(remedy) })
+        expectTrue(warnings.contains { $0.contains(remedy) })
     }
 }

@@ -76,7 +76,7 @@ private let threeNodes = """
     raft_addr = "node3:5001"
     """
 
-@Suite struct `A cluster's configuration` {
+struct `A cluster's configuration` {
     @Test func `options alone are enough`() throws {
         let (given, _) = try cluster(
             "cluster",
@@ -154,7 +154,7 @@ private let threeNodes = """
             "--peers=2@127.0.0.1:5002,3@localhost:5003"
         )
         expectEqual("\(given.raftAdvertisedAddress)", "127.0.0.1:5001")
-        #expect(warnings.count == 1 && warnings[0].contains(": raft.addr 0.0.0.0:5001; "))
+        expectTrue(warnings.count == 1 && warnings[0].contains(": raft.addr 0.0.0.0:5001; "))
     }
 
     @Test(arguments: ["cluster", "start"])
@@ -204,7 +204,7 @@ private let threeNodes = """
         expectEqual(given.server.advertisedAddress?.host, "far")
         expectEqual("\(given.raftListenAddress)", "10.0.0.1:2")
         expectEqual("\(given.raftAdvertisedAddress)", "node2:5002")
-        #expect(given.nodes[1].kafkaAddress?.host == "far" && given.nodes[1].rack == "z")
+        expectTrue(given.nodes[1].kafkaAddress?.host == "far" && given.nodes[1].rack == "z")
     }
 
     @Test func `start without nodes is a node of its own`() throws {
@@ -249,7 +249,7 @@ private let threeNodes = """
             "broker.rack = \"b\"  # c.toml:15",
             "raft.transport = \"grpc\"  # --raft-transport", "min.insync.replicas = 2  # default",
         ] {
-            #expect(text.contains(line + "\n"), "\(line)")
+            expectTrue(text.contains(line + "\n"), "\(line)")
         }
         let (again, _) = try cluster("start", file: text)
         let (first, _) = try cluster("start", "--raft-transport=grpc", file: threeNodes)
@@ -259,7 +259,7 @@ private let threeNodes = """
     }
 }
 
-@Suite struct `What cannot form a cluster` {
+struct `What cannot form a cluster` {
     private let basic = "--peers=2@node2:5001,3@node3:5001"
 
     @Test func `a node needs an id and others`() {
@@ -461,7 +461,7 @@ private let threeNodes = """
             environment: ["CHRONIK_RAFT_ADDR": "a:1"],
             file: threeNodes
         )
-        #expect(
+        expectTrue(
             found.contains(
                 "raft.addr (environment CHRONIK_RAFT_ADDR) is for nodes of a cluster; "
                     + "a standalone node does not use it"
@@ -485,7 +485,9 @@ private let threeNodes = """
             "--listen-addr=:2",
             "--peers=2@b:1"
         )
-        #expect(even.warnings.contains { $0.hasPrefix("2 nodes survive the loss of 0, as 1 do") })
+        expectTrue(
+            even.warnings.contains { $0.hasPrefix("2 nodes survive the loss of 0, as 1 do") }
+        )
         let four = try cluster(
             "cluster",
             "--node-id=1",
@@ -502,7 +504,7 @@ private let threeNodes = """
     }
 }
 
-@Suite struct `Where the admin server listens` {
+struct `Where the admin server listens` {
     @Test(arguments: [
         ("127.0.0.1:9644", true), ("127.1.2.3:1", true), ("[::1]:1", true), ("localhost:1", true),
         ("none", true), ("0.0.0.0:1", false), (":1", false), ("10.0.0.1:1", false),

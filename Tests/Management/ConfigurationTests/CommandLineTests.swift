@@ -61,7 +61,7 @@ private func errors(
     }
 }
 
-@Suite struct `The command line` {
+struct `The command line` {
     @Test func `nothing given is the defaults`() throws {
         let given = try configuration()
         expectEqual("\(given.listenAddress)", "127.0.0.1:9092")
@@ -135,9 +135,11 @@ private func errors(
     }
 
     @Test func `a flag alone means true, and takes a boolean`() throws {
-        #expect(try configuration("--unsafe-no-fsync").noFsync)
-        #expect(try !configuration("--auto-create-topics-enable", "false").broker.autoCreateTopics)
-        #expect(try !configuration("--auto-create-topics-enable=false").broker.autoCreateTopics)
+        expectTrue(try configuration("--unsafe-no-fsync").noFsync)
+        expectTrue(
+            try !configuration("--auto-create-topics-enable", "false").broker.autoCreateTopics
+        )
+        expectTrue(try !configuration("--auto-create-topics-enable=false").broker.autoCreateTopics)
         expectEqual(errors("standalone", "--unsafe-no-fsync=maybe").count, 1)
     }
 
@@ -164,7 +166,7 @@ private func errors(
                     version: "1.2.3"
                 )
             else { throw ConfigurationError("unexpected result") }
-            #expect(text.hasPrefix("Usage: chronik-server \(command) [options]\n"))
+            expectTrue(text.hasPrefix("Usage: chronik-server \(command) [options]\n"))
         }
         guard case .print(let text) = try invoke("--version") else {
             throw ConfigurationError("unexpected result")
@@ -177,13 +179,13 @@ private func errors(
             case .print(let short) = try invoke("standalone", "--help")
         else { throw ConfigurationError("unexpected result") }
         for setting in ServerSettings.all {
-            #expect(text.contains("  \(setting.option)"))
+            expectTrue(text.contains("  \(setting.option)"))
             #expect(
                 short.contains("  \(setting.option) ")
                     != ServerSettings.clusterKeys.contains(setting.key)
             )
         }
-        #expect(text.contains("[127.0.0.1:9092]"))
+        expectTrue(text.contains("[127.0.0.1:9092]"))
         for line in text.split(separator: "\n") where line.hasPrefix("      ") {
             #expect(line.count <= 100, "\(line)")
         }
@@ -200,15 +202,15 @@ private func errors(
                 version: "1.2.3"
             )
         else { throw ConfigurationError("unexpected result") }
-        #expect(text.contains("wal.total.bytes = \"3GiB\"  # --wal-total-bytes\n"))
-        #expect(text.contains("wal.profile = \"medium\"  # default\n"))
+        expectTrue(text.contains("wal.total.bytes = \"3GiB\"  # --wal-total-bytes\n"))
+        expectTrue(text.contains("wal.profile = \"medium\"  # default\n"))
         let again = try configuration("--config", "chronik.toml", file: text)
         expectEqual(again.dataDirectory, "/a \"b\"\\c")
         expectEqual(again.walTotalBytes, 3 << 30)
     }
 }
 
-@Suite struct `What is wrong is said` {
+struct `What is wrong is said` {
     @Test(arguments: [
         ("--lisen-addr", "unknown flag --lisen-addr; did you mean --listen-addr?"),
         ("--data_dir=/x", "unknown flag --data_dir; did you mean --data-dir?"),
@@ -354,7 +356,7 @@ private func errors(
     }
 }
 
-@Suite struct `What follows from settings` {
+struct `What follows from settings` {
     @Test func `Kafka's names and schemes are accepted`() throws {
         let given = try configuration(
             "--config",
@@ -414,7 +416,7 @@ private func errors(
         let all = try configuration("--listen-addr", ":9092")
         let reported = all.listeners[0].advertisedAddress
         expectEqual(reported.port, 9092)
-        #expect(!ServerConfiguration.isWildcard(reported.host) && !reported.host.isEmpty)
+        expectTrue(!ServerConfiguration.isWildcard(reported.host) && !reported.host.isEmpty)
     }
 
     @Test func `what is dangerous is warned of`() throws {

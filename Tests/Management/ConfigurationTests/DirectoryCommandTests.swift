@@ -3,7 +3,7 @@ import Testing
 
 @testable import Configuration
 
-@Suite struct DirectoryCommandTests {
+struct DirectoryCommandTests {
     private func parse(_ arguments: String...) throws -> DirectoryCommand {
         let invocation = try CommandLineParser.parse(
             arguments: arguments,
@@ -26,7 +26,7 @@ import Testing
         try expectEqual(parse("inspect").configuration.dataDirectory, "/from/variable")
         let command = try parse("repair", "--data-dir", "/d", "--peers", "2@localhost:1", "--json")
         expectEqual(command.configuration.dataDirectory, "/d")
-        #expect(command.hasPeers && command.printsJSON)
+        expectTrue(command.hasPeers && command.printsJSON)
     }
 
     @Test(arguments: [

@@ -32,7 +32,7 @@ extension Parsed {
     fileprivate func value(_ key: String) -> String? { ServerSettings.named(key)?.text(server) }
 }
 
-@Suite struct `The image's defaults` {
+struct `The image's defaults` {
     @Test(arguments: [
         "/mnt/shared/config/server.properties", "/bitnami/kafka/config/server.properties",
         "/etc/kafka/server.properties", "/opt/kafka/config/kraft/server.properties",
@@ -66,7 +66,7 @@ extension Parsed {
         var files = ["/own/meta.properties": "", "/c.properties": "log.dirs=/d"]
         for line in ["KAFKA_LOG_DIRS=/d", "CHRONIK_CONFIG=/c.properties"] {
             let message = Parsed.refusal { try Parsed(container: line, files: files) }
-            #expect(message.contains("CHRONIK_DATA_DIR"))
+            expectTrue(message.contains("CHRONIK_DATA_DIR"))
         }
         expectEqual(
             Parsed.refusal { try Parsed(container: "CHRONIK_DATA_DIR=/d", files: files) },
@@ -119,7 +119,7 @@ extension Parsed {
     }
 }
 
-@Suite struct `The variables of Kafka's images` {
+struct `The variables of Kafka's images` {
     @Test(arguments: [
         ("KAFKA_ADVERTISED_LISTENERS=A://a:1,B://[::1]:2", ["A 0.0.0.0:1", "B 0.0.0.0:2"]),
         ("KAFKA_ADVERTISED_LISTENERS=A://a:1\nKAFKA_LISTENERS=A://b:2", ["A b:2"]),
@@ -138,11 +138,11 @@ extension Parsed {
         let parsed = try Parsed(container: lines)
         expectEqual(parsed.server.advertisedAddress, SocketAddress(host: "old", port: 9092))
         let said = parsed.warnings.joined()
-        #expect(said.contains("this node is standalone") && !said.contains("HOST_NAME"))
+        expectTrue(said.contains("this node is standalone") && !said.contains("HOST_NAME"))
         let message = Parsed.refusal {
             try Parsed(container: lines + "\nKAFKA_MIN_INSYNC_REPLICAS=2")
         }
-        #expect(message.contains("set peers"))
+        expectTrue(message.contains("set peers"))
     }
 
     @Test func `a quorum of brokers is a cluster, unless the node has run alone`() throws {
@@ -162,13 +162,13 @@ extension Parsed {
         expectEqual(alone.server.protection.unmet.count, 1)
         try expectNil(Parsed(container: lines, command: "standalone").cluster)
         let secured = lines + "\nKAFKA_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:SASL_PLAINTEXT"
-        #expect(Parsed.refusal { try Parsed(container: secured) }.contains("raft.secret.file"))
+        expectTrue(Parsed.refusal { try Parsed(container: secured) }.contains("raft.secret.file"))
     }
 
     @Test func `a password in place of its file's name is not quoted`() {
         let lines = "KAFKA_ADVERTISED_LISTENERS=SSL://a:1\nKAFKA_SSL_KEY_CREDENTIALS=hunter2"
         let message = Parsed.refusal { try Parsed(container: lines) }
-        #expect(message.contains("KAFKA_SSL_KEY_CREDENTIALS") && !message.contains("hunter2"))
+        expectTrue(message.contains("KAFKA_SSL_KEY_CREDENTIALS") && !message.contains("hunter2"))
     }
 
     @Test(arguments: [
@@ -228,14 +228,14 @@ extension Parsed {
                     "a=b\nauthorizer.class.name=kafka.security.authorizer.AclAuthorizer\n",
             ]
         )
-        #expect(users(parsed) == [["ann x"]] && parsed.server.authorization.isEnabled)
+        expectTrue(users(parsed) == [["ann x"]] && parsed.server.authorization.isEnabled)
     }
 
     @Test func `further lines of a variable are named if they look like keys`() throws {
         let environment = ["KAFKA_MORE": "a=b\nsome.other.key=1\nMIIB="]
         let said = try Parsed("start --kafka-env-enable", environment: environment).warnings
             .joined()
-        #expect(said.contains("some.other.key") && !said.contains("MIIB"))
+        expectTrue(said.contains("some.other.key") && !said.contains("MIIB"))
     }
 
     @Test func `stores and their passwords are files in the directory of secrets`() throws {
@@ -261,7 +261,7 @@ extension Parsed {
     @Test func `a demand for certificates is not dropped in silence`() throws {
         let misspelled = "KAFKA_CFG_LISTENERS=SASL_SSL://:1\nKAFKA_TLS_SASL_SL_CLIENT_AUTH=required"
         let refusal = Parsed.refusal { try Parsed(container: misspelled, files: Self.stores) }
-        #expect(refusal.contains("is for the listener SASL_SL"))
+        expectTrue(refusal.contains("is for the listener SASL_SL"))
         let file = [
             "/mnt/shared/config/server.properties": "listeners=SSL://:1\nssl.client.auth=none"
         ]
@@ -269,14 +269,16 @@ extension Parsed {
             container: "KAFKA_TLS_CLIENT_AUTH=required",
             files: Self.stores.merging(file) { $1 }
         )
-        #expect(overruled.warnings.contains { $0.hasPrefix("KAFKA_TLS_CLIENT_AUTH is ignored") })
+        expectTrue(overruled.warnings.contains { $0.hasPrefix("KAFKA_TLS_CLIENT_AUTH is ignored") })
     }
 
     @Test func `passwords that no listener asks for are named`() throws {
         let lines = "KAFKA_CLIENT_PASSWORDS=word\nKAFKA_CFG_LISTENERS="
-        #expect(Parsed.refusal { try Parsed(container: lines + "CLIENT://:1") }.contains("CLIENT"))
+        expectTrue(
+            Parsed.refusal { try Parsed(container: lines + "CLIENT://:1") }.contains("CLIENT")
+        )
         let open = try Parsed(container: lines + "PLAINTEXT://:1")
-        #expect(open.warnings.contains { $0.hasPrefix("KAFKA_CLIENT_PASSWORDS has no effect") })
+        expectTrue(open.warnings.contains { $0.hasPrefix("KAFKA_CLIENT_PASSWORDS has no effect") })
     }
 
     @Test func `a listener named tcp is not taken for a link of Kubernetes`() throws {
@@ -287,7 +289,7 @@ extension Parsed {
                 KAFKA_PORT=tcp://10.0.0.1:9092
                 """
         )
-        #expect(parsed.bound == ["TCP 0.0.0.0:1"] && parsed.server.authenticationIsOn)
+        expectTrue(parsed.bound == ["TCP 0.0.0.0:1"] && parsed.server.authenticationIsOn)
     }
 
     @Test(arguments: [
@@ -325,7 +327,7 @@ extension Parsed {
 
     @Test func `no user gets Bitnami's default password`() {
         let lines = "KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:1\nKAFKA_CLIENT_USERS=ann"
-        #expect(Parsed.refusal { try Parsed(container: lines) }.contains("no default password"))
+        expectTrue(Parsed.refusal { try Parsed(container: lines) }.contains("no default password"))
     }
 
     @Test func `no variable opens what Bitnami's mounted file secures`() throws {
@@ -337,7 +339,7 @@ extension Parsed {
     }
 }
 
-@Suite struct `Shapes of deployed configurations` {
+struct `Shapes of deployed configurations` {
     private static let plain = LoginModule.Kind.plain.rawValue + " required"
     private static let scram = LoginModule.Kind.scram.rawValue + " required"
 
@@ -371,7 +373,7 @@ extension Parsed {
             "MY_NET SASL_PLAINTEXT PLAIN", "DESK SASL_PLAINTEXT SCRAM-SHA-256", "OPEN PLAINTEXT",
         ]
         expectEqual(served(parsed), expected)
-        #expect(parsed.server.authorization.isEnabled)
+        expectTrue(parsed.server.authorization.isEnabled)
         expectEqual(parsed.server.listeners[0].sasl.plainUsers?.passwords.count, 1)
         let replicated = Parsed.refusal {
             try Parsed(
@@ -379,7 +381,7 @@ extension Parsed {
                 files: files
             )
         }
-        #expect(replicated.contains("name more nodes in peers"))
+        expectTrue(replicated.contains("name more nodes in peers"))
     }
 
     @Test func `voters use the mutual TLS of their brokers, and a mere broker is standalone`()
@@ -400,10 +402,10 @@ extension Parsed {
             KAFKA_PROCESS_ROLES=broker
             """
         let voter = try Parsed(container: lines + ",controller")
-        #expect(voter.cluster?.tls != nil && !voter.server.admitsAnonymousClients)
+        expectTrue(voter.cluster?.tls != nil && !voter.server.admitsAnonymousClients)
         let broker = try Parsed(container: lines)
-        #expect(broker.cluster == nil && !broker.server.admitsAnonymousClients)
-        #expect(broker.warnings.joined().contains("does not register with Kafka's controllers"))
+        expectTrue(broker.cluster == nil && !broker.server.admitsAnonymousClients)
+        expectTrue(broker.warnings.joined().contains("does not register with Kafka's controllers"))
     }
 
     @Test func `a single voter has bearer tokens outside, and SASL on its controller`() throws {

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Configuration
 
-@Suite struct `Java's properties syntax` {
+struct `Java's properties syntax` {
     private func read(_ text: String) throws -> [String] {
         try PropertiesFile.entries(of: text, path: "p").map { "\($0.line) \($0.key)|\($0.value)" }
     }
@@ -35,7 +35,7 @@ import Testing
     }
 }
 
-@Suite struct `Kafka's configuration` {
+struct `Kafka's configuration` {
     @Test func `a combined node's file is read, and each foreign key is named once`() throws {
         let parsed = try Parsed(
             properties: """
@@ -91,7 +91,7 @@ import Testing
         let message = Parsed.refusal {
             try Parsed("standalone --listen-addr 127.0.0.1:1", properties: text)
         }
-        #expect(message.hasPrefix("server.properties:1: ") && message.contains("not supported"))
+        expectTrue(message.hasPrefix("server.properties:1: ") && message.contains("not supported"))
     }
 
     @Test func `other security keys have their own warning, without their values`() throws {
@@ -137,10 +137,10 @@ import Testing
         let parsed = try Parsed(environment: container.merging(more) { $1 })
         #expect(parsed.server.origins.isEmpty)
         let said = parsed.warnings.joined(separator: "\n")
-        #expect(said.contains("KAFKA_CFG_LOG_RETENTION_HOURS to CHRONIK_LOG_RETENTION_HOURS"))
-        #expect(said.contains("KAFKA_ADVERTISED_LISTENERS to CHRONIK_ADVERTISED_LISTENERS"))
-        #expect(said.contains("KAFKA_AUTHORIZER_CLASS_NAME"))
-        #expect(!said.contains("KAFKA_HEAP_OPTS") && !said.contains("KAFKA_PORT"))
+        expectTrue(said.contains("KAFKA_CFG_LOG_RETENTION_HOURS to CHRONIK_LOG_RETENTION_HOURS"))
+        expectTrue(said.contains("KAFKA_ADVERTISED_LISTENERS to CHRONIK_ADVERTISED_LISTENERS"))
+        expectTrue(said.contains("KAFKA_AUTHORIZER_CLASS_NAME"))
+        expectTrue(!said.contains("KAFKA_HEAP_OPTS") && !said.contains("KAFKA_PORT"))
     }
 
     @Test func `variables count on request, above the file and below ours`() throws {
@@ -154,7 +154,7 @@ import Testing
         expectEqual(server.retentionMilliseconds, -1)
         expectEqual(server.listeners.map { "\($0.address)" }, ["0.0.0.0:9092", "0.0.0.0:19092"])
         expectEqual(server.advertisedAddress, SocketAddress(host: "localhost", port: 9092))
-        #expect(!parsed.warnings.joined().contains("CHRONIK_"))
+        expectTrue(!parsed.warnings.joined().contains("CHRONIK_"))
         let secure = ["KAFKA_AUTHORIZER_CLASS_NAME": "Authorizer"]
         #expect(
             Parsed.refusal { try Parsed("standalone --kafka-env-enable", environment: secure) }

@@ -5,7 +5,7 @@ import Testing
 
 @testable import Configuration
 
-@Suite struct `Kafka's settings of security` {
+struct `Kafka's settings of security` {
     private static let plain = LoginModule.Kind.plain.rawValue + " required"
     private static let listeners = """
         listeners=A://127.0.0.1:1,B://127.0.0.1:2,C://0.0.0.0:3
@@ -48,7 +48,7 @@ import Testing
         let users = parsed.server.listeners.map { texts($0.sasl.plainUsers) }
         expectEqual(users, [[#"all=a;"A//"#, "b@c=ü"], ["b=b"], ["c=hunter2"]])
         expectEqual(parsed.server.adminPlainUsers.map { texts($0) }, [["c=hunter2"]])
-        #expect(!"\(parsed)".contains("hunter2"))
+        expectTrue(!"\(parsed)".contains("hunter2"))
     }
 
     @Test(arguments: [
@@ -65,7 +65,7 @@ import Testing
         let message = Parsed.refusal {
             try Parsed(properties: Self.listeners + "sasl.jaas.file=/j", files: ["/j": text])
         }
-        #expect(message.contains(reason) && !message.contains("hunter2"), "\(message)")
+        expectTrue(message.contains(reason) && !message.contains("hunter2"), "\(message)")
     }
 
     @Test(arguments: [
@@ -77,7 +77,7 @@ import Testing
     ])
     func `a key that protects nothing here is only named`(_ line: String) throws {
         let parsed = try Parsed(properties: Self.listeners + line)
-        #expect(parsed.warnings.joined().contains(String(line.prefix { $0 != "=" })))
+        expectTrue(parsed.warnings.joined().contains(String(line.prefix { $0 != "=" })))
         expectNil(parsed.server.listeners[0].sasl.plainUsers)
     }
 
@@ -88,7 +88,7 @@ import Testing
     ])
     func `a key that is misspelled, or may protect something, is refused`(_ key: String) {
         let message = Parsed.refusal { try Parsed(properties: Self.listeners + key + "=x") }
-        #expect(message.contains("\(key) is not supported"), "\(message)")
+        expectTrue(message.contains("\(key) is not supported"), "\(message)")
     }
 
     @Test(arguments: ["auth.DefaultPrincipalBuilder", "authenticator.DefaultKafkaPrincipalBuilder"])
@@ -97,23 +97,23 @@ import Testing
         let own = try Parsed(properties: text + "org.apache.kafka.common.security." + name)
         #expect(own.server.protection.unmet.isEmpty)
         let custom = Parsed.refusal { try Parsed(properties: text + "org.example." + name) }
-        #expect(custom.contains("is a Java class"))
+        expectTrue(custom.contains("is a Java class"))
     }
 
     @Test func `users for an unknown listener are refused only where PLAIN is offered`() throws {
         let line = "listener.name.gone.plain.sasl.jaas.config=\(Self.plain);"
         let scram = try Parsed(properties: "listeners=SASL_PLAINTEXT://a:1\n" + line)
-        #expect(scram.warnings.joined().contains("there is no such listener"))
+        expectTrue(scram.warnings.joined().contains("there is no such listener"))
         let message = Parsed.refusal { try Parsed(properties: Self.listeners + line) }
-        #expect(message.contains("is for the listener GONE"))
+        expectTrue(message.contains("is for the listener GONE"))
     }
 
     @Test func `the standard authorizer enforces ACLs`() throws {
         let line = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
         let parsed = try Parsed(properties: line)
-        #expect(parsed.server.authorization.isEnabled && parsed.warnings.isEmpty)
+        expectTrue(parsed.server.authorization.isEnabled && parsed.warnings.isEmpty)
         let both = Parsed.refusal { try Parsed(properties: line + "\nauthorization.enable=false") }
-        #expect(both.contains("remove one"))
+        expectTrue(both.contains("remove one"))
     }
 
     @Test(arguments: [
@@ -126,7 +126,7 @@ import Testing
         let parsed = try Parsed(Self.node, properties: Self.stores + line)
         expectEqual(parsed.cluster?.tls, KeyStoreOptions(certificate: "/k", authority: "/t"))
         let untrusting = "listeners=SSL://a:2\nssl.keystore.location=/k\n" + line
-        #expect(
+        expectTrue(
             Parsed.refusal { try Parsed(Self.node, properties: untrusting) }.contains("raft.tls")
         )
         expectEqual(Parsed.refusal { try Parsed(properties: untrusting) }, "")
@@ -137,8 +137,8 @@ import Testing
             Self.stores
             + "inter.broker.listener.name=IN\nlistener.security.protocol.map=IN:SASL_SSL"
         let said = try Parsed(Self.node, properties: text).warnings.joined()
-        #expect(said.contains("without a password; set raft.secret.file"))
-        #expect(said.contains("raft.tls.listener=IN"))
+        expectTrue(said.contains("without a password; set raft.secret.file"))
+        expectTrue(said.contains("raft.tls.listener=IN"))
     }
 
     @Test func `an upgrade does not cut off a node that ran in the clear`() throws {
@@ -146,8 +146,8 @@ import Testing
         var files = ["/d/meta.properties": ""]
         let old = try Parsed(Self.node, properties: text, files: files)
         expectNil(old.cluster?.tls)
-        #expect(old.server.protection.unmet.joined().contains("raft.tls.listener=SSL"))
+        expectTrue(old.server.protection.unmet.joined().contains("raft.tls.listener=SSL"))
         files["/d/node-tls"] = ""
-        #expect(try Parsed(Self.node, properties: text, files: files).cluster?.tls != nil)
+        expectTrue(try Parsed(Self.node, properties: text, files: files).cluster?.tls != nil)
     }
 }

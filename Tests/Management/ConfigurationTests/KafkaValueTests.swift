@@ -3,7 +3,7 @@ import Testing
 
 @testable import Configuration
 
-@Suite struct `Values that Kafka takes` {
+struct `Values that Kafka takes` {
     @Test(arguments: [
         ("message.max.bytes", "2000000000", "2000000000"), ("log.retention.hours", "-5", "-1"),
         ("connections.max.idle.ms", "9223372036854775807", "2147483647"),
@@ -22,8 +22,8 @@ import Testing
         for (key, range) in KafkaValues.ranges {
             let setting = try unwrap(ServerSettings.named(key))
             var configuration = ServerConfiguration()
-            #expect(setting.set(&configuration, "\(range.ours.lowerBound)"), "\(key)")
-            #expect(setting.set(&configuration, "\(range.ours.upperBound)"), "\(key)")
+            expectTrue(setting.set(&configuration, "\(range.ours.lowerBound)"), "\(key)")
+            expectTrue(setting.set(&configuration, "\(range.ours.upperBound)"), "\(key)")
         }
     }
 
@@ -56,7 +56,7 @@ import Testing
         expectEqual(parsed.warnings, [])
         for reference in ["${e:ROW}", "${f:/p:zone}", "${vault:a:b}"] {
             let message = Parsed.refusal { try Parsed(properties: providers + reference) }
-            #expect(message.hasPrefix("server.properties:6: broker.rack"))
+            expectTrue(message.hasPrefix("server.properties:6: broker.rack"))
         }
     }
 

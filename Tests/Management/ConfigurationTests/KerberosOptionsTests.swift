@@ -4,7 +4,7 @@ import Testing
 
 @testable import Configuration
 
-@Suite struct KerberosOptionsTests {
+struct KerberosOptionsTests {
     private let secured = "listeners=SASL_PLAINTEXT://127.0.0.1:9092\n"
     private let offered = "sasl.enabled.mechanisms=GSSAPI\n"
     private static let jaas =
@@ -34,6 +34,6 @@ import Testing
         let message = Parsed.refusal { try Parsed(properties: secured + offered + lines) }
         #expect(message.contains(remedy), "\(message)")
         let warnings = try Parsed(properties: secured + lines).warnings
-        #expect(warnings.contains { $0.contains("GSSAPI in sasl.enabled.mechanisms") })
+        expectTrue(warnings.contains { $0.contains("GSSAPI in sasl.enabled.mechanisms") })
     }
 }

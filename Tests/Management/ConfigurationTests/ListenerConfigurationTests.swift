@@ -5,7 +5,7 @@ import Testing
 
 @testable import Configuration
 
-@Suite struct `Named listeners` {
+struct `Named listeners` {
     private func described(_ parsed: Parsed) -> [String] {
         parsed.server.listeners.map {
             "\($0.name) \($0.securityProtocol.rawValue) \($0.address) \($0.advertisedAddress)"
@@ -24,8 +24,8 @@ import Testing
                 "INSIDE PLAINTEXT 127.0.0.1:1 kafka:3", "OUTSIDE PLAINTEXT 127.0.0.1:2 localhost:2",
             ]
         )
-        #expect(parsed.warnings.contains { $0.hasSuffix("use PLAINTEXT: INSIDE, OUTSIDE") })
-        #expect(!parsed.server.authenticationIsOn && parsed.server.admitsAnonymousClients)
+        expectTrue(parsed.warnings.contains { $0.hasSuffix("use PLAINTEXT: INSIDE, OUTSIDE") })
+        expectTrue(!parsed.server.authenticationIsOn && parsed.server.admitsAnonymousClients)
     }
 
     @Test func `a protocol comes from the map, or else from the name`() throws {
@@ -43,7 +43,7 @@ import Testing
                 "SASL_PLAINTEXT SASL_PLAINTEXT localhost:2 localhost:2",
             ]
         )
-        #expect(parsed.server.authenticationIsOn && !parsed.server.admitsAnonymousClients)
+        expectTrue(parsed.server.authenticationIsOn && !parsed.server.admitsAnonymousClients)
     }
 
     @Test func `a bare address in a stronger layer never drops a protocol`() throws {
@@ -53,7 +53,7 @@ import Testing
         let message = Parsed.refusal {
             try Parsed(command, properties: "listeners=SASL_PLAINTEXT://:1,PLAINTEXT://:2")
         }
-        #expect(message.contains("replaces several listeners: SASL_PLAINTEXT, PLAINTEXT"))
+        expectTrue(message.contains("replaces several listeners: SASL_PLAINTEXT, PLAINTEXT"))
     }
 
     @Test(arguments: [

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Configuration
 
-@Suite struct `Settings of OpenID Connect` {
+struct `Settings of OpenID Connect` {
     private static let listener =
         "listeners=SASL_PLAINTEXT://localhost:1\nsasl.enabled.mechanisms=OAUTHBEARER\n"
     private static let url = "sasl.oauthbearer.jwks.endpoint.url="
@@ -33,7 +33,7 @@ import Testing
     ])
     func `what would not validate tokens safely is refused`(_ text: String, _ reason: String) {
         let message = Parsed.refusal { try Parsed(properties: Self.listener + Self.url + text) }
-        #expect(message.contains(reason) && !message.contains("hunter2"), "\(message)")
+        expectTrue(message.contains(reason) && !message.contains("hunter2"), "\(message)")
     }
 
     @Test func `the query of the keys' URL is kept, and never shown`() throws {
@@ -42,23 +42,23 @@ import Testing
                 .server
         }
         let server = try parse("https://a/keys?k=hunter2")
-        #expect(try server.oidcInUse?.keySet != parse("https://a/keys").oidcInUse?.keySet)
+        expectTrue(try server.oidcInUse?.keySet != parse("https://a/keys").oidcInUse?.keySet)
         #expect(throws: ConfigurationError.self) { try parse("https://a/keys?[hidden]") }
         let shown =
             CheckedConfiguration.effective(server, [], scopes: [.server]) + "\(server.given)"
-        #expect(shown.contains("https://a/keys?[hidden]") && !shown.contains("hunter2"))
+        expectTrue(shown.contains("https://a/keys?[hidden]") && !shown.contains("hunter2"))
     }
 
     @Test func `keys over http, and settings that no listener uses, are warned of`() throws {
         let provider = Self.url + "http://a/keys" + Self.issuer + Self.audience
-        #expect(
+        expectTrue(
             try Parsed(properties: Self.listener + provider).warnings.joined().contains("use https")
         )
-        #expect(try Parsed(properties: provider).warnings.joined().contains("have no effect"))
+        expectTrue(try Parsed(properties: provider).warnings.joined().contains("have no effect"))
     }
 }
 
-@Suite struct `Settings of one listener` {
+struct `Settings of one listener` {
     private static let command =
         "standalone --listeners SASL_PLAINTEXT://localhost:1,OUT_SIDE://localhost:2 "
         + "--listener-security-protocol-map OUT_SIDE:SASL_PLAINTEXT --kafka-env-enable"

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Configuration
 
-@Suite struct `Settings of the object store` {
+struct `Settings of the object store` {
     static let store =
         "standalone --object-store-url s3://b/p --object-store-endpoint http://127.0.0.1:1"
     static let keys = ["AWS_ACCESS_KEY_ID": "hunter2id", "AWS_SECRET_ACCESS_KEY": "hunter2"]
@@ -17,14 +17,16 @@ import Testing
             session.token = "hunter2token"
             """
         let text = Parsed.refusal { try Parsed(Self.store + " --config-check", toml: toml) }
-        #expect(text.contains("# object.store.secret.access.key is set, and not shown  # c.toml:3"))
-        #expect(
+        expectTrue(
+            text.contains("# object.store.secret.access.key is set, and not shown  # c.toml:3")
+        )
+        expectTrue(
             text.contains(
                 "s3://b/p at http://127.0.0.1:1/b in us-east-1, with credentials from "
                     + "object.store.access.key.id"
             )
         )
-        #expect(!text.contains("hunter2"))
+        expectTrue(!text.contains("hunter2"))
     }
 
     @Test(arguments: [
@@ -39,7 +41,7 @@ import Testing
     func `a mistake on the command line does not print the secret`(arguments: String) {
         for command in ["standalone " + arguments, arguments + " standalone"] {
             let message = Parsed.refusal { try Parsed(command) }
-            #expect(!message.isEmpty && !message.contains("hunter2"), "\(message)")
+            expectTrue(!message.isEmpty && !message.contains("hunter2"), "\(message)")
         }
     }
 
@@ -50,7 +52,7 @@ import Testing
     ])
     func `a mistake in the file does not print the secret`(toml: String) {
         let message = Parsed.refusal { try Parsed(toml: toml) }
-        #expect(
+        expectTrue(
             !message.isEmpty && !message.contains("hunter2") && !message.contains("99999"),
             "\(message)"
         )
@@ -68,30 +70,30 @@ import Testing
     @Test func `warnings name secrets without showing them`() throws {
         let twice = "object.store.session.token=hunter2a\nobject.store.session.token=hunter2b"
         let warnings = try Parsed(properties: twice).warnings
-        #expect(warnings.count == 2 && !warnings.joined().contains("hunter2"), "\(warnings)")
+        expectTrue(warnings.count == 2 && !warnings.joined().contains("hunter2"), "\(warnings)")
         let option = " --object-store-access-key-id a --object-store-secret-access-key hunter2"
         let parsed = try Parsed(Self.store + option)
-        #expect(
+        expectTrue(
             parsed.warnings.count == 1 && parsed.warnings.joined().contains("on the command line")
         )
-        #expect(!"\(parsed.server) \(parsed.server.given)".contains("hunter2"))
+        expectTrue(!"\(parsed.server) \(parsed.server.given)".contains("hunter2"))
     }
 
     @Test func `what a start would lack is an error with its remedy`() {
-        #expect(Parsed.refusal { try Parsed(Self.store) }.contains("set AWS_ACCESS_KEY_ID"))
+        expectTrue(Parsed.refusal { try Parsed(Self.store) }.contains("set AWS_ACCESS_KEY_ID"))
         expectEqual(
             Parsed.refusal {
                 try Parsed(Self.store + " --object-store-ca-file ca", environment: Self.keys)
             },
             "the object store needs ca: missing"
         )
-        #expect(
+        expectTrue(
             Parsed.refusal { try Parsed("standalone --log-remote-storage-enable") }
                 .contains("needs object.store.url")
         )
         for half in ["broker.rack=a", "object.store.url=file:///bucket"] {
             let line = "standalone --set default.replication.path=bucket --set \(half)"
-            #expect(
+            expectTrue(
                 Parsed.refusal { try Parsed(line) }.contains("object.store.url and broker.rack")
             )
         }

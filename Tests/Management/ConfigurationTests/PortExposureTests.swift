@@ -14,22 +14,24 @@ private func parse(_ parts: String...) throws -> Parsed {
     try Parsed(parts.joined(separator: " "), files: files)
 }
 
-@Suite struct `Ports that other machines can reach` {
+struct `Ports that other machines can reach` {
     @Test func `with authentication an open Raft port is refused, with the remedy`() {
         let open = Parsed.refusal { try parse(node, sasl) }
-        #expect(open.hasPrefix("raft.addr is a:5001") && open.contains("set raft.secret.file"))
+        expectTrue(open.hasPrefix("raft.addr is a:5001") && open.contains("set raft.secret.file"))
         let optional = Parsed.refusal {
             try parse(node, sasl, "--raft-secret-file=s --raft-secret-required=false")
         }
-        #expect(optional.contains("remove raft.secret.required=false"))
+        expectTrue(optional.contains("remove raft.secret.required=false"))
     }
 
     @Test func `the address that is bound counts, not the one that the nodes use`() throws {
         let local = "cluster --node-id=1 --peers=2@127.0.0.1:2,3@127.0.0.1:3"
         let refusal = Parsed.refusal { try parse(local, sasl, "--raft-addr=0.0.0.0:1") }
-        #expect(refusal.hasPrefix("raft.addr is 0.0.0.0:1"))
+        expectTrue(refusal.hasPrefix("raft.addr is 0.0.0.0:1"))
         let loopback = try parse(local, sasl, "--raft-addr=127.0.0.1:1")
-        #expect(loopback.warnings.count == 1 && loopback.warnings[0].contains("raft.secret.file"))
+        expectTrue(
+            loopback.warnings.count == 1 && loopback.warnings[0].contains("raft.secret.file")
+        )
         expectEqual(loopback.server.protection.unmet, loopback.warnings)
         try expectEqual(
             parse(local, sasl, "--raft-addr=127.0.0.1:1 --raft-secret-file=s").warnings,
@@ -39,7 +41,7 @@ private func parse(_ parts: String...) throws -> Parsed {
 
     @Test(arguments: ["--raft-secret-file=s", nodeTLS])
     func `a required secret or node TLS closes the Raft port`(_ options: String) throws {
-        #expect(try parse(node, sasl, options).warnings.isEmpty)
+        expectTrue(try parse(node, sasl, options).warnings.isEmpty)
     }
 
     @Test func `a configuration of the first release starts, with one warning for all ports`()
@@ -53,7 +55,7 @@ private func parse(_ parts: String...) throws -> Parsed {
                     + "certificates in listeners, and set raft.secret.file or the raft.tls files"
             ]
         )
-        #expect(try parse("standalone").warnings.isEmpty)
+        expectTrue(try parse("standalone").warnings.isEmpty)
     }
 
     @Test(arguments: [
@@ -61,36 +63,36 @@ private func parse(_ parts: String...) throws -> Parsed {
         "--listeners=SSL://a:1 --ssl-cert-file=c --ssl-key-file=k --ssl-ca-file=a --ssl-client-auth=requested",
     ])
     func `ACLs and client certificates count as authentication`(_ options: String) {
-        #expect(Parsed.refusal { try parse(node, options) }.hasPrefix("raft.addr is a:5001"))
+        expectTrue(Parsed.refusal { try parse(node, options) }.hasPrefix("raft.addr is a:5001"))
     }
 
     @Test func `ACLs that exempt every client do not count`() throws {
         let acls = "--authorization-enable --super-users=User:ANONYMOUS"
         let open = try parse(node, acls, "--listen-addr=a:1")
-        #expect(open.warnings.joined().contains("raft.addr a:5001"))
+        expectTrue(open.warnings.joined().contains("raft.addr a:5001"))
         for listeners in ["PLAINTEXT://127.0.0.1:1", "PLAINTEXT://a:1,SASL_PLAINTEXT://a:2"] {
             let message = Parsed.refusal { try parse(node, acls, "--listeners=\(listeners)") }
-            #expect(message.contains("raft.addr is a:5001, where other machines"))
+            expectTrue(message.contains("raft.addr is a:5001, where other machines"))
         }
     }
 
     // CVE-2026-82266
     @Test func `an admin port for other machines serves nobody without credentials`() throws {
         let reachable = "standalone --admin-addr=0.0.0.0:9644"
-        #expect(Parsed.refusal { try parse(reachable) }.contains("needs admin.token.file"))
+        expectTrue(Parsed.refusal { try parse(reachable) }.contains("needs admin.token.file"))
         let both = "--listeners=PLAINTEXT://127.0.0.1:1,SASL_PLAINTEXT://127.0.0.1:2"
         let parsed = try parse(reachable, both)
-        #expect(!parsed.server.adminAdmitsAnonymous)
-        #expect(parsed.warnings.count == 1 && parsed.warnings[0].contains("admin.tls.cert.file"))
-        #expect(try parse("standalone", both).server.adminAdmitsAnonymous)
-        #expect(try !parse("standalone", sasl).server.adminAdmitsAnonymous)
+        expectTrue(!parsed.server.adminAdmitsAnonymous)
+        expectTrue(parsed.warnings.count == 1 && parsed.warnings[0].contains("admin.tls.cert.file"))
+        expectTrue(try parse("standalone", both).server.adminAdmitsAnonymous)
+        expectTrue(try !parse("standalone", sasl).server.adminAdmitsAnonymous)
         let tls = "--admin-tls-cert-file=c --admin-tls-key-file=k"
-        #expect(try parse(reachable, both, tls).warnings.isEmpty)
+        expectTrue(try parse(reachable, both, tls).warnings.isEmpty)
     }
 
     @Test func `TLS on the admin port needs both files`() {
         let half = Parsed.refusal { try parse("standalone --admin-tls-cert-file=c") }
-        #expect(half.hasSuffix("admin.tls.key.file is not set"))
+        expectTrue(half.hasSuffix("admin.tls.key.file is not set"))
         let absent = Parsed.refusal {
             try parse("standalone --admin-tls-cert-file=c --admin-tls-key-file=x")
         }
@@ -100,11 +102,13 @@ private func parse(_ parts: String...) throws -> Parsed {
     @Test func `the warning names only what is open`() throws {
         let listeners = "--listeners=PLAINTEXT://a:1,SASL_PLAINTEXT://a:2"
         let warning = try unwrap(try parse(node, listeners, nodeTLS).warnings.first)
-        #expect(warning.contains(": the listener PLAINTEXT on a:1; ") && !warning.contains("raft"))
+        expectTrue(
+            warning.contains(": the listener PLAINTEXT on a:1; ") && !warning.contains("raft")
+        )
     }
 }
 
-@Suite struct `The file of Raft secrets` {
+struct `The file of Raft secrets` {
     private func read(_ text: String) throws(ConfigurationError) -> [String] {
         try RaftSecretOptions(file: "s").read { _ in text }
     }
@@ -124,14 +128,14 @@ private func parse(_ parts: String...) throws -> Parsed {
         let refusal = Parsed.refusal {
             try Parsed("\(node) --listen-addr=a:1 --raft-secret-file=s", files: ["s": text])
         }
-        #expect(refusal.hasPrefix("raft.secret.file: ") && refusal.contains("openssl rand"))
-        #expect(!refusal.contains("hunter2") && !refusal.contains(secret))
+        expectTrue(refusal.hasPrefix("raft.secret.file: ") && refusal.contains("openssl rand"))
+        expectTrue(!refusal.contains("hunter2") && !refusal.contains(secret))
     }
 
     @Test func `a secret cannot be required without a file`() {
         let refusal = Parsed.refusal {
             try parse(node, "--listen-addr=a:1 --raft-secret-required=true")
         }
-        #expect(refusal.contains("raft.secret.file is not set"))
+        expectTrue(refusal.contains("raft.secret.file is not set"))
     }
 }

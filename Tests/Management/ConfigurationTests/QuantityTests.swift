@@ -4,7 +4,7 @@ import Testing
 
 @testable import Configuration
 
-@Suite struct Quantities {
+struct Quantities {
     private static let sizes: [(String, Int)] = [
         ("0", 0), ("1048576", 1_048_576), ("64KiB", 65_536), ("1GiB", 1 << 30), ("1MB", 1_000_000),
         ("1.5KiB", 1536), ("2 MiB", 2 << 20), ("7B", 7), ("1TiB", 1 << 40), ("10kB", 10_000),

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Configuration
 
-@Suite struct `The listeners whose logins the registry takes` {
+struct `The listeners whose logins the registry takes` {
     private static let tls = "admin.tls.cert.file=/c\nadmin.tls.key.file=/k"
 
     /// `TOKENS` and `CLEAR` take tokens with and without TLS, and `CERTS` certificates.
@@ -86,10 +86,10 @@ import Testing
         }
         let named = try naming("certs,TOKENS", Self.tls)
         expectEqual(named.server.registryLoginListeners, ["CERTS", "TOKENS"])
-        #expect(try naming("none").server.registryLoginListeners.isEmpty)
-        #expect(try naming("NONE").server.registryLoginListeners.isEmpty)
-        #expect(Parsed.refusal { try naming("CERTS") }.contains("set admin.tls.cert.file"))
-        #expect(
+        expectTrue(try naming("none").server.registryLoginListeners.isEmpty)
+        expectTrue(try naming("NONE").server.registryLoginListeners.isEmpty)
+        expectTrue(Parsed.refusal { try naming("CERTS") }.contains("set admin.tls.cert.file"))
+        expectTrue(
             Parsed.refusal { try naming("OTHER") }.contains("names OTHER, which is no listener")
         )
     }

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Configuration
 
-@Suite struct RestoreCommandTests {
+struct RestoreCommandTests {
     private func parse(_ line: String, environment: [String: String] = [:]) throws -> RestoreCommand
     {
         let invocation = try CommandLineParser.parse(

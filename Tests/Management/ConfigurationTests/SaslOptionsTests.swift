@@ -4,7 +4,7 @@ import Testing
 
 @testable import Configuration
 
-@Suite struct SaslOptionsTests {
+struct SaslOptionsTests {
     private let secured = "listeners=SASL_PLAINTEXT://127.0.0.1:9092\n"
 
     @Test func `the SCRAM mechanisms are on by default`() throws {
@@ -51,7 +51,7 @@ import Testing
         _ remedy: String
     ) {
         let message = Parsed.refusal { try Parsed(properties: secured + line) }
-        #expect(message.contains(remedy) && !message.contains("hunter2"), "\(message)")
+        expectTrue(message.contains(remedy) && !message.contains("hunter2"), "\(message)")
         expectEqual(Parsed.refusal { try Parsed(properties: line) }, "")
     }
 
@@ -74,7 +74,7 @@ import Testing
         let message = Parsed.refusal {
             try Parsed(properties: secured + "authorization.enabled=true")
         }
-        #expect(message.hasSuffix("did you mean authorization.enable?"), "\(message)")
+        expectTrue(message.hasSuffix("did you mean authorization.enable?"), "\(message)")
     }
 
     @Test func `an empty value in Kafka's file leaves the default`() throws {

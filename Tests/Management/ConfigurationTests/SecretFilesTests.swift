@@ -3,7 +3,7 @@ import Testing
 
 @testable import Configuration
 
-@Suite struct SecretFilesTests {
+struct SecretFilesTests {
     private static let user = "standalone --bootstrap-user-file f"
     private static let key =
         "standalone --object-store-url file:///b --object-store-encryption-key-file f"
@@ -34,8 +34,8 @@ import Testing
     ])
     func `an unclear bootstrap file is refused without its content`(text: String, reason: String) {
         let message = Parsed.refusal { try Parsed(Self.user, files: ["f": text]) }
-        #expect(message.contains("bootstrap.user.file: f ") && message.contains(reason))
-        #expect(!message.contains("hunter2"))
+        expectTrue(message.contains("bootstrap.user.file: f ") && message.contains(reason))
+        expectTrue(!message.contains("hunter2"))
     }
 
     @Test func `the encryption key is 64 hexadecimal digits, and is never shown`() throws {
@@ -44,8 +44,8 @@ import Testing
         expectEqual(key, (0..<16).flatMap { _ in [0x0a, 0xf1] })
         for text in [Self.digits + "0", Self.digits + "x", String(Self.digits.dropLast()) + "g"] {
             let message = Parsed.refusal { try Parsed(Self.key, files: ["f": text]) }
-            #expect(message.contains("openssl rand -hex 32") && !message.contains("0aF1"))
+            expectTrue(message.contains("openssl rand -hex 32") && !message.contains("0aF1"))
         }
-        #expect(Parsed.refusal { try Parsed(Self.key) }.contains("key.file: f: missing"))
+        expectTrue(Parsed.refusal { try Parsed(Self.key) }.contains("key.file: f: missing"))
     }
 }

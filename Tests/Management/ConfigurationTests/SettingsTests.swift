@@ -7,7 +7,7 @@ import Testing
 
 @testable import Configuration
 
-@Suite struct `The table of settings` {
+struct `The table of settings` {
     /// Its stored properties, with those of the groups of options among them.
     private static func values(in options: Any) -> Int {
         Mirror(reflecting: options).children.reduce(0) { count, child in
@@ -36,7 +36,7 @@ import Testing
         let continued = ["max.connections", "max.connections.per.ip"]
         for name in names where !continued.contains(name) {
             // A TOML key cannot be both a value and a table.
-            #expect(!names.contains { $0.hasPrefix(name + ".") }, "\(name)")
+            expectTrue(!names.contains { $0.hasPrefix(name + ".") }, "\(name)")
         }
         expectEqual(Set(ServerSettings.all.map(\.environmentName)).count, ServerSettings.all.count)
         expectEqual(Set(ServerSettings.all.map(\.option)).count, ServerSettings.all.count)
@@ -46,10 +46,10 @@ import Testing
         for setting in ServerSettings.all {
             guard let text = setting.defaultText else { continue }
             var configuration = ServerConfiguration()
-            #expect(setting.set(&configuration, text), "\(setting.key) = \(text)")
+            expectTrue(setting.set(&configuration, text), "\(setting.key) = \(text)")
             expectEqual(setting.text(configuration), text)
             let plain = setting.plainText(configuration) ?? ""
-            #expect(setting.set(&configuration, plain), "\(setting.key) = \(plain)")
+            expectTrue(setting.set(&configuration, plain), "\(setting.key) = \(plain)")
             expectEqual(setting.text(configuration), text)
         }
     }
@@ -67,10 +67,10 @@ import Testing
         for setting in ServerSettings.all
         where !anyText.contains(setting.key) && setting.form != .path {
             var configuration = ServerConfiguration()
-            #expect(!setting.set(&configuration, "?"), "\(setting.key)")
+            expectTrue(!setting.set(&configuration, "?"), "\(setting.key)")
             // Kafka's empty list of policies keeps everything.
             if setting.key == "log.cleanup.policy" { continue }
-            #expect(!setting.set(&configuration, ""), "\(setting.key)")
+            expectTrue(!setting.set(&configuration, ""), "\(setting.key)")
             expectEqual(setting.text(configuration), setting.defaultText)
         }
     }
@@ -100,7 +100,7 @@ import Testing
     }
 }
 
-@Suite struct Spellings {
+struct Spellings {
     @Test(arguments: [
         ("lisen", "listen", 1), ("wla", "wal", 1), ("", "abc", 3), ("kitten", "sitting", 3),
         ("same", "same", 0),

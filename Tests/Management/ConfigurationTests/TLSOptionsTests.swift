@@ -4,7 +4,7 @@ import Testing
 
 @testable import Configuration
 
-@Suite struct `The settings of TLS for clients` {
+struct `The settings of TLS for clients` {
     private static let listener = "listeners=SSL://127.0.0.1:9093\nssl.cert.file=/c.pem\n"
 
     @Test func `Kafka's keys are read, and a listener may override them`() throws {
@@ -54,7 +54,9 @@ import Testing
         let text = "listeners=SASL_SSL://127.0.0.1:1\nssl.cert.file=/c\nssl.ca.file=/a\n"
         let general = try Parsed(properties: text + "ssl.client.auth=required")
         expectEqual(general.server.listeners[0].tls?.clientAuthentication, .some(.none))
-        #expect(general.warnings.contains { $0.contains("listener.name.sasl_ssl.ssl.client.auth") })
+        expectTrue(
+            general.warnings.contains { $0.contains("listener.name.sasl_ssl.ssl.client.auth") }
+        )
         let own = try Parsed(properties: text + "listener.name.sasl_ssl.ssl.client.auth=required")
         expectEqual(own.server.listeners[0].tls?.clientAuthentication, .required)
     }
@@ -74,14 +76,14 @@ import Testing
         reason: String
     ) throws {
         let message = Parsed.refusal { try Parsed(properties: Self.listener + text) }
-        #expect(message.contains(reason) && !message.contains("hunter2"), "\(message)")
+        expectTrue(message.contains(reason) && !message.contains("hunter2"), "\(message)")
         let plain = try Parsed(properties: text)
-        #expect(plain.warnings.contains { $0.contains("ignored") })
+        expectTrue(plain.warnings.contains { $0.contains("ignored") })
     }
 
     @Test func `a listener needs a certificate`() {
         let message = Parsed.refusal { try Parsed(properties: "listeners=SSL://127.0.0.1:1") }
-        #expect(message.contains("listener SSL uses SSL; that needs ssl.cert.file"))
+        expectTrue(message.contains("listener SSL uses SSL; that needs ssl.cert.file"))
     }
 
     @Test func `the check names the files that a start could not read`() {
@@ -103,13 +105,16 @@ import Testing
             """
         )
         expectEqual(check("none", ["/c.pem": ""]), "ssl.key.file of listener SSL: /k: missing")
-        #expect(check("none", ["/c.pem": "", "/k": ""]).hasPrefix("printed"))
+        expectTrue(check("none", ["/c.pem": "", "/k": ""]).hasPrefix("printed"))
     }
 
     @Test func `the defaults that the check prints are not called ignored`() throws {
         let printed = CheckedConfiguration.effective(try Parsed().server, [], scopes: [.server])
         let warnings = try Parsed(toml: printed).warnings
-        #expect(!warnings.contains { $0.contains("ssl.") || $0.contains("sasl.") }, "\(warnings)")
+        expectTrue(
+            !warnings.contains { $0.contains("ssl.") || $0.contains("sasl.") },
+            "\(warnings)"
+        )
     }
 
     @Test func `old versions are dropped with a warning`() throws {
@@ -118,7 +123,7 @@ import Testing
             Set(parsed.server.listeners[0].tls?.cipherSuites.map(\.version) ?? []),
             [.tls12]
         )
-        #expect(parsed.warnings.contains { $0.hasSuffix("only TLSv1.2 can be used") })
+        expectTrue(parsed.warnings.contains { $0.hasSuffix("only TLSv1.2 can be used") })
     }
 
     @Test(arguments: ["ssl.key.password", "listener.name.ssl.ssl.key.password"])
@@ -130,9 +135,9 @@ import Testing
         let printed = Parsed.refusal {
             try Parsed("standalone --config-check", properties: text, files: ["/c.pem": ""])
         }
-        #expect(printed.hasPrefix("printed"))
+        expectTrue(printed.hasPrefix("printed"))
         let shown =
             "\(printed) \(parsed.warnings) \(parsed.server.given) \(parsed.server.listeners)"
-        #expect(!shown.contains("hunter2"))
+        expectTrue(!shown.contains("hunter2"))
     }
 }

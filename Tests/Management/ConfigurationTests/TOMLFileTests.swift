@@ -3,7 +3,7 @@ import Testing
 
 @testable import Configuration
 
-@Suite struct `A configuration file` {
+struct `A configuration file` {
     private func entries(_ text: String) throws -> [ConfigurationFile.Entry] {
         try ConfigurationFile(text, path: "test.toml").entries
     }

@@ -10,7 +10,7 @@ import Testing
 @testable import Configuration
 
 /// Nothing here sends a request.
-@Suite struct TokenLoginTests {
+struct TokenLoginTests {
     private final class Provider: Clock {
         let state = Mutex((seconds: Int64(0), requests: 0, isDown: false))
 
@@ -176,7 +176,7 @@ import Testing
             try asking.token(in: HTTPResponse(status: 401, body: body), atMilliseconds: 0)
         }
         let text = error?.description ?? ""
-        #expect(text.contains("HTTP 401 invalid_client") && !text.contains("s:1"))
+        expectTrue(text.contains("HTTP 401 invalid_client") && !text.contains("s:1"))
     }
 
     @Test func `the options of MSK's library are read, and name no service unless asked`() throws {

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Configuration
 
-@Suite struct `Kafka's keys that ask for a protection` {
+struct `Kafka's keys that ask for a protection` {
     private let node =
         "cluster --node-id=1 --peers=2@b:1,3@c:1 --raft-addr=a:1 --listen-addr=a:2 --data-dir=/d"
 
@@ -24,7 +24,7 @@ import Testing
         #expect(Parsed.refusal { try Parsed(node, properties: text) }.contains(key))
         let existing = try Parsed(node, properties: text, files: ["/d/meta.properties": ""])
         let unmet = try unwrap(existing.server.protection.unmet.first)
-        #expect(unmet.contains(key) && existing.warnings.contains(unmet))
+        expectTrue(unmet.contains(key) && existing.warnings.contains(unmet))
     }
 
     @Test(arguments: [
@@ -35,7 +35,7 @@ import Testing
     func `a limit that is not met is reported, by a new node too`(_ text: String) throws {
         let parsed = try Parsed(node, properties: text)
         let unmet = try unwrap(parsed.server.protection.unmet.first)
-        #expect(unmet.contains(text.prefix { $0 != "=" }) && parsed.warnings.contains(unmet))
+        expectTrue(unmet.contains(text.prefix { $0 != "=" }) && parsed.warnings.contains(unmet))
     }
 
     @Test(arguments: [
@@ -62,6 +62,6 @@ import Testing
     @Test func `a standalone node has one replica, and no replication to encrypt`() throws {
         let text = "inter.broker.listener.name=SSL\noffsets.topic.replication.factor="
         try expectEqual(Parsed(properties: text + "1").server.protection.unmet, [])
-        #expect(Parsed.refusal { try Parsed(properties: text + "3") }.contains("lower it to 1"))
+        expectTrue(Parsed.refusal { try Parsed(properties: text + "3") }.contains("lower it to 1"))
     }
 }

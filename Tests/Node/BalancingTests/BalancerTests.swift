@@ -9,7 +9,7 @@ import Testing
 @testable import Balancing
 @testable import ClusterMetadata
 
-@Suite struct BalancerTests {
+struct BalancerTests {
     private let ring: [[NodeID]] = [[0, 1, 2], [1, 2, 3], [2, 3, 0], [3, 0, 1]]
     private let uneven = [[NodeID]](repeating: [0, 1, 2], count: 4)
 
@@ -202,7 +202,7 @@ import Testing
         var cluster = ModelCluster(racks: "----", [[0]] + uneven)
         cluster.send(.reassign([.init(topic: "t", partition: 0, replicas: [0, 1, 2])]))
         cluster.send(.reassignByPlan([.init(topic: "t", partition: 0, replicas: [1, 0, 2])]))
-        #expect(!cluster.image.balancer.isPinned(ModelCluster.topicID))
+        expectTrue(!cluster.image.balancer.isPinned(ModelCluster.topicID))
         cluster.send(.reassign([.init(topic: "t", partition: 0, replicas: [2, 0, 1])]))
         expectEqual(cluster.play(rounds: 10), 0)
         var unpinned = cluster
@@ -262,6 +262,6 @@ import Testing
         let status = try BalancerStatus.layout.decode(sent)
         expectEqual(status.json { _ in true }["moves"]?.arrayValue?.count, 3)
         let hidden = status.json { _ in false }.text
-        #expect(!hidden.contains("\"t\"") && hidden.contains("\"bytes\":null"))
+        expectTrue(!hidden.contains("\"t\"") && hidden.contains("\"bytes\":null"))
     }
 }

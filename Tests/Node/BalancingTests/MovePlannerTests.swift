@@ -5,7 +5,7 @@ import Testing
 
 @testable import ReplicaPlanning
 
-@Suite struct MovePlannerTests {
+struct MovePlannerTests {
     /// Topics on the first `used` nodes, each replica set drawn at random.
     private func layout(
         seed: UInt64,
@@ -179,7 +179,7 @@ import Testing
             let moves = try MovePlanner.decommission(leaving, in: before)
             let after = before.applying(moves)
             expectValid(moves, seed: seed)
-            #expect(leaving.map(after.replicaCount).allSatisfy { $0 == 0 }, "seed \(seed)")
+            expectTrue(leaving.map(after.replicaCount).allSatisfy { $0 == 0 }, "seed \(seed)")
             expectEqual(
                 copies(moves),
                 leaving.map(before.replicaCount).reduce(0, +),
@@ -225,7 +225,7 @@ import Testing
             before.partitions[index].bytes = [136, 133, 132, 10][index % 4] << 17
         }
         let after = before.applying(MovePlanner.rebalance(before))
-        #expect(before.skew > 1.3 && after.skew < 1.2)
+        expectTrue(before.skew > 1.3 && after.skew < 1.2)
         expectEqual(MovePlanner.rebalance(after), [])
     }
 

@@ -16,7 +16,7 @@ import Testing
 @testable import Operations
 
 /// A node with the id 0, which Raft keeps for "none".
-@Suite struct NodeZeroTests {
+struct NodeZeroTests {
     /// The node on machine 3 has the id 0.
     private static func cluster(seed: UInt64) throws -> NodeCluster {
         try NodeCluster(seed: seed) { settings in

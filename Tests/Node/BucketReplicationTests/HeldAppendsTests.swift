@@ -18,7 +18,7 @@ private final class Wire: RaftTransport {
 }
 
 /// Each entry counts as 1,000 bytes.
-@Suite final class HeldAppendsTests {
+final class HeldAppendsTests {
     private let wire = Wire()
     private lazy var outbox = Outbox(wire, maxFrameBytes: 1 << 20)
     private var held = HeldAppendsTests.make(minObjectBytes: 0)

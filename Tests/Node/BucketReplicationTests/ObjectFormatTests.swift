@@ -6,7 +6,7 @@ import Testing
 
 @testable import BucketReplication
 
-@Suite struct ObjectFormatTests {
+struct ObjectFormatTests {
     private let key = (0..<32).map { UInt8($0) }
 
     private func notice(_ appends: [GroupAppend], in layout: ObjectLayout) throws -> ObjectNotice {

@@ -9,7 +9,7 @@ import Testing
 
 @testable import ClientMetrics
 
-@Suite struct ClientMetricsReceiverTests {
+struct ClientMetricsReceiverTests {
     private let node = ReceivingNode()
 
     @Test func `a client gets the metrics of all that match it, at their shortest interval`() {
@@ -90,7 +90,7 @@ import Testing
         let node = ReceivingNode { $0.options.telemetryMaxBytes = Payloads.push(fitting).count }
         let client = node.client()
         let code = client.push(fitting + fitting, as: codec) {
-            #expect(codec == .none || $0.payload.count < node.receiver.maxPushBytes)
+            expectTrue(codec == .none || $0.payload.count < node.receiver.maxPushBytes)
         }
         expectEqual(code, .telemetryTooLarge)
         expectEqual(node.receiver.reports(of: nil).map(\.state), [.refused])

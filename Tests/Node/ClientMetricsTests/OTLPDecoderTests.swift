@@ -5,7 +5,7 @@ import Testing
 
 @testable import ClientMetrics
 
-@Suite struct OTLPDecoderTests {
+struct OTLPDecoderTests {
     @Test func `gauges and sums are read with their sorted attributes`() throws {
         let attributes = [("topic", "t"), ("z", "1"), ("a", "2")].flatMap(Payloads.attribute)
         let decoded = try OTLPDecoder(

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Links
 
-@Suite struct AclFollowingTests {
+struct AclFollowingTests {
     private var mirrors = Mirrors()
     private let clerk = Principal(user: "clerk")
     private let promoted = TopicMirror.State.promoted(
@@ -60,8 +60,8 @@ import Testing
     }
 
     @Test func `a source that has lost its topics revokes nothing`() {
-        #expect(isContinued(by: [Mirrors.source[1]]))
-        #expect(
+        expectTrue(isContinued(by: [Mirrors.source[1]]))
+        expectTrue(
             !isContinued(by: [])
                 && !isContinued(by: [SourceTopic(name: "a", id: Mirrors.id(99), partitionCount: 2)])
         )
@@ -157,7 +157,7 @@ import Testing
             AclBinding(.allow, clerk, .read, on: .topic, "*"),
             AclBinding(.allow, clerk, .describe, on: .group, "*"),
         ]
-        #expect(rules.selected(from: own).isEmpty && access.selected(from: own) == own)
+        expectTrue(rules.selected(from: own).isEmpty && access.selected(from: own) == own)
         let writing = own + [AclBinding(.allow, clerk, .write, on: .topic, "a")]
         expectEqual(rules.selected(from: writing), writing)
     }

@@ -5,27 +5,27 @@ import Testing
 
 @testable import Links
 
-@Suite struct BatchFingerprintTests {
+struct BatchFingerprintTests {
     private let ours = BatchFingerprint(offsets: 10...14, recordCount: 5, checksum: 1)
 
     @Test(arguments: [false, true])
     func `other records at the same offsets are found`(isCompacted: Bool) {
         let refilled = BatchFingerprint(offsets: 10...14, recordCount: 5, checksum: 2)
-        #expect(ours.contradicts(refilled, isCompacted: isCompacted))
-        #expect(!ours.contradicts(ours, isCompacted: isCompacted))
+        expectTrue(ours.contradicts(refilled, isCompacted: isCompacted))
+        expectTrue(!ours.contradicts(ours, isCompacted: isCompacted))
     }
 
     @Test func `only compaction explains a batch with other offsets`() {
         let theirs = BatchFingerprint(offsets: 14...14, recordCount: 1, checksum: 2)
-        #expect(ours.contradicts(theirs, isCompacted: false))
-        #expect(!ours.contradicts(theirs, isCompacted: true))
+        expectTrue(ours.contradicts(theirs, isCompacted: false))
+        expectTrue(!ours.contradicts(theirs, isCompacted: true))
     }
 
     @Test(arguments: [false, true])
     func `an earlier compaction explains a batch with fewer records`(isCompacted: Bool) {
         let thinned = BatchFingerprint(offsets: 10...14, recordCount: 2, checksum: 2)
-        #expect(!ours.contradicts(thinned, isCompacted: isCompacted))
-        #expect(!thinned.contradicts(ours, isCompacted: isCompacted))
+        expectTrue(!ours.contradicts(thinned, isCompacted: isCompacted))
+        expectTrue(!thinned.contradicts(ours, isCompacted: isCompacted))
     }
 
     @Test func `a header that is cut, or whose offsets overflow, has no fingerprint`() {

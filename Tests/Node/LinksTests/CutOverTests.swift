@@ -12,7 +12,7 @@ import Testing
 
 @testable import Links
 
-@Suite struct CutOverTests {
+struct CutOverTests {
     private var mirrors = Mirrors()
     private let a1 = TopicPartition(topic: "a", partition: 1)
 
@@ -22,8 +22,8 @@ import Testing
 
     @Test func `an idle source that we have all of is no difference`() {
         let (ends, reports) = (mirrors.ends(at: 10), mirrors.reports(endingAt: 10))
-        #expect(records.stopped.isEmpty && records.openTransactions(at: ends).isEmpty)
-        #expect(
+        expectTrue(records.stopped.isEmpty && records.openTransactions(at: ends).isEmpty)
+        expectTrue(
             records.writes(from: ends, to: ends).isEmpty && records.lostAtSource(reports).isEmpty
         )
         #expect(records.behind(reports, source: ends).isEmpty)
@@ -71,7 +71,7 @@ import Testing
             records.writes(from: mirrors.ends(at: 10), to: after)
             + records.openTransactions(at: after)
         expectEqual(found.map(\.id), ["records:a", "producers:a"])
-        #expect(found.allSatisfy { $0.blocks(accepting: [$0.id]) })
+        expectTrue(found.allSatisfy { $0.blocks(accepting: [$0.id]) })
         after[a1] = SourceEnd(end: 10, lastStable: 11)
         #expect(records.openTransactions(at: after).isEmpty)
         expectEqual(records.writes(from: after, to: after).map(\.id), ["records:a"])
@@ -123,7 +123,7 @@ import Testing
             Difference(.positions, "a", .skips, .decision, "group secret"),
         ]
         let shown = all.shown(to: .restricted { $0 != "secret" })
-        #expect(!shown.json.text.contains("secret"))
+        expectTrue(!shown.json.text.contains("secret"))
         expectEqual(
             shown.filter(\.stops).map(\.id),
             [
@@ -200,9 +200,9 @@ import Testing
         }
         let status = LinkStatus(link: mirrors.link, topics: mirrors.topics, reports: reports)
         let whole = status.json(for: .unrestricted, withPartitions: true)
-        #expect(whole["lag"]?.integerValue == 300 && whole["seconds_left"]?.integerValue == 10)
+        expectTrue(whole["lag"]?.integerValue == 300 && whole["seconds_left"]?.integerValue == 10)
         let part = status.json(for: .restricted { $0 == "a" }, withPartitions: true)
-        #expect(part["topics"]?.arrayValue?.count == 1 && !part.text.contains("topic b"))
+        expectTrue(part["topics"]?.arrayValue?.count == 1 && !part.text.contains("topic b"))
     }
 
     @Test func `the calls between nodes survive their bytes`() throws {
@@ -231,7 +231,7 @@ import Testing
         let bytes = node.encoded().prefix(node.encoded().count - 90)
         try expectEqual(NodeMirrorReport(decoding: bytes).partitions[0].contents, MirrorContents())
         let old = try NodeMirrorReport(decoding: bytes.prefix(bytes.count - 66))
-        #expect(old.partitions.map(\.lag) == [1, nil] && old.partitions[0].lastContact == nil)
+        expectTrue(old.partitions.map(\.lag) == [1, nil] && old.partitions[0].lastContact == nil)
         let offset = ImportedOffset(
             a1,
             topicID: Mirrors.id(1),

@@ -8,7 +8,7 @@ import Testing
 
 @testable import Links
 
-@Suite struct PendingStartTests {
+struct PendingStartTests {
     private let mirrors = Mirrors()
     private let place = PartitionID(topic: Mirrors.id(2), index: 0)
 

@@ -14,7 +14,7 @@ private func positions(_ offset: Offset?) -> GroupPositions {
     offset.map { [place: GroupOffset($0)] } ?? [:]
 }
 
-@Suite struct PositionRuleTests {
+struct PositionRuleTests {
     private let mirrors = Mirrors()
 
     private func rules(start: Offset = 0) -> PositionRules {
@@ -179,7 +179,7 @@ private func positions(_ offset: Offset?) -> GroupPositions {
     }
 }
 
-@Suite struct CutRuleTests {
+struct CutRuleTests {
     private var mirrors = Mirrors()
 
     /// Partition `b-0` has the goal, and all mirrors end at 10.

@@ -22,7 +22,7 @@ private func open(_ progress: ShareProgress?, below end: Offset = 10) -> [Offset
     progress?.unsettled(in: 0..<end).flatMap(\.offsets) ?? []
 }
 
-@Suite struct `Delivery state on a mirror` {
+struct `Delivery state on a mirror` {
     private let name = TopicPartition(topic: "a", partition: 0)
     private let retried = ShareUpdate(3..<4, .released(deliveries: 2, due: 77))
 
@@ -88,7 +88,7 @@ private func open(_ progress: ShareProgress?, below end: Offset = 10) -> [Offset
         let beyond = try unwrap(rules().wanted(.start(50, lag: 0), report).state)
         expectEqual(beyond.start, 10)
         let before = try unwrap(rules().wanted(.start(1, lag: 6), report).state)
-        #expect(partition(before, local: ShareProgress(start: 4), from: 4).agrees)
+        expectTrue(partition(before, local: ShareProgress(start: 4), from: 4).agrees)
     }
 
     @Test func `what only a start offset forgets is counted`() {
@@ -108,8 +108,8 @@ private func open(_ progress: ShareProgress?, below end: Offset = 10) -> [Offset
         expectEqual(rules(members: ["other"]).compare(ahead).due.count, 1)
         for stuck in [rules(members: ["a"]), rules(isWhole: false)] {
             let (due, differences) = stuck.compare(ahead)
-            #expect(due.isEmpty && differences.map(\.id) == ["delivery:g"])
-            #expect(differences.allSatisfy { $0.effect == .skips && $0.resolution == .decision })
+            expectTrue(due.isEmpty && differences.map(\.id) == ["delivery:g"])
+            expectTrue(differences.allSatisfy { $0.effect == .skips && $0.resolution == .decision })
             expectEqual(differences.first?.detail.contains("would skip 5 jobs"), true)
         }
         let behind = [partition(ShareProgress(start: 7), local: ShareProgress(start: 2))]
@@ -159,7 +159,7 @@ private func open(_ progress: ShareProgress?, below end: Offset = 10) -> [Offset
     }
 }
 
-@Suite struct `A group's configuration on a mirror` {
+struct `A group's configuration on a mirror` {
     private func rules(local: [String: String] = [:], isShareGroup: Bool = true) -> GroupConfigRules
     {
         var image = Mirrors().image
@@ -211,7 +211,9 @@ private func open(_ progress: ShareProgress?, below end: Offset = 10) -> [Offset
             SourceConfig(key: "errors.deadletterqueue.topic.name", value: "failed-jobs"),
             SourceConfig(key: "share.delivery.count.limit", value: "9999"),
         ])
-        #expect(plan.changes.isEmpty && plan.differences.allSatisfy { $0.resolution == .decision })
+        expectTrue(
+            plan.changes.isEmpty && plan.differences.allSatisfy { $0.resolution == .decision }
+        )
         expectEqual(plan.differences.map(\.effect), [.differs, .differs, .loses, .loses])
         expectEqual(plan.differences.last?.id, "group-config:g/share.delivery.count.limit")
     }
@@ -225,7 +227,7 @@ private func open(_ progress: ShareProgress?, below end: Offset = 10) -> [Offset
             rules.differences(goingBackTo: [], hasJobs: true).map(\.effect),
             [.differs, .opens]
         )
-        #expect(!rules.differences(goingBackTo: [], hasJobs: false).contains { $0.stops })
+        expectTrue(!rules.differences(goingBackTo: [], hasJobs: false).contains { $0.stops })
     }
 
     @Test func `a dead-letter topic outside the link is named`() {
@@ -237,7 +239,7 @@ private func open(_ progress: ShareProgress?, below end: Offset = 10) -> [Offset
     }
 }
 
-@Suite struct `Schemas on a mirror` {
+struct `Schemas on a mirror` {
     private var site = Mirrors()
 
     private func effect() -> Difference.Effect? {
@@ -270,7 +272,7 @@ private func open(_ progress: ShareProgress?, below end: Offset = 10) -> [Offset
         site.set(1, to: promoted(at: 5, isForced: true))
         var names = site.image.schemaLosses
         site.set(4, to: promoted(at: 6, isForced: false))
-        #expect(names.count == 1 && site.image.schemaLosses.isEmpty)
+        expectTrue(names.count == 1 && site.image.schemaLosses.isEmpty)
         site.set(4, to: promoted(at: 7, isForced: true))
         site.image.replay(.recovery(.schemasElection(epoch: 7)))
         for _ in 1...2 {

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Links
 
-@Suite struct TopicDifferenceTests {
+struct TopicDifferenceTests {
     private var mirrors = Mirrors()
 
     private var rules: TopicRules {
@@ -79,7 +79,7 @@ import Testing
             SourceConfig(key: "retention.ms", value: "-1"),
         ]
         let (values, skipped) = rules.changes(toFollow: source, from: [:])
-        #expect(values.map(\.value) == ["", "\(Int64.max)", "-1"] && skipped.isEmpty)
+        expectTrue(values.map(\.value) == ["", "\(Int64.max)", "-1"] && skipped.isEmpty)
         _ = try rules.mirror(of: topic("new"), configs: source, id: Mirrors.id(4))
     }
 

@@ -7,7 +7,7 @@ import Testing
 
 @testable import Links
 
-@Suite struct UserFollowingTests {
+struct UserFollowingTests {
     private var mirrors = Mirrors()
     private let chosen = UserAdministrators(anonymous: .nowhere, includesEveryUser: false)
 
@@ -118,7 +118,7 @@ import Testing
         let restored = plan([], isRestored: true)
         mirrors.set(1, to: .promoted(PromotionResult(time: 0, isForced: false, partitions: [])))
         for (changes, found) in [restored, plan([])] {
-            #expect(changes.isEmpty && found == ["app opens decision"])
+            expectTrue(changes.isEmpty && found == ["app opens decision"])
         }
     }
 
@@ -151,7 +151,7 @@ import Testing
                 true, true, true, false, false,
             ]
         )
-        #expect(hosts.allSatisfy { UserKeys.mayTravel(to: $0, usesTLS: true) })
+        expectTrue(hosts.allSatisfy { UserKeys.mayTravel(to: $0, usesTLS: true) })
         let sent = keys([user("app"), .bootstrapMark(user: "app", isSuperUser: true)])
         try expectEqual(
             UserKeys.Response(UserKeys.Response.keys(sent).bytes),

@@ -92,7 +92,7 @@ struct CopyTests {
         }
         try cluster.waitFor(0..<3)
         cluster.run(seconds: 10)
-        #expect(cluster.nodes.allSatisfy { $0.offsets() == 0..<3 })
+        expectTrue(cluster.nodes.allSatisfy { $0.offsets() == 0..<3 })
         cluster.state = .committing
         _ = try cluster.promote()
         cluster.state = .promoted
@@ -274,7 +274,7 @@ struct CopyTests {
         }
         try cluster.waitFor(0..<600)
         for node in cluster.nodes {
-            #expect(try unwrap(node.partitions["a"]).log.producers.producers.count <= 256)
+            expectTrue(try unwrap(node.partitions["a"]).log.producers.producers.count <= 256)
         }
         expectEqual(cluster.status()?.highestProducerID, 1_000)
     }

@@ -49,7 +49,7 @@ struct GapTests {
         expectEqual(cluster.status()?.gap, 5..<9)
         expectNil(cluster.status()?.failure)
         try expectEqual(cluster.leader().batches().content, cluster.source["a"].batches.content)
-        #expect(cluster.nodes.allSatisfy { $0.partitions["a"]?.log.logStartOffset == .zero })
+        expectTrue(cluster.nodes.allSatisfy { $0.partitions["a"]?.log.logStartOffset == .zero })
     }
 
     @Test(arguments: [
@@ -130,7 +130,7 @@ struct GapTests {
         }
         cluster.run(seconds: 2)
         for topic in ["a", "b"] {
-            #expect(cluster.status(topic)?.lag == 0 && cluster.status(topic)?.gap != nil)
+            expectTrue(cluster.status(topic)?.lag == 0 && cluster.status(topic)?.gap != nil)
         }
     }
 }

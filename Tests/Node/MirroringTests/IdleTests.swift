@@ -27,7 +27,7 @@ struct IdleTests {
         let contact = try unwrap(cluster.status()?.lastContact)
         cluster.run(seconds: 20)
         expectEqual(cluster.status()?.lag, 0)
-        #expect(try unwrap(cluster.status()?.lastContact) > contact + 18_000)
+        expectTrue(try unwrap(cluster.status()?.lastContact) > contact + 18_000)
         cluster.source.condition = .unresponsive
         cluster.run(seconds: 7)
         expectNil(cluster.status()?.lag)
@@ -80,6 +80,6 @@ struct IdleTests {
             _ = try await partition.replica.proposeAndWait(RaftPayload(command.encoded()))
         }
         cluster.run(seconds: 2)
-        #expect(try unwrap(partition.log.mirror).history.undoneAt > 0)
+        expectTrue(try unwrap(partition.log.mirror).history.undoneAt > 0)
     }
 }

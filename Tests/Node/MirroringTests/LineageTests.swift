@@ -42,7 +42,7 @@ struct LineageTests {
     ) throws {
         let cluster = try mirrored(level)
         try restart(cluster, with: copied[..<30] + other(30..<end))
-        #expect(try cluster.waitForFailure().description.firstRange(of: "other records") != nil)
+        expectTrue(try cluster.waitForFailure().description.firstRange(of: "other records") != nil)
         expectNil(cluster.status()?.lag)
         try resume(cluster)
         try expectEqual(cluster.waitForFailure().kind, .truncated)
@@ -61,7 +61,7 @@ struct LineageTests {
         try cluster.eventually { cluster.status()?.isBeingVerified == true }
         expectNil(cluster.status()?.lag)
         if !isEqual {
-            #expect(try cluster.waitForFailure().description.firstRange(of: "offset 20") != nil)
+            expectTrue(try cluster.waitForFailure().description.firstRange(of: "offset 20") != nil)
         }
         try cluster.waitFor(0..<(isEqual ? 42 : 40))
         expectEqual(cluster.status()?.isBeingVerified, false)
@@ -74,7 +74,7 @@ struct LineageTests {
         _ = try cluster.waitForFailure()
         (cluster.source["a"].start, cluster.source["a"].batches) = (start, other(start..<50))
         try resume(cluster)
-        #expect(try cluster.waitForFailure().description.firstRange(of: "to compare") != nil)
+        expectTrue(try cluster.waitForFailure().description.firstRange(of: "to compare") != nil)
         try cluster.waitFor(0..<40)
     }
 
@@ -105,7 +105,7 @@ struct LineageTests {
         cluster.source.condition = .unresponsive
         cluster.run(seconds: 7)
         let unresponsive = try unwrap(cluster.status())
-        #expect(
+        expectTrue(
             unresponsive.lag == nil && unresponsive.lastKnownLag == 0
                 && unresponsive.lastContact != nil
         )
@@ -121,7 +121,7 @@ struct LineageTests {
         }
         let (whole, singles) = (RecordBatch.records(4, codec: .gzip), RecordBatch.singles(0..<4))
         for found in [overlap([whole], singles), overlap(singles, [whole])] {
-            #expect(found.offsets == 0..<4 && found.endsAlike == true && found.missing.isEmpty)
+            expectTrue(found.offsets == 0..<4 && found.endsAlike == true && found.missing.isEmpty)
         }
         let thinned = overlap([try whole.keeping([0, 1, 3])], [try whole.keeping([1, 2])])
         expectEqual(thinned.missing, [0, 3])

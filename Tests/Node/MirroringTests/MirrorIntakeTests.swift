@@ -75,7 +75,7 @@ struct MirrorIntakeTests {
         let sent: [RecordBatch] = [.records(2), .records(2, at: 2)]
         for length in sent[0].bytes.count..<sent.bytes.count {
             let intake = take(sent.bytes.prefix(length))
-            #expect(intake.batches == [sent[0]] && intake.failure == nil, "\(length) bytes")
+            expectTrue(intake.batches == [sent[0]] && intake.failure == nil, "\(length) bytes")
         }
     }
 
@@ -92,7 +92,7 @@ struct MirrorIntakeTests {
             let intake = take([good, victim.flipping(byte: byte)].bytes, highWatermark: 4)
             expectEqual(intake.batches, [good], "byte \(byte)")
             // A longer length looks like a cut tail, until the batch is first in a response.
-            #expect(intake.failure != nil || (8..<12).contains(byte), "byte \(byte)")
+            expectTrue(intake.failure != nil || (8..<12).contains(byte), "byte \(byte)")
         }
     }
 
@@ -141,7 +141,7 @@ struct MirrorIntakeTests {
             take(RecordBatch.records(at: beyond).bytes),
             take(ByteSlice(), from: beyond, highWatermark: beyond),
         ] {
-            #expect(intake.batches.isEmpty && intake.failure?.kind == .unsupported)
+            expectTrue(intake.batches.isEmpty && intake.failure?.kind == .unsupported)
         }
     }
 

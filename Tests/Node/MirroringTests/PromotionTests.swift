@@ -49,7 +49,7 @@ struct PromotionTests {
                 await shard.deleteRecords(of: .named("a"), group: 7, before: 2).error
             },
         ]
-        #expect(errors.allSatisfy { $0 != .none && $0.isRetriable == isRetriable }, "\(errors)")
+        expectTrue(errors.allSatisfy { $0 != .none && $0.isRetriable == isRetriable }, "\(errors)")
         try expectEqual(cluster.leader().offsets(), 0..<5)
     }
 
@@ -72,7 +72,7 @@ struct PromotionTests {
         expectEqual(cluster.status()?.lastStable, 7)
         expectEqual(cluster.status()?.phase, .promoted)
         let markers = try cluster.leader().batches().suffix(2).compactMap(TransactionMarker.init)
-        #expect(
+        expectTrue(
             markers.map(\.producer.id) == [6, 5] && markers.allSatisfy { $0.outcome == .abort }
         )
         // Producer IDs are raised before the metadata says promoted.
@@ -100,7 +100,7 @@ struct PromotionTests {
         try cluster.changeLeader()
         try cluster.waitFor(0..<1, of: "b")
         cluster.run(seconds: 2)
-        #expect(cluster.nodes.allSatisfy { $0.offsets() == 0..<7 })
+        expectTrue(cluster.nodes.allSatisfy { $0.offsets() == 0..<7 })
     }
 
     @Test func `a log that the metadata calls promoted promotes itself`() throws {

@@ -182,7 +182,7 @@ struct StartTests {
         cluster.source["a"].epochs = [0]
         try cluster.changeLeader()
         cluster.run(seconds: 60)
-        #expect(cluster.status()?.failure == nil && cluster.status()?.delay != nil)
+        expectTrue(cluster.status()?.failure == nil && cluster.status()?.delay != nil)
         try expectEqual(cluster.waitForFailure().kind, .truncated)
     }
 }

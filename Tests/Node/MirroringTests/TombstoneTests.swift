@@ -55,7 +55,7 @@ struct TombstoneTests {
         let cluster = try behind(copied, then: [copied[0], copied[2], .records(at: 5)])
         for _ in 0..<2 {
             let failure = try cluster.waitForFailure()
-            #expect(
+            expectTrue(
                 failure.kind == .compacted && failure.description.firstRange(of: "offset 1") != nil
             )
             try cluster.changeLeader()
@@ -86,7 +86,7 @@ struct TombstoneTests {
         let kept = hasMarker ? open + [.marker(.commit, of: 4, at: 1)] : []
         let cluster = try behind(open, then: kept + [.records(at: 5)])
         guard !hasMarker else { return try expectVerified(cluster) }
-        #expect(try cluster.waitForFailure().description.firstRange(of: "marker") != nil)
+        expectTrue(try cluster.waitForFailure().description.firstRange(of: "marker") != nil)
         try cluster.waitFor(0..<1)
     }
 }

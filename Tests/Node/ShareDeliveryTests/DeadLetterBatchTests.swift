@@ -9,7 +9,7 @@ import Testing
 @testable import LogStorage
 @testable import ShareDelivery
 
-@Suite struct DeadLetterBatchTests {
+struct DeadLetterBatchTests {
     private static let prefix = "__dlq.errors."
 
     private func format(
@@ -132,7 +132,7 @@ import Testing
     {
         let value = ByteSlice([UInt8](repeating: 7, count: 5 << 20))
         let written = round(0..<1, of: [batch(["a"], value: value, codec: .zstd)], format())
-        #expect(try unwrap(written[0].batch).bytes.count < 1 << 20)
+        expectTrue(try unwrap(written[0].batch).bytes.count < 1 << 20)
         try expectEqual(letters(in: written).map(\.value?.count), [5 << 20])
     }
 
@@ -141,7 +141,7 @@ import Testing
         let job = batch(["a"], value: noise(5_000), codec: codec)
         let written = round(0..<1, of: [job], format(maxBytes: job.bytes.count))
         try expectEqual(letters(in: written).map(\.value), [noise(5_000)])
-        #expect(written[0].isOversized && written[0].incidents.isEmpty)
+        expectTrue(written[0].isOversized && written[0].incidents.isEmpty)
     }
 
     @Test func `a job that is too large loses its value, then its headers, then its key`() throws {
@@ -158,7 +158,7 @@ import Testing
             let written = round(0..<2, of: [job, batch(["b"], at: 1)], format)
             let records = try letters(in: written)
             expectEqual(records.map { field("offset", of: $0) }, ["0", "1"])
-            #expect(records[0].value == nil && (records[0].key != nil) == hasKey)
+            expectTrue(records[0].value == nil && (records[0].key != nil) == hasKey)
             expectEqual(records[0].headers.contains { $0.key == "h" }, hasHeader)
             expectEqual(field("incomplete", of: records[0]), "size")
             expectEqual(
@@ -188,7 +188,7 @@ import Testing
         let second = round(2..<3, of: [bad], format(), preserved: first[0].preserved)
         let records = try letters(in: first + second)
         expectEqual(records.map(\.value), [bad.bytes, nil, nil])
-        #expect(records.allSatisfy { field("incomplete", of: $0) == "unreadable" })
+        expectTrue(records.allSatisfy { field("incomplete", of: $0) == "unreadable" })
         expectEqual(field("message", of: records[2])?.hasSuffix("the letter for offset 0"), true)
         try expectNil(letters(in: round(0..<1, of: [bad], format(copies: false)))[0].value)
     }

@@ -8,7 +8,7 @@ import Testing
 @testable import ShareDelivery
 
 /// How long the health shows that a group has lost jobs.
-@Suite struct QueueMonitorTests {
+struct QueueMonitorTests {
     private static let hour = Int64.seconds(3_600)
 
     private let conditions = NodeConditions()

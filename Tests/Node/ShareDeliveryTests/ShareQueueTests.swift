@@ -9,7 +9,7 @@ import Testing
 @testable import LogStorage
 @testable import ShareDelivery
 
-@Suite struct ShareQueueTests {
+struct ShareQueueTests {
     @Test func `a record is settled only once its acceptance is committed`() throws {
         var rig = QueueRig()
         rig.append(count: 4)
@@ -109,7 +109,7 @@ import Testing
         rig.progress = ShareProgress(stateEpoch: 1, start: 0, compactedBefore: 3)
         for _ in 0..<3 { rig.append(count: 3) }
         (rig.batches, rig.compactedEnd) = ([rig.batches[2]], 6)
-        #expect(try rig.drain() == [6, 7, 8] && rig.progress.totals.expired == 3)
+        expectTrue(try rig.drain() == [6, 7, 8] && rig.progress.totals.expired == 3)
     }
 
     @Test(arguments: [false, true])
@@ -323,7 +323,7 @@ import Testing
                 let letters = rig.progress.ranges.filter(\.isArchiving)
                 rig.commit(letters.map { ShareUpdate($0.offsets, .deadLettered) })
                 for offset in letters.flatMap(\.offsets) {
-                    #expect(settled.insert(offset).inserted)
+                    expectTrue(settled.insert(offset).inserted)
                 }
             case 10...19:
                 let delivery = rig.fetch(by: owner, records: 4, isStrict: seed % 5 > 0)
@@ -332,7 +332,7 @@ import Testing
                         of: delivery.offsets
                     )
                 )
-                #expect(
+                expectTrue(
                     delivery.deliveries.allSatisfy { $0 <= 3 }
                         && settled.isDisjoint(with: delivery.offsets)
                 )
@@ -351,10 +351,10 @@ import Testing
                 if (try? rig.acknowledge(offset..<offset + 1, kind, by: owner)) != nil,
                     kind == .accept
                 {
-                    #expect(settled.insert(offset).inserted)
+                    expectTrue(settled.insert(offset).inserted)
                 }
             }
         }
-        #expect(settled.count == keys.count && rig.progress.ranges.isEmpty)
+        expectTrue(settled.count == keys.count && rig.progress.ranges.isEmpty)
     }
 }

@@ -7,7 +7,7 @@ import Testing
 @testable import LogStorage
 @testable import ShareDelivery
 
-@Suite struct ShareTableTests {
+struct ShareTableTests {
     private func table(_ commands: (ShareStateEpoch, ShareCommand.Action)...) -> ShareTable {
         var table = ShareTable()
         for (epoch, action) in commands {

@@ -7,7 +7,7 @@ import Testing
 
 @testable import ShareDelivery
 
-@Suite struct StartRefusalTests {
+struct StartRefusalTests {
     private func refusal(of group: String, among count: Int, memory: Int = .max) -> StartRefusal? {
         var table = ShareTable()
         for number in 0..<count {
@@ -26,11 +26,11 @@ import Testing
     {
         let evicted = try unwrap(refusal(of: "new", among: 1_000))
         let failure = try unwrap(evicted.failure(at: MonotonicTime(.seconds(2))))
-        #expect(failure.hasPrefix("share group \"new\" cannot start in jobs-3"))
-        #expect(failure.hasSuffix("it has 1000 share groups; delete unused ones"))
+        expectTrue(failure.hasPrefix("share group \"new\" cannot start in jobs-3"))
+        expectTrue(failure.hasSuffix("it has 1000 share groups; delete unused ones"))
         expectNil(evicted.failure(at: MonotonicTime(.seconds(10))))
         let full = try unwrap(refusal(of: "new", among: 1, memory: 0)?.failure(at: 0))
-        #expect(full.hasSuffix("raise memory.bytes"))
+        expectTrue(full.hasSuffix("raise memory.bytes"))
     }
 
     @Test func `a reset and a partition's first group are never refused`() {

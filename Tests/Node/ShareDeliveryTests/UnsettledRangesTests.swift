@@ -6,7 +6,7 @@ import Testing
 
 @testable import ShareDelivery
 
-@Suite struct UnsettledRangesTests {
+struct UnsettledRangesTests {
     @Test(arguments: 1...sized(2, full: 6) as ClosedRange<UInt64>)
     func `pages hold what a list of records would`(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)
@@ -55,9 +55,9 @@ import Testing
                     } ?? -1
             )
             let owed = progress.archiving(from: 0, limit: .max).flatMap(\.offsets).count
-            #expect(owed == model.count { $0 == outcomes[4] } && progress.archivingCount == owed)
+            expectTrue(owed == model.count { $0 == outcomes[4] } && progress.archivingCount == owed)
             let ranges = Array(progress.ranges)
-            #expect(
+            expectTrue(
                 zip(ranges, ranges.dropFirst()).allSatisfy {
                     $0.offsets.upperBound < $1.offsets.lowerBound || $0.outcome != $1.outcome
                 }
@@ -78,7 +78,9 @@ import Testing
         expectEqual(progress.encoded().count, 52 + 27 * Int(plain))
         let before = progress.ranges.byteCount
         accept(plain..<2 * plain)
-        #expect(progress.ranges.byteCount - before < plain && progress.encoded().count < 2 * plain)
+        expectTrue(
+            progress.ranges.byteCount - before < plain && progress.encoded().count < 2 * plain
+        )
         try expectEqual(ShareProgress(decoding: progress.encoded()), progress)
         progress.truncate(at: 5)
         expectEqual(progress.ranges.map(\.offsets), [0..<1, 2..<3, 4..<5])

@@ -8,7 +8,7 @@ import Testing
 @testable import ShareDelivery
 
 /// Records that wait for a time or for their key, beyond what the window holds.
-@Suite struct WaitingRecordsTests {
+struct WaitingRecordsTests {
     private static let day: Int64 = 86_400_000
 
     private func makeRig(
@@ -29,16 +29,18 @@ import Testing
         var rig = makeRig { $0.ordersByKey = ordersByKey }
         let due = rig.now.clusterTime + Self.day
         for batch in 0..<30 { rig.append(jobs: (0..<100).map { ("\(batch).\($0)", due) }) }
-        #expect(try rig.drain() == [] && rig.queue.window.count == 0 && rig.waitingCount == 3_000)
+        expectTrue(
+            try rig.drain() == [] && rig.queue.window.count == 0 && rig.waitingCount == 3_000
+        )
         rig.append(jobs: [("urgent", nil)])
-        #expect(try rig.drain() == [3_000] && rig.readCount == 3_001)
+        expectTrue(try rig.drain() == [3_000] && rig.readCount == 3_001)
         rig.failOver()
         rig.append(jobs: [("urgent", nil)])
         rig.advance(Self.day - 1)
         try expectEqual(rig.drain(), [3_001])
         rig.advance(1)
         try expectEqual(rig.drain().sorted(), Array(0..<3_000))
-        #expect(rig.queue.reader.deferred.isEmpty && rig.queue.reader.byteCount == 0)
+        expectTrue(rig.queue.reader.deferred.isEmpty && rig.queue.reader.byteCount == 0)
     }
 
     @Test func `jobs in back-off hold up no others`() throws {
@@ -49,7 +51,7 @@ import Testing
             try rig.acknowledge(first..<first + 100, .release)
         }
         rig.append(count: 1)
-        #expect(try rig.drain() == [1_000] && rig.waitingCount == 1_000)
+        expectTrue(try rig.drain() == [1_000] && rig.waitingCount == 1_000)
         rig.advance(60_001)
         expectEqual(rig.fetch(records: 1).deliveries, [2])
         try expectEqual(rig.drain().count, 999)
@@ -66,7 +68,7 @@ import Testing
         expectEqual(rig.fetch().offsets, [0, 600])
         try rig.acknowledge(0..<1, .release)
         try rig.acknowledge(600..<601, .accept)
-        #expect(try rig.drain() == [] && rig.waitingCount == 600)
+        expectTrue(try rig.drain() == [] && rig.waitingCount == 600)
         let listed = rig.queue.waiting(rig.progress, now: rig.now).jobs(
             in: rig.excerpt(of: 0..<200),
             limit: 150
@@ -103,7 +105,7 @@ import Testing
         rig.advance(30_000)
         try expectEqual(rig.drain(), [])
         rig.advance(1)
-        #expect(try rig.drain().count == 500 && rig.progress.totals.redeliveries == 0)
+        expectTrue(try rig.drain().count == 500 && rig.progress.totals.redeliveries == 0)
     }
 
     @Test(arguments: ["clock", "leader", "configuration"])
@@ -123,7 +125,7 @@ import Testing
         rig.advance(0)
         try expectEqual(rig.drain(), [])
         rig.advance(1_001)
-        #expect(try rig.drain() == [0, 1] && rig.progress.totals.redeliveries == 1)
+        expectTrue(try rig.drain() == [0, 1] && rig.progress.totals.redeliveries == 1)
     }
 
     @Test(arguments: [false, true])
@@ -158,7 +160,9 @@ import Testing
         try expectEqual(rig.drain(), [1])
         rig.queue.limits.mayGrowState = false
         rig.append(count: 1)
-        #expect(try rig.drain() == [] && rig.queue.reader.isStalled(rig.progress, rig.queue.limits))
+        expectTrue(
+            try rig.drain() == [] && rig.queue.reader.isStalled(rig.progress, rig.queue.limits)
+        )
         rig.advance(Self.day)
         try expectEqual(rig.drain(), [0, 2])
     }
@@ -219,7 +223,7 @@ import Testing
         #expect(deferred.spans.count <= DeferredRanges.maxSpans)
         expectNil(deferred.firstDue(at: 4, before: .max))
         let due = deferred.firstDue(at: 5, before: .max) ?? 0..<0
-        #expect(due.contains(35_000_000) && due.length < 100_000)
+        expectTrue(due.contains(35_000_000) && due.length < 100_000)
     }
 
     @Test func `keys are counted up and down, beyond the width of a count`() {
@@ -275,7 +279,7 @@ import Testing
             if let offsets = reading.take() { rig.finishRead(of: offsets) }
             repeat { rig.read() } while try work(releases: false)
             try #require(eligible() == [])
-            #expect(rig.waitingCount == open.count && rig.queue.window.count <= 14)
+            expectTrue(rig.waitingCount == open.count && rig.queue.window.count <= 14)
         }
         for _ in 0..<400 {
             switch below(40) {
@@ -305,6 +309,6 @@ import Testing
         }
         rig.advance(60_000)
         try pause()
-        #expect(open.isEmpty && rig.progress.start == rig.end)
+        expectTrue(open.isEmpty && rig.progress.start == rig.end)
     }
 }

@@ -7,7 +7,7 @@ import Testing
 @testable import ShareDelivery
 
 /// A queue whose log hides records, and may show them again.
-@Suite struct WithheldRecordsTests {
+struct WithheldRecordsTests {
     /// Of the hidden offsets below 20, those below 2 are accepted and 2 and 3 are released.
     private func makeRig() throws -> QueueRig {
         var rig = QueueRig()
@@ -39,6 +39,6 @@ import Testing
             rig.commit()
             expectEqual(rig.progress.totals.expired, start - 2)
         }
-        #expect(rig.progress.start == 24 && rig.progress.ranges.isEmpty)
+        expectTrue(rig.progress.start == 24 && rig.progress.ranges.isEmpty)
     }
 }

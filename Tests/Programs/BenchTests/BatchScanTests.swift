@@ -7,7 +7,7 @@ import Testing
 
 @testable import chronik_bench
 
-@Suite struct `A scan of fetched batches` {
+struct `A scan of fetched batches` {
     /// Three batches of ten records of 20 bytes, from offset 100 on.
     private func log() throws -> ByteSlice {
         var rope = ByteRope()

@@ -5,7 +5,7 @@ import Testing
 
 @testable import chronik_bench
 
-@Suite struct `The command line of the benchmark` {
+struct `The command line of the benchmark` {
     private func settings(_ arguments: String...) throws -> BenchSettings {
         guard case .run(let settings) = try BenchCommandLine.parse(arguments) else {
             throw BenchError.usage("help")
@@ -54,7 +54,7 @@ import Testing
         expectEqual(read.rate, 100_000)
         expectEqual(read.effectiveDuration, 120_000_000_000)
         expectEqual(read.recordBytes, 1024)
-        #expect(read.isJSON)
+        expectTrue(read.isJSON)
     }
 
     @Test(arguments: [("4", 4000), ("4.0", 4000), ("0.25", 250), ("1.5m", 90_000), ("500ms", 500)])
@@ -84,11 +84,11 @@ import Testing
 
     @Test func `the wire between nodes is measured without a broker`() throws {
         let raft = try settings("raft", "--groups", "100", "--idle", "--duration", "3", "--quiet")
-        #expect(raft.groups == 100 && raft.isIdleWanted && !raft.isActiveWanted && raft.isQuiet)
+        expectTrue(raft.groups == 100 && raft.isIdleWanted && !raft.isActiveWanted && raft.isQuiet)
         expectEqual(raft.effectiveDuration, 3_000_000_000)
         expectEqual(failure("raft", "--groups", "0")?.contains("from 1 to 100000"), true)
         let read = try settings("raft-wire", "--json")
-        #expect(read.mode == .raftWire && read.isJSON)
+        expectTrue(read.mode == .raftWire && read.isJSON)
         expectEqual(failure("raft-wire", "--topic", "t")?.contains("not for raft-wire"), true)
     }
 
@@ -162,7 +162,7 @@ import Testing
     }
 }
 
-@Suite struct `Numbers as text` {
+struct `Numbers as text` {
     @Test(arguments: [
         (0.0, "0.000"), (1.0005, "1.001"), (-0.25, "-0.250"), (123_456.789, "123456.789"),
         (0.0004, "0.000"),

@@ -7,13 +7,13 @@ import Testing
 
 @testable import chronik_bench
 
-@Suite struct `The keyed load` {
+struct `The keyed load` {
     @Test func `a request has a batch for every partition with a record`() throws {
         let cluster = FakeCluster()
         let line = "keyed --partitions 30 --rate 3000 --linger 30ms --duration 300ms --keep-topics"
         let report = try cluster.load(line)
-        #expect(report.isComplete, "\(report.table)")
-        #expect(cluster.partitions.allSatisfy { $0.end == 30 })
+        expectTrue(report.isComplete, "\(report.table)")
+        expectTrue(cluster.partitions.allSatisfy { $0.end == 30 })
         expectEqual(cluster.namedPartitions[.produce]?.first, 10)
         expectEqual(report.tally.latency.count, 900)
         expectEqual(report.consumed?.endToEnd.count, 900)
@@ -38,7 +38,7 @@ import Testing
         }
         let line = "keyed --partitions 7 --records 600 --consumer-groups 2 --keep-topics \(pace)"
         let report = try cluster.load(line)
-        #expect(report.isComplete, "\(report.table)")
+        expectTrue(report.isComplete, "\(report.table)")
         expectEqual(cluster.storedRecords, 600)
         expectEqual(report.consumed?.records, 1_200)
         #expect(report.tally.latency.maximum >= .milliseconds(900))
@@ -47,7 +47,7 @@ import Testing
 
     @Test func `a fetch names only the partitions that changed`() throws {
         let cluster = FakeCluster()
-        #expect(try cluster.load("keyed --partitions 300 --rate 10 --records 6").isComplete)
+        expectTrue(try cluster.load("keyed --partitions 300 --rate 10 --records 6").isComplete)
         let named = cluster.namedPartitions[.fetch] ?? []
         expectEqual(named.prefix(3), [100, 100, 100])
         #expect((5...6).contains(named.dropFirst(3).reduce(0, +)))
@@ -56,9 +56,9 @@ import Testing
     @Test func `every lagging group reads everything`() throws {
         let cluster = FakeCluster()
         let shape = "--partitions 9 --records 200 --batch-bytes 250"
-        #expect(try cluster.load("keyed \(shape) --consumer-groups 0 --keep-topics").isComplete)
+        expectTrue(try cluster.load("keyed \(shape) --consumer-groups 0 --keep-topics").isComplete)
         let report = try cluster.load("consume --consumer-groups 4")
-        #expect(report.isComplete && report.tally.records == 800)
+        expectTrue(report.isComplete && report.tally.records == 800)
     }
 
     @Test(arguments: [ErrorCode.kafkaStorageError, .messageTooLarge, .outOfOrderSequenceNumber])
@@ -66,7 +66,7 @@ import Testing
         let cluster = FakeCluster()
         cluster.script = { api, _ in api == .produce ? .error(code) : nil }
         let report = try cluster.load("keyed --partitions 6 --retry-timeout 500ms")
-        #expect(!report.isComplete)
+        expectTrue(!report.isComplete)
         expectEqual(Array(report.tally.errors.keys), [code.name])
     }
 }

@@ -13,15 +13,15 @@ import Testing
 /// 60 batches of 2 records.
 private let small = "--partitions 4 --records 120 --records-per-request 2 --record-bytes 20"
 
-@Suite struct `Bench runs on three brokers` {
+struct `Bench runs on three brokers` {
     @Test(arguments: [1, 2, 3, 4])
     func `any number of connections covers all partitions`(count: Int) throws {
         let cluster = FakeCluster()
-        #expect(try cluster.load("produce \(small) --producers \(count) --threads 2").isComplete)
+        expectTrue(try cluster.load("produce \(small) --producers \(count) --threads 2").isComplete)
         expectEqual(cluster.storedRecords, 120)
-        #expect(cluster.partitions.allSatisfy { $0.end > 0 })
+        expectTrue(cluster.partitions.allSatisfy { $0.end > 0 })
         let read = try cluster.load("consume --consumers \(count) --threads 2")
-        #expect(read.isComplete)
+        expectTrue(read.isComplete)
         expectEqual(read.tally.records, 120)
     }
 
@@ -41,10 +41,10 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
             return nil
         }
         let report = try cluster.load("produce \(small) --idempotent --partitions \(seed)")
-        #expect(report.isComplete, "\(report.table)")
+        expectTrue(report.isComplete, "\(report.table)")
         expectEqual(cluster.storedRecords, 120)
         for reason in ["NOT_ENOUGH_REPLICAS", "NOT_LEADER_OR_FOLLOWER", "CONNECTION_CLOSED"] {
-            #expect(report.json.text.contains("\"\(reason)\":"))
+            expectTrue(report.json.text.contains("\"\(reason)\":"))
         }
     }
 
@@ -56,14 +56,14 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
             return nil
         }
         let report = try cluster.load("round-trip \(small) --rate 400 --acks \(acks)")
-        #expect(report.isComplete, "\(report.table)")
+        expectTrue(report.isComplete, "\(report.table)")
         #expect(report.tally.latency.maximum >= .milliseconds(900))
         expectEqual(report.topics.deleted, 1)
     }
 
     @Test func `batches without acknowledgement reach all partitions`() throws {
         let cluster = FakeCluster()
-        #expect(try cluster.load("produce \(small) --acks 0").isComplete)
+        expectTrue(try cluster.load("produce \(small) --acks 0").isComplete)
         _ = cluster.simulation.run(for: .seconds(1))
         expectEqual(cluster.partitions.map(\.end), [30, 30, 30, 30])
     }
@@ -77,7 +77,7 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
             return nil
         }
         let report = try cluster.load("consume")
-        #expect(report.isComplete, "\(report.table)")
+        expectTrue(report.isComplete, "\(report.table)")
         expectEqual(report.tally.records, 120)
         #expect(report.tally.retries["NOT_LEADER_OR_FOLLOWER"] != nil)
     }
@@ -89,7 +89,7 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
         let first = cluster.requests[stuck, default: 0]
         cluster.script = { $0 == stuck && $1 == first ? .hang : nil }
         let report = try cluster.load(line)
-        #expect(report.isComplete, "\(report.table)")
+        expectTrue(report.isComplete, "\(report.table)")
         expectEqual(report.tally.records, 120)
     }
 
@@ -97,7 +97,7 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
         let cluster = FakeCluster()
         cluster.script = { $0 == .produce && $1 == 0 ? .error(.requestTimedOut) : nil }
         let report = try cluster.load("produce --rate 0.1 --records 2")
-        #expect(report.isComplete && report.acknowledged == 2)
+        expectTrue(report.isComplete && report.acknowledged == 2)
         #expect(report.tally.latency.maximum < .seconds(2))
     }
 
@@ -109,7 +109,7 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
             api == .produce || api == .fetch ? .error(.kafkaStorageError) : nil
         }
         let report = try cluster.load("\(line) --retry-timeout 500ms")
-        #expect(!report.isComplete)
+        expectTrue(!report.isComplete)
         expectEqual(Array(report.tally.errors.keys), ["KAFKA_STORAGE_ERROR"])
     }
 
@@ -118,7 +118,7 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
         let cluster = FakeCluster()
         cluster.script = { $0 == .produce && $1 == 3 ? .error(code) : nil }
         let report = try cluster.load("produce \(small) \(flag)")
-        #expect(!report.isComplete)
+        expectTrue(!report.isComplete)
         expectEqual(report.tally.errors, [code.name: 2])
         #expect(report.tally.retries.isEmpty)
     }
@@ -136,7 +136,7 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
             consumed: read,
             processor: .now()
         )
-        #expect(!report.isComplete)
+        expectTrue(!report.isComplete)
         let twice = try FakeCluster().load("round-trip \(small) --consumers 8")
         expectEqual(twice.consumed?.distinctRecords, 120)
     }
@@ -153,11 +153,11 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
         let shape = "--records 60 --records-per-request 20 --record-bytes 500 --partitions 2"
         _ = cluster.simulation.run(for: .seconds(100))
         let report = try cluster.load("\(command) \(shape) --compression \(codec) --keep-topics")
-        #expect(report.isComplete && cluster.storedRecords == 60)
+        expectTrue(report.isComplete && cluster.storedRecords == 60)
         for batch in cluster.partitions.flatMap(\.batches) {
             expectEqual(batch.compression, codec)
             #expect((4_500..<6_500).contains(batch.bytes.count))
-            #expect(try BatchRecords(batch, decoder: RecordDecoder()).byteCount > 10_000)
+            expectTrue(try BatchRecords(batch, decoder: RecordDecoder()).byteCount > 10_000)
         }
         #expect((4_500..<6_500).contains(report.tally.batchBytes))
         guard let consumed = report.consumed else { return }
@@ -168,7 +168,7 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
     }
 }
 
-@Suite struct `Bench runs and their topics` {
+struct `Bench runs and their topics` {
     @Test(arguments: [
         ("produce \(small)", false), ("produce \(small) --delete-topics", true),
         ("round-trip \(small)", true), ("round-trip \(small) --keep-topics", false),
@@ -191,27 +191,27 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
             if $0 == moment, $1 == 0 { cluster.create(partitions: 7) }
             return nil
         }
-        #expect(try cluster.load("round-trip \(small)").isComplete)
+        expectTrue(try cluster.load("round-trip \(small)").isComplete)
         expectEqual(cluster.partitions.count, 7)
     }
 
     @Test func `a consumer keeps the topic into which another client has produced`() throws {
         let consume = try BenchSettings(line: "consume")
-        #expect(!consume.deletesTopics(afterRecords: 1))
+        expectTrue(!consume.deletesTopics(afterRecords: 1))
     }
 
     @Test func `a run that fails deletes its topic too`() throws {
         let cluster = FakeCluster()
         cluster.script = { api, _ in api == .listOffsets ? .error(.topicAuthorizationFailed) : nil }
         #expect(throws: BenchError.self) { try cluster.load("round-trip") }
-        #expect(cluster.requests[.createTopics] == 1 && cluster.topics.isEmpty)
+        expectTrue(cluster.requests[.createTopics] == 1 && cluster.topics.isEmpty)
     }
 
     @Test func `a broker that refuses the deletion leaves the figures valid`() throws {
         let cluster = FakeCluster()
         cluster.script = { api, _ in api == .deleteTopics ? .error(.topicDeletionDisabled) : nil }
         let report = try cluster.load("round-trip \(small)")
-        #expect(report.isComplete)
+        expectTrue(report.isComplete)
         expectEqual(report.topics.kept, 1)
         expectEqual(report.topics.failure?.code, .topicDeletionDisabled)
     }
@@ -222,7 +222,7 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
             .produce: 3, .fetch: 4, .listOffsets: 1, .metadata: 4, .createTopics: 2,
             .deleteTopics: 1, .initProducerId: 0,
         ]
-        #expect(try cluster.load("round-trip \(small) --idempotent").isComplete)
+        expectTrue(try cluster.load("round-trip \(small) --idempotent").isComplete)
         #expect(cluster.topics.isEmpty)
     }
 
@@ -235,7 +235,7 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
             return api == .createTopics && count == 8 ? .loseResponse : nil
         }
         let report = try cluster.metadata("metadata --records 110 --clients 2 --duration 100ms")
-        #expect(report.isComplete, "\(report.table)")
+        expectTrue(report.isComplete, "\(report.table)")
         expectEqual(report.phases[0].tally.retries, ["NOT_CONTROLLER": 1, "CONNECTION_CLOSED": 1])
         expectEqual(report.topics.deleted, 112 + report.phases[2].tally.writes)
         expectEqual(Array(cluster.topics.keys), ["chronik-bench-other"])

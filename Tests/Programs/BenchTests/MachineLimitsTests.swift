@@ -5,7 +5,7 @@ import Testing
 
 @testable import chronik_bench
 
-@Suite struct `Bench limits` {
+struct `Bench limits` {
     private let simulation = Simulation(seed: 1)
 
     private func append(
@@ -55,7 +55,7 @@ import Testing
         figures.loopback.record(20)
         expectEqual(figures.syncPlusRoundTrip, 120)
         figures.directSync.record(70)
-        #expect(figures.json.text.contains(#""sync_plus_round_trip_p50_us":0.090"#))
+        expectTrue(figures.json.text.contains(#""sync_plus_round_trip_p50_us":0.090"#))
     }
 
     @Test func `what was not measured is not reported`() {

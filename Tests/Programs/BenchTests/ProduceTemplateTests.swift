@@ -7,7 +7,7 @@ import Testing
 
 @testable import chronik_bench
 
-@Suite struct `A produce request that is patched` {
+struct `A produce request that is patched` {
     private static let shapes: [(version: Int16, records: Int, recordBytes: Int)] = [
         (3, 1, 0), (7, 1, 15), (8, 3, 16), (9, 1, 100), (9, 600, 100), (11, 2, 5000),
         (11, 1, 70_000),
@@ -78,7 +78,7 @@ import Testing
             expectEqual(ProduceTemplate.firstValueBytes(of: batch), recordBytes)
             let read = try batch.records()
             expectEqual(read.count, records)
-            #expect(read.allSatisfy { $0.value?.count == recordBytes && $0.key == nil })
+            expectTrue(read.allSatisfy { $0.value?.count == recordBytes && $0.key == nil })
         }
     }
 
@@ -94,7 +94,7 @@ import Testing
     }
 }
 
-@Suite struct `A spliced checksum` {
+struct `A spliced checksum` {
     @Test(arguments: [0, 1, 2, 3, 4, 7, 8, 61, 100, 1023, 65_536, 1_000_003])
     func `is that of the whole`(_ endBytes: Int) {
         var generator = SeededGenerator(seed: UInt64(endBytes))

@@ -4,7 +4,7 @@ import Testing
 
 @testable import chronik_bench
 
-@Suite struct `A latency histogram` {
+struct `A latency histogram` {
     @Test func `small values are exact`() {
         for value in Int64(0)..<256 {
             var histogram = QuantileHistogram()
@@ -23,7 +23,10 @@ import Testing
             histogram.record(value)
             histogram.record(1 << 41)
             let read = histogram.quantile(0.5)
-            #expect(read >= value && Double(read) <= Double(value) * 1.0079, "\(value) as \(read)")
+            expectTrue(
+                read >= value && Double(read) <= Double(value) * 1.0079,
+                "\(value) as \(read)"
+            )
         }
     }
 
@@ -40,7 +43,7 @@ import Testing
         values.sort()
         let exact = values[Int((Double(values.count) * fraction).rounded(.up)) - 1]
         let read = histogram.quantile(fraction)
-        #expect(read >= exact && Double(read) <= Double(exact) * 1.0079, "\(exact) as \(read)")
+        expectTrue(read >= exact && Double(read) <= Double(exact) * 1.0079, "\(exact) as \(read)")
     }
 
     @Test func `the maximum is exact, also beyond the last bucket`() {

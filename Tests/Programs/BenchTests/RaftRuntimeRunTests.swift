@@ -4,7 +4,7 @@ import Testing
 
 @testable import chronik_bench
 
-@Suite struct `Raft groups of three nodes in one process` {
+struct `Raft groups of three nodes in one process` {
     private func measure(
         idle: Bool,
         active: Bool
@@ -51,9 +51,9 @@ import Testing
             processorSeconds: 0.6,
             nodes: 3
         )
-        #expect(report.json.text.contains("\"core_percent_per_node\":2.000"))
-        #expect(report.table.contains("6.00 % of a core, 2.00 % a node"))
-        #expect(!report.json.text.contains("active"))
-        #expect(!report.json.text.contains("batch_"))
+        expectTrue(report.json.text.contains("\"core_percent_per_node\":2.000"))
+        expectTrue(report.table.contains("6.00 % of a core, 2.00 % a node"))
+        expectTrue(!report.json.text.contains("active"))
+        expectTrue(!report.json.text.contains("batch_"))
     }
 }

@@ -5,7 +5,7 @@ import Testing
 
 @testable import chronik_bench
 
-@Suite struct `An open-loop schedule` {
+struct `An open-loop schedule` {
     @Test func `all producers together keep the rate, evenly`() {
         let schedule = SendSchedule(rate: 1_000_000, recordsPerRequest: 100, producers: 3)
         var departures: [Int64] = []
@@ -43,7 +43,7 @@ import Testing
     }
 }
 
-@Suite struct `Shares` {
+struct `Shares` {
     private func plan(_ arguments: [String]) throws -> BenchSettings {
         guard case .run(let settings) = try BenchCommandLine.parse(arguments) else {
             throw BenchError.usage("help")
@@ -95,7 +95,7 @@ import Testing
             progress: ConsumeProgress(wanted: nil)
         )
         let shares = (0..<consumers).map(plan.partitions(of:))
-        #expect(shares.allSatisfy { !$0.isEmpty })
+        expectTrue(shares.allSatisfy { !$0.isEmpty })
         expectEqual(shares.prefix(7).joined().sorted(), [0, 1, 2, 3, 4, 5, 6])
     }
 }

@@ -6,7 +6,7 @@ import Testing
 
 @testable import chronik
 
-@Suite struct AdminEndpointTests {
+struct AdminEndpointTests {
     private func endpoint(
         _ options: [String: String],
         _ environment: [String: String] = [:]
@@ -48,9 +48,9 @@ import Testing
             own.difference(of: ClusterFingerprint(name: name, uuid: uuid, addresses: addresses))
                 == nil
         }
-        #expect(isSame("n", "u", "::1:1", "c:1") && isSame("n", nil, "b:1"))
-        #expect(!isSame("n", "other", "b:1") && !isSame("other", nil, "b:1"))
-        #expect(!isSame("n", nil, "c:1", ":0") && !isSame("n", "u", "c:1"))
+        expectTrue(isSame("n", "u", "::1:1", "c:1") && isSame("n", nil, "b:1"))
+        expectTrue(!isSame("n", "other", "b:1") && !isSame("other", nil, "b:1"))
+        expectTrue(!isSame("n", nil, "c:1", ":0") && !isSame("n", "u", "c:1"))
     }
 
     @Test func `an address without a scheme follows the brokers' TLS`() throws {

@@ -46,7 +46,7 @@ struct AgainstKafkaTests {
         }
         #expect(throws: CommandError.self) { try kafka.chronik(Self.move, on: terminal) }
         #expect(!kafka.state.configs.isEmpty)
-        #expect(terminal.text(of: .error).contains("the throttle may still be set"))
+        expectTrue(terminal.text(of: .error).contains("the throttle may still be set"))
     }
 
     @Test func `a broker that is down at the end loses its throttle in a later run`() throws {
@@ -55,7 +55,7 @@ struct AgainstKafkaTests {
             $0.replicas = [1]
             kafka.down = [2]
         }
-        #expect(try kafka.chronik(Self.move).notes.contains("broker 2 is down and keeps"))
+        expectTrue(try kafka.chronik(Self.move).notes.contains("broker 2 is down and keeps"))
         expectEqual(Array(kafka.state.configs.keys), ["4/2"])
         kafka.down = []
         try kafka.chronik("cluster reassign --cancel")
@@ -66,17 +66,17 @@ struct AgainstKafkaTests {
     func `config set and unset print the new value`(resource: String) throws {
         let (kafka, key) = (MockKafka(), "min.cleanable.dirty.ratio")
         let set = try kafka.chronik("config set \(resource) \(key)=0.250")
-        #expect(set.output.contains(#""old_value":"0.5","value":"0.25""#))
+        expectTrue(set.output.contains(#""old_value":"0.5","value":"0.25""#))
         let unset = try kafka.chronik("config unset \(resource) \(key)")
-        #expect(unset.output.contains(#""old_value":"0.25","value":"0.5""#))
+        expectTrue(unset.output.contains(#""old_value":"0.25","value":"0.5""#))
         expectEqual(set.notes + unset.notes, "")
     }
 
     @Test func `quota set and unset print the new quota`() throws {
         let kafka = MockKafka()
         let set = try kafka.chronik("quota set --user alice producer_byte_rate=1024")
-        #expect(set.output.contains(#""producer_byte_rate":1024"#))
+        expectTrue(set.output.contains(#""producer_byte_rate":1024"#))
         let unset = try kafka.chronik("quota unset --user alice")
-        #expect(unset.output.contains(#""producer_byte_rate":null"#))
+        expectTrue(unset.output.contains(#""producer_byte_rate":null"#))
     }
 }

@@ -4,7 +4,7 @@ import Testing
 
 @testable import chronik
 
-@Suite struct `What the doctor finds` {
+struct `What the doctor finds` {
     @Test(arguments: [
         ("127.0.0.1:1", "node.example:1", true), ("localhost:1", "192.0.2.1:1", true),
         ("[::1]:1", "node.example:1", true), ("127.0.0.1:1", "localhost:1", false),
@@ -71,7 +71,7 @@ import Testing
             MachineCheck.memory(bytes: 1 << 28),
         ]
         expectEqual(short.map(\.status), [.failed, .warning, .warning, .warning, .warning])
-        #expect(short.allSatisfy { $0.remedy != nil })
+        expectTrue(short.allSatisfy { $0.remedy != nil })
         expectNil(MachineCheck.freeSpace(1 << 39, of: 1 << 40).remedy)
     }
 }

@@ -76,22 +76,22 @@ struct LinkCutOverTests {
     }
 
     @Test func `an imported position replaces none`() {
-        #expect(!replaces(10, with: 50, .imported))
-        #expect(!replaces(90, with: 50, .imported))
+        expectTrue(!replaces(10, with: 50, .imported))
+        expectTrue(!replaces(90, with: 50, .imported))
     }
 
     @Test func `a position that was set here replaces Kafka's in both directions`() {
-        #expect(replaces(50, with: 70, .setHere(time: 5)))
-        #expect(replaces(50, with: 20, .setHere(time: 5)))
+        expectTrue(replaces(50, with: 70, .setHere(time: 5)))
+        expectTrue(replaces(50, with: 20, .setHere(time: 5)))
     }
 
     @Test func `a second copy leaves a group that has gone on at the source`() {
-        #expect(!replaces(120, with: 110, .setHere(time: 5)))
-        #expect(!replaces(80, at: 6, with: 70, .setHere(time: 5)))
+        expectTrue(!replaces(120, with: 110, .setHere(time: 5)))
+        expectTrue(!replaces(80, at: 6, with: 70, .setHere(time: 5)))
     }
 
     @Test func `a position of unknown origin only moves forward`() {
-        #expect(replaces(50, with: 70, .unknown))
-        #expect(!replaces(50, with: 20, .unknown))
+        expectTrue(replaces(50, with: 70, .unknown))
+        expectTrue(!replaces(50, with: 20, .unknown))
     }
 }

@@ -6,7 +6,7 @@ import Testing
 
 @testable import chronik
 
-@Suite struct MoveQueueTests {
+struct MoveQueueTests {
     private func id(_ partition: Int32) -> TopicPartition {
         .init(topic: "t", partition: partition)
     }
@@ -23,9 +23,9 @@ import Testing
         expectEqual(queue.start(), [move(2)])
         expectEqual(queue.end(allBut: []).count, 2)
         expectEqual(queue.start(), [move(3)])
-        #expect(queue.completed == 3 && !queue.isDone)
+        expectTrue(queue.completed == 3 && !queue.isDone)
         expectEqual(queue.end(allBut: []).count, 1)
-        #expect(queue.isDone)
+        expectTrue(queue.isDone)
     }
 
     @Test func `a change of order is not held to the limit`() {

@@ -18,7 +18,7 @@ struct OtherToolsTests {
                     switch failure {
                     // Placeholders stand for the values.
                     case .invalidValue, .missingArgument: break
-                    case .missingCommand: #expect(!isWhole, "\(quoted)")
+                    case .missingCommand: expectTrue(!isWhole, "\(quoted)")
                     default: Issue.record("\(quoted): \(failure)")
                     }
                 }

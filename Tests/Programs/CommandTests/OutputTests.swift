@@ -6,7 +6,7 @@ import Testing
 
 @testable import chronik
 
-@Suite struct `Text on a terminal` {
+struct `Text on a terminal` {
     @Test(arguments: [
         ("a\u{1B}[2Jb", #"a\u{1B}[2Jb"#), ("a\r\n\t", #"a\r\n\t"#), ("\u{9B}1m", #"\u{009B}1m"#),
         ("\u{7F}", #"\u{7F}"#), ("a\u{202E}b\u{2066}", #"a\u{202E}b\u{2066}"#), ("ü日本", "ü日本"),
@@ -38,7 +38,7 @@ import Testing
     }
 }
 
-@Suite struct `Printing results` {
+struct `Printing results` {
     private let table = Table(
         ["name", "log_size", "isr"],
         rows: [["日本", .size(1536), .list([.integer(1), .integer(2)])], ["a\nbcd", .none, ""]]
@@ -71,7 +71,7 @@ import Testing
     }
 }
 
-@Suite struct `Confirming a plan` {
+struct `Confirming a plan` {
     private static let platform = RealPlatform(loopCount: 1)
 
     /// `nil` if it was refused.
@@ -109,12 +109,12 @@ import Testing
     }
 }
 
-@Suite struct `A signal` {
+struct `A signal` {
     @Test func `ends the process unless it is the first and is handled`() {
         let interrupt = Interrupt()
-        #expect(!interrupt.deliver())
+        expectTrue(!interrupt.deliver())
         interrupt.handle()
-        #expect(interrupt.deliver() && interrupt.isRequested)
-        #expect(!interrupt.deliver())
+        expectTrue(interrupt.deliver() && interrupt.isRequested)
+        expectTrue(!interrupt.deliver())
     }
 }

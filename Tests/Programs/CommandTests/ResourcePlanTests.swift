@@ -7,7 +7,7 @@ import Testing
 @testable import KafkaClient
 @testable import chronik
 
-@Suite struct OffsetPlanTests {
+struct OffsetPlanTests {
     private let bounds = OffsetBounds(start: 10, end: 20)
     private let first = TopicPartition(topic: "t", partition: 0)
     private let second = TopicPartition(topic: "t", partition: 1)
@@ -64,12 +64,12 @@ import Testing
         let risky = [
             "retention.ms", "log.retention.bytes", "cleanup.policy", "remote.storage.enable",
         ]
-        #expect(risky.allSatisfy(ConfigUpdate.canDeleteRecords))
+        expectTrue(risky.allSatisfy(ConfigUpdate.canDeleteRecords))
         #expect(!["max.message.bytes", "root"].contains(where: ConfigUpdate.canDeleteRecords))
     }
 }
 
-@Suite struct AclSelectionTests {
+struct AclSelectionTests {
     private let alice = Principal(user: "alice")
     private let topic = AclSelection.Resource(type: .topic, name: "orders")
 
@@ -91,10 +91,14 @@ import Testing
             AclBinding(.allow, alice, .read, on: .topic, "orders", pattern: .prefixed),
             AclBinding(.deny, alice, .read, on: .topic, "orders"),
         ]
-        #expect(wider.allSatisfy(selection.isAffected))
+        expectTrue(wider.allSatisfy(selection.isAffected))
         #expect(!wider.contains(where: selection.names))
-        #expect(selection.names(AclBinding(.allow, alice, host: "::1", .all, on: .topic, "orders")))
-        #expect(!selection.isAffected(by: AclBinding(.allow, alice, .read, on: .group, "orders")))
+        expectTrue(
+            selection.names(AclBinding(.allow, alice, host: "::1", .all, on: .topic, "orders"))
+        )
+        expectTrue(
+            !selection.isAffected(by: AclBinding(.allow, alice, .read, on: .group, "orders"))
+        )
     }
 
     @Test func `a password is one line of text`() throws {

@@ -4,7 +4,7 @@ import Testing
 
 @testable import chronik
 
-@Suite struct RestartVerdictTests {
+struct RestartVerdictTests {
     private let id = TopicPartition(topic: "t", partition: 0)
 
     private func verdict(_ replicas: [Int32], inSync: [Int32], min: Int = 1) -> RestartVerdict {
@@ -37,7 +37,7 @@ import Testing
 
     @Test func `finalizing names the nodes that it waits for`() {
         let status = UpgradeCommand.finalization
-        #expect(status(2, [(1, 2, false), (2, 2, true)]).hasPrefix("done"))
+        expectTrue(status(2, [(1, 2, false), (2, 2, true)]).hasPrefix("done"))
         expectEqual(status(1, [(1, 2, false)]), "level 2 waits for the metadata leader")
         expectEqual(
             status(1, [(1, 2, false), (2, 1, false), (3, 2, true)]),

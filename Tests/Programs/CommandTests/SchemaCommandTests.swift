@@ -5,7 +5,7 @@ import Testing
 
 @testable import chronik
 
-@Suite struct SchemaCommandTests {
+struct SchemaCommandTests {
     private func difference(_ old: String, _ new: String) -> [String] {
         SchemaText.difference(from: old.utf8.map { [$0] }, to: new.utf8.map { [$0] }).map {
             String(decoding: $0, as: UTF8.self)

@@ -130,7 +130,7 @@ import Testing
         )
         transport.send(heartbeat, to: peer)
         while sink.unreachable.isEmpty { await Task.yield() }
-        #expect(sink.unreachable.allSatisfy { $0 == peer })
+        expectTrue(sink.unreachable.allSatisfy { $0 == peer })
         let (second, _) = try serve(sink, port: port)
         while sink.flat(.liveness).isEmpty {
             transport.send(heartbeat, to: peer)
@@ -198,13 +198,13 @@ import Testing
         for _ in 0..<100 { transport.send(heartbeat, to: peer) }
         expectEqual(transport.droppedFrames, dropped + 100)
         let reason = RaftCallError.wrongCluster(theirs: "another", ours: ProbeNode.cluster)
-        #expect(refusals.withLock { $0 } == [reason] && sink.flat(.liveness).isEmpty)
+        expectTrue(refusals.withLock { $0 } == [reason] && sink.flat(.liveness).isEmpty)
         transport.stop()
         server.stop()
         let counted = metrics.prometheusText().split(separator: "\n").first {
             $0.hasPrefix("raft_calls_refused_total ")
         }
-        #expect(try unwrap(counted) != "raft_calls_refused_total 0")
+        expectTrue(try unwrap(counted) != "raft_calls_refused_total 0")
     }
 
     @Test(.timeLimit(.minutes(10)))

@@ -8,7 +8,7 @@ import Testing
 
 @testable import RaftGRPC
 
-@Suite struct ProtobufTests {
+struct ProtobufTests {
     private func bytes(_ rope: ByteRope) -> ByteSlice { rope.joined() ?? ByteSlice() }
 
     @Test func `every frame comes back as it was sent`() throws {

@@ -6,7 +6,7 @@ import Testing
 
 @testable import RaftGRPC
 
-@Suite struct StatusConversionTests {
+struct StatusConversionTests {
     private static let rejections: [RaftProposalError] = [
         .notLeader(leader: nil), .notLeader(leader: ReplicaID(2)),
         .transferInProgress(to: ReplicaID(3)), .removed, .tooManyUncommittedBytes(1 << 30),
@@ -40,7 +40,7 @@ import Testing
     @Test(arguments: all)
     func `an error comes back as it was, and never as success`(error: RaftCallError) throws {
         let status = error.status
-        #expect(status.code != .ok && !status.text.isEmpty)
+        expectTrue(status.code != .ok && !status.text.isEmpty)
         let encoded = status.detail.map { $0.encoded() }
         let detail = try encoded.map { try ErrorDetail(protobuf: try unwrap($0.joined())) }
         expectEqual(RaftCallError(status.code.rawValue, status.text, detail), error)
@@ -59,8 +59,8 @@ import Testing
 
     @Test func `the text names both clusters, and the leader`() {
         let cluster = RaftCallError.wrongCluster(theirs: "red", ours: "blue").status.text
-        #expect(cluster.contains("red") && cluster.contains("blue"))
-        #expect(RaftCallError.raft(.notLeader(leader: ReplicaID(42))).status.text.contains("42"))
+        expectTrue(cluster.contains("red") && cluster.contains("blue"))
+        expectTrue(RaftCallError.raft(.notLeader(leader: ReplicaID(42))).status.text.contains("42"))
     }
 
     @Test func `a status nobody knows is an error`() {

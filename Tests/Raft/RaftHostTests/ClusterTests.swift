@@ -6,7 +6,7 @@ import TestSupport
 import Testing
 
 /// Hosts that reach each other over TCP on loopback.
-@Suite struct `Hosts of a cluster` {
+struct `Hosts of a cluster` {
     @Test func `a proposal on a follower names the leader`() async throws {
         let nodes = try await Nodes(3)
         let leader = try await nodes.agreedLeader()

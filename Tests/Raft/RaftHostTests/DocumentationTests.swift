@@ -3,7 +3,7 @@ import TestSupport
 import Testing
 
 /// Code in the documentation is code that is compiled and run elsewhere.
-@Suite struct DocumentationTests {
+struct DocumentationTests {
     private static let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
         .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
 
@@ -50,7 +50,7 @@ import Testing
         for page in pages {
             for snippet in Self.snippets(try String(contentsOf: page, encoding: .utf8)) {
                 count += 1
-                #expect(
+                expectTrue(
                     sources.contains { Self.contains($0, snippet) },
                     "\(page.lastPathComponent): \(snippet.first ?? "an empty snippet")"
                 )
@@ -60,8 +60,8 @@ import Testing
     }
 
     @Test func `a piece that is not is noticed`() {
-        #expect(!Self.contains(["a", "b", "c"], ["b", "d"]))
-        #expect(Self.contains(["a", "b", "c"], ["b", "c"]))
+        expectTrue(!Self.contains(["a", "b", "c"], ["b", "d"]))
+        expectTrue(Self.contains(["a", "b", "c"], ["b", "c"]))
         expectEqual(Self.snippets("x\n```swift\n  a\n\n b\n```\n"), [["a", "b"]])
     }
 }

@@ -3,7 +3,7 @@ import TestSupport
 import Testing
 
 /// The example is a program of its own: here it runs as a reader would run it.
-@Suite struct ExampleTests {
+struct ExampleTests {
     /// Where SwiftPM puts the programs beside the tests.
     static var programs: URL {
         Bundle.allBundles.first { $0.bundlePath.hasSuffix(".xctest") }?.bundleURL

@@ -9,7 +9,7 @@ import Testing
 @testable import RaftTesting
 
 /// Hosts whose disks do not take images.
-@Suite struct FullDiskTests {
+struct FullDiskTests {
     private typealias Node = TrialNode<MemoryStateMachine>
 
     private let simulation = Simulation(seed: 1)
@@ -57,7 +57,7 @@ import Testing
                 }
                 if !isSet { _ = simulation.run(for: .milliseconds(500)) }
             }
-            #expect(isSet, "\(number)")
+            expectTrue(isSet, "\(number)")
         }
     }
 

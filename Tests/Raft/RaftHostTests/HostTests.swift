@@ -6,7 +6,7 @@ import RaftTransport
 import TestSupport
 import Testing
 
-@Suite struct HostTests {
+struct HostTests {
     @Test func `a group of one serves, and comes back as it was`() async throws {
         let folder = Folder()
         let host = try await RaftHost.open(folder.configuration(1), on: Folder.threads)
@@ -20,7 +20,7 @@ import Testing
         let again = try await RaftHost.open(folder.configuration(1), on: Folder.threads)
         await expectEqual(again.dormantGroups, [7])
         let back = try await again.openGroup(7) { MemoryStateMachine() }
-        #expect(await again.dormantGroups.isEmpty)
+        expectTrue(await again.dormantGroups.isEmpty)
         try await expectEqual(back.leader(), ReplicaID(1))
         try await expectEqual(back.read { $0.values }, ["a": "2"])
         try await again.close()
@@ -73,9 +73,9 @@ import Testing
         let idle = try await host.createGroup(2, voters: [ReplicaID(1)]) { MemoryStateMachine() }
         _ = try await idle.propose(.set("seldom", "asked"))
         try await write(1_000, to: busy)
-        #expect(await busy.info.firstIndex > LogIndex(500))
+        expectTrue(await busy.info.firstIndex > LogIndex(500))
         try await host.close()
-        #expect(try folder.size(of: 1) < 2 << 20)
+        expectTrue(try folder.size(of: 1) < 2 << 20)
 
         let again = try await RaftHost.open(configuration, on: Folder.threads)
         let back = try await again.openGroup(1) { MemoryStateMachine() }
@@ -110,7 +110,7 @@ import Testing
                 refused = error == .overloaded
             }
         }
-        #expect(refused)
+        expectTrue(refused)
         let two = try await again.openGroup(2) { MemoryStateMachine() }
         try await expectEqual(two.read { $0.values }, ["a": "2"])
         // With nothing held back, the log has free space again.
@@ -161,7 +161,7 @@ import Testing
             isTaken = await Self.isTaken(by: busy)
             await Task.yield()
         }
-        #expect(isTaken)
+        expectTrue(isTaken)
         try await expectEqual(late.read { $0.values }, ["a": "2"])
         try await again.close()
     }

@@ -72,7 +72,7 @@ import Testing
         for _ in 0..<50 { try await wait { (try? await other.propose(.set("b", value))) != nil } }
         try await expectEqual(group.propose(.set("a", "2")), ByteSlice("1"))
         await expectEqual(group.info.firstIndex, LogIndex(2))
-        #expect(await other.info.firstIndex > LogIndex(2))
+        expectTrue(await other.info.firstIndex > LogIndex(2))
         try await host.close()
     }
 
@@ -82,7 +82,7 @@ import Testing
         let host = try await openHost()
         await expectEqual(host.dormantGroups, [1])
         let group = try await open(on: host)
-        #expect(await host.dormantGroups.isEmpty)
+        expectTrue(await host.dormantGroups.isEmpty)
         try await expectEqual(group.read { $0.values }, ["a": "1"])
         await expectEqual(group.info.firstIndex, LogIndex(compacts ? 4 : 2))
         try await host.close()
@@ -126,7 +126,7 @@ import Testing
         await #expect(throws: RaftError.outcomeUnknown) { try await group.propose(.set("a", "1")) }
         journal.state.withLock { $0.failsSyncs = false }
         await #expect(throws: RaftError.storageFailed) { try await group.propose(.set("a", "2")) }
-        #expect(await group.readLocally { $0.values }.isEmpty)
+        expectTrue(await group.readLocally { $0.values }.isEmpty)
         try await host.close()
     }
 

@@ -40,7 +40,7 @@ final class Replica {
     }
 }
 
-@Suite struct ReadyLoopTests {
+struct ReadyLoopTests {
     /// Carries messages until nobody has anything to say.
     private static func settle(_ replicas: [Replica]) throws {
         var isQuiet = false

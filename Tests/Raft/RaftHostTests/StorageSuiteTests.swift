@@ -6,18 +6,18 @@ import Synchronization
 import TestSupport
 import Testing
 
-@Suite struct StorageSuiteTests {
+struct StorageSuiteTests {
     private static let memory = RaftLogStorageFixture(make: {
         MemoryLogStorage(membership: Membership())
     })
 
     @Test func `the storage in memory passes, and is not crashed`() throws {
         let report = try RaftLogStorageSuite(Self.memory).run()
-        #expect(report.scenarios == 14 && report.changes > 400 && report.crashes == 0)
+        expectTrue(report.scenarios == 14 && report.changes > 400 && report.crashes == 0)
     }
 
     @Test func `a durable storage passes`() throws {
-        #expect(try RaftLogStorageSuite(JournalStorage.fixture()).run().crashes > 40)
+        expectTrue(try RaftLogStorageSuite(JournalStorage.fixture()).run().crashes > 40)
     }
 
     @Test func `a storage that loads its entries after a restart passes`() throws {
@@ -28,7 +28,7 @@ import Testing
                 return JournalStorage(crashed.journal)
             }
         )
-        #expect(try RaftLogStorageSuite(fixture).run().crashes > 40)
+        expectTrue(try RaftLogStorageSuite(fixture).run().crashes > 40)
     }
 
     @Test func `a storage in memory that claims to be durable is rejected`() {
@@ -87,8 +87,8 @@ import Testing
         var trial = Self.trial(on: JournalStorage.fixture())
         trial.replicas = replicas
         let reports = try (1...4).map { try trial.run(seed: $0) }
-        #expect(reports.allSatisfy { $0.acknowledged == 120 && $0.entries > 120 })
-        #expect(reports.contains { $0.powerCuts > 0 && $0.compactions > 0 })
+        expectTrue(reports.allSatisfy { $0.acknowledged == 120 && $0.entries > 120 })
+        expectTrue(reports.contains { $0.powerCuts > 0 && $0.compactions > 0 })
         try expectEqual(trial.run(seed: 1), reports[0])
     }
 

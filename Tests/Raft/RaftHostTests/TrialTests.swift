@@ -5,7 +5,7 @@ import RaftTesting
 import TestSupport
 import Testing
 
-@Suite struct `Trials of state machines` {
+struct `Trials of state machines` {
     private static func trial<Machine: StateMachine>(
         _ make: @escaping @Sendable () -> Machine
     ) -> StateMachineTrial<Machine> {
@@ -24,14 +24,14 @@ import Testing
             faults[1] += report.partitions
             faults[2] += report.compactions
         }
-        #expect(faults.allSatisfy { $0 > 0 }, "\(faults)")
+        expectTrue(faults.allSatisfy { $0 > 0 }, "\(faults)")
     }
 
     @Test func `one seed is one history`() throws {
         let trial = Self.trial { MemoryStateMachine() }
         let report = try trial.run(seed: 9)
         try expectEqual(trial.run(seed: 9), report)
-        #expect(try trial.run(seed: 10).trace != report.trace)
+        expectTrue(try trial.run(seed: 10).trace != report.trace)
     }
 
     @Test func `a group of one passes`() throws {

@@ -7,7 +7,7 @@ import Testing
 @testable import RaftRuntime
 
 /// Node 3 returns behind a link of 400 kB/s; node 1 leads all groups.
-@Suite struct CatchUpTests {
+struct CatchUpTests {
     private static let rate = 400_000
     private static let backlog = 1_200_000
     private static let idleGroup: UInt64 = 99
@@ -52,12 +52,12 @@ import Testing
             try cluster.write(Self.idleGroup, "key", "value")
             #expect(clock.now - began < .milliseconds(250))
         }
-        #expect(!isLevel(cluster, in: 1...groups))
+        expectTrue(!isLevel(cluster, in: 1...groups))
         for group in 1...groups {
             let (leader, late) = (cluster.nodes[0].replica(group), cluster.nodes[2].replica(group))
             expectEqual(late?.hasCaughtUp, (late?.info.commit == leader?.info.commit))
         }
-        #expect(cluster.run(1_200) { isLevel(cluster, in: 1...groups) })
+        expectTrue(cluster.run(1_200) { isLevel(cluster, in: 1...groups) })
         expectEqual(cluster.nodes[2].replica(groups)?.hasCaughtUp, true)
         #expect(cluster.wire.limitedBytes < Self.backlog + 10_000)
     }
@@ -69,7 +69,7 @@ import Testing
         let cluster = try lagging(in: 1...1, entryBytes: 200_000)
         if asSnapshot { try cluster.nodes[0].compact() }
         cluster.wire.heal()
-        #expect(cluster.run(5_000) { isLevel(cluster, in: 1...1) })
+        expectTrue(cluster.run(5_000) { isLevel(cluster, in: 1...1) })
         expectEqual((cluster.wire.snapshotBytes > 0), asSnapshot)
         #expect(cluster.wire.limitedBytes < Self.backlog + 10_000)
     }
@@ -79,7 +79,7 @@ import Testing
         cluster.wire.heal()
         cluster.run(500)
         try cluster.nodes[2].on(1) { $0?.stop() }
-        #expect(cluster.run(6_000) { isLevel(cluster, in: 2...2) })
+        expectTrue(cluster.run(6_000) { isLevel(cluster, in: 2...2) })
     }
 
     @Test(arguments: [1, 80, 300] as [Int64])
@@ -93,7 +93,7 @@ import Testing
             window.acknowledged(window.bytes, of: window.bytes, after: latency)
         }
         let queue = Int64(window.bytes) * nanosecondsPerByte - base
-        #expect(queue >= 0 && queue <= .milliseconds(150))
+        expectTrue(queue >= 0 && queue <= .milliseconds(150))
     }
 
     /// A round trip takes 20 ms, and the follower writes one chunk after the other.
@@ -132,6 +132,6 @@ import Testing
         try cluster.nodes[2].join(1)
         try cluster.nodes[2].on { $0?.expectTerms(above: first) }
         try cluster.write(1, "key", "value")
-        #expect(cluster.run(5_000) { cluster.isWhole() })
+        expectTrue(cluster.run(5_000) { cluster.isWhole() })
     }
 }

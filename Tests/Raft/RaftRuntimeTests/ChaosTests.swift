@@ -27,6 +27,6 @@ import Testing
             reads += chaos.reads
             crashes += chaos.crashes
         }
-        #expect(Self.seeds < 200 || acknowledged > 200 && reads > 50 && crashes > 5)
+        expectTrue(Self.seeds < 200 || acknowledged > 200 && reads > 50 && crashes > 5)
     }
 }

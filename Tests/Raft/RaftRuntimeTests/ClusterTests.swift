@@ -14,7 +14,7 @@ import Testing
         try cluster.createGroup()
         let leader = try cluster.leader()
         for number in 0..<20 { try cluster.write(1, "key \(number)", "\(number)") }
-        #expect(cluster.run(2_000) { cluster.isWhole() })
+        expectTrue(cluster.run(2_000) { cluster.isWhole() })
         for node in cluster.nodes { expectEqual(node.values().count, 20) }
         expectEqual(cluster.followers().count, 2)
         for node in cluster.followers() {
@@ -30,12 +30,12 @@ import Testing
         try cluster.createGroup()
         let leader = try cluster.leader()
         try cluster.write(1, "a", "1")
-        #expect(cluster.run(2_000) { cluster.isWhole() })
+        expectTrue(cluster.run(2_000) { cluster.isWhole() })
         let keepingUp = { leader.replica()?.status.followersThatKeepUp.count }
-        #expect(!cluster.run(5_000) { keepingUp() != 2 })
+        expectTrue(!cluster.run(5_000) { keepingUp() != 2 })
         let quiesced = cluster.followers()[0].id
         cluster.wire.passes = { _, from in from != quiesced }
-        #expect(cluster.run(5_000) { keepingUp() == 1 })
+        expectTrue(cluster.run(5_000) { keepingUp() == 1 })
         expectEqual(leader.replica()?.isReadyLeader, true)
     }
 
@@ -71,7 +71,7 @@ import Testing
             leader.propose(1, "\(number)", "") { if case .success = $0 { done += 1 } }
             cluster.run(100) { done > number }
             let committed = cluster.simulation.clock.now
-            #expect(cluster.run(1_000) { cluster.isWhole() })
+            expectTrue(cluster.run(1_000) { cluster.isWhole() })
             lags.append(cluster.simulation.clock.now - committed)
         }
         #expect(lags.sorted()[10] < .milliseconds(Int64(delay) + 2))
@@ -92,7 +92,7 @@ import Testing
             #expect(cluster.simulation.clock.now - start < .milliseconds(1_000), "seed \(seed)")
             try cluster.write(1, "after", "2")
             try leader.start()
-            #expect(cluster.run(5_000) { cluster.isWhole() }, "seed \(seed)")
+            expectTrue(cluster.run(5_000) { cluster.isWhole() }, "seed \(seed)")
             expectEqual(leader.values(), ["before": "1", "after": "2"])
             #expect(cluster.ledger.disagreements.isEmpty)
         }
@@ -115,12 +115,12 @@ import Testing
                 for node in cluster.nodes { node.cutPower() }
                 for node in cluster.nodes { try node.start() }
                 _ = try cluster.leader()
-                #expect(cluster.run(5_000) { cluster.isWhole() })
+                expectTrue(cluster.run(5_000) { cluster.isWhole() })
                 for (key, value) in acknowledged {
                     for node in cluster.nodes { expectEqual(node.values()[key], value) }
                 }
             }
-            #expect(!acknowledged.isEmpty && cluster.ledger.disagreements.isEmpty)
+            expectTrue(!acknowledged.isEmpty && cluster.ledger.disagreements.isEmpty)
         }
     }
 
@@ -132,7 +132,7 @@ import Testing
         away.cutPower()
         for number in 0..<50 { try cluster.write(1, "\(number)", "v") }
         try away.start()
-        #expect(cluster.run(5_000) { cluster.isWhole() })
+        expectTrue(cluster.run(5_000) { cluster.isWhole() })
         expectEqual(away.values().count, 50)
         expectEqual(cluster.wire.snapshotBytes, 0)
         #expect(cluster.readyLeader() === leader)
@@ -144,9 +144,9 @@ import Testing
         let leader = try cluster.leader()
         let successor = try unwrap(cluster.followers().first)
         try leader.on { try $0?.transferLeadership(to: successor.id) }
-        #expect(cluster.run(500) { successor.replica()?.isReadyLeader == true })
+        expectTrue(cluster.run(500) { successor.replica()?.isReadyLeader == true })
         try cluster.write(1, "a", "1")
-        #expect(cluster.run(2_000) { cluster.isWhole() })
+        expectTrue(cluster.run(2_000) { cluster.isWhole() })
         #expect(throws: RaftError.rejected(.notAVoter(ReplicaID(9)))) {
             try successor.on { try $0?.transferLeadership(to: ReplicaID(9)) }
         }
@@ -162,19 +162,19 @@ import Testing
         leader.disk.failure = { operation, _ in operation == .sync ? .inputOutput : nil }
         var response: Result<ByteSlice, RaftError>?
         leader.propose(1, "b", "2") { response = $0 }
-        #expect(cluster.run(300) { response != nil })
+        expectTrue(cluster.run(300) { response != nil })
         if case .success = response { Issue.record("acknowledged without a sync") }
         let start = cluster.simulation.clock.now
-        #expect(cluster.run(1_000) { cluster.readyLeader().map { $0 !== leader } ?? false })
+        expectTrue(cluster.run(1_000) { cluster.readyLeader().map { $0 !== leader } ?? false })
         // The successor was notified, and waits for no timeout.
         #expect(cluster.simulation.clock.now - start < .milliseconds(200))
-        #expect(leader.failures.keys.sorted() == [1, 2] && leader.hasStoppedHeartbeats)
-        #expect(cluster.run(2_000) { cluster.readyLeader(2).map { $0 !== leader } ?? false })
+        expectTrue(leader.failures.keys.sorted() == [1, 2] && leader.hasStoppedHeartbeats)
+        expectTrue(cluster.run(2_000) { cluster.readyLeader(2).map { $0 !== leader } ?? false })
         try cluster.write(1, "c", "3")
         leader.disk.failure = nil
         leader.cutPower()
         try leader.start()
-        #expect(cluster.run(5_000) { cluster.isWhole() && cluster.isWhole(2) })
+        expectTrue(cluster.run(5_000) { cluster.isWhole() && cluster.isWhole(2) })
         #expect(cluster.ledger.disagreements.isEmpty)
     }
 
@@ -193,7 +193,7 @@ import Testing
                         if case .success = result { seen = node.values()["a"] ?? "" }
                     }
                 }
-                #expect(cluster.run(1_000) { seen != nil })
+                expectTrue(cluster.run(1_000) { seen != nil })
                 expectEqual(seen, "\(number)")
             }
         }
@@ -211,7 +211,7 @@ import Testing
         var responses: [Result<LogIndex, RaftError>] = []
         try leader.on { $0?.readIndex { responses.append($0) } }
         expectEqual(responses.count, 1)
-        #expect(cluster.run(3_000) { cluster.readyLeader().map { $0 !== leader } ?? false })
+        expectTrue(cluster.run(3_000) { cluster.readyLeader().map { $0 !== leader } ?? false })
         try cluster.write(1, "a", "1")
         try leader.on { $0?.readIndex { responses.append($0) } }
         cluster.run(7_000)
@@ -226,10 +226,10 @@ import Testing
         cluster.wire.isolate(leader.id, from: cluster.members)
         var response: Result<LogIndex, RaftError>?
         try leader.on { $0?.readIndex { response = $0 } }
-        #expect(cluster.run(3_000) { cluster.readyLeader().map { $0 !== leader } ?? false })
+        expectTrue(cluster.run(3_000) { cluster.readyLeader().map { $0 !== leader } ?? false })
         expectNil(response)
-        #expect(cluster.run(1_000) { leader.replica()?.info.isLeader == false })
-        #expect(cluster.run(6_000) { response != nil })
+        expectTrue(cluster.run(1_000) { leader.replica()?.info.isLeader == false })
+        expectTrue(cluster.run(6_000) { response != nil })
         expectEqual(response, .failure(.timedOut))
     }
 
@@ -247,15 +247,15 @@ import Testing
         try leader.compact()
         try cluster.write(1, "later", "value")
         try away.start()
-        #expect(cluster.run(10_000) { cluster.isWhole() })
+        expectTrue(cluster.run(10_000) { cluster.isWhole() })
         expectEqual(away.values().count, 51)
         #expect(cluster.wire.snapshotBytes > 500)
         #expect((away.replica()?.storage.base.index ?? .zero) > LogIndex(50))
         // And it is there after the next power cut.
         away.cutPower()
         try away.start()
-        #expect(cluster.run(5_000) { cluster.isWhole() })
-        #expect(away.values().count == 51 && cluster.ledger.disagreements.isEmpty)
+        expectTrue(cluster.run(5_000) { cluster.isWhole() })
+        expectTrue(away.values().count == 51 && cluster.ledger.disagreements.isEmpty)
     }
 
     /// A cluster in which a snapshot is on its way to `away` that the other two could send.
@@ -274,13 +274,13 @@ import Testing
             try cluster.write(1, "\(number)", String(repeating: "v", count: 10_000))
         }
         let other = try unwrap(cluster.followers().first { $0 !== away })
-        #expect(cluster.run(1_000) { other.values().count == 10 })
+        expectTrue(cluster.run(1_000) { other.values().count == 10 })
         for node in [leader, other] { try node.compact() }
         cluster.wire.resetCounts()
         try away.start()
         // A second's worth at the rate that is allowed.
         cluster.run(500)
-        #expect(cluster.wire.snapshotBytes > 10_000 && cluster.wire.snapshotBytes < 70_000)
+        expectTrue(cluster.wire.snapshotBytes > 10_000 && cluster.wire.snapshotBytes < 70_000)
         return (cluster, leader, away)
     }
 
@@ -289,7 +289,7 @@ import Testing
         cluster.wire.isolate(away.id, from: cluster.members)
         cluster.run(800)
         cluster.wire.heal()
-        #expect(cluster.run(10_000) { cluster.isWhole() })
+        expectTrue(cluster.run(10_000) { cluster.isWhole() })
         #expect(cluster.wire.snapshotBytes < 130_000)
         expectEqual(away.values().count, 10)
     }
@@ -299,17 +299,17 @@ import Testing
         away.cutPower()
         try away.start()
         // The content takes a second; a leader that gets no response tries for ten.
-        #expect(cluster.run(3_000) { away.values().count == 10 })
-        #expect(away.failures.isEmpty && cluster.ledger.disagreements.isEmpty)
+        expectTrue(cluster.run(3_000) { away.values().count == 10 })
+        expectTrue(away.failures.isEmpty && cluster.ledger.disagreements.isEmpty)
     }
 
     @Test func `a snapshot is not put together from those of two leaders`() throws {
         let (cluster, leader, away) = try Self.sending()
         leader.cutPower()
-        #expect(cluster.run(10_000) { away.values().count == 10 })
+        expectTrue(cluster.run(10_000) { away.values().count == 10 })
         try leader.start()
-        #expect(cluster.run(10_000) { cluster.isWhole() })
-        #expect(away.failures.isEmpty && cluster.ledger.disagreements.isEmpty)
+        expectTrue(cluster.run(10_000) { cluster.isWhole() })
+        expectTrue(away.failures.isEmpty && cluster.ledger.disagreements.isEmpty)
     }
 
     // MARK: Membership
@@ -323,12 +323,12 @@ import Testing
         try new.join(1)
         let change = ConfigurationChange([.init(.addLearner, new.id)])
         try leader.on { try $0?.proposeChange(change) }
-        #expect(
+        expectTrue(
             cluster.run(5_000) {
                 cluster.nodes.allSatisfy { $0.replica()?.info.membership.voters.count == 4 }
             }
         )
-        #expect(cluster.run(5_000) { cluster.isWhole() })
+        expectTrue(cluster.run(5_000) { cluster.isWhole() })
         expectEqual(new.values().count, 20)
     }
 
@@ -346,7 +346,7 @@ import Testing
         try new.join(1, after: LogPosition(term: Term(1), index: LogIndex(9)))
         let change = ConfigurationChange([.init(.addLearner, new.id)])
         try leader.on { try $0?.proposeChange(change) }
-        #expect(cluster.run(5_000) { hasArrived })
+        expectTrue(cluster.run(5_000) { hasArrived })
         cluster.run(2_000)
         expectEqual(new.replica()?.storage.earlierEnd.index, LogIndex(9))
     }
@@ -357,11 +357,11 @@ import Testing
         let leader = try cluster.leader()
         let change = ConfigurationChange([.init(.removeReplica, leader.id)])
         try leader.on { try $0?.proposeChange(change) }
-        #expect(cluster.run(3_000) { cluster.readyLeader().map { $0 !== leader } ?? false })
+        expectTrue(cluster.run(3_000) { cluster.readyLeader().map { $0 !== leader } ?? false })
         expectEqual(leader.replica()?.info.isLeader, false)
         try cluster.write(1, "a", "1")
         let others = cluster.nodes.filter { $0 !== leader }
-        #expect(cluster.run(2_000) { others.allSatisfy { $0.values() == ["a": "1"] } })
+        expectTrue(cluster.run(2_000) { others.allSatisfy { $0.values() == ["a": "1"] } })
         for node in others { expectEqual(node.replica()?.info.membership.voters.count, 2) }
     }
 
@@ -376,9 +376,9 @@ import Testing
         let two = Membership(voters: [leader.id, behind.id])
         let change = ConfigurationChange([.init(.removeReplica, gone.id)])
         try leader.on { try $0?.proposeChange(change) }
-        #expect(!cluster.run(3_000) { leader.replica()?.info.membership == two })
+        expectTrue(!cluster.run(3_000) { leader.replica()?.info.membership == two })
         cluster.wire.heal()
-        #expect(cluster.run(5_000) { leader.replica()?.info.membership == two })
+        expectTrue(cluster.run(5_000) { leader.replica()?.info.membership == two })
         expectEqual(behind.values(), ["a": "1"])
     }
 
@@ -405,7 +405,7 @@ import Testing
                 isChanged.value = true
             }
         }
-        #expect(cluster.run(3_000) { responses.value.count == 4 && isChanged.value })
+        expectTrue(cluster.run(3_000) { responses.value.count == 4 && isChanged.value })
         expectEqual(responses.value, ["", "0", "1", "2"])
     }
 
@@ -424,7 +424,7 @@ import Testing
         )
         try leader.on { try $0?.proposeChange(change) }
         let members = cluster.members.filter { $0 != old.id }
-        #expect(
+        expectTrue(
             cluster.run(5_000) {
                 members.allSatisfy {
                     cluster.node($0).replica()?.info.membership == Membership(voters: members)
@@ -432,8 +432,8 @@ import Testing
             }
         )
         try old.on { $0?.stop() }
-        #expect(cluster.run(5_000) { cluster.isWhole() })
-        #expect(new.values().count == 20 && cluster.ledger.disagreements.isEmpty)
+        expectTrue(cluster.run(5_000) { cluster.isWhole() })
+        expectTrue(new.values().count == 20 && cluster.ledger.disagreements.isEmpty)
     }
 
     @Test func `memberships outlive a restart, and the log they came from`() throws {
@@ -443,7 +443,7 @@ import Testing
         let gone = try unwrap(cluster.followers().first)
         let change = ConfigurationChange([.init(.removeReplica, gone.id)])
         try leader.on { try $0?.proposeChange(change) }
-        #expect(cluster.run(2_000) { leader.replica()?.info.membership.voters.count == 2 })
+        expectTrue(cluster.run(2_000) { leader.replica()?.info.membership.voters.count == 2 })
         try cluster.write(1, "a", "1")
         for node in cluster.nodes where node !== gone { try node.compact() }
         cluster.run(100)

@@ -53,7 +53,7 @@ import Testing
         outcome.contradictions = cluster.contradictions
         outcome.rivals = cluster.rivals
         if plant == .none {
-            #expect(isServing && cluster.isWhole, "seed \(seed)")
+            expectTrue(isServing && cluster.isWhole, "seed \(seed)")
             expectEqual(node.abstaining, 0, "seed \(seed)")
             try cluster.start(victim)
             expectEqual(node.abstaining, 0, "seed \(seed)")
@@ -65,7 +65,7 @@ import Testing
         var abstained = 0
         for seed: UInt64 in 0..<40 {
             let outcome = try play(seed, .none)
-            #expect(outcome.contradictions == 0 && outcome.rivals == 0, "seed \(seed)")
+            expectTrue(outcome.contradictions == 0 && outcome.rivals == 0, "seed \(seed)")
             if outcome.abstained > 0 { abstained += 1 }
         }
         #expect(abstained > 10)
@@ -104,10 +104,10 @@ import Testing
             try cluster.start(victim.id)
             if !victim.damage.isEmpty { damaged += 1 }
             cluster.run(60)
-            #expect(cluster.elect(), "seed \(seed)")
+            expectTrue(cluster.elect(), "seed \(seed)")
             for group: UInt64 in 1...3 { cluster.propose(group, 2) }
             cluster.run(5)
-            #expect(cluster.isWhole && cluster.contradictions == 0 && cluster.rivals == 0)
+            expectTrue(cluster.isWhole && cluster.contradictions == 0 && cluster.rivals == 0)
         }
         #expect(damaged > 5)
     }
@@ -126,10 +126,10 @@ import Testing
             }
             standing += lost.count
             cluster.run(60)
-            #expect(lost.allSatisfy { cluster.leader(of: $0) == nil }, "seed \(seed)")
+            expectTrue(lost.allSatisfy { cluster.leader(of: $0) == nil }, "seed \(seed)")
             for group: UInt64 in 1...3 { cluster.propose(group, 2) }
             cluster.run(5)
-            #expect(cluster.contradictions == 0 && cluster.rivals == 0, "seed \(seed)")
+            expectTrue(cluster.contradictions == 0 && cluster.rivals == 0, "seed \(seed)")
         }
         #expect(standing > 5)
     }

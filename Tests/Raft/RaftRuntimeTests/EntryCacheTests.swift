@@ -8,7 +8,7 @@ import WriteAheadLog
 @testable import RaftRuntime
 
 /// A follower that caches small entries, and what a restart finds of them.
-@Suite struct EntryCacheTests {
+struct EntryCacheTests {
     private final class SmallEntries: EntryCachePolicy {
         func mayCache(_ entry: RaftEntry) -> Bool { entry.payload.count < 90 }
         var flushedIndex = LogIndex.zero
@@ -82,7 +82,7 @@ import WriteAheadLog
             try follower.append(cached(index))
             follower.machine.settle()
         }
-        #expect(try journalPaths().count > 2)
+        expectTrue(try journalPaths().count > 2)
         try restart()
         expectEqual(follower.foundEntries, [])
         expectLog(through: 400, abstains: false)

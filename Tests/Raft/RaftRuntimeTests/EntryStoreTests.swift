@@ -8,7 +8,7 @@ import Testing
 @testable import WriteAheadLog
 
 /// A follower whose large entries go to an entry store, and what a restart finds of them.
-@Suite struct EntryStoreTests {
+struct EntryStoreTests {
     private let follower: StoringFollower
     private var machine: ManualMachine { follower.machine }
     private var store: MemoryEntryStore { follower.store }
@@ -39,7 +39,7 @@ import Testing
         machine.settle()
         try follower.replica.endStoreWrite(stored)
         machine.loop.turn()
-        #expect(follower.acknowledged.isEmpty && follower.state.values.isEmpty)
+        expectTrue(follower.acknowledged.isEmpty && follower.state.values.isEmpty)
         machine.settle()
         expectEqual(follower.acknowledged, [3])
         expectEqual(follower.state.values.count, 3)
@@ -55,7 +55,7 @@ import Testing
         try follower.append(small(1), small(2), small(3))
         try follower.append(large(4))
         machine.settle()
-        #expect(store.offers.isEmpty && follower.acknowledged == [3, 4])
+        expectTrue(store.offers.isEmpty && follower.acknowledged == [3, 4])
     }
 
     @Test func `one write takes all entries that came while it was queued`() throws {
@@ -230,7 +230,7 @@ import Testing
         try follower.start()
         try follower.append(large(1))
         machine.settle()
-        #expect(store.offers.isEmpty && follower.acknowledged == [1])
+        expectTrue(store.offers.isEmpty && follower.acknowledged == [1])
         try follower.append(large(2))
         expectEqual(store.offers, [200])
     }
@@ -334,7 +334,7 @@ import Testing
     }
 }
 
-@Suite struct StateRecordMemoryTests {
+struct StateRecordMemoryTests {
     @Test func `a state record reuses the memory of the last one only when nobody holds that`() {
         let storage = WALRaftStorage(group: 5, membership: Membership(voters: [ReplicaID(1)]))
         func stage(commit: UInt64) -> ByteSlice {

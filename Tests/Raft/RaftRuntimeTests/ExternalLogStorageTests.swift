@@ -6,7 +6,7 @@ import Testing
 @testable import RaftRuntime
 
 /// A follower of three whose log is not in the WAL.
-@Suite struct ExternalLogStorageTests {
+struct ExternalLogStorageTests {
     private let replicas: Replicas
     private let replica: PartitionReplica
 

@@ -17,7 +17,7 @@ private final class MachineWithoutSnapshots: StateMachine {
     func restore(_ snapshot: ByteSlice, lastIndex: LogIndex, lastTerm: Term) throws {}
 }
 
-@Suite struct HostedMachineTests {
+struct HostedMachineTests {
     @Test func `a snapshot that keeps failing for a follower is reported once`() async throws {
         let result = await #expect(processExitsWith: .success, observing: [\.standardErrorContent])
         {

@@ -6,7 +6,7 @@ import Testing
 @testable import RaftRuntime
 
 /// What every storage does, whatever it writes to.
-@Suite struct LogStorageTests {
+struct LogStorageTests {
     enum Kind: CaseIterable, Sendable { case memory, wal }
 
     private static let membership = Membership(voters: [ReplicaID(1)])
@@ -51,8 +51,8 @@ import Testing
         expectEqual(log.base.membership, Self.membership)
         try expectEqual(log.term(at: .zero), .zero)
         expectEqual(Self.error { _ = try log.term(at: LogIndex(1)) }, .beyondLastIndex)
-        #expect(try log.get(.zero) == nil && log.get(LogIndex(1)) == nil)
-        #expect(try log.entries(in: LogIndex(1)..<LogIndex(1), maxBytes: 10).isEmpty)
+        expectTrue(try log.get(.zero) == nil && log.get(LogIndex(1)) == nil)
+        expectTrue(try log.entries(in: LogIndex(1)..<LogIndex(1), maxBytes: 10).isEmpty)
         log.append([])
         log.truncateSuffix(from: LogIndex(1))
         log.truncatePrefix(through: .zero)

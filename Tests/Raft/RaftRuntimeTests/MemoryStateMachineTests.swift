@@ -5,7 +5,7 @@ import Testing
 
 @testable import RaftRuntime
 
-@Suite struct MemoryStateMachineTests {
+struct MemoryStateMachineTests {
     private let machine = MemoryStateMachine()
 
     @discardableResult
@@ -39,7 +39,7 @@ import Testing
         expectEqual(apply(2, .set(key: "a", value: "2")), "1")
         expectEqual(apply(3, .delete(key: "a")), "2")
         expectEqual(apply(4, .delete(key: "a")), "")
-        #expect(machine.values.isEmpty && machine.lastApplied == LogIndex(4))
+        expectTrue(machine.values.isEmpty && machine.lastApplied == LogIndex(4))
     }
 
     @Test func `an entry applied again changes nothing`() {
@@ -60,7 +60,7 @@ import Testing
             payload: RaftPayload(MemoryStateMachine.Command.set(key: "a", value: "1").encoded)
         )
         #expect(machine.apply(change).isEmpty)
-        #expect(machine.values.isEmpty && machine.lastApplied == LogIndex(3))
+        expectTrue(machine.values.isEmpty && machine.lastApplied == LogIndex(3))
     }
 
     @Test func `a snapshot is the whole state`() throws {
@@ -90,7 +90,7 @@ import Testing
     }
 }
 
-@Suite struct RaftErrorTests {
+struct RaftErrorTests {
     @Test func `a refused proposal is reported with the replica's reason`() {
         let id = ReplicaID(3)
         expectEqual(RaftError(RaftProposalError.notLeader(leader: id)), .notLeader(leader: id))

@@ -57,7 +57,7 @@ import WriteAheadLog
             guard disk == nil else {
                 nonisolated(unsafe) var isDurable = false
                 loop.execute { node.write(storages, on: loop) { isDurable = true } }
-                #expect(simulation.run(for: .seconds(10)) { isDurable })
+                expectTrue(simulation.run(for: .seconds(10)) { isDurable })
                 return
             }
             let done = ThreadSignal()
@@ -132,7 +132,7 @@ import WriteAheadLog
         storage.append(Self.entries(1...5, term: 1))
         machine.write(storage)
         try expectEqual(storage.get(LogIndex(3))?.payload.bytes, Array("1/3".utf8))
-        #expect(try storage.get(.zero) == nil && storage.get(LogIndex(6)) == nil)
+        expectTrue(try storage.get(.zero) == nil && storage.get(LogIndex(6)) == nil)
         try machine.restart()
         let again = try machine.storage(1)
         try expectNil(again.get(LogIndex(6)))
@@ -150,7 +150,7 @@ import WriteAheadLog
         machine.write(storage)
         let page = storage.entries
         expectEqual(Self.texts(try page(LogIndex(3)..<LogIndex(6), .max)), ["1/3", "1/4", "1/5"])
-        #expect(try page(LogIndex(3)..<LogIndex(3), .max).isEmpty)
+        expectTrue(try page(LogIndex(3)..<LogIndex(3), .max).isEmpty)
         #expect(throws: RaftLogReadError.compacted) { try page(.zero..<LogIndex(2), .max) }
         #expect(throws: RaftLogReadError.beyondLastIndex) {
             try page(LogIndex(9)..<LogIndex(12), .max)
@@ -289,7 +289,7 @@ import WriteAheadLog
         }
         for writer in writers { writer.start() }
         if disk != nil {
-            #expect(simulation.run(for: .seconds(100)) { writers.allSatisfy(\.isDone) })
+            expectTrue(simulation.run(for: .seconds(100)) { writers.allSatisfy(\.isDone) })
         } else {
             for writer in writers { writer.finished.wait() }
         }

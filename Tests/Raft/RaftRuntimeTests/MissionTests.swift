@@ -7,7 +7,7 @@ import Testing
 @testable import RaftRuntime
 
 /// What a state machine and a replica must do, under the names by which it was asked for.
-@Suite struct MissionTests {
+struct MissionTests {
     typealias Command = MemoryStateMachine.Command
 
     private static func entry(_ index: UInt64, _ command: Command) -> RaftEntry {
@@ -40,7 +40,7 @@ import Testing
             )
         }
         expectEqual(Self.text(machine.apply(Self.entry(101, .delete(key: "0")))), "100")
-        #expect(machine.values.count == 9 && machine.values["9"] == "99")
+        expectTrue(machine.values.count == 9 && machine.values["9"] == "99")
         expectEqual(machine.lastApplied, LogIndex(101))
     }
 
@@ -71,11 +71,11 @@ import Testing
 
     @Test func empty_state_machine() throws {
         let machine = MemoryStateMachine()
-        #expect(machine.lastApplied == .zero && machine.values.isEmpty)
+        expectTrue(machine.lastApplied == .zero && machine.values.isEmpty)
         let bytes = try machine.snapshot(lastIndex: .zero, lastTerm: .zero)
         let other = MemoryStateMachine()
         try other.restore(bytes, lastIndex: .zero, lastTerm: .zero)
-        #expect(other.values.isEmpty && other.lastApplied == .zero)
+        expectTrue(other.values.isEmpty && other.lastApplied == .zero)
     }
 
     // MARK: Replica
@@ -95,14 +95,14 @@ import Testing
         expectEqual(info.commit, .zero)
         expectEqual(info.applied, .zero)
         expectEqual(info.membership, Membership(voters: [ReplicaID(1)]))
-        #expect(replicas.manager.replica(7) === replica && replicas.manager.replica(8) == nil)
+        expectTrue(replicas.manager.replica(7) === replica && replicas.manager.replica(8) == nil)
     }
 
     @Test func propose_as_follower_fails() throws {
         let cluster = try Cluster()
         try cluster.createGroup()
         let leader = try cluster.leader()
-        #expect(cluster.run(1_000) { cluster.isWhole() })
+        expectTrue(cluster.run(1_000) { cluster.isWhole() })
         for follower in cluster.followers() {
             #expect(throws: RaftError.notLeader(leader: leader.id)) {
                 try follower.on { try $0?.propose(Self.payload("a")) }
@@ -119,7 +119,7 @@ import Testing
         let replica = try replicas.start(1, machine)
         var response: Result<ByteSlice, RaftError>?
         replica.propose(Self.payload("a")) { response = $0 }
-        #expect(response == nil && machine.values.isEmpty)
+        expectTrue(response == nil && machine.values.isEmpty)
         replicas.machine.settle()
         expectEqual(response, .success(ByteSlice()))
         expectEqual(machine.values, ["a": "v"])
@@ -155,7 +155,7 @@ import Testing
         let alone = try replicas.start(1, leads: false)
         for _ in 0..<2 * RaftConfig().electionTicks { alone.tick() }
         replicas.machine.settle()
-        #expect(alone.isReadyLeader)
+        expectTrue(alone.isReadyLeader)
     }
 
     @Test func applied_index_tracking() throws {
@@ -164,7 +164,7 @@ import Testing
         let replica = try replicas.start(1, machine)
         for number in 0..<10 {
             let index = try replica.propose(Self.payload("\(number)"))
-            #expect(replica.info.applied < index && replica.info.lastIndex == index)
+            expectTrue(replica.info.applied < index && replica.info.lastIndex == index)
             replicas.machine.settle()
             expectEqual(replica.info.applied, index)
             expectEqual(machine.lastApplied, index)

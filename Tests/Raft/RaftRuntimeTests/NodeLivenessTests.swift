@@ -4,7 +4,7 @@ import Testing
 
 @testable import RaftRuntime
 
-@Suite struct NodeLivenessTests {
+struct NodeLivenessTests {
     private static let peer = ReplicaID(2)
 
     private static func heartbeat(_ sequence: UInt64, of incarnation: UInt64) -> NodeHeartbeat {

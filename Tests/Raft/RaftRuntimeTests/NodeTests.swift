@@ -40,7 +40,7 @@ import WriteAheadLog
         for group: UInt64 in 1...6 { try cluster.createGroup(group) }
         for group: UInt64 in 1...6 {
             try cluster.write(group, "a", "\(group)")
-            #expect(cluster.run(2_000) { cluster.isWhole(group) })
+            expectTrue(cluster.run(2_000) { cluster.isWhole(group) })
         }
         cluster.run(3_000)
         cluster.wire.resetCounts()
@@ -77,7 +77,7 @@ import WriteAheadLog
             node.manager(of: 1).fetch(index...index, [position], into: storage, for: replica)
         }
         cluster.run(100)
-        #expect(node.failures.isEmpty && node.replica()?.hasFailed == false)
+        expectTrue(node.failures.isEmpty && node.replica()?.hasFailed == false)
         try cluster.write(1, "a", "2")
     }
 
@@ -91,7 +91,7 @@ import WriteAheadLog
         try node.on { $0?.stop() }
         try leader.on { $0?.readIndex { _ in } }
         cluster.run(200)
-        #expect(!strays.isEmpty && strays.allSatisfy { $0 == 1 })
+        expectTrue(!strays.isEmpty && strays.allSatisfy { $0 == 1 })
         expectEqual(node.managers[0].metrics.strayMessages.current, UInt64(strays.count))
     }
 
@@ -105,7 +105,7 @@ import WriteAheadLog
         try first.create(1, membership)
         try first.on { $0?.campaign(asksFirst: asksFirst) }
         let late = cluster.nodes.dropFirst()
-        #expect(
+        expectTrue(
             cluster.run(50) {
                 late.allSatisfy { $0.managers[0].metrics.strayMessages.current > 0 }
             }
@@ -135,7 +135,7 @@ import WriteAheadLog
         expectEqual(early.take(7, now: 101).map(\.from), [ReplicaID(3)])
         #expect(early.take(7, now: 101).isEmpty)
         for group in 0..<10_000 { early.keep(vote(from: 2), of: UInt64(group), now: 200) }
-        #expect(early.take(1, now: 200).isEmpty && early.take(9_999, now: 200).count == 1)
+        expectTrue(early.take(1, now: 200).isEmpty && early.take(9_999, now: 200).count == 1)
         let heartbeat = Message.Heartbeat(commit: LogIndex(1))
         early.keep(
             Message(
@@ -163,20 +163,20 @@ import WriteAheadLog
         node.cutPower()
         node.loseEndOfLog()
         try node.start()
-        #expect(try node.on { $0?.info.lastIndex ?? .zero } < before.lastIndex)
-        #expect(cluster.run(5_000) { !node.lostEnds.isEmpty })
+        expectTrue(try node.on { $0?.info.lastIndex ?? .zero } < before.lastIndex)
+        expectTrue(cluster.run(5_000) { !node.lostEnds.isEmpty })
         leader.cutPower()
-        #expect(!cluster.run(20_000) { cluster.readyLeader() != nil })
+        expectTrue(!cluster.run(20_000) { cluster.readyLeader() != nil })
         // Of two the other has everything, and needs its vote.
         let abstention = try unwrap(try node.on { $0?.storage.abstention })
         expectEqual(abstention.votesFor, (voters == 3 ? nil : leader.id))
         try node.restart()
-        #expect(!cluster.run(20_000) { cluster.readyLeader() != nil })
+        expectTrue(!cluster.run(20_000) { cluster.readyLeader() != nil })
         try leader.start()
-        #expect(cluster.run(20_000) { cluster.isWhole() })
-        #expect(node.values() == ["a": "4"] && node.failures.isEmpty)
-        #expect(try node.on { $0?.storage.abstention == nil })
-        #expect(try unwrap(node.replica()?.info.term) > before.term)
+        expectTrue(cluster.run(20_000) { cluster.isWhole() })
+        expectTrue(node.values() == ["a": "4"] && node.failures.isEmpty)
+        expectTrue(try node.on { $0?.storage.abstention == nil })
+        expectTrue(try unwrap(node.replica()?.info.term) > before.term)
         try cluster.write(1, "a", "5")
     }
 
@@ -222,7 +222,7 @@ import WriteAheadLog
         )
         try node.on { $0?.step(heartbeat) }
         #expect(node.lostEnds.isEmpty)
-        #expect(try node.on { $0?.storage.abstention == nil })
+        expectTrue(try node.on { $0?.storage.abstention == nil })
         expectEqual(node.replica()?.info.term, Term(20))
     }
 
@@ -271,7 +271,7 @@ import WriteAheadLog
         }
         try away.start()
         let groups: ClosedRange<UInt64> = 1...4
-        #expect(cluster.run(30_000) { groups.allSatisfy { cluster.isWhole($0) } })
+        expectTrue(cluster.run(30_000) { groups.allSatisfy { cluster.isWhole($0) } })
         expectEqual(away.managers[0].metrics.snapshotsReceived.current, 4)
         #expect(cluster.wire.snapshotBytes < 4 * 5_500)
     }
@@ -299,9 +299,9 @@ import WriteAheadLog
             hasEnded = true
         }
         try away.start()
-        #expect(cluster.run(10_000) { hasEnded })
+        expectTrue(cluster.run(10_000) { hasEnded })
         cluster.run(1_000)
-        #expect(away.managers[0].snapshotLimits.takeReceiving())
+        expectTrue(away.managers[0].snapshotLimits.takeReceiving())
     }
 
     @Test func `a snapshot that the log has overtaken gives its place up at once`() throws {
@@ -310,7 +310,7 @@ import WriteAheadLog
         let cluster = try Cluster(config: config)
         try cluster.createGroup()
         let leader = try cluster.leader()
-        #expect(cluster.run(2_000) { cluster.isWhole() })
+        expectTrue(cluster.run(2_000) { cluster.isWhole() })
         let follower = try unwrap(cluster.followers().first)
         let info = try unwrap(follower.replica()?.info)
         let metadata = SnapshotMetadata(
@@ -325,10 +325,10 @@ import WriteAheadLog
         }
         cluster.run(500)
         let limits = follower.managers[0].snapshotLimits
-        #expect(!limits.takeReceiving())
+        expectTrue(!limits.takeReceiving())
         try cluster.write(1, "a", "1")
         cluster.run(500)
-        #expect(limits.takeReceiving())
+        expectTrue(limits.takeReceiving())
     }
 
     @Test func `what is sent is held to its rate`() {
@@ -348,9 +348,9 @@ import WriteAheadLog
         limits.logsGrew(by: 50_000_000, now: .seconds(6))
         expectEqual(delay(1_000_000, now: .seconds(8)), 0)
         expectEqual(delay(0, now: .seconds(8)), .seconds(1))
-        #expect(limits.takeSending() && limits.takeSending() && !limits.takeSending())
+        expectTrue(limits.takeSending() && limits.takeSending() && !limits.takeSending())
         limits.giveSending()
-        #expect(limits.takeSending())
+        expectTrue(limits.takeSending())
     }
 
     @Test func `a removed replica keeps its vote and nothing else`() throws {
@@ -360,12 +360,12 @@ import WriteAheadLog
         let gone = try unwrap(cluster.followers().first)
         let change = ConfigurationChange([.init(.removeReplica, gone.id)])
         try leader.on { try $0?.proposeChange(change) }
-        #expect(cluster.run(2_000) { leader.replica()?.info.membership.voters.count == 2 })
+        expectTrue(cluster.run(2_000) { leader.replica()?.info.membership.voters.count == 2 })
         let term = try unwrap(gone.replica()?.info.term)
         try gone.on { $0?.remove() }
         cluster.run(100)
         let kept = try unwrap(gone.managers[0].takeRemoved(1))
-        #expect(kept.isRemoved && kept.hardState.term == term && kept.lastIndex == .zero)
+        expectTrue(kept.isRemoved && kept.hardState.term == term && kept.lastIndex == .zero)
         expectNil(gone.replica())
     }
 }

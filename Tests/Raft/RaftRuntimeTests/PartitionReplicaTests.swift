@@ -7,7 +7,7 @@ import WriteAheadLog
 
 @testable import RaftRuntime
 
-@Suite struct PartitionReplicaTests {
+struct PartitionReplicaTests {
     private let replicas: Replicas
     private var machine: ManualMachine { replicas.machine }
 
@@ -34,9 +34,9 @@ import WriteAheadLog
         let syncs = replicas.metrics.fdatasyncs.current
         let index = try replica.propose(set("a"))
         for _ in 0..<10 { machine.loop.turn() }
-        #expect(state.values.isEmpty && replica.info.commit < index)
+        expectTrue(state.values.isEmpty && replica.info.commit < index)
         expectEqual(replicas.metrics.fdatasyncs.current, syncs)
-        #expect(machine.writing.run())
+        expectTrue(machine.writing.run())
         expectEqual(replicas.metrics.fdatasyncs.current, syncs + 1)
         #expect(state.values.isEmpty)
         machine.loop.turn()
@@ -52,15 +52,15 @@ import WriteAheadLog
         expectEqual(error { try replica.propose(set("a")) }, .notLeader(leader: nil))
         replica.campaign()
         machine.loop.turn()
-        #expect(reported.isEmpty && !replica.info.isLeader)
+        expectTrue(reported.isEmpty && !replica.info.isLeader)
         // The vote is durable: it leads, but its own entry is not written yet.
-        #expect(machine.writing.run())
+        expectTrue(machine.writing.run())
         machine.loop.turn()
-        #expect(reported.isEmpty && replica.info.isLeader && !replica.isReadyLeader)
+        expectTrue(reported.isEmpty && replica.info.isLeader && !replica.isReadyLeader)
         machine.settle()
-        #expect(reported == ["true 1"] && replica.isReadyLeader)
+        expectTrue(reported == ["true 1"] && replica.isReadyLeader)
         let info = replica.info
-        #expect(info.isLeader && info.term == Term(1) && info.leader == ReplicaID(1))
+        expectTrue(info.isLeader && info.term == Term(1) && info.leader == ReplicaID(1))
         expectEqual(info.applied, LogIndex(1))
         expectEqual(info.commit, LogIndex(1))
     }
@@ -189,10 +189,10 @@ import WriteAheadLog
         machine.settle()
         replicas.files.syncFails = false
         machine.settle()
-        #expect(state.values.isEmpty && reported == ["leads: false", "failed"])
+        expectTrue(state.values.isEmpty && reported == ["leads: false", "failed"])
         expectEqual(error { try replica.propose(set("b")) }, .storageFailed)
         machine.settle()
-        #expect(replicas.wal.isPoisoned && state.values.isEmpty)
+        expectTrue(replicas.wal.isPoisoned && state.values.isEmpty)
     }
 
     @Test func `a stopped replica takes nothing more`() throws {
@@ -202,7 +202,7 @@ import WriteAheadLog
         machine.loop.turn()
         replica.stop()
         machine.settle()
-        #expect(state.values.isEmpty && replicas.manager.replica(5) == nil)
+        expectTrue(state.values.isEmpty && replicas.manager.replica(5) == nil)
         expectEqual(error { try replica.propose(set("b")) }, .stopped)
     }
 

@@ -8,7 +8,7 @@ import Testing
 @testable import RaftRuntime
 
 /// Nodes that ask each other, in virtual time.
-@Suite struct PeerCallsTests {
+struct PeerCallsTests {
     private static let operation: UInt8 = 7
 
     /// What a call came to, once it did.
@@ -85,23 +85,23 @@ import Testing
             let expected = ByteSlice([Self.operation, UInt8(from.id.rawValue), UInt8(number)])
             asked.append((try Self.ask(to, from: from, on: number % 3, question), expected))
         }
-        #expect(cluster.run(900) { asked.allSatisfy { $0.0.result != nil } })
+        expectTrue(cluster.run(900) { asked.allSatisfy { $0.0.result != nil } })
         for (call, expected) in asked {
             expectEqual(call.result, .success(expected))
-            #expect(call.isOnItsLoop)
+            expectTrue(call.isOnItsLoop)
         }
     }
 
     @Test func `calls are refused before the peer serves, and unknown operations always`() throws {
         let (cluster, one, two) = try Self.pair()
         let early = try Self.ask(two, from: one)
-        #expect(cluster.run(500) { early.result != nil })
+        expectTrue(cluster.run(500) { early.result != nil })
         expectEqual(early.result, .failure(.refused))
         Self.serve(two)
         cluster.run(10)
         let unknown = try Self.ask(two, from: one, operation: 200)
         let known = try Self.ask(two, from: one)
-        #expect(cluster.run(500) { unknown.result != nil && known.result != nil })
+        expectTrue(cluster.run(500) { unknown.result != nil && known.result != nil })
         expectEqual(unknown.result, .failure(.refused))
         expectEqual(known.result, .success(ByteSlice([7, 1] + Array("question".utf8))))
     }
@@ -114,10 +114,10 @@ import Testing
             cluster.wire.cut(from.id, to.id)
             let begun = cluster.simulation.clock.now
             let asked = try Self.ask(two, from: one, milliseconds: 700)
-            #expect(cluster.run(5_000) { asked.result != nil })
+            expectTrue(cluster.run(5_000) { asked.result != nil })
             expectEqual(asked.result, .failure(.timedOut))
             let waited = cluster.simulation.clock.now - begun
-            #expect(waited >= .milliseconds(700) && waited < .milliseconds(800), "\(waited)")
+            expectTrue(waited >= .milliseconds(700) && waited < .milliseconds(800), "\(waited)")
             expectEqual(seen.calls.count, arrived)
             cluster.wire.heal()
         }
@@ -126,7 +126,7 @@ import Testing
     @Test func `no time is no call that waits`() throws {
         let (cluster, one, two) = try Self.pair()
         let asked = try Self.ask(two, from: one, milliseconds: -5)
-        #expect(cluster.run(100) { asked.result != nil })
+        expectTrue(cluster.run(100) { asked.result != nil })
         expectEqual(asked.result, .failure(.timedOut))
     }
 
@@ -148,7 +148,7 @@ import Testing
             if call.result == .failure(.timedOut) { late += 1; continue }
             expectEqual(call.result, .success(ByteSlice([7, 1, UInt8(number)])))
         }
-        #expect(late > 5 && late < 95, "\(late)")
+        expectTrue(late > 5 && late < 95, "\(late)")
     }
 
     @Test func `an unreachable peer ends its calls at once, and no others`() throws {
@@ -166,10 +166,10 @@ import Testing
         expectNil(gone.result)
         expectNil(there.result)
         nodes[0].dispatcher?.peerIsUnreachable(nodes[1].id)
-        #expect(cluster.run(100) { gone.result != nil })
+        expectTrue(cluster.run(100) { gone.result != nil })
         expectEqual(gone.result, .failure(.unreachable))
         expectNil(there.result)
-        #expect(cluster.run(1_000) { there.result == .failure(.timedOut) })
+        expectTrue(cluster.run(1_000) { there.result == .failure(.timedOut) })
     }
 
     @Test func `a peer that restarts ends the calls to its previous incarnation`() throws {
@@ -183,10 +183,10 @@ import Testing
         expectNil(before.result)
         try two.restart()
         Self.serve(two)
-        #expect(cluster.run(2_000) { before.result != nil })
+        expectTrue(cluster.run(2_000) { before.result != nil })
         expectEqual(before.result, .failure(.unreachable))
         let after = try Self.ask(two, from: one)
-        #expect(cluster.run(500) { after.result != nil })
+        expectTrue(cluster.run(500) { after.result != nil })
         expectEqual(after.result, .success(ByteSlice([7, 1] + Array("question".utf8))))
     }
 
@@ -204,12 +204,12 @@ import Testing
         expectEqual(asked.count { $0.result == nil }, 5)
         expectEqual(asked.count { $0.result == .failure(.overloaded) }, 3)
         #expect((try other.result?.get()) != nil)
-        #expect(cluster.run(2_000) { asked.allSatisfy { $0.result != nil } })
+        expectTrue(cluster.run(2_000) { asked.allSatisfy { $0.result != nil } })
         // Their places are free again.
         cluster.wire.heal()
         Self.serve(two)
         let again = try (0..<5).map { _ in try Self.ask(two, from: one) }
-        #expect(cluster.run(500) { again.allSatisfy { (try? $0.result?.get()) != nil } })
+        expectTrue(cluster.run(500) { again.allSatisfy { (try? $0.result?.get()) != nil } })
     }
 
     @Test func `more calls than are served at once are refused, each peer by itself`() throws {
@@ -227,13 +227,15 @@ import Testing
         expectEqual(held.waiting.count, 5)
         expectNil(other.result)
         held.open()
-        #expect(cluster.run(500) { asked.allSatisfy { $0.result != nil } && other.result != nil })
+        expectTrue(
+            cluster.run(500) { asked.allSatisfy { $0.result != nil } && other.result != nil }
+        )
         expectEqual(asked.count { $0.result == .success(ByteSlice("held")) }, 4)
         let again = try Self.ask(two, from: one)
         cluster.run(500)
         expectNil(again.result)
         held.open()
-        #expect(cluster.run(500) { again.result == .success(ByteSlice("held")) })
+        expectTrue(cluster.run(500) { again.result == .success(ByteSlice("held")) })
     }
 
     private final class Held: @unchecked Sendable {
@@ -261,7 +263,7 @@ import Testing
         let long = try Self.ask(two, from: one, ByteSlice([UInt8](repeating: 0, count: 11)))
         let slowResponse = try Self.ask(two, from: one, ByteSlice([UInt8](repeating: 0, count: 9)))
         let fits = try Self.ask(two, from: one, ByteSlice([UInt8](repeating: 0, count: 8)))
-        #expect(cluster.run(2_000) { slowResponse.result != nil })
+        expectTrue(cluster.run(2_000) { slowResponse.result != nil })
         expectEqual(long.result, .failure(.tooLarge(bytes: 11, limit: 10)))
         expectEqual(slowResponse.result, .failure(.timedOut))
         expectEqual((try fits.result?.get())?.count, 10)
@@ -275,11 +277,11 @@ import Testing
         let asked = try Self.ask(two, from: one)
         cluster.run(100)
         one.calls?.stop()
-        #expect(cluster.run(100) { asked.result == .failure(.unreachable) })
+        expectTrue(cluster.run(100) { asked.result == .failure(.unreachable) })
         cluster.wire.heal()
         let late = try Self.ask(two, from: one)
         let ofOther = try Self.ask(one, from: two)
-        #expect(cluster.run(100) { late.result != nil && ofOther.result != nil })
+        expectTrue(cluster.run(100) { late.result != nil && ofOther.result != nil })
         expectEqual(late.result, .failure(.unreachable))
         expectEqual(ofOther.result, .failure(.refused))
     }
@@ -290,14 +292,14 @@ import Testing
         Self.serve(two, seen)
         cluster.wire.cut(two.id, one.id)
         let first = try Self.ask(two, from: one, milliseconds: 100)
-        #expect(cluster.run(1_000) { first.result != nil })
+        expectTrue(cluster.run(1_000) { first.result != nil })
         cluster.wire.heal()
         try one.restart()
         cluster.wire.cut(two.id, one.id)
         let second = try Self.ask(two, from: one, milliseconds: 2_000)
-        #expect(cluster.run(1_000) { seen.calls.count == 2 })
+        expectTrue(cluster.run(1_000) { seen.calls.count == 2 })
         let (old, new) = (seen.calls[0].id, seen.calls[1].id)
-        #expect(old &- new > 1 << 32 && new &- old > 1 << 32, "\(old), \(new)")
+        expectTrue(old &- new > 1 << 32 && new &- old > 1 << 32, "\(old), \(new)")
         let dispatcher = try unwrap(one.dispatcher)
         let response = { PeerResponse(id: $0, isRefused: false, payload: ByteSlice($1 as String)) }
         dispatcher.received(.response(response(old, "of an earlier boot")), from: two.id)
@@ -305,6 +307,6 @@ import Testing
         cluster.run(500)
         expectNil(second.result)
         dispatcher.received(.response(response(new, "right")), from: two.id)
-        #expect(cluster.run(500) { second.result == .success(ByteSlice("right")) })
+        expectTrue(cluster.run(500) { second.result == .success(ByteSlice("right")) })
     }
 }

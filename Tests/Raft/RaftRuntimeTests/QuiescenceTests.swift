@@ -18,7 +18,7 @@ import Testing
         for group in Self.groups {
             try cluster.createGroup(group)
             try cluster.nodes[0].on(group) { $0?.campaign() }
-            #expect(try cluster.leader(group) === cluster.nodes[0])
+            expectTrue(try cluster.leader(group) === cluster.nodes[0])
             try cluster.write(group, "a", "1")
         }
         try expectSilence(cluster)
@@ -26,7 +26,7 @@ import Testing
     }
 
     private func expectSilence(_ cluster: Cluster) throws {
-        #expect(cluster.run(5_000) { self.isQuiesced(cluster) })
+        expectTrue(cluster.run(5_000) { self.isQuiesced(cluster) })
     }
 
     private func isQuiesced(_ cluster: Cluster) -> Bool {
@@ -43,7 +43,7 @@ import Testing
         let done = cluster.run(milliseconds) {
             Self.groups.allSatisfy { cluster.readyLeader($0).map(accept) ?? false }
         }
-        #expect(done)
+        expectTrue(done)
     }
 
     @Test func `idle groups send nothing; nodes send one heartbeat per peer and tick`() throws {
@@ -55,7 +55,7 @@ import Testing
         // 200 ticks, three nodes, two peers each.
         let heartbeats = try unwrap(cluster.wire.frames[.liveness])
         #expect((1_150...1_206).contains(heartbeats))
-        #expect(isQuiesced(cluster))
+        expectTrue(isQuiesced(cluster))
         // And everything works as before.
         for group in Self.groups { try cluster.write(group, "b", "2") }
     }
@@ -91,7 +91,7 @@ import Testing
             }
             try cluster.createGroup()
             let leader = try cluster.leader()
-            #expect(cluster.run(5_000) { lost == 3 && self.isQuiesced(cluster) })
+            expectTrue(cluster.run(5_000) { lost == 3 && self.isQuiesced(cluster) })
             #expect(cluster.readyLeader() === leader)
             expectEqual(leader.replica()?.info.term, cluster.nodes[1].replica()?.info.term)
         }
@@ -125,7 +125,7 @@ import Testing
         let done = cluster.run(2_000) {
             leader.replica(1)?.status.followersThatKeepUp.map(\.id) == [cluster.nodes[2].id]
         }
-        #expect(done)
+        expectTrue(done)
         try cluster.write(1, "b", "2")
     }
 
@@ -172,7 +172,7 @@ import Testing
         try expectSilence(cluster)
         #expect(cluster.readyLeader() === leader)
         try dead.start()
-        #expect(cluster.run(5_000) { Self.groups.allSatisfy { cluster.isWhole($0) } })
+        expectTrue(cluster.run(5_000) { Self.groups.allSatisfy { cluster.isWhole($0) } })
         for group in Self.groups { expectEqual(dead.values(group), ["a": "1", "b": "2"]) }
         try expectSilence(cluster)
     }
@@ -184,7 +184,7 @@ import Testing
         let ended = cluster.run(2_000) {
             Self.groups.allSatisfy { leader.replica($0)?.isReadyLeader == false }
         }
-        #expect(ended)
+        expectTrue(ended)
     }
 
     @Test func `a quiesced leader that can send but not receive stops leading`() throws {
@@ -193,7 +193,7 @@ import Testing
         // The followers receive nothing from the leader, but the leader receives from them.
         expectLeaders(cluster, within: 1_500) { $0 !== leader }
         cluster.wire.heal()
-        #expect(cluster.run(5_000) { Self.groups.allSatisfy { cluster.isWhole($0) } })
+        expectTrue(cluster.run(5_000) { Self.groups.allSatisfy { cluster.isWhole($0) } })
     }
 
     @Test func `a quiesced leader that can send but gets no response is not followed for ever`()
@@ -204,7 +204,7 @@ import Testing
         let ended = cluster.run(2_000) {
             Self.groups.allSatisfy { leader.replica($0)?.isReadyLeader == false }
         }
-        #expect(ended)
+        expectTrue(ended)
         expectLeaders(cluster, within: 3_000) { $0 !== leader }
     }
 
@@ -217,7 +217,7 @@ import Testing
         expectEqual(Self.groups.map { leader.replica($0)?.info.term }, terms)
         for group in Self.groups { expectEqual(leader.replica(group)?.isReadyLeader, true) }
         cluster.wire.heal()
-        #expect(cluster.run(5_000) { Self.groups.allSatisfy { cluster.isWhole($0) } })
+        expectTrue(cluster.run(5_000) { Self.groups.allSatisfy { cluster.isWhole($0) } })
         expectEqual(Self.groups.map { leader.replica($0)?.info.term }, terms)
         try expectSilence(cluster)
     }
@@ -226,7 +226,7 @@ import Testing
         let (cluster, leader) = try quiescedCluster()
         let terms = Self.groups.map { leader.replica($0)?.info.term }
         try cluster.nodes[1].restart()
-        #expect(cluster.run(5_000) { Self.groups.allSatisfy { cluster.isWhole($0) } })
+        expectTrue(cluster.run(5_000) { Self.groups.allSatisfy { cluster.isWhole($0) } })
         expectEqual(Self.groups.map { leader.replica($0)?.info.term }, terms)
         try expectSilence(cluster)
     }
@@ -276,7 +276,7 @@ import Testing
             try cluster.createGroup(group)
             try cluster.nodes[0].on(group) { $0?.campaign() }
         }
-        #expect(
+        expectTrue(
             cluster.run(5_000) {
                 cluster.simulation.steps % 256 == 0
                     && groups.allSatisfy { cluster.readyLeader($0) != nil }
@@ -292,6 +292,6 @@ import Testing
             return cluster.simulation.steps % 256 == 0
                 && groups.allSatisfy { cluster.readyLeader($0) != nil }
         }
-        #expect(done && most > 0 && most <= 16)
+        expectTrue(done && most > 0 && most <= 16)
     }
 }

@@ -7,7 +7,7 @@ import WriteAheadLog
 
 @testable import RaftRuntime
 
-@Suite struct RaftReplicaManagerTests {
+struct RaftReplicaManagerTests {
     private let replicas: Replicas
     private var machine: ManualMachine { replicas.machine }
 
@@ -43,7 +43,7 @@ import WriteAheadLog
         try replicas.restart()
         // Outside the macro, which would describe a leaked replica and trap on its freed manager.
         let isFreed = watched == nil
-        #expect(isFreed)
+        expectTrue(isFreed)
     }
 
     @Test func `groups do not meet one another's entries`() throws {
@@ -58,9 +58,9 @@ import WriteAheadLog
         let states = [MemoryStateMachine(), MemoryStateMachine()]
         _ = try replicas.start(1, states[0])
         _ = try replicas.start(2, states[1])
-        #expect(states[0].values.count == 10 && states[1].values.count == 4)
-        #expect(states[0].values.keys.allSatisfy { $0.hasPrefix("first") })
-        #expect(states[1].values.keys.allSatisfy { $0.hasPrefix("second") })
+        expectTrue(states[0].values.count == 10 && states[1].values.count == 4)
+        expectTrue(states[0].values.keys.allSatisfy { $0.hasPrefix("first") })
+        expectTrue(states[1].values.keys.allSatisfy { $0.hasPrefix("second") })
     }
 
     @Test func `a proposal made while entries are applied is taken in the same turn`() throws {
@@ -77,7 +77,7 @@ import WriteAheadLog
         _ = machine.writing.run()
         machine.loop.turn()
         // The second is on its way to the log without another turn.
-        #expect(machine.writing.run())
+        expectTrue(machine.writing.run())
         machine.loop.turn()
         expectEqual(state.values.keys.sorted(), ["a", "b"])
     }
@@ -158,7 +158,7 @@ import WriteAheadLog
         }
         busy.script.onReleaseWanted = { busy.truncatePrefix(through: busy.info.applied) }
         let wanted: UInt64 = 3
-        #expect(try unwrap(stuck.walStorage).oldestFile < wanted)
+        expectTrue(try unwrap(stuck.walStorage).oldestFile < wanted)
         var needed: [UInt64] = []
         replicas.manager.reclaim(below: wanted) { needed.append($0) }
         machine.settle()
@@ -183,6 +183,6 @@ import WriteAheadLog
         #expect(throws: RaftError.notLeader(leader: nil)) { try replica.propose(set("a")) }
         replica.campaign()
         machine.settle()
-        #expect(!replica.info.isLeader)
+        expectTrue(!replica.info.isLeader)
     }
 }

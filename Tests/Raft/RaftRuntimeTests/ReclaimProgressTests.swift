@@ -7,7 +7,7 @@ import WriteAheadLog
 
 @testable import RaftRuntime
 
-@Suite struct ReclaimProgressTests {
+struct ReclaimProgressTests {
     @Test func `any group's flush is progress, and a flush that drops nothing is none`() throws {
         let replicas = try Replicas()
         let (machine, groups) = (replicas.machine, try (1...3).map { try replicas.start($0) })

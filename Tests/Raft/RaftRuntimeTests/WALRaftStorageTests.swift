@@ -7,7 +7,7 @@ import Testing
 @testable import WriteAheadLog
 
 /// A storage, what it wrote, and a new one that recovers from it.
-@Suite struct WALRaftStorageTests {
+struct WALRaftStorageTests {
     private static let membership = Membership(voters: [ReplicaID(1)])
     private static let group: UInt64 = 9
 
@@ -341,7 +341,7 @@ import Testing
         append(4...4, term: 1, kind: .configuration)
         vote(term: 1, commit: 0)
         expectEqual(storage.oldestFile, 1)
-        #expect(move(storage))
+        expectTrue(move(storage))
         expectEqual(storage.oldestFile, 5)
         written.released = 4
         let recovered = try written.recover()
@@ -368,21 +368,21 @@ import Testing
         append(1...2, term: 1)
         vote(term: 1, commit: 0)
         var freeSpace = 100
-        #expect(storage.moveEntries(outOfFilesBelow: 2, within: &freeSpace))
+        expectTrue(storage.moveEntries(outOfFilesBelow: 2, within: &freeSpace))
         expectEqual(freeSpace, 100 - 2 * "1/1".utf8.count)
-        #expect(!storage.moveEntries(outOfFilesBelow: 2, within: &freeSpace))
+        expectTrue(!storage.moveEntries(outOfFilesBelow: 2, within: &freeSpace))
         expectEqual(storage.oldestFile, 1)
         written.take(from: storage)
         expectEqual(storage.oldestFile, 3)
-        #expect(!storage.moveEntries(outOfFilesBelow: 4, within: &freeSpace))
-        #expect(storage.moveEntries(outOfFilesBelow: 5, within: &freeSpace))
+        expectTrue(!storage.moveEntries(outOfFilesBelow: 4, within: &freeSpace))
+        expectTrue(storage.moveEntries(outOfFilesBelow: 5, within: &freeSpace))
     }
 
     @Test func `more than fits in the free space is not moved`() {
         append(1...3, term: 1)
-        #expect(!move(storage, freeSpace: 3 * "1/1".utf8.count - 1))
+        expectTrue(!move(storage, freeSpace: 3 * "1/1".utf8.count - 1))
         expectEqual(storage.oldestFile, 0)
-        #expect(move(storage, freeSpace: 3 * "1/1".utf8.count))
+        expectTrue(move(storage, freeSpace: 3 * "1/1".utf8.count))
     }
 
     @Test func `what recovery left in the log is fetched and then moved`() throws {
@@ -390,8 +390,8 @@ import Testing
         vote(term: 1, commit: 0)
         let recovered = try written.recover()
         try recovered.finishRecovery(applied: .zero, term: .zero)
-        #expect(!move(recovered))
-        #expect(move(recovered))
+        expectTrue(!move(recovered))
+        expectTrue(move(recovered))
         written.released = 4
         try expectEqual(entries(try written.recover()), entries(storage))
     }
@@ -400,7 +400,7 @@ import Testing
         append(1...3, term: 1)
         vote(term: 1, commit: 0)
         var freeSpace = 100
-        #expect(storage.moveEntries(outOfFilesBelow: .max, within: &freeSpace))
+        expectTrue(storage.moveEntries(outOfFilesBelow: .max, within: &freeSpace))
         append(2...2, term: 2)
         let recovered = try written.recover()
         try recovered.finishRecovery(applied: .zero, term: .zero)
@@ -503,10 +503,10 @@ import Testing
                 let isSame = left == Array(found.dropFirst(applied))
                 #expect(again.hardState.term >= settled.hardState.term)
                 guard written.released >= damaged else {
-                    #expect(isSame || again.abstention != nil)
+                    expectTrue(isSame || again.abstention != nil)
                     continue
                 }
-                #expect(isSame)
+                expectTrue(isSame)
                 expectEqual(again.hardState.term, settled.hardState.term)
                 expectEqual(again.hardState.vote, settled.hardState.vote)
                 expectEqual(again.abstention, settled.abstention)
@@ -578,7 +578,7 @@ import Testing
     }
 }
 
-@Suite struct GroupStateRecordTests {
+struct GroupStateRecordTests {
     @Test(arguments: [false, true])
     func `recovery refuses an index that has no successor`(isEntry: Bool) {
         let storage = WALRaftStorage(group: 9, membership: Membership())

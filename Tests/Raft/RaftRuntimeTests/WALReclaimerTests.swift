@@ -8,7 +8,7 @@ import WriteAheadLog
 @testable import RaftRuntime
 
 /// The WAL has eight files of 64 KiB.
-@Suite struct WALReclaimerTests {
+struct WALReclaimerTests {
     private final class Owner: WALReclaimerDelegate, @unchecked Sendable {
         // Unchecked: a test runs on one thread.
         var targets: [UInt64] = []
@@ -94,10 +94,10 @@ import WriteAheadLog
         let reclaimer = makeReclaimer()
         reclaimer.reclaim(below: 2)
         machine.settle()
-        #expect(!isAsked)
+        expectTrue(!isAsked)
         reclaimer.reclaim(below: 4)
         machine.settle()
-        #expect(isAsked && wal.oldestFile == 1)
+        expectTrue(isAsked && wal.oldestFile == 1)
     }
 
     @Test func `a group's files are kept by its pin, and by its replica once that runs`() throws {
@@ -174,11 +174,11 @@ import WriteAheadLog
             expectEqual(wal.pressure, .normal)
         }
         withExtendedLifetime(reclaimer) {}
-        #expect(flushes.count == 5 && flushes.values.allSatisfy { (4...8).contains($0) })
+        expectTrue(flushes.count == 5 && flushes.values.allSatisfy { (4...8).contains($0) })
     }
 }
 
-@Suite struct ReclaimTimingTests {
+struct ReclaimTimingTests {
     @Test func `the expected wait grows with the wait, and remembers recent ones`() {
         var timing = ReclaimTiming()
         expectEqual(timing.expectedWait(at: 50), 0)

@@ -4,12 +4,13 @@ import Raft
 import RaftTesting
 import Simulator
 import Synchronization
+import TestSupport
 import Testing
 import WriteAheadLog
 
 @testable import RaftRuntime
 
-@Suite struct WALStorageSuiteTests {
+struct WALStorageSuiteTests {
     @Test func `the storage in the WAL passes the public suite across power cuts`() throws {
         let seeds = Atomic<UInt64>(0)
         let fixture = RaftLogStorageFixture(
@@ -21,7 +22,7 @@ import WriteAheadLog
         )
         var suite = RaftLogStorageSuite(fixture)
         suite.seeds = 0..<20
-        #expect(try suite.run().crashes > 150)
+        expectTrue(try suite.run().crashes > 150)
     }
 }
 

@@ -5,7 +5,7 @@ import Testing
 @testable import Raft
 
 /// Groups under everything a network and a power supply can do, checked at every step.
-@Suite struct ChaosTests {
+struct ChaosTests {
     /// One run: `events` random events, then peace until the group must be whole again.
     static func run(voters: Int, seed: UInt64, events: Int) throws -> SimulatedCluster {
         let cluster = try SimulatedCluster(voters: voters, spare: 2, seed: seed) { configuration in

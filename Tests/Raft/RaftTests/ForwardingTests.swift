@@ -5,7 +5,7 @@ import Testing
 @testable import Raft
 
 /// Changes of membership that are proposed at a follower.
-@Suite struct ForwardingTests {
+struct ForwardingTests {
     private let addFour = ConfigurationChange([.init(.addVoter, ReplicaID(4))])
 
     private func cluster(forwards: Bool = true) throws -> SimulatedCluster {

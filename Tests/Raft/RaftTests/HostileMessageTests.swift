@@ -4,7 +4,7 @@ import Testing
 @testable import Raft
 
 /// Whatever the network brings, a node neither traps nor breaks a guarantee.
-@Suite struct HostileMessageTests {
+struct HostileMessageTests {
     private struct Source {
         var generator: SeededGenerator
 
@@ -152,7 +152,7 @@ import Testing
             if Bool.random(using: &source.generator) { replica.apply() }
             #expect(node.term >= before.term)
             #expect(node.commit >= before.commit)
-            #expect(node.applied <= node.commit && node.commit <= node.lastIndex)
+            expectTrue(node.applied <= node.commit && node.commit <= node.lastIndex)
         }
     }
 

@@ -5,7 +5,7 @@ import Testing
 @testable import Raft
 
 /// The log: its tail in memory against a plain array, and reads that have to wait.
-@Suite struct LogTests {
+struct LogTests {
     @Test func `the tail holds what a plain array would`() {
         var generator = SeededGenerator(seed: 6)
         for _ in 0..<200 {
@@ -101,7 +101,7 @@ import Testing
         try cluster.restart(1)
         let node = cluster.node(1)
         expectEqual(node.applied, LogIndex(1))
-        #expect(!node.hasReady, "it does not ask again and again")
+        expectTrue(!node.hasReady, "it does not ask again and again")
         cluster[1].disk.unavailableBelow = .zero
         cluster.with(1) { $0.onLogReadable() }
         cluster.stabilize()
@@ -119,7 +119,7 @@ import Testing
             while let file = files?.nextObject() as? URL {
                 guard file.pathExtension == "swift" else { continue }
                 let text = try String(contentsOf: file, encoding: .utf8)
-                #expect(!text.contains("sleep" + "("), "\(file.lastPathComponent)")
+                expectTrue(!text.contains("sleep" + "("), "\(file.lastPathComponent)")
                 count += 1
             }
             #expect(count > 2, "\(suite)")

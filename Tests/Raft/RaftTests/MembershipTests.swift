@@ -4,7 +4,7 @@ import Testing
 @testable import Raft
 
 /// Changes of membership against tables, and what must hold of any sequence of them.
-@Suite struct MembershipTests {
+struct MembershipTests {
     private func steps(_ text: String) -> [ConfigurationChange.Step] {
         text.split(separator: " ").compactMap { word in
             guard let id = UInt64(word.dropFirst()) else { return nil }
@@ -145,7 +145,7 @@ import Testing
             } catch let error as MembershipError {
                 expectEqual(describe(error) + "\n", row.output, "\(name) line \(row.line)")
             }
-            #expect(membership.isConsistent, "\(name) line \(row.line)")
+            expectTrue(membership.isConsistent, "\(name) line \(row.line)")
         }
     }
 
@@ -157,9 +157,9 @@ import Testing
         for _ in 0..<rounds {
             let change = randomChange(&generator, isJoint: membership.isJoint)
             guard let next = try? membership.applying(change) else { continue }
-            #expect(next.isConsistent, "\(membership) \(change)")
+            expectTrue(next.isConsistent, "\(membership) \(change)")
             #expect(!next.voters.isEmpty)
-            #expect(meet(membership, next), "\(membership) to \(next) by \(change)")
+            expectTrue(meet(membership, next), "\(membership) to \(next) by \(change)")
             membership = next
             changes += 1
         }

@@ -4,7 +4,7 @@ import Testing
 @testable import Raft
 
 /// Idle groups quiesce, and wake up when they must.
-@Suite struct QuiescenceTests {
+struct QuiescenceTests {
     private func quiesced(dead: [Int] = []) throws -> SimulatedCluster {
         let cluster = try SimulatedCluster(voters: 3)
         cluster.elect(1)
@@ -13,7 +13,7 @@ import Testing
         for id in dead { cluster.crash(id) }
         cluster.with(1) { node in
             let isQuiesced = node.quiesce(ignoring: dead.map { ReplicaID(UInt64($0)) })
-            #expect(isQuiesced)
+            expectTrue(isQuiesced)
         }
         cluster.stabilize()
         return cluster
@@ -25,7 +25,7 @@ import Testing
         for _ in 0..<500 { for id in 1...3 { cluster.tick(id) } }
         #expect(cluster.network.isEmpty)
         expectEqual(cluster.node(1).role, .leader)
-        for id in 1...3 where !dead.contains(id) { #expect(cluster.node(id).isQuiescent) }
+        for id in 1...3 where !dead.contains(id) { expectTrue(cluster.node(id).isQuiescent) }
         expectEqual(cluster.invariants.violations, [])
     }
 
@@ -34,7 +34,7 @@ import Testing
         let content = try unwrap(cluster.propose(1))
         cluster.stabilize()
         #expect(cluster.acknowledged[content] != nil)
-        for id in 1...3 { #expect(!cluster.node(id).isQuiescent) }
+        for id in 1...3 { expectTrue(!cluster.node(id).isQuiescent) }
         cluster.run(ticks: 40)
         expectEqual(cluster.node(1).role, .leader)
         expectEqual(cluster.invariants.violations, [])
@@ -59,9 +59,9 @@ import Testing
         cluster.stabilize()
         cluster.with(1) { node in
             let isQuiesced = node.quiesce()
-            #expect(!isQuiesced, "3 lags")
+            expectTrue(!isQuiesced, "3 lags")
             let isQuiescedWithout = node.quiesce(ignoring: [ReplicaID(3)])
-            #expect(isQuiescedWithout)
+            expectTrue(isQuiescedWithout)
         }
     }
 
@@ -73,7 +73,7 @@ import Testing
         cluster.stabilize()
         cluster.with(1) { node in
             let isQuiesced = node.quiesce(ignoring: [ReplicaID(3)])
-            #expect(isQuiesced)
+            expectTrue(isQuiesced)
         }
         cluster.stabilize()
         try cluster.restart(3)

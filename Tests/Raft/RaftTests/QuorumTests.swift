@@ -5,7 +5,7 @@ import Testing
 @testable import Raft
 
 /// Quorums against tables and against counting by hand.
-@Suite struct QuorumTests {
+struct QuorumTests {
     private func ids(_ values: [String]?) -> [ReplicaID] {
         (values ?? []).compactMap { UInt64($0).map(ReplicaID.init) }
     }
@@ -32,7 +32,7 @@ import Testing
                 }
                 let text = index == .max ? "∞" : "\(index)"
                 #expect(expected.hasSuffix(text), "\(table) \(row.line)")
-                #expect(Int(expected) == nil || expected == text, "\(table) \(row.line)")
+                expectTrue(Int(expected) == nil || expected == text, "\(table) \(row.line)")
             case "vote":
                 let result = membership.voteResult { value($0).map { $0 == "y" } }
                 let names: [VoteResult: String] = [
@@ -52,7 +52,7 @@ import Testing
         arguments: ["majority_commit", "majority_vote", "joint_commit", "joint_vote"]
     )
     func `the table holds`(name: String) throws {
-        #expect(try check(table: "\(name).txt") > 10)
+        expectTrue(try check(table: "\(name).txt") > 10)
     }
 
     @Test func `a committed index is the highest that more than half have reached`() {
@@ -102,7 +102,7 @@ import Testing
                 outcomes.allSatisfy { $0 } ? .won : outcomes.contains(true) ? .pending : .lost
             let result = membership.voteResult { votes[$0] }
             // A joint vote may still be called pending though two halves cannot both be won.
-            #expect(
+            expectTrue(
                 result == expected
                     || (membership.isJoint && result == .pending && expected == .lost)
             )

@@ -4,7 +4,7 @@ import Testing
 @testable import Raft
 
 /// What simulated runs have found, each as the shortest story that shows it.
-@Suite struct SimulationFindings {
+struct SimulationFindings {
     private func plain(
         _ voters: Int,
         _ adjust: (inout RaftNode.Configuration) -> Void = { _ in }
@@ -44,7 +44,9 @@ import Testing
         let ready = node.raft.ready()
         expectEqual(ready.hardState?.term, term.next)
         expectEqual(ready.messages, [])
-        #expect(ready.persistedMessages.contains { $0.body == .lostEntries(last: node.lastIndex) })
+        expectTrue(
+            ready.persistedMessages.contains { $0.body == .lostEntries(last: node.lastIndex) }
+        )
     }
 
     @Test func `candidates that cannot win do not put off the one that can`() throws {
@@ -135,7 +137,7 @@ import Testing
         )
         cluster.propose(change, at: 1)
         cluster.stabilize()
-        #expect(cluster.node(1).membership.isJoint)
+        expectTrue(cluster.node(1).membership.isJoint)
         cluster.read(1)
         cluster.stabilize()
         expectEqual(cluster.completedReads, 1)
@@ -228,7 +230,7 @@ import Testing
         expectEqual(node.role, .follower, "it has a change to apply")
         let committed = node.ready().committedEntries
         node.onApplied(try unwrap(committed.last).index)
-        #expect(node.membership.isJoint)
+        expectTrue(node.membership.isJoint)
         node.campaign()
         let ready = node.ready()
         node.onPersisted(ready.number)
@@ -371,16 +373,16 @@ import Testing
             node.tick()
             settle()
         }
-        #expect(node.role == .follower && node.term == Term(5) && node.isCatchingUp)
+        expectTrue(node.role == .follower && node.term == Term(5) && node.isCatchingUp)
         // Nor for another whose log ends where its own does now.
-        #expect(try !vote(of: 2, 2, in: 6))
-        #expect(try !vote(of: 3, 4, in: 7))
-        #expect(try vote(of: 4, 4, in: 8))
+        expectTrue(try !vote(of: 2, 2, in: 6))
+        expectTrue(try !vote(of: 3, 4, in: 7))
+        expectTrue(try vote(of: 4, 4, in: 8))
         let left = [
             entry(3, 4, .init(.addVoter, ReplicaID(2))), entry(4, 4, .init(.removeReplica, own)),
         ]
         try replicate(left, after: 2, 2)
-        #expect(!node.isCatchingUp && node.membership.voters == [ReplicaID(2)])
+        expectTrue(!node.isCatchingUp && node.membership.voters == [ReplicaID(2)])
     }
 
     @Test func `a candidate of an earlier term learns of the term it has missed`() throws {

@@ -3,7 +3,7 @@ import TestSupport
 import Testing
 
 /// A group of one: everything hangs on the disk, nothing on the network.
-@Suite struct SingleVoterTests {
+struct SingleVoterTests {
     let log = MemoryLog()
 
     func makeNode(hardState: HardState = HardState()) throws -> RaftNode {
@@ -33,8 +33,8 @@ import Testing
         node.campaign()
         let ready = node.ready()
         expectEqual(ready.hardState, HardState(term: Term(1), vote: ReplicaID(1)))
-        #expect(ready.mustSync)
-        #expect(ready.messages.isEmpty && ready.persistedMessages.isEmpty)
+        expectTrue(ready.mustSync)
+        expectTrue(ready.messages.isEmpty && ready.persistedMessages.isEmpty)
         expectEqual(node.role, .candidate)
         expectEqual(node.hasReady, false)
         node.onPersisted(ready.number)
@@ -50,7 +50,7 @@ import Testing
         let writing = node.ready()
         expectEqual(writing.entries.map(\.index), [LogIndex(2)])
         #expect(writing.committedEntries.isEmpty)
-        #expect(writing.mustSync)
+        expectTrue(writing.mustSync)
         expectEqual(node.commit, LogIndex(1))
         expectEqual(node.hasReady, false)
         log.write(writing)
@@ -59,7 +59,7 @@ import Testing
         let applying = node.ready()
         expectEqual(applying.committedEntries.map(\.index), [LogIndex(2)])
         expectEqual(applying.hardState?.commit, LogIndex(2))
-        #expect(!applying.mustSync, "a commit index alone need not be synced")
+        expectTrue(!applying.mustSync, "a commit index alone need not be synced")
         node.onApplied(LogIndex(2))
         expectEqual(node.applied, LogIndex(2))
     }

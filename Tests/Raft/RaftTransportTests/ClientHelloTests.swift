@@ -7,7 +7,7 @@ import Testing
 @testable import RaftTransport
 
 /// What the first record of a TLS connection reveals.
-@Suite struct ClientHelloTests {
+struct ClientHelloTests {
     /// A hello as clients send it, with these protocols; nil omits the ALPN extension.
     static func hello(_ protocols: [String]?, session: Int = 32) -> [UInt8] {
         func counted(_ bytes: [UInt8]) -> [UInt8] {
@@ -45,7 +45,7 @@ import Testing
     @Test func `a hello cut anywhere or damaged offers what it says, or nothing`() {
         let hello = Self.hello(["h2"])
         for count in 0..<hello.count {
-            #expect(!ClientHello.offersHTTP2(ByteSlice(Array(hello[..<count]))))
+            expectTrue(!ClientHello.offersHTTP2(ByteSlice(Array(hello[..<count]))))
         }
         var generator = SeededGenerator(seed: 3)
         for place in hello.indices {

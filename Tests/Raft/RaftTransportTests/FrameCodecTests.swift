@@ -7,7 +7,7 @@ import Testing
 
 @testable import RaftTransport
 
-@Suite struct `The codec of frames` {
+struct `The codec of frames` {
     static let limit = 64 << 20
 
     /// The bytes of a frame as they go over the wire.
@@ -134,7 +134,7 @@ import Testing
         let pieces = rope.pieces.compactMap { piece -> UnsafeRawPointer? in
             if case .bytes(let slice) = piece { slice.start } else { nil }
         }
-        #expect(pieces.contains { $0 == payload.start })
+        expectTrue(pieces.contains { $0 == payload.start })
         let received = try unwrap(rope.joined())
         guard case .messages(let messages) = try Self.decoded(received),
             case .append(let read) = messages.first?.message.body,
@@ -146,7 +146,7 @@ import Testing
         }
         expectEqual(found, payload)
         #expect(found.owner === received.owner)
-        #expect(start > whole && start < whole + received.count)
+        expectTrue(start > whole && start < whole + received.count)
     }
 
     @Test func `calls and responses are what the table says, their payloads never copied`() throws {
@@ -162,7 +162,7 @@ import Testing
             let pieces = rope.pieces.compactMap { piece -> UnsafeRawPointer? in
                 if case .bytes(let slice) = piece { slice.start } else { nil }
             }
-            #expect(pieces.contains { $0 == payload.start })
+            expectTrue(pieces.contains { $0 == payload.start })
             let received = try unwrap(rope.joined())
             expectEqual(received[4], tag)
             let body = received.dropFirst(FrameHeader.byteCount)

@@ -10,7 +10,7 @@ import Testing
 
 extension Simulations {
     /// Which callers are accepted, and which refusal the others get.
-    @Suite struct `The handshake` {
+    struct `The handshake` {
         static let refusals: [(Hello, HandshakeRefusal.Reason)] = [
             (RawCaller.hello(cluster: "other"), .wrongCluster),
             (RawCaller.hello(to: 3), .wrongNode),
@@ -39,7 +39,7 @@ extension Simulations {
             expectEqual(node.refused(by: "this_node", reason), 1)
             let refusal = HandshakeRefusal(reason, of: hello, by: response)
             let text = "\(refusal)"
-            #expect(text.contains("node \(hello.caller.node)") && text.contains("node 2"))
+            expectTrue(text.contains("node \(hello.caller.node)") && text.contains("node 2"))
         }
 
         @Test func `a later version that still speaks ours is let in`() throws {
@@ -97,7 +97,7 @@ extension Simulations {
             wire.run(milliseconds: 10_000)
             let reported = one.refused(by: "peer", .wrongCluster)
             // Four streams, at most one attempt a half second each in the long run.
-            #expect(reported > 26 && reported < 120, "\(reported)")
+            expectTrue(reported > 26 && reported < 120, "\(reported)")
             #expect(abs(reported - two.refused(by: "this_node", .wrongCluster)) <= 4)
             #expect(one.recorder.seen.unreachable.contains(two.id))
             #expect(two.recorder.seen.frames.isEmpty)
@@ -121,7 +121,7 @@ extension Simulations {
             let wire = Wire(seed: 6)
             let two = wire.boot(2)
             let first = wire.boot(1, incarnation: 20) { $0.identity.directory = "a copy" }
-            #expect(wire.run { two.count(Self.incoming) == 4 })
+            expectTrue(wire.run { two.count(Self.incoming) == 4 })
             let second = bootSecond(wire, incarnation: incarnation, directory: disk)
             wire.run(milliseconds: 20_000)
             #expect(two.refused(by: "this_node", .duplicateNode) > 20)
@@ -129,7 +129,7 @@ extension Simulations {
             expectEqual(first.refused(by: "peer", .duplicateNode), 0)
             second.transport.send(Numbered.frame(1), to: two.id)
             first.transport.send(Numbered.frame(2), to: two.id)
-            #expect(wire.run { two.recorder.seen.frames.count == 1 })
+            expectTrue(wire.run { two.recorder.seen.frames.count == 1 })
             wire.run(milliseconds: 1_000)
             expectEqual(two.recorder.seen.frames(from: first.id), [Numbered.frame(2)])
         }
@@ -138,7 +138,7 @@ extension Simulations {
             let wire = Wire(seed: 7)
             let two = wire.boot(2)
             wire.boot(1, incarnation: 20) { $0.identity.directory = "known" }
-            #expect(wire.run { two.count(Self.incoming) == 4 })
+            expectTrue(wire.run { two.count(Self.incoming) == 4 })
             var hello = RawCaller.hello(incarnation: 30)
             hello.caller.directory = "other"
             let (sent, response) = try wire.asStranger { [hello] loop in
@@ -146,21 +146,21 @@ extension Simulations {
             }
             expectEqual(response.conflicting, PeerIncarnation(incarnation: 20, directory: "known"))
             let text = "\(HandshakeRefusal(.duplicateNode, of: sent, by: response))"
-            #expect(text.contains("node 1 started at 30 with data directory other"))
-            #expect(text.contains("node 1 started at 20 with data directory known"))
+            expectTrue(text.contains("node 1 started at 30 with data directory other"))
+            expectTrue(text.contains("node 1 started at 20 with data directory known"))
         }
 
         @Test func `a node that is started again is let in at once`() {
             let wire = Wire(seed: 7)
             let two = wire.boot(2)
             let old = wire.boot(1, incarnation: 10)
-            #expect(wire.run { two.count(Self.incoming) == 4 })
+            expectTrue(wire.run { two.count(Self.incoming) == 4 })
             old.platform.end()
             let before = wire.simulation.clock.now
             let new = wire.boot(1, incarnation: 20)
-            #expect(wire.run { new.count(Self.outgoing) == 4 })
+            expectTrue(wire.run { new.count(Self.outgoing) == 4 })
             new.transport.send(Numbered.frame(2), to: two.id)
-            #expect(wire.run { two.recorder.seen.frames.count == 1 })
+            expectTrue(wire.run { two.recorder.seen.frames.count == 1 })
             #expect(wire.simulation.clock.now - before < .milliseconds(1_500))
         }
 
@@ -168,17 +168,17 @@ extension Simulations {
             let wire = Wire(seed: 8)
             let two = wire.boot(2)
             wire.boot(1, incarnation: 20)
-            #expect(wire.run { two.count(Self.incoming) == 4 })
+            expectTrue(wire.run { two.count(Self.incoming) == 4 })
             wire.simulation.network.partition("node-1", "node-2")
             let before = wire.simulation.clock.now
             let new = bootSecond(wire, incarnation: 10, directory: "")
-            #expect(
+            expectTrue(
                 wire.run { new.count(Self.outgoing) == 4 }
             )
             #expect(wire.simulation.clock.now - before < .milliseconds(5_500))
             wire.simulation.network.heal("node-1", "node-2")
             new.transport.send(Numbered.frame(2), to: two.id)
-            #expect(wire.run { two.recorder.seen.frames.count == 1 })
+            expectTrue(wire.run { two.recorder.seen.frames.count == 1 })
         }
 
         @Test func `who has the directory the cluster knows takes its place back`() {
@@ -187,13 +187,13 @@ extension Simulations {
             two.transport.setDirectories([ReplicaID(1): "known"])
             // The node is down; meanwhile another goes by its id.
             let second = bootSecond(wire, incarnation: 30, directory: "other")
-            #expect(wire.run { two.count(Self.incoming) == 4 })
+            expectTrue(wire.run { two.count(Self.incoming) == 4 })
             let node = wire.boot(1, incarnation: 20) { $0.identity.directory = "known" }
-            #expect(wire.run { second.refused(by: "peer", .duplicateNode) >= 4 })
+            expectTrue(wire.run { second.refused(by: "peer", .duplicateNode) >= 4 })
             expectEqual(node.refused(by: "peer", .duplicateNode), 0)
             node.transport.send(Numbered.frame(2), to: two.id)
             second.transport.send(Numbered.frame(1), to: two.id)
-            #expect(wire.run { two.recorder.seen.frames.count == 1 })
+            expectTrue(wire.run { two.recorder.seen.frames.count == 1 })
             wire.run(milliseconds: 10_000)
             expectEqual(two.recorder.seen.frames(from: node.id), [Numbered.frame(2)])
         }
@@ -209,7 +209,7 @@ extension Simulations {
                 await RawCaller.waitForEnd(of: socket)
             }
             let waited = wire.simulation.clock.now - before
-            #expect(waited > .milliseconds(4_900) && waited < .milliseconds(5_200), "\(waited)")
+            expectTrue(waited > .milliseconds(4_900) && waited < .milliseconds(5_200), "\(waited)")
             expectEqual(node.count("raft_transport_handshake_timeouts_total"), 1)
         }
 

@@ -10,7 +10,7 @@ import Testing
 
 extension Simulations {
     /// A peer that was let in and then sends what it likes.
-    @Suite struct `What arrives on a stream` {
+    struct `What arrives on a stream` {
         /// Lets a caller in, has it send those pieces, and waits until the node hangs up.
         private static func send(
             _ pieces: [[UInt8]],
@@ -43,7 +43,7 @@ extension Simulations {
             let frames = (0..<20).map { Numbered.frame($0) }
             let bytes = frames.flatMap { RawCaller.bytes($0) }
             try Self.send(bytes.map { [$0] }, on: wire, thenLeave: true)
-            #expect(wire.run { node.recorder.seen.frames.count == 20 })
+            expectTrue(wire.run { node.recorder.seen.frames.count == 20 })
             expectEqual(node.recorder.seen.frames(from: ReplicaID(1)), frames)
         }
 
@@ -53,7 +53,7 @@ extension Simulations {
             let before = wire.simulation.clock.now
             try Self.send([whole, Array(whole.dropLast(3))], on: wire)
             let waited = wire.simulation.clock.now - before
-            #expect(waited > .seconds(5) && waited < .seconds(8), "\(waited)")
+            expectTrue(waited > .seconds(5) && waited < .seconds(8), "\(waited)")
             expectEqual(node.stalls(), 1)
             expectEqual(node.recorder.seen.frames.count, 1)
         }
@@ -70,8 +70,8 @@ extension Simulations {
                 await RawCaller.waitForEnd(of: socket)
             }
             let waited = wire.simulation.clock.now - before
-            #expect(waited > .seconds(15) && waited < .seconds(18), "\(waited)")
-            #expect(node.stalls() == 1 && node.recorder.seen.frames.isEmpty)
+            expectTrue(waited > .seconds(15) && waited < .seconds(18), "\(waited)")
+            expectTrue(node.stalls() == 1 && node.recorder.seen.frames.isEmpty)
         }
 
         @Test func `a frame with a wrong checksum closes the connection and is counted`() throws {
@@ -135,7 +135,7 @@ extension Simulations {
                 try await second.write(ByteRope(ByteSlice(RawCaller.bytes(Numbered.frame(2)))))
                 second.close()
             }
-            #expect(wire.run { node.recorder.seen.frames.last?.frame == Numbered.frame(2) })
+            expectTrue(wire.run { node.recorder.seen.frames.last?.frame == Numbered.frame(2) })
         }
     }
 }

@@ -25,8 +25,8 @@ import Testing
             let expected = (0..<3_000).map { Numbered.frame($0, on: stream) }
             expectEqual(frames.filter { $0.stream == stream }, expected)
         }
-        #expect(one.counts("raft_transport_connections{direction=\"outgoing\"} 4"))
-        #expect(two.counts("raft_transport_frames_received_total{stream=\"liveness\"} 3000"))
+        expectTrue(one.counts("raft_transport_connections{direction=\"outgoing\"} 4"))
+        expectTrue(two.counts("raft_transport_frames_received_total{stream=\"liveness\"} 3000"))
         await one.stop()
         await two.stop()
     }
@@ -164,7 +164,7 @@ import Testing
         one.recorder.forget()
         one.transport.send(Numbered.frame(1), to: two.id)
         try await Machine.on {}
-        #expect(two.recorder.seen.frames.isEmpty && two.recorder.seen.unreachable.isEmpty)
+        expectTrue(two.recorder.seen.frames.isEmpty && two.recorder.seen.unreachable.isEmpty)
         #expect(one.recorder.seen.unreachable.isEmpty)
     }
 }

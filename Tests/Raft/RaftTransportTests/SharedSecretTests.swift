@@ -22,7 +22,7 @@ private func optional(_ secrets: String...) -> SharedSecret {
 }
 
 extension Simulations {
-    @Suite struct `A secret between nodes` {
+    struct `A secret between nodes` {
         // The neighbouring steps from no secret to a required one, and on to a new one.
         @Test(
             arguments: [
@@ -39,11 +39,11 @@ extension Simulations {
             let wire = Wire(seed: 1)
             let one = wire.boot(1) { $0.secret = before }
             let two = wire.boot(2) { $0.secret = after }
-            #expect(wire.run { one.count(outgoing) == 4 && two.count(outgoing) == 4 })
+            expectTrue(wire.run { one.count(outgoing) == 4 && two.count(outgoing) == 4 })
             let frame = Numbered.messages(1, bytes: 100_000)
             one.transport.send(frame, to: two.id)
             two.transport.send(frame, to: one.id)
-            #expect(wire.run { [one, two].allSatisfy { !$0.recorder.seen.frames.isEmpty } })
+            expectTrue(wire.run { [one, two].allSatisfy { !$0.recorder.seen.frames.isEmpty } })
             expectEqual(one.recorder.seen.frames(from: two.id), [frame])
             expectEqual(two.recorder.seen.frames(from: one.id), [frame])
             expectEqual(one.count(failures), 0)
@@ -69,8 +69,8 @@ extension Simulations {
                 wire.run(milliseconds: 100)
             }
             for node in [one, two] {
-                #expect(node.recorder.seen.frames.isEmpty && node.count(outgoing) == 0)
-                #expect(node.count(failures) > 0 && node.malformed() == 0)
+                expectTrue(node.recorder.seen.frames.isEmpty && node.count(outgoing) == 0)
+                expectTrue(node.count(failures) > 0 && node.malformed() == 0)
             }
         }
 
@@ -90,7 +90,7 @@ extension Simulations {
                 // A nonce, and so neither the cluster's name nor anything to guess the secret from.
                 expectEqual(response.count, Envelope.headerBytes + SecretExchange.nonceBytes)
             }
-            #expect(node.recorder.seen.frames.isEmpty && node.count(incoming) == 0)
+            expectTrue(node.recorder.seen.frames.isEmpty && node.count(incoming) == 0)
         }
 
         @Test func `a proof is valid for one connection, one hello and one direction`() throws {
@@ -102,7 +102,7 @@ extension Simulations {
                 try wire.asStranger { try await Self.isAccepted(on: $0, prove) }
             }
             let recorded = Outcome<ByteSlice>()
-            #expect(
+            expectTrue(
                 try isAccepted {
                     let proof = secret.proof(of: Self.message(role: 1, $0))
                     recorded.value = .success(proof)
@@ -110,13 +110,13 @@ extension Simulations {
                 }
             )
             let earlier = try unwrap(recorded.value).get()
-            #expect(try !isAccepted { _ in earlier })
-            #expect(try !isAccepted { secret.proof(of: Self.message(role: 2, $0)) })
-            #expect(try !isAccepted { secret.proof(of: Self.message(role: 1, $0, from: 3)) })
-            #expect(try !isAccepted { secret.proof(of: Self.message(role: 1, $0, to: 3)) })
-            #expect(try !isAccepted { secret.proof(of: Self.message(role: 1, $0)).prefix(31) })
-            #expect(try !isAccepted { _ in ByteSlice() })
-            #expect(wire.run { node.count(failures) == 6 })
+            expectTrue(try !isAccepted { _ in earlier })
+            expectTrue(try !isAccepted { secret.proof(of: Self.message(role: 2, $0)) })
+            expectTrue(try !isAccepted { secret.proof(of: Self.message(role: 1, $0, from: 3)) })
+            expectTrue(try !isAccepted { secret.proof(of: Self.message(role: 1, $0, to: 3)) })
+            expectTrue(try !isAccepted { secret.proof(of: Self.message(role: 1, $0)).prefix(31) })
+            expectTrue(try !isAccepted { _ in ByteSlice() })
+            expectTrue(wire.run { node.count(failures) == 6 })
         }
 
         @Test func `a caller sends nothing to a listener that echoes its proof`() throws {
@@ -137,13 +137,15 @@ extension Simulations {
                 try await socket.write(ByteRope(ByteSlice(bytes)))
                 return (try? await RawCaller.read(1, from: socket)) ?? []
             }
-            #expect(rest.isEmpty && node.count(outgoing) == 0 && node.count(failures) == 1)
+            expectTrue(rest.isEmpty && node.count(outgoing) == 0 && node.count(failures) == 1)
         }
 
         // RFC 4231, test case 2.
         @Test func `a proof is HMAC-SHA-256`() {
             let proof = required("Jefe").proof(of: ByteSlice("what do ya want for nothing?"))
-            #expect(proof.count == 32 && proof.array.starts(with: [0x5b, 0xdc, 0xc1, 0x46, 0xbf]))
+            expectTrue(
+                proof.count == 32 && proof.array.starts(with: [0x5b, 0xdc, 0xc1, 0x46, 0xbf])
+            )
         }
 
         private static let nonce = ByteSlice([UInt8](repeating: 7, count: 32))

@@ -10,7 +10,7 @@ import Testing
 
 extension Simulations {
     /// Whole transports over a network that cuts, breaks and delays.
-    @Suite struct `Nodes over a simulated network` {
+    struct `Nodes over a simulated network` {
         /// The numbers of the frames of a stream, in the order they arrived.
         private static func numbers(
             _ node: Wire.Node,
@@ -57,7 +57,7 @@ extension Simulations {
         private static func deliver(over wire: Wire) -> Int64 {
             let nodes = [wire.boot(1), wire.boot(2), wire.boot(3)]
             // Connections first: what waits for a first attempt that fails is dropped.
-            #expect(
+            expectTrue(
                 wire.run {
                     nodes.allSatisfy {
                         $0.count("raft_transport_connections{direction=\"outgoing\"}") == 8
@@ -78,7 +78,7 @@ extension Simulations {
                 }
                 if generator.chance(1, in: 4) { wire.run(milliseconds: 1) }
             }
-            #expect(wire.run { nodes.allSatisfy { $0.recorder.seen.frames.count == 1_600 } })
+            expectTrue(wire.run { nodes.allSatisfy { $0.recorder.seen.frames.count == 1_600 } })
             for node in nodes {
                 for peer in nodes where peer !== node {
                     for stream in PeerFrame.Stream.allCases {
@@ -114,7 +114,7 @@ extension Simulations {
                 case 3: wire.simulation.network.reset("node-1", "node-2")
                 case 4:
                     for stream in PeerFrame.Stream.allCases {
-                        #expect(
+                        expectTrue(
                             isRising(numbers(two, from: 1, on: stream)),
                             "seed \(seed), \(stream)"
                         )
@@ -140,7 +140,7 @@ extension Simulations {
                 }
             }
             for stream in PeerFrame.Stream.allCases {
-                #expect(isRising(numbers(two, from: 1, on: stream)), "seed \(seed), \(stream)")
+                expectTrue(isRising(numbers(two, from: 1, on: stream)), "seed \(seed), \(stream)")
             }
             return (wire, numbers(two, from: 1))
         }
@@ -161,14 +161,14 @@ extension Simulations {
             let wire = Wire(seed: 2)
             let (one, two) = wire.bootPair()
             one.transport.send(Numbered.frame(1), to: two.id)
-            #expect(wire.run { two.recorder.seen.frames.count == 1 })
+            expectTrue(wire.run { two.recorder.seen.frames.count == 1 })
             wire.simulation.network.partition("node-1", "node-2")
             one.recorder.forget()
             let before = wire.simulation.clock.now
             one.transport.send(Numbered.frame(2), to: two.id)
-            #expect(wire.run(20) { one.recorder.seen.unreachable.contains(two.id) })
+            expectTrue(wire.run(20) { one.recorder.seen.unreachable.contains(two.id) })
             let waited = wire.simulation.clock.now - before
-            #expect(waited >= .seconds(4) && waited < .milliseconds(7_100), "\(waited)")
+            expectTrue(waited >= .seconds(4) && waited < .milliseconds(7_100), "\(waited)")
             wire.run(milliseconds: 30_000)
             wire.simulation.network.heal("node-1", "node-2")
             let healed = wire.simulation.clock.now
@@ -188,7 +188,7 @@ extension Simulations {
             let (one, _) = wire.bootPair { $0.maxQueuedFrames = 100 }
             for number in 0..<500 { one.transport.send(Numbered.frame(number), to: ReplicaID(2)) }
             expectEqual(one.count("raft_transport_frames_dropped_total{stream=\"messages\"}"), 400)
-            #expect(wire.run { one.recorder.seen.unreachable.contains(ReplicaID(2)) })
+            expectTrue(wire.run { one.recorder.seen.unreachable.contains(ReplicaID(2)) })
         }
 
         @Test func `an overflow is reported by itself, once until the report is made`() {
@@ -197,10 +197,10 @@ extension Simulations {
             let frame = Numbered.messages(1, bytes: 50_000)
             for round in 1...3 {
                 for _ in 0..<100 { one.transport.send(frame, to: two.id) }
-                #expect(wire.run { one.recorder.seen.unreachable.count == round })
+                expectTrue(wire.run { one.recorder.seen.unreachable.count == round })
                 let sent = "raft_transport_frames_sent_total{stream=\"messages\"}"
                 let before = one.count(sent)
-                #expect(wire.run { one.count(sent) > before })
+                expectTrue(wire.run { one.count(sent) > before })
                 wire.run(milliseconds: 500)
                 expectEqual(one.recorder.seen.unreachable.count, round)
             }
@@ -211,7 +211,7 @@ extension Simulations {
             let (one, two) = wire.bootPair { $0.maxFrameBytes = 10_000 }
             one.transport.send(Numbered.messages(1, bytes: 20_000), to: two.id)
             one.transport.send(Numbered.messages(2, bytes: 9_000), to: two.id)
-            #expect(wire.run { two.recorder.seen.frames.count == 1 })
+            expectTrue(wire.run { two.recorder.seen.frames.count == 1 })
             expectEqual(Self.numbers(two, from: 1), [2])
             expectEqual(one.count("raft_transport_oversized_frames_sent_total"), 1)
             #expect(one.recorder.seen.unreachable.contains(two.id))
@@ -223,7 +223,7 @@ extension Simulations {
             let held = Held()
             loop.execute { held.listen(on: loop) }
             let one = wire.boot(1, peers: [ReplicaID(2): held.address])
-            #expect(
+            expectTrue(
                 wire.run { one.count("raft_transport_connections{direction=\"outgoing\"}") == 4 }
             )
             let before = wire.simulation.clock.now
@@ -233,9 +233,9 @@ extension Simulations {
                     to: ReplicaID(2)
                 )
             }
-            #expect(wire.run(20) { one.stalls() >= 1 })
+            expectTrue(wire.run(20) { one.stalls() >= 1 })
             let waited = wire.simulation.clock.now - before
-            #expect(waited > .seconds(5) && waited < .milliseconds(7_100), "\(waited)")
+            expectTrue(waited > .seconds(5) && waited < .milliseconds(7_100), "\(waited)")
             #expect(one.recorder.seen.unreachable.contains(ReplicaID(2)))
         }
 
@@ -270,10 +270,10 @@ extension Simulations {
             }
             let before = wire.simulation.clock.now
             one.transport.send(Numbered.frame(1, on: .liveness), to: two.id)
-            #expect(wire.run { !Self.numbers(two, from: 1, on: .liveness).isEmpty })
+            expectTrue(wire.run { !Self.numbers(two, from: 1, on: .liveness).isEmpty })
             #expect(wire.simulation.clock.now - before < .milliseconds(100))
             #expect(Self.numbers(two, from: 1, on: .snapshots).count < 50)
-            #expect(wire.run(60) { Self.numbers(two, from: 1, on: .snapshots).count == 50 })
+            expectTrue(wire.run(60) { Self.numbers(two, from: 1, on: .snapshots).count == 50 })
         }
 
         @Test func `a large response under way delays neither a message nor a heartbeat`() {
@@ -289,12 +289,12 @@ extension Simulations {
             for stream in others {
                 one.transport.send(Numbered.frame(1, on: stream), to: two.id)
             }
-            #expect(
+            expectTrue(
                 wire.run { others.allSatisfy { Self.numbers(two, from: 1, on: $0) == [1] } }
             )
             #expect(wire.simulation.clock.now - before < .milliseconds(100))
             #expect(Self.numbers(two, from: 1, on: .calls).count < 7)
-            #expect(wire.run(60) { Self.numbers(two, from: 1, on: .calls).count == 7 })
+            expectTrue(wire.run(60) { Self.numbers(two, from: 1, on: .calls).count == 7 })
         }
 
         @Test func `a peer that comes back is dialed when it calls, not when a wait is over`() {
@@ -303,12 +303,12 @@ extension Simulations {
             wire.run(milliseconds: 100_000)
             let before = wire.simulation.clock.now
             let two = wire.boot(2)
-            #expect(
+            expectTrue(
                 wire.run { one.count("raft_transport_connections{direction=\"outgoing\"}") == 4 }
             )
             #expect(wire.simulation.clock.now - before < .seconds(1))
             one.transport.send(Numbered.frame(1), to: two.id)
-            #expect(wire.run { two.recorder.seen.frames.count == 1 })
+            expectTrue(wire.run { two.recorder.seen.frames.count == 1 })
         }
     }
 }

@@ -3,6 +3,7 @@ import Raft
 import RaftRuntime
 import RaftTransport
 import Synchronization
+import TestSupport
 import Testing
 
 /// Stamps are numbered in the order in which either node makes them.
@@ -22,13 +23,13 @@ private final class NumberingVerifier: PeerVerifier {
 }
 
 extension Simulations {
-    @Suite struct `The stamps of a handshake` {
+    struct `The stamps of a handshake` {
         @Test func `each side verifies with an own stamp that is older than the peer's`() {
             let (wire, verifier) = (Wire(seed: 1), NumberingVerifier())
             for node in 1...2 as ClosedRange<UInt64> { wire.boot(node) { $0.verifier = verifier } }
             // Both ends of each stream, in both directions.
             let count = 4 * PeerFrame.Stream.allCases.count
-            #expect(wire.run { verifier.wereOrdered.withLock { $0.count } >= count })
+            expectTrue(wire.run { verifier.wereOrdered.withLock { $0.count } >= count })
             let wereOrdered = verifier.wereOrdered.withLock { $0 }
             #expect(!wereOrdered.contains(false))
         }

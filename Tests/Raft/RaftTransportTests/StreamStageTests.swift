@@ -9,15 +9,15 @@ import Testing
 
 extension Simulations {
     /// What TLS will be: a stage that changes every byte.
-    @Suite struct `A stage between socket and frames` {
+    struct `A stage between socket and frames` {
         @Test func `both sides speak through it, and nobody gets past it`() throws {
             let wire = Wire(seed: 1)
             let one = wire.boot(1) { $0.stage = Masking() }
             let two = wire.boot(2) { $0.stage = Masking() }
             let line = "raft_transport_connections{direction=\"outgoing\"}"
-            #expect(wire.run { one.count(line) == 4 && two.count(line) == 4 })
+            expectTrue(wire.run { one.count(line) == 4 && two.count(line) == 4 })
             for number in 0..<100 { one.transport.send(Numbered.frame(number), to: two.id) }
-            #expect(wire.run { two.recorder.seen.frames.count == 100 })
+            expectTrue(wire.run { two.recorder.seen.frames.count == 100 })
             expectEqual(
                 two.recorder.seen.frames(from: one.id),
                 (0..<100).map { Numbered.frame($0) }

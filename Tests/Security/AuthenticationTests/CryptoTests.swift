@@ -6,7 +6,7 @@ import Simulator
 import TestSupport
 import Testing
 
-@Suite struct CryptoTests {
+struct CryptoTests {
     // RFC 4648, section 10.
     @Test(arguments: [("", ""), ("f", "Zg=="), ("fo", "Zm8="), ("foobar", "Zm9vYmFy")])
     func `base64 has the RFC's examples`(_ plain: String, _ encoded: String) {
@@ -22,12 +22,14 @@ import Testing
     // CVE-2021-38153; the constant time itself is OpenSSL's.
     @Test func `the comparison of secrets sees every byte and the length`() {
         let secret = [UInt8](1...64)
-        #expect(ConstantTime.equal(secret, secret))
-        #expect(!ConstantTime.equal(secret, secret.dropLast()) && !ConstantTime.equal([], secret))
+        expectTrue(ConstantTime.equal(secret, secret))
+        expectTrue(
+            !ConstantTime.equal(secret, secret.dropLast()) && !ConstantTime.equal([], secret)
+        )
         for index in secret.indices {
             var other = secret
             other[index] ^= 0x80
-            #expect(!ConstantTime.equal(secret, other))
+            expectTrue(!ConstantTime.equal(secret, other))
         }
     }
 
@@ -40,7 +42,7 @@ import Testing
         }
         expectEqual(draws(seed: 1), draws(seed: 1))
         expectEqual(Set(draws(seed: 1) + draws(seed: 2)).count, 100)
-        #expect(draws(seed: 1).allSatisfy { $0.count == 40 })
+        expectTrue(draws(seed: 1).allSatisfy { $0.count == 40 })
     }
 
     @Test func `digests are those of the standard`() {

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Authentication
 
-@Suite struct OAuthBearerTests {
+struct OAuthBearerTests {
     private struct Tokens: TokenValidator {
         func validate(_ token: [UInt8]) async -> TokenVerdict {
             switch text(token) {
@@ -66,6 +66,6 @@ import Testing
     ])
     func `a malformed message fails without being quoted`(_ message: String) async throws {
         let failure = try unwrap(await respond(to: message).failure)
-        #expect(failure.reason.hasPrefix("malformed") && !"\(failure)".contains("secret"))
+        expectTrue(failure.reason.hasPrefix("malformed") && !"\(failure)".contains("secret"))
     }
 }

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Authentication
 
-@Suite struct PlainTests {
+struct PlainTests {
     private final class InlineWorker: Worker, @unchecked Sendable {
         // Unchecked: the superclass is.
         override func execute(_ body: @escaping @Sendable () -> Void) { body() }
@@ -69,7 +69,7 @@ import Testing
     @Test(arguments: ["", "pencil", "user\0pencil", "\0\0pencil", "\0user\0", "\0user\0pencil\0"])
     func `a malformed message fails without being quoted`(_ message: String) async throws {
         let failure = try unwrap(await respond(to: message).failure)
-        #expect(failure.reason.hasPrefix("malformed") && !"\(failure)".contains("pencil"))
+        expectTrue(failure.reason.hasPrefix("malformed") && !"\(failure)".contains("pencil"))
     }
 
     @Test func `a password with NUL appended is another password`() async {
@@ -109,7 +109,7 @@ import Testing
             of: Array(repeating: "a guess", count: 900) + Array(repeating: "a client", count: 100)
         )
         expectEqual(served.count, 1_000)
-        #expect(served.prefix(100).contains("a client"))
+        expectTrue(served.prefix(100).contains("a client"))
     }
 
     @Test func `a client that has left costs no hash`() async {

@@ -8,7 +8,7 @@ import Testing
 
 @testable import Authentication
 
-@Suite struct ScramTests {
+struct ScramTests {
     private static let clientNonce = "rOprNGfwEbeRWgbNEkqO"
     private static let serverNonce = "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0"
     private static let nonce = clientNonce + serverNonce
@@ -92,8 +92,8 @@ import Testing
             server.respond(to: final.message),
             .authenticated(user: "user", message: last, expiresAt: nil)
         )
-        #expect(final.accepts(serverFinal: last))
-        #expect(!final.accepts(serverFinal: bytes("v=\(proof)")))
+        expectTrue(final.accepts(serverFinal: last))
+        expectTrue(!final.accepts(serverFinal: bytes("v=\(proof)")))
         #expect(server.respond(to: final.message).failure != nil, "an exchange ends once")
     }
 
@@ -218,7 +218,7 @@ import Testing
         let users = FixedUsers([("a,b=2C", "p", .sha256), (composed, "p", .sha256)])
         try expectEqual(logIn("a,b=2C", "p", users: users).user, "a,b=2C")
         try expectEqual(logIn(composed, "p", users: users).user, composed)
-        #expect(try logIn(decomposed, "p", users: users).failure != nil)
+        expectTrue(try logIn(decomposed, "p", users: users).failure != nil)
     }
 
     @Test func `an unknown user fails at the same step, with the same message`() throws {
@@ -236,11 +236,11 @@ import Testing
         let decoy = try challenge(for: "nobody", users)
         expectEqual(decoy.iterations, 8_192)
         expectEqual(decoy.salt.count, javaSalt.count)
-        #expect(decoy.salt.allSatisfy { $0.isASCIILetter || $0.isASCIIDigit })
+        expectTrue(decoy.salt.allSatisfy { $0.isASCIILetter || $0.isASCIIDigit })
         try expectEqual(challenge(for: "nobody", users).salt, decoy.salt)
-        #expect(try challenge(for: "somebody", users).salt != decoy.salt)
+        expectTrue(try challenge(for: "somebody", users).salt != decoy.salt)
         users.decoyKey = bytes("another cluster")
-        #expect(try challenge(for: "nobody", users).salt != decoy.salt)
+        expectTrue(try challenge(for: "nobody", users).salt != decoy.salt)
         try expectEqual(challenge(for: "nobody", FixedUsers([])).salt.count, Scram.saltBytes)
     }
 

@@ -52,7 +52,7 @@ private final class Provider: HTTPClient, @unchecked Sendable {
     }
 }
 
-@Suite struct KeyRefreshTests {
+struct KeyRefreshTests {
     private let old = SigningKey.p256.published(#""kid":"old""#)
     private let new = SigningKey.otherP256.published(#""kid":"new""#)
 

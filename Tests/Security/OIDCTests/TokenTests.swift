@@ -6,7 +6,7 @@ import Testing
 
 @testable import OIDC
 
-@Suite struct TokenTests {
+struct TokenTests {
     /// Why a token is refused at second 1,000; `nil` if it is not.
     private func error(of token: [UInt8], by keys: [UInt8]) throws -> TokenError? {
         let set = try KeySet(keys)
@@ -102,11 +102,11 @@ import Testing
             var changed = token
             changed[index] =
                 token[index] == UInt8(ascii: "A") ? UInt8(ascii: "B") : UInt8(ascii: "A")
-            #expect(try error(of: changed, by: keys) != nil, "byte \(index)")
-            #expect(try error(of: Array(token[..<index]), by: keys) != nil, "\(index) bytes")
+            expectTrue(try error(of: changed, by: keys) != nil, "byte \(index)")
+            expectTrue(try error(of: Array(token[..<index]), by: keys) != nil, "\(index) bytes")
         }
         for tail in ["=", "A", "AAAA", ".", ".A.A"] {
-            #expect(try error(of: token + tail.utf8, by: keys) != nil, "\(tail)")
+            expectTrue(try error(of: token + tail.utf8, by: keys) != nil, "\(tail)")
         }
     }
 
@@ -155,8 +155,8 @@ import Testing
 
     @Test func `a session ends with the token, or with the skew if only that admits it`() throws {
         let parsed = try unwrap(JSONReader.joseObject(Array(claims(["exp": "1000"]).utf8)))
-        #expect(try rules.check(parsed, now: 999_999) == ("alice", 1_000_000))
-        #expect(try rules.check(parsed, now: 1_000_000) == ("alice", 1_030_000))
+        expectTrue(try rules.check(parsed, now: 999_999) == ("alice", 1_000_000))
+        expectTrue(try rules.check(parsed, now: 1_000_000) == ("alice", 1_030_000))
     }
 
     @Test func `a token without a key id is tried with the keys of its type`() throws {

@@ -124,7 +124,7 @@ import Testing
                 Issue.record("let in")
                 return
             }
-            #expect(reason.contains("purpose"))
+            expectTrue(reason.contains("purpose"))
         }
     }
 }

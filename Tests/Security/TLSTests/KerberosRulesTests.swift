@@ -3,7 +3,7 @@ import TestSupport
 import Testing
 
 /// The rules and names of the first three tests are those of Kafka's `KerberosNameTest`.
-@Suite struct `Kerberos mapping rules` {
+struct `Kerberos mapping rules` {
     private func user(_ principal: String, _ rules: String) throws -> String? {
         let rules = try KerberosRules(rules)
         return try? rules.user(of: principal, defaultRealm: "REALM.COM")

@@ -116,7 +116,7 @@ import Testing
             try await writer.value
             withExtendedLifetime(buffer) {}
             let isSame = Data(received) == Data(sent)
-            #expect(isSame)
+            expectTrue(isSame)
         }
     }
 }

@@ -60,7 +60,7 @@ import Testing
         var files = try middle.issue("node")
         let trustingMiddle = try Machine.stage(files, checking: Self.atLoopback)
         files.authority = authority.path("ca.pem")
-        #expect(try warnings(files).contains("unable to get local issuer certificate"))
+        expectTrue(try warnings(files).contains("unable to get local issuer certificate"))
         try middle.appendOwnCertificate(to: files)
         let trustingRoot = try Machine.stage(files, checking: Self.atLoopback)
         let sibling = try Machine.stage(try authority.issue("sibling"))
@@ -74,7 +74,7 @@ import Testing
             // Trusting an intermediate is not trusting its root.
             let pair = try await Pair.connect(sibling, trustingMiddle)
             defer { pair.close() }
-            #expect("\(await pair.refusal as Any)".contains("not trusted"))
+            expectTrue("\(await pair.refusal as Any)".contains("not trusted"))
         }
         withExtendedLifetime(middle) {}
     }
@@ -82,10 +82,12 @@ import Testing
     // The case tls_authorities.
     @Test func `a node refuses one that no other node would accept`() throws {
         expectEqual(refusal(try authority.issue("good")), "none")
-        #expect(refusal(try authority.issue("a", usage: "serverAuth")).contains("a TLS client"))
-        #expect(refusal(try authority.issue("b", usage: "clientAuth")).contains("a TLS server"))
-        #expect(refusal(try authority.issue("c", expired: true)).contains("has expired, at 20"))
-        #expect(refusal(try authority.issue("d", for: "")).contains("no subject alternative name"))
+        expectTrue(refusal(try authority.issue("a", usage: "serverAuth")).contains("a TLS client"))
+        expectTrue(refusal(try authority.issue("b", usage: "clientAuth")).contains("a TLS server"))
+        expectTrue(refusal(try authority.issue("c", expired: true)).contains("has expired, at 20"))
+        expectTrue(
+            refusal(try authority.issue("d", for: "")).contains("no subject alternative name")
+        )
     }
 
     @Test func `nodes that trust only each other's authorities connect, with a warning`()
@@ -94,7 +96,7 @@ import Testing
         let other = try CertificateAuthority()
         var (first, second) = (try authority.issue("one"), try other.issue("two"))
         (first.authority, second.authority) = (second.authority, first.authority)
-        #expect(try warnings(first).contains("fails verification against \(first.authority)"))
+        expectTrue(try warnings(first).contains("fails verification against \(first.authority)"))
         let one = try Machine.stage(first, checking: Self.atLoopback)
         let two = try Machine.stage(second, checking: Self.atLoopback)
         try await Machine.on {
@@ -110,8 +112,8 @@ import Testing
     {
         let files = try authority.issue("node", for: "DNS:one.example")
         let reason = "it is for one.example, but this node is known as 127.0.0.1"
-        #expect(try warnings(files).contains(reason))
-        #expect(
+        expectTrue(try warnings(files).contains(reason))
+        expectTrue(
             try warnings(files, .chainAndBoundHost("127.0.0.1", peers: ["::1"])).contains(reason)
         )
         try expectEqual(
@@ -129,17 +131,17 @@ import Testing
 
     @Test func `one that is valid within an hour starts a node, and replaces no other`() throws {
         let files = try authority.issue("node")
-        #expect(try warnings(files, behind: 3_600).hasPrefix("it is not valid before"))
-        #expect(refusal { try warnings(files, behind: 3_601) }.contains("not valid before"))
+        expectTrue(try warnings(files, behind: 3_600).hasPrefix("it is not valid before"))
+        expectTrue(refusal { try warnings(files, behind: 3_601) }.contains("not valid before"))
         let replacing = refusal { try warnings(files, behind: 1, isReplacement: true) }
-        #expect(replacing.contains("not valid before"))
+        expectTrue(replacing.contains("not valid before"))
     }
 
     @Test func `a node without peers starts with any, and is warned`() throws {
         let files = try authority.issue("node", expired: true, usage: "serverAuth")
         expectEqual(refusal(files, .withoutPeers), "none")
         let text = try warnings(files, .withoutPeers)
-        #expect(text.contains("has expired") && text.contains("a TLS client"))
+        expectTrue(text.contains("has expired") && text.contains("a TLS client"))
     }
 
     @Test func `a listener refuses one that no client would accept`() throws {
@@ -147,12 +149,12 @@ import Testing
             self.refusal { try Machine.listener(files) }
         }
         expectEqual(refusal(try authority.issue("good", for: "", usage: "serverAuth")), "none")
-        #expect(refusal(try authority.issue("a", usage: "clientAuth")).contains("a TLS server"))
-        #expect(refusal(try authority.issue("b", expired: true)).contains("has expired"))
+        expectTrue(refusal(try authority.issue("a", usage: "clientAuth")).contains("a TLS server"))
+        expectTrue(refusal(try authority.issue("b", expired: true)).contains("has expired"))
         let middle = try CertificateAuthority(under: authority)
         let gap = try middle.issue("c")
         try authority.appendOwnCertificate(to: gap)
-        #expect(refusal(gap).contains("none of the certificates after the first has issued it"))
+        expectTrue(refusal(gap).contains("none of the certificates after the first has issued it"))
         try middle.appendOwnCertificate(to: gap)
         expectEqual(refusal(gap), "none")
         withExtendedLifetime(middle) {}
@@ -180,7 +182,7 @@ import Testing
             }
         }
         expectEqual(refusal("hunter2"), "none")
-        #expect(refusal(nil).contains("its key is encrypted"))
+        expectTrue(refusal(nil).contains("its key is encrypted"))
         expectEqual(
             refusal("hunter3"),
             "\(encrypted) cannot be used for TLS: ssl.key.password does not decrypt it"

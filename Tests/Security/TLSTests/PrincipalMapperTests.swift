@@ -3,7 +3,7 @@ import TestSupport
 import Testing
 
 /// The expected names are those that Kafka's mapper and Java's `replaceAll` give.
-@Suite struct `Principal mapping rules` {
+struct `Principal mapping rules` {
     @Test(arguments: [
         ("CN=Ada,OU=Services,O=Org,C=US", "ada"), ("CN=Ada,OU=Lab,O=Org", "ADA@LAB"),
         (#"CN=Byron\, Ada,DC=org"#, #"Byron\, Ada"#), ("OU=Lab,O=Org", "OU=Lab,O=Org"),

@@ -113,9 +113,9 @@ import Testing
             }
         }
         expectEqual(failure { _ in }, "none")
-        #expect(failure { $0.key = other.key }.contains("key values mismatch"))
-        #expect(failure { $0.certificate += ".gone" }.contains("no such file"))
-        #expect(failure { $0.certificate = files.key }.contains("no certificate in it"))
-        #expect(failure { $0.authority = files.key }.contains("no certificate in it"))
+        expectTrue(failure { $0.key = other.key }.contains("key values mismatch"))
+        expectTrue(failure { $0.certificate += ".gone" }.contains("no such file"))
+        expectTrue(failure { $0.certificate = files.key }.contains("no certificate in it"))
+        expectTrue(failure { $0.authority = files.key }.contains("no certificate in it"))
     }
 }

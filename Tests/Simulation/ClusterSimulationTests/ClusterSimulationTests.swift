@@ -95,7 +95,7 @@ import Testing
             )
             return !ClusterRun.play(plan).violations.isEmpty
         }
-        #expect(isFound)
+        expectTrue(isFound)
     }
 
     @Test func `the command of a plan plays the same plan`() {

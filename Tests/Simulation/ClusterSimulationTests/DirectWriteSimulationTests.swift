@@ -34,7 +34,7 @@ extension ClusterSimulationTests {
             }
             world.pass(.milliseconds(200))
         }
-        #expect(outcome.marks.contains { $0.mark == .directWritten && $0.count > 0 })
+        expectTrue(outcome.marks.contains { $0.mark == .directWritten && $0.count > 0 })
     }
 
     @Test func `seeds draw both ways of writing, also within one cluster`() {

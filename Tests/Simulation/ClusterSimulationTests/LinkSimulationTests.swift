@@ -37,7 +37,7 @@ extension ClusterSimulationTests {
             let other = LinkOperator(on: target, from: source)
             target.start { await other.promote(isForced: true) }
         }
-        #expect(outcome.violations.contains { $0.contains("is a mirror, and took a write") })
+        expectTrue(outcome.violations.contains { $0.contains("is a mirror, and took a write") })
     }
 
     @Test func `a change of the source during a promotion is found`() {
@@ -56,7 +56,7 @@ extension ClusterSimulationTests {
                 while !(await admin.configure(.topic, "t0", [("flush.ms", "1234")])) {}
             }
         }
-        #expect(outcome.violations.contains { $0.contains("has changed the source") })
+        expectTrue(outcome.violations.contains { $0.contains("has changed the source") })
     }
 
     @Test func `a topic may fail only if its source can have outrun the link`() throws {
@@ -66,10 +66,10 @@ extension ClusterSimulationTests {
             return CutOverAudit(plan: plan, source: .init(), target: .init(), topics: [])
                 .check(failures: [topic: reason]).isEmpty
         }
-        #expect(try isAccepted("t1", "the source has compacted records", mayOutrun: true))
-        #expect(try !isAccepted("t1", "the source has compacted records", mayOutrun: false))
-        #expect(try !isAccepted("t0", "the source has compacted records", mayOutrun: true))
-        #expect(try !isAccepted("t0", "the source has deleted offsets", mayOutrun: true))
-        #expect(try !isAccepted("t1", "the source's log was truncated", mayOutrun: true))
+        expectTrue(try isAccepted("t1", "the source has compacted records", mayOutrun: true))
+        expectTrue(try !isAccepted("t1", "the source has compacted records", mayOutrun: false))
+        expectTrue(try !isAccepted("t0", "the source has compacted records", mayOutrun: true))
+        expectTrue(try !isAccepted("t0", "the source has deleted offsets", mayOutrun: true))
+        expectTrue(try !isAccepted("t1", "the source's log was truncated", mayOutrun: true))
     }
 }

@@ -11,6 +11,6 @@ extension ClusterSimulationTests {
         let plan = ClusterPlan(seed: 13, seconds: 6, faults: faults)
         let outcome = ClusterRun.play(plan)
         expectEqual(outcome.violations, [], "\(plan.command)")
-        #expect(outcome.faultCounts.contains { $0.name == "membership" } && outcome.produced > 0)
+        expectTrue(outcome.faultCounts.contains { $0.name == "membership" } && outcome.produced > 0)
     }
 }

@@ -23,7 +23,7 @@ extension ClusterSimulationTests {
         )
         let outcome = ClusterRun.play(plan)
         expectEqual(outcome.violations, [], "\(plan.command)")
-        #expect(outcome.faultCounts.contains { $0 == ("restores", 1) })
+        expectTrue(outcome.faultCounts.contains { $0 == ("restores", 1) })
     }
 
     @Test func `a wrong bucket, a copy and a rehearsal leave a cluster its records and backups`() {
@@ -35,8 +35,8 @@ extension ClusterSimulationTests {
         plan.nodes = 1
         let outcome = ClusterRun.play(plan)
         expectEqual(outcome.violations, [], "\(plan.command)")
-        #expect(outcome.faultCounts.contains { $0 == ("cloned-clusters", 1) })
-        #expect(outcome.faultCounts.contains { $0 == ("rehearsals", 1) })
+        expectTrue(outcome.faultCounts.contains { $0 == ("cloned-clusters", 1) })
+        expectTrue(outcome.faultCounts.contains { $0 == ("rehearsals", 1) })
     }
 
     @Test func `the store's faults come with a store, and leave the seed's other faults alone`() {
@@ -48,7 +48,7 @@ extension ClusterSimulationTests {
                 return ClusterWorld(plan, narrate: nil)
             }
             if worlds[0].bucket != nil { withStore += 1 }
-            #expect(worlds[1].bucket != nil && worlds[2].bucket == nil)
+            expectTrue(worlds[1].bucket != nil && worlds[2].bucket == nil)
             expectEqual(worlds[1].faults.subtracting(.ofStore), worlds[2].faults)
             expectNil(ClusterWorld(ClusterPlan(seed: seed, faults: .kills), narrate: nil).bucket)
         }

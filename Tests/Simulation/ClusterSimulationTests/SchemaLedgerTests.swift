@@ -4,7 +4,7 @@ import Testing
 @testable import ClusterSimulation
 
 /// Each test goes on from two versions of a subject, acknowledged at the times 1 and 3.
-@Suite struct SchemaLedgerTests {
+struct SchemaLedgerTests {
     private let first = Self.entry(version: 1, id: 1, "a")
     private let second = Self.entry(version: 2, id: 2, "b")
     private var ledger = SchemaLedger()

@@ -102,7 +102,7 @@ extension ClusterSimulationTests {
             }
             // With its bounds, the node would know what it has lost, and be refilled.
             node.disk.lose("/data/wal/bounds.new")
-            #expect(!node.logHasMetadata)
+            expectTrue(!node.logHasMetadata)
             var isRefused = false
             node.onLogGone = { isRefused = true }
             node.start()

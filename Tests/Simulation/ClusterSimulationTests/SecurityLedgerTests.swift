@@ -6,7 +6,7 @@ import Testing
 @testable import ClusterSimulation
 
 /// What the simulation accepts of a node's ACLs, and what it does not.
-@Suite struct SecurityLedgerTests {
+struct SecurityLedgerTests {
     private let allow = AclBinding(.allow, Principal(user: "alice"), .all, on: .topic, "*")
     private let deny = AclBinding(.deny, Principal(user: "alice"), .write, on: .topic, "t0")
     private var ledger = SecurityLedger()

@@ -22,7 +22,9 @@ extension ClusterSimulationTests {
     @Test func `a share of the seeds is secured, unless the faults are given`() {
         let seeds = 1...100 as ClosedRange<UInt64>
         #expect((10..<40).contains(seeds.count { SecurityPlan.isSecured(ClusterPlan(seed: $0)) }))
-        #expect(!seeds.contains { SecurityPlan.isSecured(ClusterPlan(seed: $0, faults: .kills)) })
+        expectTrue(
+            !seeds.contains { SecurityPlan.isSecured(ClusterPlan(seed: $0, faults: .kills)) }
+        )
         var plan = ClusterPlan(seed: 9)
         plan.isSecured = true
         expectEqual(plan.command, "chronik-sim cluster --seed 9 --security yes")

@@ -82,7 +82,7 @@ extension ClusterSimulationTests {
         let given = seeds.map { ClusterPlan(seed: $0, faults: .kills).withDrawnWorkloads }
         for workload in [\ClusterPlan.hasShareGroups, \.hasRegistry, \.hasStreamsGroup] {
             #expect((20..<50).contains(drawn.count { $0[keyPath: workload] == true }))
-            #expect(given.allSatisfy { $0[keyPath: workload] == false })
+            expectTrue(given.allSatisfy { $0[keyPath: workload] == false })
         }
         var plan = ClusterPlan(seed: 9)
         plan.hasShareGroups = true

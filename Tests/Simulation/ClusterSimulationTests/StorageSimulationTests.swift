@@ -30,7 +30,7 @@ extension ClusterSimulationTests {
             world.pass(.seconds(3))
         }
         for mark in [CoverageMark.cleaningFinished, .tombstoneDropped] {
-            #expect(outcome.marks.contains { $0.mark == mark && $0.count > 0 })
+            expectTrue(outcome.marks.contains { $0.mark == mark && $0.count > 0 })
         }
     }
 
@@ -69,7 +69,7 @@ extension ClusterSimulationTests {
                 node.disk.lose(path)
             }
             world.noteDamage(on: node)
-            #expect(FileCheck.damage(on: node, in: world).contains { $0.hasPrefix(directory) })
+            expectTrue(FileCheck.damage(on: node, in: world).contains { $0.hasPrefix(directory) })
         }
     }
 
@@ -88,7 +88,7 @@ extension ClusterSimulationTests {
             // A stop flushes every partition.
             node.stop()
             world.expect("the node is down") { node.state == .down }
-            #expect(!node.disk.isOn)
+            expectTrue(!node.disk.isOn)
         }
     }
 }

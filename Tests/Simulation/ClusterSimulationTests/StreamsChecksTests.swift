@@ -8,7 +8,7 @@ import Testing
 @testable import ClusterSimulation
 
 /// The members of a streams group get made-up responses; no node runs.
-@Suite struct StreamsChecksTests {
+struct StreamsChecksTests {
     private let world = ClusterWorld(ClusterPlan(seed: 1, faults: []), narrate: nil)
     private let group: GroupWorkload
     private var sessions: [HeartbeatSession<StreamsHeartbeats>]

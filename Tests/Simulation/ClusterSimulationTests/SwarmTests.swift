@@ -5,7 +5,7 @@ import Testing
 
 @testable import ClusterSimulation
 
-@Suite struct SwarmTests {
+struct SwarmTests {
     private let day = SwarmPlan.day
 
     /// Records of one key, at the offsets of their ids.

@@ -18,7 +18,7 @@ extension ClusterSimulationTests {
     }
 }
 
-@Suite struct UndoLedgerTests {
+struct UndoLedgerTests {
     private var ledger: UndoLedger {
         var ledger = UndoLedger(id: .zero, partitions: 2)
         ledger.acknowledge(["a", "b"], in: 0, at: 0)

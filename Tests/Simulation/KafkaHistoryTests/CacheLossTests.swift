@@ -5,7 +5,7 @@ import Testing
 
 @testable import KafkaHistory
 
-@Suite struct CacheLossTests {
+struct CacheLossTests {
     private static let skipped: Range<Int64> = 4..<100
 
     /// The last three records were read, and then lost.

@@ -1,10 +1,11 @@
 import KafkaProtocol
+import TestSupport
 import Testing
 
 @testable import KafkaHistory
 
 /// Committed offsets, which are registers.
-@Suite struct CommitTests {
+struct CommitTests {
     private struct Group {
         var events: [HistoryEvent] = []
 
@@ -38,9 +39,9 @@ import Testing
         group.commit(.invoke, 5)
         group.commit(.ok, 5)
         group.reads(5)
-        #expect(group.isRight)
+        expectTrue(group.isRight)
         group.reads(4)
-        #expect(!group.isRight)
+        expectTrue(!group.isRight)
     }
 
     @Test func `a commit that was acknowledged is not forgotten`() {
@@ -48,7 +49,7 @@ import Testing
         group.commit(.invoke, 5)
         group.commit(.ok, 5)
         group.reads(-1)
-        #expect(!group.isRight)
+        expectTrue(!group.isRight)
     }
 
     @Test func `a commit without a response may show or not`() {
@@ -58,7 +59,7 @@ import Testing
             group.commit(.invoke, 8)
             group.commit(.unknown, 8)
             group.reads(offset)
-            #expect(group.isRight)
+            expectTrue(group.isRight)
         }
     }
 
@@ -68,7 +69,7 @@ import Testing
         group.commit(.invoke, 8)
         group.commit(.fail, 8)
         group.reads(8)
-        #expect(!group.isRight)
+        expectTrue(!group.isRight)
     }
 
     @Test func `a read beside a commit may give either`() {
@@ -79,7 +80,7 @@ import Testing
             group.commit(.invoke, 8)
             group.commit(.ok, 8)
             group.reads(offset, by: "m2")
-            #expect(group.isRight)
+            expectTrue(group.isRight)
         }
     }
 
@@ -89,6 +90,6 @@ import Testing
         group.commit(.ok, 8)
         group.asks("m2")
         group.reads(5, by: "m2")
-        #expect(!group.isRight)
+        expectTrue(!group.isRight)
     }
 }

@@ -6,7 +6,7 @@ import Testing
 @testable import KafkaHistory
 
 /// Each rule of compacted topics passes what compaction may do, and fails on what it may not.
-@Suite struct CompactionTests {
+struct CompactionTests {
     private var late: CompactedStory {
         var story = CompactedStory()
         story.milliseconds = 1_000

@@ -4,7 +4,7 @@ import Testing
 
 @testable import KafkaHistory
 
-@Suite struct CutOverCheckerTests {
+struct CutOverCheckerTests {
     private typealias Value = CarriedState.Value
 
     private static func state(_ value: Value?) -> CarriedState {

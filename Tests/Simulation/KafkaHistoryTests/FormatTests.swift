@@ -6,7 +6,7 @@ import Testing
 @testable import KafkaHistory
 
 /// Histories as lines of JSON.
-@Suite struct FormatTests {
+struct FormatTests {
     @Test func `what is written is read`() throws {
         let place = TopicPartition(topic: "orders \"1\"", partition: 2)
         let all: [HistoryEvent.What] = [
@@ -63,7 +63,7 @@ import Testing
 
     @Test func `what is not known is passed over`() throws {
         let text = #"{"time":1.5e3,"op":"weather","sky":[true,null,{"a":-1}]}"# + "\n"
-        #expect(try HistoryReading.events(of: text).isEmpty)
+        expectTrue(try HistoryReading.events(of: text).isEmpty)
     }
 
     @Test(arguments: [

@@ -7,7 +7,7 @@ import Testing
 @testable import KafkaHistory
 
 /// The checker passes what is right, and names each wrong that is planted.
-@Suite struct HistoryCheckerTests {
+struct HistoryCheckerTests {
     @Test func `a right history passes`() {
         var story = Story()
         story.add(.assign(process: "c", Story.place, offset: 0))
@@ -41,7 +41,7 @@ import Testing
         }
         let found = story.violations(high: 6)
         expectEqual(Set(found.map(\.rule)), [.acknowledgedRecordLost])
-        #expect(found.contains { $0.what.contains("p1:2 was acknowledged at offset 2") })
+        expectTrue(found.contains { $0.what.contains("p1:2 was acknowledged at offset 2") })
     }
 
     @Test func `a lost tail is found`() {

@@ -6,7 +6,7 @@ import Testing
 
 @testable import KafkaHistory
 
-@Suite struct MirrorCheckerTests {
+struct MirrorCheckerTests {
     private typealias Rules = [HistoryViolation.Rule]
 
     private enum Item {

@@ -7,7 +7,7 @@ import Testing
 @testable import KafkaHistory
 
 /// Each rule is broken in a point that is valid otherwise.
-@Suite struct RecoveryPointCheckerTests {
+struct RecoveryPointCheckerTests {
     /// A transaction of two records at offsets 0 and 1 that consumed up to 5, and its marker at 2.
     private func committed(isCompacted: Bool = false) -> TransactionStory {
         var story = TransactionStory(isCompacted: isCompacted)

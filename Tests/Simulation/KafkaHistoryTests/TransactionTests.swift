@@ -5,7 +5,7 @@ import Testing
 @testable import KafkaHistory
 
 /// Each rule of transactions, planted into a valid history.
-@Suite struct TransactionTests {
+struct TransactionTests {
     /// `p` commits offsets 0 and 2 with input 0..<3, around offset 1, which `q` aborts.
     ///
     /// The markers are at 3 and 4.

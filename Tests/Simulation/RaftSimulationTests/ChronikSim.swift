@@ -12,7 +12,7 @@ enum ChronikSim {
         hashesAlike: Bool = false
     ) async throws -> [Substring] {
         let (text, succeeded) = try await run(arguments, hashesAlike: hashesAlike)
-        #expect(succeeded, "\(text)")
+        expectTrue(succeeded, "\(text)")
         return text.split(separator: "\n")
     }
 
@@ -25,7 +25,7 @@ enum ChronikSim {
         try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(at: folder) }
         let path = folder.appendingPathComponent("output").path
-        #expect(FileManager.default.createFile(atPath: path, contents: nil))
+        expectTrue(FileManager.default.createFile(atPath: path, contents: nil))
         let file = try unwrap(FileHandle(forWritingAtPath: path))
         let tests = Bundle.allBundles.first { $0.bundlePath.hasSuffix(".xctest") }
         let programs = tests?.bundleURL.deletingLastPathComponent() ?? Bundle.main.bundleURL

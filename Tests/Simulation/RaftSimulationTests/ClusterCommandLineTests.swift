@@ -5,7 +5,7 @@ import Testing
 @testable import chronik_sim
 
 /// The command line of `chronik-sim cluster`, `chronik-sim link` and `chronik-sim check`.
-@Suite struct ClusterCommandLineTests {
+struct ClusterCommandLineTests {
     private static func parse(_ line: String) throws(SimError) -> SimCommandLine.Command {
         try SimCommandLine.parse(line.split(separator: " ").map(String.init))
     }
@@ -22,7 +22,7 @@ import Testing
             settings.plan,
             ClusterPlan(seed: 7, nodes: 5, seconds: 120, faults: [.kills, .clogs])
         )
-        #expect(settings.isVerbose)
+        expectTrue(settings.isVerbose)
     }
 
     @Test func `what plays a run again is parsed to the same plan`() throws {

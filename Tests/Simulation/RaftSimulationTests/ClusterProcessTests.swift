@@ -3,7 +3,7 @@ import TestSupport
 import Testing
 
 /// Simulated clusters in processes of their own, as `chronik-sim cluster` plays them.
-@Suite struct ClusterProcessTests {
+struct ClusterProcessTests {
     /// Tests/Cluster/test_simulator.py compares processes with each other.
     @Test func `a seed is the same run in a process of its own and among others`() async throws {
         let seconds: Int64 = sized(1, full: 2)

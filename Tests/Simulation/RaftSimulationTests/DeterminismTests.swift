@@ -3,7 +3,7 @@ import TestSupport
 import Testing
 
 /// One seed is one run: whatever the process, its hash seed, and what it played before.
-@Suite struct DeterminismTests {
+struct DeterminismTests {
     @Test func `a seed is the same run in every process, alone or among others`() async throws {
         let last: Int = sized(10, full: 30)
         let together = try await ChronikSim.said(by: ["groups", "--tally", "--seeds", "1-\(last)"])

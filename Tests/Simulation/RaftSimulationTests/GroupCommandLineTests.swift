@@ -5,7 +5,7 @@ import Testing
 @testable import chronik_sim
 
 /// The command line of `chronik-sim groups` and `chronik-sim planted`.
-@Suite struct GroupCommandLineTests {
+struct GroupCommandLineTests {
     private func parse(_ line: String) throws(SimError) -> SimCommandLine.Command {
         try SimCommandLine.parse(line.split(separator: " ").map(String.init))
     }
@@ -52,7 +52,7 @@ import Testing
 
     @Test func `the released spelling of the verbose flag is accepted`() throws {
         try expectEqual(parse("groups --seed 1 --tell"), parse("groups --seed 1 --verbose"))
-        #expect(try parse("groups --seed 1 --tell") != parse("groups --seed 1"))
+        expectTrue(try parse("groups --seed 1 --tell") != parse("groups --seed 1"))
     }
 
     @Test func `help names every option`() throws {
@@ -63,8 +63,8 @@ import Testing
         let options = [
             "--seed", "--seeds", "--replicas", "--events", "--faults", "--plant", "--verbose",
         ]
-        #expect(options.allSatisfy { text.contains($0) })
-        #expect(Faults.names.allSatisfy { text.contains($0.name) })
-        #expect(text.split(separator: "\n").allSatisfy { $0.count <= 100 })
+        expectTrue(options.allSatisfy { text.contains($0) })
+        expectTrue(Faults.names.allSatisfy { text.contains($0.name) })
+        expectTrue(text.split(separator: "\n").allSatisfy { $0.count <= 100 })
     }
 }

@@ -5,7 +5,7 @@ import Testing
 @testable import chronik_sim
 
 /// `chronik-sim raft` from a file to lines of JSON.
-@Suite struct ScriptProgramTests {
+struct ScriptProgramTests {
     private func run(_ script: String) throws -> [[String: Any]] {
         let path = FileManager.default.temporaryDirectory
             .appendingPathComponent("\(UUID().uuidString).txt").path
@@ -59,7 +59,7 @@ import Testing
             nodes(states[2]).map { $0["Role"] as? String },
             ["Leader", "Follower", "Follower"]
         )
-        #expect(nodes(states[2]).allSatisfy { $0["Commit"] as? Int == 11 })
+        expectTrue(nodes(states[2]).allSatisfy { $0["Commit"] as? Int == 11 })
         let network = states[4]["Net"] as? [[String: Any]] ?? []
         expectEqual(network.map { $0["Type"] as? String }, ["MsgApp", "MsgApp"])
         let stable = nodes(states[4])[0]["Stable"] as? [[String: Any]] ?? []

@@ -5,7 +5,7 @@ import Testing
 @testable import RaftSimulation
 
 /// Whole groups under faults: a few of the runs that `chronik-sim groups` plays by the thousand.
-@Suite struct SimulationTests {
+struct SimulationTests {
     private func violations(_ plan: SimulationPlan) -> [String] {
         let outcome = Simulation(plan).run()
         return outcome.violations.map { "\($0); \(plan.command)" }
@@ -48,7 +48,7 @@ import Testing
         #expect(outcome.elections >= 1)
         #expect(outcome.acknowledged > 50)
         #expect(outcome.reads > 10)
-        #expect(outcome.wasHealed)
+        expectTrue(outcome.wasHealed)
         #expect(outcome.timeoutsToHeal <= 5)
     }
 
@@ -107,7 +107,7 @@ import Testing
         let found = (UInt64(1)...60).contains { seed in
             !Simulation(SimulationPlan(seed: seed, plant: bug)).run().violations.isEmpty
         }
-        #expect(found)
+        expectTrue(found)
     }
 
     @Test func `a failure names the command that plays it again`() {

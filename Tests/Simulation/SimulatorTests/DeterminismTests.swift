@@ -5,7 +5,7 @@ import Testing
 
 extension Simulations {
     /// Everything a failure needs to be found again follows from its seed.
-    @Suite struct DeterminismTests {
+    struct DeterminismTests {
         private struct History: Equatable {
             let trace: Trace
             let steps: Int

@@ -6,14 +6,14 @@ import Testing
 
 extension Simulations {
     /// Disks that are full or fail, under a whole broker.
-    @Suite struct DiskFaultTests {
+    struct DiskFaultTests {
         /// A broker that serves two topics and has taken in something.
         private static func serving(_ seed: UInt64) -> World {
             let world = World(seed: seed)
             world.wantTopics(2)
             world.start()
-            #expect(world.runToReady())
-            #expect(
+            expectTrue(world.runToReady())
+            expectTrue(
                 world.run(for: .seconds(10)) {
                     world.ledger.acknowledged > 200 && world.ledger.topics.count == 2
                 }
@@ -31,13 +31,13 @@ extension Simulations {
 
         /// Everything acknowledged is there, before and after a power cut, and new records arrive.
         private static func check(_ world: World, _ seed: UInt64) {
-            #expect(world.audit(), "seed \(seed)")
+            expectTrue(world.audit(), "seed \(seed)")
             world.end(.powerCut)
             world.start()
-            #expect(world.runToReady(), "seed \(seed)")
-            #expect(world.audit(), "seed \(seed)")
+            expectTrue(world.runToReady(), "seed \(seed)")
+            expectTrue(world.audit(), "seed \(seed)")
             world.settle()
-            #expect(world.audit(), "seed \(seed)")
+            expectTrue(world.audit(), "seed \(seed)")
             expectEqual(world.ledger.violations, [], "seed \(seed)")
         }
 
@@ -46,22 +46,22 @@ extension Simulations {
             _ seed: UInt64
         ) {
             let world = Self.serving(seed)
-            #expect(Self.fill(world), "seed \(seed)")
-            #expect(world.audit())
+            expectTrue(Self.fill(world), "seed \(seed)")
+            expectTrue(world.audit())
             let before = world.ledger.acknowledged
             world.disk.capacity = .max
-            #expect(world.run(for: .seconds(10)) { world.ledger.acknowledged > before + 200 })
+            expectTrue(world.run(for: .seconds(10)) { world.ledger.acknowledged > before + 200 })
             Self.check(world, seed)
         }
 
         @Test(arguments: 1...sized(3, full: 10))
         func `a power cut while the disk is full loses nothing`(_ seed: UInt64) {
             let world = Self.serving(seed)
-            #expect(Self.fill(world), "seed \(seed)")
+            expectTrue(Self.fill(world), "seed \(seed)")
             world.end(.powerCut)
             world.disk.capacity = .max
             world.start()
-            #expect(world.runToReady())
+            expectTrue(world.runToReady())
             Self.check(world, seed)
         }
 
@@ -82,7 +82,7 @@ extension Simulations {
                 hasFailed.isSet = true
                 return .inputOutput
             }
-            #expect(world.run(for: .seconds(5)) { hasFailed.isSet })
+            expectTrue(world.run(for: .seconds(5)) { hasFailed.isSet })
             // What was durable before may still be on its way to the clients.
             _ = world.run(for: .milliseconds(200))
             let before = world.ledger.acknowledged
@@ -96,7 +96,7 @@ extension Simulations {
             world.end(seed % 2 == 0 ? .kill : .powerCut)
             world.disk.failure = nil
             world.start()
-            #expect(world.runToReady())
+            expectTrue(world.runToReady())
             Self.check(world, seed)
         }
 
@@ -113,9 +113,9 @@ extension Simulations {
                 return .inputOutput
             }
             let before = world.ledger.acknowledged
-            #expect(world.run(for: .seconds(60)) { failures > 5 }, "seed \(seed)")
+            expectTrue(world.run(for: .seconds(60)) { failures > 5 }, "seed \(seed)")
             // The write-ahead log may be at its limit meanwhile.
-            #expect(
+            expectTrue(
                 world.run(for: .seconds(20)) { world.ledger.acknowledged > before + 200 },
                 "seed \(seed)"
             )

@@ -7,7 +7,7 @@ extension Simulations {
     /// Processes killed in the middle of anything, on a machine that loses power soon after.
     ///
     /// What a killed process wrote is there for the next one to see, and not for certain durable.
-    @Suite struct KillTests {
+    struct KillTests {
         @Test(arguments: 1...4)
         func `a kill at any change of a start and a power cut behind it lose nothing`(_ part: Int) {
             for change in 1...10 {
@@ -19,12 +19,12 @@ extension Simulations {
                 _ = world.run(for: .milliseconds(60), until: { world.isOver })
                 world.end(.kill)
                 world.start()
-                #expect(world.runToReady(), "seed \(seed)")
+                expectTrue(world.runToReady(), "seed \(seed)")
                 _ = world.run(for: .milliseconds(Int64(world.generator.below(40))))
                 world.end(.powerCut)
                 world.start()
-                #expect(world.runToReady(), "seed \(seed)")
-                #expect(world.audit(), "seed \(seed)")
+                expectTrue(world.runToReady(), "seed \(seed)")
+                expectTrue(world.audit(), "seed \(seed)")
                 expectEqual(world.ledger.violations, [], "seed \(seed)")
             }
         }
@@ -36,17 +36,17 @@ extension Simulations {
                 let world = World(seed: seed)
                 world.wantTopics(2)
                 world.start()
-                #expect(world.runToReady(), "seed \(seed)")
+                expectTrue(world.runToReady(), "seed \(seed)")
                 world.disk.changesUntilKill = (part - 1) * 40 + step * 7
                 _ = world.run(for: .milliseconds(200), until: { world.isOver })
                 world.end(.kill)
                 world.start()
-                #expect(world.runToReady(), "seed \(seed)")
+                expectTrue(world.runToReady(), "seed \(seed)")
                 _ = world.run(for: .milliseconds(Int64(world.generator.below(40))))
                 world.end(.powerCut)
                 world.start()
-                #expect(world.runToReady(), "seed \(seed)")
-                #expect(world.audit(), "seed \(seed)")
+                expectTrue(world.runToReady(), "seed \(seed)")
+                expectTrue(world.audit(), "seed \(seed)")
                 expectEqual(world.ledger.violations, [], "seed \(seed)")
             }
         }
@@ -57,7 +57,7 @@ extension Simulations {
                 let world = World(seed: seed)
                 world.wantTopics(2)
                 world.start()
-                #expect(world.runToReady(), "seed \(seed)")
+                expectTrue(world.runToReady(), "seed \(seed)")
                 var left = 1 + world.generator.below(6)
                 world.disk.failure = { operation, synced in
                     guard operation == .syncDirectory, synced == path else { return nil }
@@ -69,13 +69,13 @@ extension Simulations {
                 world.end(.kill)
                 world.disk.failure = nil
                 world.start()
-                #expect(world.runToReady(), "seed \(seed)")
+                expectTrue(world.runToReady(), "seed \(seed)")
                 let nanoseconds = Int64.microseconds(Int64(world.generator.below(60_000)))
                 _ = world.run(for: nanoseconds)
                 world.end(.powerCut)
                 world.start()
-                #expect(world.runToReady(), "seed \(seed)")
-                #expect(world.audit(), "seed \(seed)")
+                expectTrue(world.runToReady(), "seed \(seed)")
+                expectTrue(world.audit(), "seed \(seed)")
                 expectEqual(world.ledger.violations, [], "seed \(seed)")
             }
         }

@@ -5,7 +5,7 @@ import Testing
 
 extension Simulations {
     /// Machines whose clocks run fast or slow.
-    @Suite struct MachineClockTests {
+    struct MachineClockTests {
         private final class Recorder: @unchecked Sendable {
             // Unchecked: the simulation runs on one thread.
             var times: [Int64] = []
@@ -23,7 +23,7 @@ extension Simulations {
                     recorder.times.append(simulation.clock.now)
                 }
             }
-            #expect(simulation.run(for: .seconds(200)) { !recorder.times.isEmpty })
+            expectTrue(simulation.run(for: .seconds(200)) { !recorder.times.isEmpty })
             let due = Int64.seconds(100) * 1_000_000 / (1_000_000 + drift)
             #expect((due..<due + .milliseconds(50)).contains(recorder.times[0]))
             let shown = simulation.clock.now + simulation.clock.now * drift / 1_000_000
@@ -64,7 +64,7 @@ extension Simulations {
                 #expect(clock.monotonicNanoseconds >= before)
                 before = clock.monotonicNanoseconds
             }
-            #expect(simulation.run(for: .seconds(2)) { fired.times.count == 400 })
+            expectTrue(simulation.run(for: .seconds(2)) { fired.times.count == 400 })
             expectEqual(early.times, [])
         }
     }

@@ -8,7 +8,7 @@ extension Simulations {
     /// The whole broker loses its power at random points, but nothing that it acknowledged.
     ///
     /// `CHRONIK_POWER_CUTS` sets how often; `CHRONIK_SEED` runs the one world of that seed.
-    @Suite struct PowerCutTests {
+    struct PowerCutTests {
         private static let cutsPerWorld = 5
         private static let environment = ProcessInfo.processInfo.environment
 

@@ -5,7 +5,7 @@ import Testing
 
 extension Simulations {
     /// What runs at an `await` that has nothing to wait for.
-    @Suite struct SchedulingTests {
+    struct SchedulingTests {
         private actor Gate: LoopActor {
             nonisolated let loop: EventLoop
             private var isOpen = false
@@ -40,13 +40,13 @@ extension Simulations {
 
         @Test(arguments: [0, 1])
         func `interleaving loses the wake-up of a wait that checks before its await`(loop: Int) {
-            #expect(!passes(.interleaving, on: loop, inOneStep: false))
-            #expect(passes(.continuing, on: loop, inOneStep: false))
+            expectTrue(!passes(.interleaving, on: loop, inOneStep: false))
+            expectTrue(passes(.continuing, on: loop, inOneStep: false))
         }
 
         @Test(arguments: [Scheduling.interleaving, .continuing], [0, 1])
         func `a wait that checks and registers in one step ends`(_ kind: Scheduling, loop: Int) {
-            #expect(passes(kind, on: loop, inOneStep: true))
+            expectTrue(passes(kind, on: loop, inOneStep: true))
         }
 
         @Test func `half of the seeds interleave, whatever their remainder`() {

@@ -9,7 +9,7 @@ import Testing
 
 extension Simulations {
     /// A topic that was deleted stays deleted, and one of its name begins anew.
-    @Suite struct TopicDeletionTests {
+    struct TopicDeletionTests {
         private static let name = "gone"
 
         @Test(arguments: 1...sized(4, full: 12))
@@ -19,10 +19,10 @@ extension Simulations {
             let world = World(seed: seed, producers: 2, configs: configs)
             world.wantTopics(2)
             world.start()
-            #expect(world.runToReady(), "seed \(seed)")
-            #expect(Self.untilDone(world) { await Self.create($0) }, "seed \(seed)")
+            expectTrue(world.runToReady(), "seed \(seed)")
+            expectTrue(Self.untilDone(world) { await Self.create($0) }, "seed \(seed)")
             for _ in 0..<5 {
-                #expect(Self.untilDone(world) { await Self.produce($0) != nil }, "seed \(seed)")
+                expectTrue(Self.untilDone(world) { await Self.produce($0) != nil }, "seed \(seed)")
             }
             // Long enough for segments and checkpoints of it.
             _ = world.run(for: .milliseconds(100))
@@ -32,27 +32,27 @@ extension Simulations {
             world.end(.powerCut)
 
             world.start()
-            #expect(world.runToReady(), "seed \(seed)")
-            #expect(Self.untilDone(world) { await Self.delete($0) }, "seed \(seed)")
-            #expect(Self.untilDone(world) { await Self.create($0) }, "seed \(seed)")
+            expectTrue(world.runToReady(), "seed \(seed)")
+            expectTrue(Self.untilDone(world) { await Self.delete($0) }, "seed \(seed)")
+            expectTrue(Self.untilDone(world) { await Self.create($0) }, "seed \(seed)")
             let offset = Holder<Int64>()
             let isProduced = Self.untilDone(world) {
                 offset.value = await Self.produce($0)
                 return offset.value != nil
             }
-            #expect(isProduced, "seed \(seed)")
+            expectTrue(isProduced, "seed \(seed)")
             expectEqual(offset.value, 0, "seed \(seed)")
             world.end(.powerCut)
 
             world.start()
-            #expect(world.runToReady(), "seed \(seed)")
+            expectTrue(world.runToReady(), "seed \(seed)")
             let isProducedAgain = Self.untilDone(world) {
                 offset.value = await Self.produce($0)
                 return offset.value != nil
             }
-            #expect(isProducedAgain, "seed \(seed)")
+            expectTrue(isProducedAgain, "seed \(seed)")
             expectEqual(offset.value, 1, "seed \(seed)")
-            #expect(world.audit(), "seed \(seed)")
+            expectTrue(world.audit(), "seed \(seed)")
             expectEqual(world.ledger.violations, [], "seed \(seed)")
         }
 

@@ -6,7 +6,7 @@ import Testing
 
 @testable import LogStorage
 
-@Suite struct AppendAndReadTests {
+struct AppendAndReadTests {
     @Test func `an empty log has nothing and nothing beyond`() throws {
         let fixture = try LogFixture()
         expectEqual(fixture.log.logStartOffset, .zero)
@@ -14,7 +14,7 @@ import Testing
         try expectEqual(fixture.read(from: 0)?.bytes.isEmpty, true)
         try expectNil(fixture.read(from: 1))
         try expectNil(fixture.read(from: -1))
-        #expect(try !fixture.flush())
+        expectTrue(try !fixture.flush())
         expectNil(fixture.log.maxTimestamp)
     }
 
@@ -124,7 +124,7 @@ import Testing
             fixture.append(count: 10, valueBytes: 500)
             try fixture.flush()
         }
-        #expect(fixture.cache.bytes <= 20_000 && fixture.cache.bytes > 5_000)
+        expectTrue(fixture.cache.bytes <= 20_000 && fixture.cache.bytes > 5_000)
         expectEqual(fixture.cache.unflushedBytes, 0)
         try expectEqual(fixture.read(from: 0)?.source, .segments)
         try expectEqual(fixture.read(from: 99)?.source, .memory)
@@ -135,17 +135,19 @@ import Testing
         let fixture = try LogFixture(cacheBytes: 20_000)
         fixture.append(count: 60, valueBytes: 1)
         try #require(fixture.bytes(from: 0).count < 10_000)
-        #expect(fixture.cache.isOverBudget)
+        expectTrue(fixture.cache.isOverBudget)
     }
 
     @Test func `what is in no segment stays in memory, whatever the budget`() throws {
         let fixture = try LogFixture(cacheBytes: 2_000)
         fixture.append(count: 20, valueBytes: 500)
-        #expect(fixture.cache.isOverBudget)
-        #expect(fixture.cache.bytes > 2_000 && fixture.log.unflushedMemory == fixture.cache.bytes)
+        expectTrue(fixture.cache.isOverBudget)
+        expectTrue(
+            fixture.cache.bytes > 2_000 && fixture.log.unflushedMemory == fixture.cache.bytes
+        )
         try expectEqual(fixture.read(from: 0)?.source, .memory)
         try fixture.flush()
-        #expect(!fixture.cache.isOverBudget && fixture.log.unflushedBytes == 0)
+        expectTrue(!fixture.cache.isOverBudget && fixture.log.unflushedBytes == 0)
         try expectEqual(fixture.read(from: 0)?.source, .segments)
         try fixture.checkAll()
     }
@@ -236,7 +238,7 @@ import Testing
 
     @Test func `a range that was served is checked again for the next consumer`() throws {
         let fixture = try coldFixture()
-        #expect(try coldRead(fixture, from: 0).end > Offset(51))
+        expectTrue(try coldRead(fixture, from: 0).end > Offset(51))
         let position = fixture.bytes(from: 0, to: 50).count + 5_000
         try fixture.damage(LogFixture.name(0)) { $0[position] ^= 1 }
         let found = try coldRead(fixture, from: 0)

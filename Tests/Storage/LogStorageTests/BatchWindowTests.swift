@@ -7,7 +7,7 @@ import Testing
 @testable import LogStorage
 
 /// What a read from memory returns and copies.
-@Suite struct BatchWindowTests {
+struct BatchWindowTests {
     @Test func `a lone batch is not copied, and small ones are gathered`() {
         var window = BatchWindow()
         let batches = [100, 100, 5_000, 5_000].enumerated().map { place, size in
@@ -18,7 +18,7 @@ import Testing
         }
         let all = Offset.zero..<Offset(4)
         let lone = window.read(all, maxBytes: 1, minOneBatch: true).records
-        #expect(lone.contiguous?.start == batches[0].start && lone.count == batches[0].count)
+        expectTrue(lone.contiguous?.start == batches[0].start && lone.count == batches[0].count)
         #expect(window.read(all, maxBytes: 1, minOneBatch: false).records.isEmpty)
         for (first, pieces) in [(0, 3), (1, 3), (2, 2)] {
             let offsets = Offset(Int64(first))..<all.upperBound
@@ -66,6 +66,6 @@ import Testing
             expectEqual(found.isGap, last.isGap)
         }
         let small = window.read(.zero..<Offset(9), maxBytes: 70, minOneBatch: false)
-        #expect(small.records.isEmpty && small.end == .zero && !small.isGap)
+        expectTrue(small.records.isEmpty && small.end == .zero && !small.isGap)
     }
 }

@@ -7,7 +7,7 @@ import Testing
 @testable import LogStorage
 
 /// The checkpoint's sections, and when it stays in the format of release 0.1.0.
-@Suite struct CheckpointTests {
+struct CheckpointTests {
     private func version(_ fixture: LogFixture) throws -> UInt16 {
         try LogFixture.realFiles.readAll(fixture.path("checkpoint"), limit: 1 << 20).loadBigEndian(
             at: 4
@@ -44,10 +44,10 @@ import Testing
         try fixture.flush()
         try expectEqual(version(fixture), 3)
         fixture.log.sections[.compaction] = ByteSlice("state")
-        #expect(try fixture.flush())
+        expectTrue(try fixture.flush())
         try fixture.reopen()
         expectEqual(fixture.log.sections[.compaction], ByteSlice("state"))
-        #expect(try !fixture.flush())
+        expectTrue(try !fixture.flush())
     }
 
     @Test func `a section with an unknown tag is kept`() throws {
@@ -82,8 +82,8 @@ import Testing
                     refused += 1
                     continue
                 }
-                #expect(found.segments.allSatisfy { $0.files.logPath.hasSuffix(".log") })
-                #expect(
+                expectTrue(found.segments.allSatisfy { $0.files.logPath.hasSuffix(".log") })
+                expectTrue(
                     zip(found.segments, found.segments.dropFirst()).allSatisfy {
                         $0.nextOffset == $1.baseOffset
                     }

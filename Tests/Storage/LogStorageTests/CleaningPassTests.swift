@@ -8,7 +8,7 @@ import Testing
 @testable import KafkaProtocol
 @testable import LogStorage
 
-@Suite struct CleaningPassTests {
+struct CleaningPassTests {
     /// Batches of every codec over few keys, a fifth of the records tombstones.
     private static func fill(_ logs: [CompactedLog], batches: Int, _ random: inout SeededGenerator)
     {
@@ -47,7 +47,7 @@ import Testing
         try await late.clean(keyMapBytes: 300)
         try late.restart()
         try expectEqual(late.records(), tight.survivors)
-        #expect(!late.state.needsCleaning)
+        expectTrue(!late.state.needsCleaning)
     }
 
     @Test(arguments: 1...sized(4, full: 12) as ClosedRange<UInt64>)
@@ -102,7 +102,7 @@ import Testing
         log.decide()
         try await log.clean()
         let after = log.log.segments.map(\.files.logPath)
-        #expect(after.count == 3 && after[0] == files[0] && after[2] == files[2])
+        expectTrue(after.count == 3 && after[0] == files[0] && after[2] == files[2])
         try expectEqual(log.fetched(), [batches[0], batches[2], batches[3]])
     }
 
@@ -152,7 +152,7 @@ import Testing
         #expect(log.log.logEndOffset.rawValue > 1 << 33)
         try expectEqual(log.records(), log.survivors)
         expectEqual(log.survivors.count, 6)
-        #expect(log.log.segments.allSatisfy { !$0.files.isIndexDamaged })
+        expectTrue(log.log.segments.allSatisfy { !$0.files.isIndexDamaged })
     }
 
     @Test func `recompression that grows a segment past its limit splits it`() async throws {
@@ -170,7 +170,7 @@ import Testing
         log.decide()
         try await log.clean()
         #expect(log.log.byteCount > limit)
-        #expect(log.log.segments.allSatisfy { $0.size <= limit })
+        expectTrue(log.log.segments.allSatisfy { $0.size <= limit })
         try expectEqual(log.records(), log.survivors)
     }
 
@@ -224,7 +224,7 @@ import Testing
         expectEqual(passes.map(\.keylessRecords), [2, 0])
         expectEqual(passes.map(\.unreadableBatches), [1, 0])
         try expectEqual(log.offsets(), [1, 3, 4, 7, 8])
-        #expect(try log.fetched().contains(unreadable))
+        expectTrue(try log.fetched().contains(unreadable))
     }
 
     @Test func `a control record and a record of the same key leave each other alone`() async throws
@@ -304,7 +304,7 @@ import Testing
             isReplaced = log.log.finishRewrite(rewrite)
         }
         await #expect(throws: CleaningInterrupted.self) { try await log.clean() }
-        #expect(isReplaced && log.state.cleanedThrough == .zero)
+        expectTrue(isReplaced && log.state.cleanedThrough == .zero)
         try await log.clean()
         try expectEqual(log.offsets(), [2])
     }

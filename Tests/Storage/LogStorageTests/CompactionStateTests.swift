@@ -6,7 +6,7 @@ import Testing
 
 @testable import LogStorage
 
-@Suite struct KeyMapTests {
+struct KeyMapTests {
     @Test(arguments: [UInt32.max, 3, 0])
     func `keys stay apart however their hashes collide`(hashMask: UInt32) {
         var random = SeededGenerator(seed: UInt64(hashMask))
@@ -23,21 +23,21 @@ import Testing
             }
             expectEqual(key.withUnsafeBytes(map.offset(of:)), model[key])
         }
-        #expect(model.allSatisfy { $0.key.withUnsafeBytes(map.offset(of:)) == $0.value })
-        #expect(refused > 0 && model.count > 100 && map.count == model.count)
+        expectTrue(model.allSatisfy { $0.key.withUnsafeBytes(map.offset(of:)) == $0.value })
+        expectTrue(refused > 0 && model.count > 100 && map.count == model.count)
         #expect(map.byteCount <= 6_000)
     }
 
     @Test func `an empty map takes one key that is larger than its memory`() {
         let map = KeyMap(limit: 200)
         let key = [UInt8](repeating: 1, count: 5_000)
-        #expect(key.withUnsafeBytes { map.put($0, at: Offset(4)) })
-        #expect(![UInt8]().withUnsafeBytes { map.put($0, at: Offset(5)) })
+        expectTrue(key.withUnsafeBytes { map.put($0, at: Offset(4)) })
+        expectTrue(![UInt8]().withUnsafeBytes { map.put($0, at: Offset(5)) })
         expectEqual(key.withUnsafeBytes(map.offset(of:)), Offset(4))
     }
 }
 
-@Suite struct CompactionStateTests {
+struct CompactionStateTests {
     private static func policy(
         ratio: Double = 0.5,
         minLag: Int64 = 0,
@@ -74,7 +74,7 @@ import Testing
         let before = state
         state.apply(Self.command(30, drop: -5, clean: 10, at: 9), logEnd: Offset(60))
         expectEqual(state, before)
-        #expect(state.isStale && state.needsCleaning)
+        expectTrue(state.isStale && state.needsCleaning)
     }
 
     @Test func `tombstones never go early, and not much later, with a bounded state`() throws {

@@ -8,7 +8,7 @@ import Testing
 @testable import LogStorage
 
 /// Changed files are detected, and no wrong data is served.
-@Suite struct DamageTests {
+struct DamageTests {
     private func flushed(_ count: Int = 40) throws -> LogFixture {
         var configuration = LogConfiguration(segmentBytes: 3_000)
         configuration.indexIntervalBytes = 300
@@ -180,7 +180,7 @@ import Testing
                 expectEqual(bytes, fixture.bytes(from: offset, to: offset + 1))
             }
             let isNoticed = fixture.log.segments[0].files.isIndexDamaged
-            #expect(isNoticed || content?.count == whole.count)
+            expectTrue(isNoticed || content?.count == whole.count)
             if isNoticed, content?.count == whole.count { noticed += 1 }
         }
         #expect(noticed > 0)

@@ -8,7 +8,7 @@ import Testing
 @testable import LogStorage
 
 /// Direct writes of several partitions on one simulated disk, with a shared sync.
-@Suite struct DirectWriteRoundTests {
+struct DirectWriteRoundTests {
     private final class Partitions {
         let disk: SimulatedFileSystem
         private(set) var logs: [PartitionLog] = []

@@ -8,7 +8,7 @@ import Testing
 @testable import LogStorage
 
 /// Batches that are written to their segment before they commit, and the flushes that follow.
-@Suite struct DirectWriteTests {
+struct DirectWriteTests {
     /// Counts the writes to log files from now on.
     private func countWrites(of replica: DirectlyWrittenLog) -> () -> Int {
         var count = 0
@@ -36,7 +36,7 @@ import Testing
         let writes = countWrites(of: direct)
         for replica in [direct, flushed] { try replica.checkAll() }
         expectEqual(writes(), 0)
-        #expect(direct.log.segments.count > 2 && direct.log.segments == flushed.log.segments)
+        expectTrue(direct.log.segments.count > 2 && direct.log.segments == flushed.log.segments)
         expectEqual(direct.disk.paths.sorted(), flushed.disk.paths.sorted())
         for path in direct.disk.paths where path.hasSuffix("log") || path.hasSuffix("index") {
             expectEqual(direct.disk.contents(path), flushed.disk.contents(path), "\(path)")
@@ -85,12 +85,12 @@ import Testing
         try replica.log.finishFlush(work.perform())
         replica.log.requireCheckpoint()
         let write = try unwrap(replica.beginDirectWrite())
-        #expect(replica.log.isWritingDirectly && replica.beginDirectWrite() == nil)
+        expectTrue(replica.log.isWritingDirectly && replica.beginDirectWrite() == nil)
         expectNil(replica.log.beginFlush(now: 1, membership: ByteSlice()))
-        #expect(replica.log.beginTrim() == nil && !replica.log.sealNewestSegment())
+        expectTrue(replica.log.beginTrim() == nil && !replica.log.sealNewestSegment())
         replica.log.discard()
         try replica.log.finishDirectWrite(write.perform())
-        #expect(!replica.log.hasWrittenAhead && replica.beginDirectWrite() == nil)
+        expectTrue(!replica.log.hasWrittenAhead && replica.beginDirectWrite() == nil)
     }
 
     @Test func `nothing is written or cut where batches are missing`() throws {
@@ -149,7 +149,7 @@ import Testing
         replica.elect(keeping: kept)
         replica.commit()
         try expectEqual(replica.flush(), 0)
-        #expect(!replica.log.hasWrittenAhead)
+        expectTrue(!replica.log.hasWrittenAhead)
         expectEqual(
             replica.logFiles.flatMap(replica.disk.contents),
             replica.batches.flatMap(\.bytes.array)
@@ -195,9 +195,9 @@ import Testing
         #expect(throws: DirectWriteError.lowOnSpace) {
             try replica.writeDirectly(reserveBytes: 49_000)
         }
-        #expect(!replica.disk.exists(DirectlyWrittenLog.path))
+        expectTrue(!replica.disk.exists(DirectlyWrittenLog.path))
         replica.propose(2_000)
-        #expect(try replica.writeDirectly(reserveBytes: 40_000) != nil)
+        expectTrue(try replica.writeDirectly(reserveBytes: 40_000) != nil)
         // Adopting needs no space for batches.
         try replica.checkAll()
     }
@@ -219,7 +219,7 @@ import Testing
         try expectNil(replica.writeDirectly())
         try expectEqual(replica.flush(), replica.batches[1].bytes.count)
         replica.propose(2_000)
-        #expect(try replica.writeDirectly() != nil)
+        expectTrue(try replica.writeDirectly() != nil)
         try replica.restart()
         try replica.checkAll()
     }
@@ -272,11 +272,11 @@ import Testing
             return reads == failing ? .inputOutput : nil
         }
         let place = replica.log.directory.place
-        #expect(try !PartitionSurvey(place).segments[0].hasBytesBeyondCheckpoint)
+        expectTrue(try !PartitionSurvey(place).segments[0].hasBytesBeyondCheckpoint)
         // The padding is read last.
         failing = 2 * reads
         let state = try PartitionSurvey(place).segments[0]
-        #expect(state.damage.isEmpty && state.hasBytesBeyondCheckpoint)
+        expectTrue(state.damage.isEmpty && state.hasBytesBeyondCheckpoint)
     }
 
     // MARK: Retention and rewrites
@@ -289,13 +289,13 @@ import Testing
         replica.commit(through: 1)
         try replica.flush()
         log.configuration.retentionMilliseconds = 1_000
-        #expect(!log.applyRetention(now: replica.now))
-        #expect(log.segments.count == 1 && !log.isRetentionDue)
+        expectTrue(!log.applyRetention(now: replica.now))
+        expectTrue(log.segments.count == 1 && !log.isRetentionDue)
         replica.propose(2_000, 2_000)
         try replica.writeDirectly()
         replica.commit(through: 3)
         try replica.flush()
-        #expect(log.applyDeferredRetention(now: replica.now))
+        expectTrue(log.applyDeferredRetention(now: replica.now))
         try replica.flush()
         expectEqual(replica.logFiles, [replica.file(2)])
         try replica.restart()
@@ -311,7 +311,7 @@ import Testing
         try expectEqual(replica.flush(), 0)
         try replica.checkAll()
         replica.log.deleteRecords(before: Offset(3))
-        #expect(replica.log.applyRetention(now: replica.now))
+        expectTrue(replica.log.applyRetention(now: replica.now))
         try replica.flush()
         #expect(replica.logFiles.isEmpty)
     }
@@ -324,12 +324,12 @@ import Testing
         try replica.writeDirectly()
         replica.commit(through: 2)
         try replica.flush()
-        #expect(try !replica.rewrite(.zero..<Offset(2)))
+        expectTrue(try !replica.rewrite(.zero..<Offset(2)))
         replica.commit()
         try replica.flush()
         // The rewrite splits it, and its last part has space left.
         replica.log.configuration.segmentBytes = 5_000
-        #expect(try replica.rewrite(.zero..<Offset(3)))
+        expectTrue(try replica.rewrite(.zero..<Offset(3)))
         replica.propose(2_000)
         try replica.writeDirectly()
         expectEqual(replica.entries[3].location?.path(in: replica.log.home), replica.file(3))

@@ -8,7 +8,7 @@ import Testing
 @testable import LogStorage
 
 /// A partition's directory, which is made with the first file that goes into it.
-@Suite struct DirectoryTests {
+struct DirectoryTests {
     private static let path = "/data/topics/orders-0"
     private static let identity = path + "/partition.metadata"
 
@@ -69,18 +69,18 @@ import Testing
         let files = try Self.disk(seed: 1)
         let log = try Self.open(files)
         Self.append(to: log)
-        #expect(!log.applyRetention(now: 10_000))
+        expectTrue(!log.applyRetention(now: 10_000))
         log.deleteRecords(before: Offset(5))
         guard case .bytes = log.read(from: Offset(7), maxBytes: 100, minOneBatch: true) else {
             Issue.record("what was appended cannot be read")
             return
         }
         log.beginTrim()?()
-        #expect(log.snapshot().byteCount > 0 && log.replay.isEmpty)
-        #expect(!files.exists(Self.path))
+        expectTrue(log.snapshot().byteCount > 0 && log.replay.isEmpty)
+        expectTrue(!files.exists(Self.path))
         try Self.flush(log)
         let names = try files.list(Self.path)
-        #expect(names.contains("partition.metadata") && names.contains("checkpoint"))
+        expectTrue(names.contains("partition.metadata") && names.contains("checkpoint"))
         let again = try Self.open(files)
         expectEqual(again.logStartOffset, Offset(5))
         expectEqual(again.logEndOffset, Offset(20))
@@ -108,20 +108,20 @@ import Testing
                 let isDone = (try? Self.flush(log)) == true
                 if !isDone { cuts += 1 }
                 files.powerOn()
-                #expect(
+                expectTrue(
                     !files.exists(Self.path + "/checkpoint") || files.exists(Self.identity),
                     "a log of nobody after \(place) changes, seed \(seed)"
                 )
                 let after = try Self.open(files)
                 let end = after.logEndOffset.rawValue
-                #expect(isDone ? end == 20 : end == 0 || end == 20, "\(place), seed \(seed)")
+                expectTrue(isDone ? end == 20 : end == 0 || end == 20, "\(place), seed \(seed)")
                 Self.append(to: after, until: 23)
                 try Self.flush(after)
                 files.powerOn()
                 try expectEqual(Self.open(files).logEndOffset, Offset(23), "\(place), \(seed)")
             }
         }
-        #expect(cuts > 100 && cuts < 300, "the power has failed in every change once")
+        expectTrue(cuts > 100 && cuts < 300, "the power has failed in every change once")
     }
 
     @Test func `what failed once in the first flush is durable after the second`() throws {
@@ -146,10 +146,10 @@ import Testing
                 files.failure = nil
                 files.powerOn()
                 try expectEqual(Self.open(files).logEndOffset, Offset(20), "\(place), seed \(seed)")
-                #expect(files.exists(Self.identity))
+                expectTrue(files.exists(Self.identity))
             }
         }
-        #expect(failures > 60 && failures < 180, "each operation has failed once")
+        expectTrue(failures > 60 && failures < 180, "each operation has failed once")
     }
 
     @Test func `the log of another topic of the name is neither opened nor deleted`() throws {
@@ -207,7 +207,7 @@ import Testing
         log.deleteRecords(before: Offset(3))
         expectNil(log.beginFlush(now: 10_000, membership: ByteSlice()))
         expectNil(log.beginRemoval(now: 10_000))
-        #expect(!files.exists(Self.path))
+        expectTrue(!files.exists(Self.path))
         // One that never had a directory is removed as well.
         try PartitionDirectory(path: Self.path, files: files).remove()
     }
@@ -224,7 +224,7 @@ import Testing
         }
         for end in [0, 20] as [Int64] {
             let log = try Self.open(files)
-            #expect(log.logEndOffset == .zero && files.exists(Self.identity))
+            expectTrue(log.logEndOffset == .zero && files.exists(Self.identity))
             Self.append(to: log, until: end)
             try Self.flush(log)
         }

@@ -7,7 +7,7 @@ import Testing
 
 @testable import LogStorage
 
-@Suite struct `Long lists of extents` {
+struct `Long lists of extents` {
     private static let run = Int64(ExtentFile.maxExtents)
 
     /// One extent per offset.
@@ -72,7 +72,7 @@ import Testing
     @Test func `below feature level 3 the checkpoint holds them all`() throws {
         let replica = try makeLog(extents: Self.run, .level2)
         try replica.restart()
-        #expect(files(replica).isEmpty && replica.log.remote.extents.count == Self.run)
+        expectTrue(files(replica).isEmpty && replica.log.remote.extents.count == Self.run)
     }
 
     @Test func `a power cut during a flush leaves the old list or the new`() throws {
@@ -85,7 +85,7 @@ import Testing
             replica.disk.changesUntilPowerCut = changes
             try? flush(replica.log)
             try replica.restart()
-            #expect([old, new].contains(replica.log.remote) && files(replica).count == 1)
+            expectTrue([old, new].contains(replica.log.remote) && files(replica).count == 1)
             outcomes.insert(replica.log.remote == new)
         }
         expectEqual(outcomes.count, 2)

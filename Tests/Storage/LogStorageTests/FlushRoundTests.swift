@@ -8,7 +8,7 @@ import Testing
 @testable import LogStorage
 
 /// Many partitions that are flushed together, and read through few descriptors.
-@Suite struct FlushRoundTests {
+struct FlushRoundTests {
     private final class Partitions {
         let disk: SimulatedFileSystem
         let openFiles = OpenFileCache(limit: 8)
@@ -83,7 +83,7 @@ import Testing
         }
         partitions.disk.powerOn()
         try partitions.open(200)
-        #expect(try partitions.readAll().allSatisfy { $0 == 7 })
+        expectTrue(try partitions.readAll().allSatisfy { $0 == 7 })
     }
 
     @Test(arguments: [4, 100])
@@ -112,7 +112,7 @@ import Testing
             count == 4
             ? [(.write, 8), (.sync, 8), (.rename, 4), (.syncDirectory, 4)]
             : [(.write, 200), (.sync, 1), (.rename, 100), (.sync, 1)]
-        #expect(try PartitionSurvey(partitions.logs[0].directory.place).unnamedFiles.isEmpty)
+        expectTrue(try PartitionSurvey(partitions.logs[0].directory.place).unnamedFiles.isEmpty)
         expectEqual(calls, steps.flatMap { Array(repeating: $0.0, count: $0.1) })
     }
 
@@ -159,11 +159,11 @@ import Testing
             partitions.disk.powerOn()
             for number in 0..<count
             where partitions.disk.exists("/data/topics/t-\(number)/checkpoint") {
-                #expect(partitions.disk.exists("/data/topics/t-\(number)/partition.metadata"))
+                expectTrue(partitions.disk.exists("/data/topics/t-\(number)/partition.metadata"))
             }
             try partitions.open(count)
             let counts = try partitions.readAll()
-            #expect(zip(counts, vouched).allSatisfy { $0 >= $1 }, "after \(place) changes")
+            expectTrue(zip(counts, vouched).allSatisfy { $0 >= $1 }, "after \(place) changes")
             outcomes.formUnion(counts)
         }
         expectEqual(outcomes, [Int(before), 3])
@@ -182,12 +182,12 @@ import Testing
             return count == failing ? .inputOutput : nil
         }
         expectEqual(partitions.flush(), 12)
-        #expect(partitions.logs.allSatisfy { $0.flushedRaftIndex == 0 })
+        expectTrue(partitions.logs.allSatisfy { $0.flushedRaftIndex == 0 })
         expectEqual(partitions.flush(), 0)
         expectEqual(count, failing)
         partitions.disk.powerOn()
         try partitions.open(12)
-        #expect(try partitions.readAll().allSatisfy { $0 == 3 })
+        expectTrue(try partitions.readAll().allSatisfy { $0 == 3 })
     }
 
     @Test(arguments: [false, true], [3, 9])
@@ -203,7 +203,7 @@ import Testing
                 partitions.append(until: end)
                 partitions.flush()
             }
-            #expect(partitions.disk.exists("/data/topics/t-0/checkpoint.tmp"))
+            expectTrue(partitions.disk.exists("/data/topics/t-0/checkpoint.tmp"))
             // The syncs that follow the exchange of the names.
             var isExchanged = false
             partitions.disk.failure = { operation, _ in
@@ -221,7 +221,7 @@ import Testing
             partitions.disk.powerOn()
             try partitions.open(count)
             let possible = hasFailed ? [2, 3, 9] : [3, 9]
-            #expect(try partitions.readAll().allSatisfy(possible.contains), "\(place) changes")
+            expectTrue(try partitions.readAll().allSatisfy(possible.contains), "\(place) changes")
         }
     }
 
@@ -246,7 +246,7 @@ import Testing
         expectEqual(responses.count, 40)
         expectEqual(responses.count { $0.contiguous == nil }, 8)
         for rope in responses {
-            #expect(try RecordBatch.framed(LogFixture.contents(of: rope)).isIntact)
+            expectTrue(try RecordBatch.framed(LogFixture.contents(of: rope)).isIntact)
         }
         responses = []
         #expect(partitions.openFiles.count <= 8)

@@ -7,7 +7,7 @@ import Testing
 @testable import LogStorage
 
 /// How batches become segments.
-@Suite struct FlushTests {
+struct FlushTests {
     private func bases(_ fixture: LogFixture) -> [Int64] {
         fixture.log.segments.map(\.baseOffset.rawValue)
     }
@@ -21,7 +21,7 @@ import Testing
         let padded = try LogFixture.realFiles.readAll(fixture.path(name), limit: 1 << 20)
         expectEqual(padded.count % FileSystem.directAlignment, 0)
         expectEqual(padded.prefix(bytes.count), bytes)
-        #expect(padded.dropFirst(bytes.count).array.allSatisfy { $0 == 0 })
+        expectTrue(padded.dropFirst(bytes.count).array.allSatisfy { $0 == 0 })
         fixture.log.beginTrim()?()
         try expectEqual(LogFixture.realFiles.readAll(fixture.path(name), limit: 1 << 20), bytes)
         fixture.append(count: 5)
@@ -178,7 +178,7 @@ import Testing
                 // Nothing is in the segments, or all of it and only the checkpoint is missing.
                 #expect([fixture.bytes(from: 6).count, 0].contains(fixture.log.unflushedBytes))
                 try fixture.checkAll()
-                #expect(try fixture.flush(), "another flush is due")
+                expectTrue(try fixture.flush(), "another flush is due")
             }
             expectEqual(fixture.log.flushedRaftIndex, 26)
             try fixture.checkAll()
@@ -187,7 +187,7 @@ import Testing
             expectEqual(fixture.log.logEndOffset, Offset(26))
             try fixture.checkAll()
         }
-        #expect(failures > 20 && failures < 40, "every operation of the flush has failed once")
+        expectTrue(failures > 20 && failures < 40, "every operation of the flush has failed once")
     }
 
     @Test func `a start that could not be written down is due again`() throws {
@@ -198,7 +198,7 @@ import Testing
         fixture.log.deleteRecords(before: Offset(2))
         files.failsAt = files.operations + 1
         #expect(throws: FileError.self) { try fixture.flush() }
-        #expect(try fixture.flush())
+        expectTrue(try fixture.flush())
         try fixture.reopen()
         expectEqual(fixture.log.logStartOffset, Offset(2))
     }

@@ -7,7 +7,7 @@ import Testing
 @testable import LogStorage
 
 /// What the commands that hide records do to one replica's log.
-@Suite struct HiddenLogTests {
+struct HiddenLogTests {
     private static let batchBytes = LogFixture.batch().bytes.count
 
     /// Twenty batches of one record, a second apart from 1,000 ms on, in segments of five.
@@ -32,7 +32,7 @@ import Testing
         let fixture = try makeFixture()
         fixture.log.apply(Self.hide(1, 0..<7), raftIndex: 101)
         fixture.log.apply(Self.hide(2, 7..<12), raftIndex: 102)
-        #expect(!fixture.log.applyRetention(now: 50_000))
+        expectTrue(!fixture.log.applyRetention(now: 50_000))
         try fixture.flush()
         try fixture.reopen()
         expectEqual(fixture.log.visibleStartOffset, Offset(12))
@@ -44,7 +44,7 @@ import Testing
         fixture.log.apply(.finalize(acts: [1]), raftIndex: 103)
         fixture.log.apply(.reveal(acts: [2]), raftIndex: 104)
         expectEqual(fixture.log.visibleStartOffset, Offset(7))
-        #expect(fixture.log.applyRetention(now: 50_000) && fixture.log.segments.count == 3)
+        expectTrue(fixture.log.applyRetention(now: 50_000) && fixture.log.segments.count == 3)
     }
 
     @Test func `commands that come after an act's undo change nothing`() throws {
@@ -87,7 +87,7 @@ import Testing
             for fixture in [hiding, deleting] { fixture.append(count: 2, from: 21_000) }
             deleting.log.configuration.retentionBytes = Int64(bytes)
             deleting.log.configuration.retentionMilliseconds = Int64(milliseconds)
-            #expect(deleting.log.applyRetention(now: 25_000))
+            expectTrue(deleting.log.applyRetention(now: 25_000))
             let start = hiding.log.visibleStart(
                 retainingBytes: Int64(bytes),
                 milliseconds: Int64(milliseconds),

@@ -5,7 +5,7 @@ import Testing
 
 @testable import LogStorage
 
-@Suite struct LeaderEpochsTests {
+struct LeaderEpochsTests {
     private func epochs(_ entries: [(Int32, Int64)]) -> LeaderEpochs {
         var epochs = LeaderEpochs()
         for (epoch, offset) in entries {

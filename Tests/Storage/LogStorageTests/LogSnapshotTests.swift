@@ -7,7 +7,7 @@ import Testing
 @testable import LogStorage
 
 /// A log's segments on their way to a node that has a part of them.
-@Suite struct LogSnapshotTests {
+struct LogSnapshotTests {
     private static func fixture(segmentBytes: Int) throws -> LogFixture {
         var configuration = LogConfiguration(segmentBytes: segmentBytes)
         configuration.indexIntervalBytes = 300
@@ -89,7 +89,7 @@ import Testing
             try #require(!rest.isEmpty)
             while !rest.isEmpty {
                 let batch = try RecordBatch.framed(rest)
-                #expect(batch.isIntact && batch.lastOffset.rawValue >= next)
+                expectTrue(batch.isIntact && batch.lastOffset.rawValue >= next)
                 next = batch.nextOffset.rawValue
                 rest = rest.dropFirst(batch.bytes.count)
             }
@@ -265,7 +265,7 @@ import Testing
             try Self.expectSameLog(follower, leader)
             endsAt += 1
         }
-        #expect(outcomes.count == 2 && endsAt > 30, "\(outcomes)")
+        expectTrue(outcomes.count == 2 && endsAt > 30, "\(outcomes)")
     }
 
     @Test func `whichever operation fails, the log that is reported goes on`() throws {
@@ -305,7 +305,7 @@ import Testing
         let files = InterruptedFileSystem(LogFixture.realFiles)
         files.hasLinks = false
         try follower.reopen(files)
-        #expect(try Self.send(leader, to: follower) > UInt64(leader.log.byteCount))
+        expectTrue(try Self.send(leader, to: follower) > UInt64(leader.log.byteCount))
         try Self.expectSameLog(follower, leader)
     }
 }

@@ -7,7 +7,7 @@ import Testing
 @testable import LogStorage
 
 /// The time of the first record that a consumer has yet to read.
-@Suite struct NextRecordLookupTests {
+struct NextRecordLookupTests {
     private func time(_ log: PartitionLog, from offset: Int64) throws -> NextRecordLookup.Time {
         let lookup = log.lookUpNextRecord(from: Offset(offset))
         return lookup.time(given: lookup.needsDisk(given: nil) ? try lookup.perform() : nil)
@@ -59,7 +59,7 @@ import Testing
         let open = try fixture.log.lookUpNextRecord(from: .zero).perform()
         expectEqual(fixture.log.lookUpNextRecord(from: .zero).time(given: open), .at(1_000))
         fixture.append(CompactedLog.marker(.abort, by: 7))
-        #expect(fixture.log.lookUpNextRecord(from: .zero).needsDisk(given: open))
+        expectTrue(fixture.log.lookUpNextRecord(from: .zero).needsDisk(given: open))
         try expectEqual(time(fixture.log, from: 0), .noRecord)
     }
 
@@ -76,7 +76,7 @@ import Testing
         expectEqual(compacted.log.lookUpNextRecord(from: .zero).time(given: before), .at(1_000))
         compacted.decide()
         try await compacted.clean()
-        #expect(compacted.log.lookUpNextRecord(from: .zero).needsDisk(given: before))
+        expectTrue(compacted.log.lookUpNextRecord(from: .zero).needsDisk(given: before))
         try expectEqual(time(compacted.log, from: 0), .at(2_000))
     }
 }

@@ -7,7 +7,7 @@ import Testing
 @testable import LogStorage
 
 /// The layout of an object: extents, each an index and its blocks.
-@Suite struct ObjectBuilderTests {
+struct ObjectBuilderTests {
     private static let name = ObjectName(incarnation: 1, writer: 2, sequence: 3)
 
     private static func batches(_ random: inout SeededGenerator) -> [RecordBatch] {

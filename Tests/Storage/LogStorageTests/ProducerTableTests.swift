@@ -7,7 +7,7 @@ import Testing
 @testable import LogStorage
 
 /// Idempotent producers (KIP-98): nothing twice, nothing out of order, nothing from the fenced.
-@Suite struct ProducerTableTests {
+struct ProducerTableTests {
     private func batch(
         _ sequence: Int32,
         records: Int = 1,
@@ -281,8 +281,8 @@ import Testing
             table.commit(one)
         }
         expectEqual(table.producers.count, 90_001)
-        #expect(table.producers[0] == nil && table.producers[9_999] == nil)
-        #expect(table.producers[10_000] != nil && table.producers[100_000] != nil)
+        expectTrue(table.producers[0] == nil && table.producers[9_999] == nil)
+        expectTrue(table.producers[10_000] != nil && table.producers[100_000] != nil)
     }
 
     @Test func `the table comes back with the log, and a duplicate is still one`() throws {

@@ -7,7 +7,7 @@ import Testing
 
 @testable import LogStorage
 
-@Suite struct QuarantineTests {
+struct QuarantineTests {
     private static let names = ["checkpoint", "snapshot-7/0.log"]
 
     private func disk(seed: UInt64 = 1) throws -> SimulatedFileSystem {
@@ -60,7 +60,7 @@ import Testing
         files.powerOn()
         for name in Self.names {
             let places = ["/data", "/data/quarantine/0001"].map { "\($0)/topics/t-0/\(name)" }
-            #expect(places.contains { files.contents($0) == Array(name.utf8) })
+            expectTrue(places.contains { files.contents($0) == Array(name.utf8) })
         }
     }
 
@@ -72,7 +72,7 @@ import Testing
         }
         let quarantine = Quarantine(dataDirectory: "/data", files: files)
         try expectEqual(quarantine.move(["/data/topics/t-0"]), "/data/topics/quarantine/0001")
-        #expect(try files.list("/data/quarantine").isEmpty)
+        expectTrue(try files.list("/data/quarantine").isEmpty)
         expectEqual(quarantine.bytes, 26)
         files.failure = nil
     }
@@ -88,6 +88,6 @@ import Testing
         expectEqual(files.paths, before)
         files.capacity = 4 * 26
         try quarantine.move(["/data/topics/t-0"])
-        #expect(!files.exists("/data/topics/t-0"))
+        expectTrue(!files.exists("/data/topics/t-0"))
     }
 }

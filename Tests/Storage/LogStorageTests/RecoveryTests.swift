@@ -7,7 +7,7 @@ import Testing
 @testable import LogStorage
 
 /// What a log is after its process ended, cleanly or not.
-@Suite struct RecoveryTests {
+struct RecoveryTests {
     @Test func `everything the checkpoint vouches for comes back`() throws {
         var configuration = LogConfiguration(segmentBytes: 3_000)
         configuration.indexIntervalBytes = 300
@@ -40,7 +40,7 @@ import Testing
         expectEqual(log.producers, producers)
         expectEqual(log.segments, segments)
         expectEqual(log.maxTimestamp, newest)
-        #expect(try !fixture.flush(), "nothing is due")
+        expectTrue(try !fixture.flush(), "nothing is due")
         try fixture.checkAll()
     }
 
@@ -62,7 +62,7 @@ import Testing
     @Test func `an entry without records moves the checkpoint as well`() throws {
         let fixture = try LogFixture()
         fixture.log.advance(raftIndex: 7, term: LeaderEpoch(3))
-        #expect(try fixture.flush())
+        expectTrue(try fixture.flush())
         try fixture.reopen()
         expectEqual(fixture.log.appliedRaftIndex, 7)
         expectEqual(fixture.log.logEndOffset, .zero)
@@ -93,7 +93,7 @@ import Testing
         try fixture.flush()
         try fixture.reopen()
         try fixture.checkAll()
-        #expect(try fixture.log.segments.allSatisfy { try indexIsRight($0) })
+        expectTrue(try fixture.log.segments.allSatisfy { try indexIsRight($0) })
     }
 
     /// Whether every index entry is the beginning of the batch it names.
@@ -129,7 +129,7 @@ import Testing
             try fixture.reopen(LogFixture.realFiles)
             let end = fixture.log.logEndOffset.rawValue
             // The checkpoint may already be in place when its flush does not report success.
-            #expect(isDone ? end == 26 : end == 6 || end == 26, "after \(place) operations")
+            expectTrue(isDone ? end == 26 : end == 6 || end == 26, "after \(place) operations")
             try fixture.checkAll()
             for batch in kept[Int(end)...] { fixture.append(batch) }
             fixture.append(count: 3)
@@ -138,6 +138,6 @@ import Testing
             expectEqual(fixture.log.logEndOffset, Offset(29))
             try fixture.checkAll()
         }
-        #expect(ends > 20 && ends < 60, "the process has ended in every operation once")
+        expectTrue(ends > 20 && ends < 60, "the process has ended in every operation once")
     }
 }

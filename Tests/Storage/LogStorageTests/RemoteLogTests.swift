@@ -7,7 +7,7 @@ import Testing
 @testable import LogStorage
 
 /// The replicated list of extents, against a model with one object per offset.
-@Suite struct RemoteLogTests {
+struct RemoteLogTests {
     private static let term = LeaderEpoch(3)
     private static let logEnd = Offset(300)
 

@@ -7,7 +7,7 @@ import Testing
 @testable import LogStorage
 
 /// What goes: what is deleted, too much or too old.
-@Suite struct RetentionTests {
+struct RetentionTests {
     private static let batchBytes = LogFixture.batch().bytes.count
 
     /// Segments of four batches; batch n is of second n + 1.
@@ -32,7 +32,7 @@ import Testing
     private func retain(_ fixture: LogFixture, now: ClusterTime) throws -> Bool {
         guard fixture.log.applyRetention(now: now) else { return false }
         try fixture.flush()
-        #expect(!fixture.log.hasRetiredSegments)
+        expectTrue(!fixture.log.hasRetiredSegments)
         return true
     }
 
@@ -42,7 +42,7 @@ import Testing
 
     @Test func `without limits everything stays`() throws {
         let fixture = try fixture()
-        #expect(try !retain(fixture, now: .max))
+        expectTrue(try !retain(fixture, now: .max))
         expectEqual(logNames(fixture).count, 5)
         expectEqual(fixture.log.logStartOffset, .zero)
     }
@@ -51,10 +51,10 @@ import Testing
         let fixture = try fixture(retentionMilliseconds: 5_000)
         // The newest record of the second segment is of 8,000.
         try expectEqual(retain(fixture, now: 9_000 + 0), false)
-        #expect(try retain(fixture, now: 9_001))
+        expectTrue(try retain(fixture, now: 9_001))
         expectEqual(fixture.log.logStartOffset, Offset(4))
         expectEqual(logNames(fixture).first, LogFixture.name(4))
-        #expect(try retain(fixture, now: 13_001))
+        expectTrue(try retain(fixture, now: 13_001))
         expectEqual(fixture.log.logStartOffset, Offset(8))
         try expectNil(fixture.read(from: 7))
         try fixture.checkAll()
@@ -68,15 +68,15 @@ import Testing
         isReopened: Bool
     ) throws {
         let fixture = try fixture(batches: 10, retentionMilliseconds: 1)
-        #expect(try retain(fixture, now: 11_000))
+        expectTrue(try retain(fixture, now: 11_000))
         if isReopened { try fixture.reopen() }
         expectEqual(fixture.log.logStartOffset, Offset(10))
         expectEqual(fixture.log.logEndOffset, Offset(10))
-        #expect(logNames(fixture).isEmpty && fixture.log.byteCount == 0)
+        expectTrue(logNames(fixture).isEmpty && fixture.log.byteCount == 0)
         try expectNil(fixture.read(from: 9))
         try expectEqual(fixture.read(from: 10)?.bytes.isEmpty, true)
         expectNil(fixture.log.maxTimestamp)
-        #expect(try !retain(fixture, now: 12_000), "nothing is left to do")
+        expectTrue(try !retain(fixture, now: 12_000), "nothing is left to do")
         fixture.append(count: 3)
         try fixture.flush()
         expectEqual(logNames(fixture), [LogFixture.name(10)])
@@ -92,10 +92,10 @@ import Testing
     func `records that are in memory alone grow too old as well`(timestamp: Int64) throws {
         let fixture = try LogFixture(configuration: LogConfiguration(retentionMilliseconds: 5_000))
         for _ in 0..<10 { fixture.append(LogFixture.batch(timestamp: timestamp)) }
-        #expect(try !retain(fixture, now: 6_000))
-        #expect(try retain(fixture, now: 11_001))
+        expectTrue(try !retain(fixture, now: 6_000))
+        expectTrue(try retain(fixture, now: 11_001))
         expectEqual(fixture.log.logStartOffset, Offset(10))
-        #expect(logNames(fixture).isEmpty && fixture.log.unflushedBytes == 0)
+        expectTrue(logNames(fixture).isEmpty && fixture.log.unflushedBytes == 0)
         try fixture.reopen()
         expectEqual(fixture.log.logStartOffset, Offset(10))
         fixture.append()
@@ -119,12 +119,12 @@ import Testing
             log.unheldStart(retainingBytes: bytes, milliseconds: milliseconds, now: 99_000)
                 >= Offset(16)
         )
-        #expect(try retain(fixture, now: 99_000))
+        expectTrue(try retain(fixture, now: 99_000))
         expectEqual(log.logStartOffset, Offset(6))
         expectEqual(logNames(fixture).first, LogFixture.name(4))
-        #expect(try !retain(fixture, now: 99_000))
+        expectTrue(try !retain(fixture, now: 99_000))
         log.deleteRecords(before: Offset(9))
-        #expect(try retain(fixture, now: 99_000))
+        expectTrue(try retain(fixture, now: 99_000))
         expectEqual(log.logStartOffset, Offset(9))
         expectEqual(logNames(fixture).first, LogFixture.name(8))
     }
@@ -133,7 +133,7 @@ import Testing
         let fixture = try LogFixture(configuration: LogConfiguration(retentionMilliseconds: 1))
         fixture.append(count: 10)
         fixture.log.holdRetention { max($0, Offset(7)) }
-        #expect(try retain(fixture, now: 99_000))
+        expectTrue(try retain(fixture, now: 99_000))
         try fixture.reopen()
         expectEqual(fixture.log.logStartOffset, Offset(7))
         expectEqual(fixture.log.logEndOffset, Offset(10))
@@ -152,7 +152,7 @@ import Testing
         }
         try fixture.flush()
         // What was flushed at second 10 ended then, whatever its records say.
-        #expect(try retain(fixture, now: 16_001))
+        expectTrue(try retain(fixture, now: 16_001))
         expectEqual(fixture.log.logStartOffset, Offset(8))
     }
 
@@ -165,17 +165,17 @@ import Testing
         for now in [10_000, 14_000, 18_000] as [ClusterTime] {
             fixture.append(LogFixture.batch(timestamp: timestamp))
             if isFlushed { try fixture.flush(now: now) }
-            #expect(try !retain(fixture, now: now))
+            expectTrue(try !retain(fixture, now: now))
         }
-        #expect(try !retain(fixture, now: 23_000))
-        #expect(try retain(fixture, now: 23_001))
+        expectTrue(try !retain(fixture, now: 23_000))
+        expectTrue(try retain(fixture, now: 23_001))
         expectEqual(fixture.log.logStartOffset, Offset(3))
     }
 
     @Test func `an old segment goes though there are newer records in memory`() throws {
         let fixture = try fixture(batches: 4, retentionMilliseconds: 5_000)
         fixture.append(count: 2, from: 9_000)
-        #expect(fixture.log.applyRetention(now: 9_001))
+        expectTrue(fixture.log.applyRetention(now: 9_001))
         expectEqual(fixture.log.logStartOffset, Offset(4))
         // On a full disk, where those in memory cannot be written.
         let work = try unwrap(fixture.log.beginRemoval(now: 9_001))
@@ -192,13 +192,13 @@ import Testing
     @Test func `records are in memory alone no longer than a segment is open`() throws {
         let fixture = try LogFixture(configuration: LogConfiguration(segmentMilliseconds: 1_000))
         fixture.append()
-        #expect(try !retain(fixture, now: 5_000))
+        expectTrue(try !retain(fixture, now: 5_000))
         fixture.append()
-        #expect(try !retain(fixture, now: 6_000))
-        #expect(try retain(fixture, now: 6_001))
+        expectTrue(try !retain(fixture, now: 6_000))
+        expectTrue(try retain(fixture, now: 6_001))
         expectEqual(fixture.log.logStartOffset, .zero)
         expectEqual(fixture.log.unflushedBytes, 0)
-        #expect(try !retain(fixture, now: 9_000))
+        expectTrue(try !retain(fixture, now: 9_000))
         try fixture.checkAll()
     }
 
@@ -218,7 +218,7 @@ import Testing
     @Test func `batches in memory count towards the limit`() throws {
         let fixture = try fixture(retentionBytes: Int64(Self.batchBytes) * 20)
         fixture.append(count: 4)
-        #expect(try retain(fixture, now: 0))
+        expectTrue(try retain(fixture, now: 0))
         expectEqual(fixture.log.logStartOffset, Offset(4))
         try fixture.checkAll()
     }
@@ -232,8 +232,8 @@ import Testing
         )
         for _ in 0..<6 { fixture.append(LogFixture.batch(timestamp: -1)) }
         try fixture.flush(now: 50_000)
-        #expect(try !retain(fixture, now: 51_000))
-        #expect(try retain(fixture, now: 51_001))
+        expectTrue(try !retain(fixture, now: 51_000))
+        expectTrue(try retain(fixture, now: 51_001))
         expectEqual(fixture.log.logStartOffset, Offset(6))
     }
 
@@ -246,7 +246,7 @@ import Testing
         try expectNil(fixture.read(from: 8))
         try expectEqual(fixture.read(from: 9)?.bytes.isEmpty, false)
         expectEqual(logNames(fixture).count, 5)
-        #expect(try retain(fixture, now: 0))
+        expectTrue(try retain(fixture, now: 0))
         expectEqual(logNames(fixture).first, LogFixture.name(8))
         expectEqual(fixture.log.logStartOffset, Offset(9))
         try fixture.reopen()
@@ -257,7 +257,7 @@ import Testing
     @Test func `a start moved and flushed survives, one moved and not flushed does not`() throws {
         let fixture = try fixture()
         fixture.log.deleteRecords(before: Offset(3))
-        #expect(try fixture.flush(), "a checkpoint is due")
+        expectTrue(try fixture.flush(), "a checkpoint is due")
         fixture.log.deleteRecords(before: Offset(5))
         try fixture.reopen()
         expectEqual(fixture.log.logStartOffset, Offset(3))
@@ -296,11 +296,11 @@ import Testing
         let fixture = try fixture(batches: 19, retentionMilliseconds: 0)
         fixture.append()
         let work = try unwrap(fixture.log.beginFlush(now: 1, membership: ByteSlice()))
-        #expect(fixture.log.applyRetention(now: ClusterTime(1 << 40)))
+        expectTrue(fixture.log.applyRetention(now: ClusterTime(1 << 40)))
         try fixture.log.finishFlush(work.perform())
         expectEqual(fixture.log.segments.map(\.offsets), [Offset(16)..<Offset(20)])
         expectEqual(logNames(fixture).count, 5, "the checkpoint still names them")
-        #expect(try fixture.flush())
+        expectTrue(try fixture.flush())
         expectEqual(logNames(fixture), [LogFixture.name(16)])
         try fixture.reopen()
         try fixture.checkAll()
@@ -310,11 +310,11 @@ import Testing
         let fixture = try fixture(retentionMilliseconds: 5_000)
         let files = InterruptedFileSystem(LogFixture.realFiles)
         try fixture.reopen(files)
-        #expect(fixture.log.applyRetention(now: 22_000))
+        expectTrue(fixture.log.applyRetention(now: 22_000))
         // The checkpoint is opened, written, synced and renamed, and its directory synced.
         files.endsAt = files.operations + 6
         try fixture.flush()
-        #expect(logNames(fixture).count == 5 && fixture.log.hasRetiredSegments)
+        expectTrue(logNames(fixture).count == 5 && fixture.log.hasRetiredSegments)
         fixture.files = LogFixture.realFiles
         try fixture.reopen()
         expectEqual(logNames(fixture), [LogFixture.name(16)])
@@ -323,7 +323,7 @@ import Testing
 
     @Test func `a process that ends before the checkpoint has all as it was`() throws {
         let fixture = try fixture(retentionMilliseconds: 5_000)
-        #expect(fixture.log.applyRetention(now: 22_000))
+        expectTrue(fixture.log.applyRetention(now: 22_000))
         expectEqual(fixture.log.logStartOffset, Offset(16))
         try fixture.reopen()
         expectEqual(fixture.log.logStartOffset, .zero)
@@ -342,7 +342,7 @@ import Testing
             fixture.append(LogFixture.batch(timestamp: Int64(n) * 1_000), term: Int32(n / 3))
         }
         try fixture.flush(now: 16_000)
-        #expect(try retain(fixture, now: 16_000))
+        expectTrue(try retain(fixture, now: 16_000))
         expectEqual(fixture.log.logStartOffset, Offset(16))
         expectEqual(fixture.log.epochs.entries.map(\.epoch.rawValue), [5, 6])
     }
@@ -367,7 +367,7 @@ import Testing
         expectEqual(receiver.log.logStartOffset, Offset(6))
         expectEqual(receiver.log.logEndOffset, Offset(20))
         // The checkpoint that came does not say so yet.
-        #expect(try receiver.flush())
+        expectTrue(try receiver.flush())
         try receiver.reopen()
         expectEqual(receiver.log.logStartOffset, Offset(6))
     }

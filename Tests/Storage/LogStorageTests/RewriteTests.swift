@@ -7,7 +7,7 @@ import Testing
 @testable import LogStorage
 
 /// Segments that are replaced by others with fewer batches, and the gaps that leaves.
-@Suite struct RewriteTests {
+struct RewriteTests {
     private static let batchBytes = LogFixture.batch().bytes.count
 
     private func fixture(
@@ -55,7 +55,7 @@ import Testing
     }
 
     private func remove(_ removed: Set<Int64>, from fixture: LogFixture) throws {
-        #expect(fixture.log.finishRewrite(try written(fixture, without: removed)))
+        expectTrue(fixture.log.finishRewrite(try written(fixture, without: removed)))
         try fixture.flush()
     }
 
@@ -70,7 +70,7 @@ import Testing
             while !rest.isEmpty {
                 let batch = try RecordBatch.framed(rest)
                 try #require(batch.isIntact && batch.lastOffset.rawValue >= next)
-                #expect(!batch.isGap || batch.bytes.count == whole, "a gap beside records")
+                expectTrue(!batch.isGap || batch.bytes.count == whole, "a gap beside records")
                 if !batch.isGap { found.append(batch.baseOffset.rawValue) }
                 next = batch.nextOffset.rawValue
                 rest = rest.dropFirst(batch.bytes.count)
@@ -136,7 +136,7 @@ import Testing
         let rewrite = try unwrap(fixture.log.beginRewrite(of: .zero..<Offset(.max)))
         for batch in fixture.batches { try rewrite.append(batch) }
         try rewrite.finish()
-        #expect(fixture.log.finishRewrite(rewrite))
+        expectTrue(fixture.log.finishRewrite(rewrite))
         try fixture.flush()
         try fixture.reopen()
         try expectEqual(consume(fixture, from: 0, maxBytes: 1 << 20), [0, last])
@@ -148,11 +148,11 @@ import Testing
         fixture.append(term: 3)
         let work = try unwrap(fixture.log.beginFlush(now: 10_000, membership: ByteSlice()))
         expectNil(fixture.log.beginRewrite(of: .zero..<Offset(1)), "one at a time")
-        #expect(fixture.log.finishRewrite(rewrite))
+        expectTrue(fixture.log.finishRewrite(rewrite))
         expectNil(fixture.log.beginRewrite(of: Offset(18)..<Offset(19)), "it still grows")
         try fixture.log.finishFlush(work.perform())
         #expect(fixture.names.contains(LogFixture.name(0)), "that checkpoint names it")
-        #expect(try fixture.flush())
+        expectTrue(try fixture.flush())
         try fixture.reopen()
         try expectAll(of: fixture, but: [1, 9])
     }
@@ -162,7 +162,7 @@ import Testing
         let fixture = try fixture()
         let rewrite = try written(fixture, without: [1, 2, 5, 9])
         fixture.log.deleteRecords(before: Offset(start))
-        #expect(fixture.log.applyRetention(now: 10_000))
+        expectTrue(fixture.log.applyRetention(now: 10_000))
         expectEqual(fixture.log.finishRewrite(rewrite), (start < 12))
         try fixture.flush()
         expectEqual(fixture.names.count, fixture.log.segments.count * 3 + 2)
@@ -188,12 +188,12 @@ import Testing
             let fixture = try fixture(batches: 9, files: files)
             files.endsAt = files.operations + place
             if let rewrite = try? written(fixture, without: [1, 6]) {
-                #expect(fixture.log.finishRewrite(rewrite))
+                expectTrue(fixture.log.finishRewrite(rewrite))
                 _ = try? fixture.flush()
             }
             try fixture.reopen(LogFixture.realFiles)
             let found = try consume(fixture, from: 0, maxBytes: 1 << 20)
-            #expect(found == Array(0..<9) || found == [0, 2, 3, 4, 5, 7, 8])
+            expectTrue(found == Array(0..<9) || found == [0, 2, 3, 4, 5, 7, 8])
             let names = fixture.names.filter { $0 != "checkpoint.tmp" }
             expectEqual(names.count, fixture.log.segments.count * 3 + 2)
             outcomes.insert(found.count)

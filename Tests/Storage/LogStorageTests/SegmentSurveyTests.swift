@@ -97,7 +97,7 @@ private final class SurveyedSegment {
     }
 }
 
-@Suite struct SegmentSurveyTests {
+struct SegmentSurveyTests {
     @Test func `an intact segment has its batches and nothing else`() throws {
         try SurveyedSegment(count: 5).expectDamaged([])
     }
@@ -214,28 +214,28 @@ private final class SurveyedSegment {
             #expect(survey.bytesRead - before < 3 << 19)
             steps += 1
         }
-        #expect(steps >= 4 && findings == 1)
+        expectTrue(steps >= 4 && findings == 1)
     }
 
     @Test func `a flipped bit anywhere in an index, a cut and a missing index are noticed`() throws
     {
         let small = try SurveyedSegment(count: 6, indexIntervalBytes: 150)
         try #require(small.segment.indexEntries > 1 && small.segment.timeIndexEntries > 1)
-        #expect(try small.areIndexesIntact())
-        #expect(try small.areIndexesIntact(from: small.segment.nextOffset - 1))
+        expectTrue(try small.areIndexesIntact())
+        expectTrue(try small.areIndexesIntact(from: small.segment.nextOffset - 1))
         for path in [small.segment.files.indexPath, small.segment.files.timeIndexPath] {
             for position in small.disk.contents(path).indices {
                 try small.with(path, { $0[position] ^= 1 }) {
                     let areIntact = try small.areIndexesIntact()
-                    #expect(!areIntact, "byte \(position) of \(path)")
+                    expectTrue(!areIntact, "byte \(position) of \(path)")
                 }
                 try small.with(path, { $0.removeSubrange(position...) }) {
                     let areIntact = try small.areIndexesIntact()
-                    #expect(!areIntact, "\(position) bytes of \(path)")
+                    expectTrue(!areIntact, "\(position) bytes of \(path)")
                 }
             }
         }
         try small.disk.remove(small.segment.files.timeIndexPath)
-        #expect(try !small.areIndexesIntact())
+        expectTrue(try !small.areIndexesIntact())
     }
 }

@@ -8,7 +8,7 @@ import Testing
 @testable import LogStorage
 
 /// Consumers that read the same range of a segment one after the other.
-@Suite struct SharedCheckTests {
+struct SharedCheckTests {
     private let written: DirectlyWrittenLog
     private let ranges: CheckedRanges
 
@@ -40,7 +40,7 @@ import Testing
         let found = try cold.perform()
         let expected = written.batches[offset..<Int(alone.end.rawValue)].flatMap(\.bytes.array)
         let isEqual = try LogFixture.contents(of: found.records).array == expected
-        #expect(isEqual && found.end == alone.end)
+        expectTrue(isEqual && found.end == alone.end)
         return Double(ranges.sharedBytes.current - before) / Double(expected.count)
     }
 

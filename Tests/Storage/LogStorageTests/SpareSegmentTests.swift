@@ -8,7 +8,7 @@ import Testing
 @testable import LogStorage
 
 /// Segments that are written over the files of dropped ones.
-@Suite struct SpareSegmentTests {
+struct SpareSegmentTests {
     /// A log with two full segments, at the offsets 0 and 4.
     private func filled(
         seed: UInt64 = 1,
@@ -26,7 +26,7 @@ import Testing
 
     private func drop(before offset: Int64 = 4, of replica: DirectlyWrittenLog) throws {
         replica.log.deleteRecords(before: Offset(offset))
-        #expect(replica.log.applyRetention(now: replica.now))
+        expectTrue(replica.log.applyRetention(now: replica.now))
         try replica.flush()
     }
 
@@ -44,7 +44,7 @@ import Testing
     @Test func `a reused file is sealed with nothing but its batches`() throws {
         let replica = try filled()
         try drop(of: replica)
-        #expect(try roll(replica))
+        expectTrue(try roll(replica))
         replica.propose(20_000)
         try replica.writeDirectly()
         expectEqual(replica.disk.contents(replica.file(8)), replica.batches[8].bytes.array)
@@ -60,7 +60,7 @@ import Testing
         replica.disk.changesUntilPowerCut = step
         for _ in 0..<2 where replica.disk.isOn { _ = try? roll(replica) }
         try replica.restart()
-        #expect(
+        expectTrue(
             spares(of: replica).isEmpty && replica.disk.contents(replica.file(8)).count <= 8_192
         )
         try replica.checkAll()
@@ -78,7 +78,7 @@ import Testing
         }
         // The new batch ends with a block, so it needs no padding.
         let overhead = LogFixture.batch(valueBytes: 4_000).bytes.count - 4_000
-        #expect(try roll(replica, valueBytes: 4_096 - overhead))
+        expectTrue(try roll(replica, valueBytes: 4_096 - overhead))
         try #require(replica.batches[8].bytes.count == 4_096)
         let directory = replica.log.directory.place
         replica.disk.lose(directory.checkpointPath)
@@ -94,7 +94,7 @@ import Testing
         let replica = try filled()
         let old = replica.batches[1].bytes.copied()
         try drop(of: replica)
-        #expect(try roll(replica, valueBytes: 5_000))
+        expectTrue(try roll(replica, valueBytes: 5_000))
         replica.commit()
         try replica.flush()
         RecordBatch(committed: old).assign(baseOffset: Offset(9), leaderEpoch: LeaderEpoch(1))
@@ -119,14 +119,14 @@ import Testing
         default: files.pin()
         }
         try drop(of: replica)
-        #expect(try !roll(replica))
+        expectTrue(try !roll(replica))
         var cuts = 0
         disk.failure = { operation, _ in
             if operation == .truncate { cuts += 1 }
             return nil
         }
         _ = replica.simulation.run(for: .seconds(1))
-        #expect(cuts == 0 && spares(of: replica).isEmpty)
+        expectTrue(cuts == 0 && spares(of: replica).isEmpty)
         if let reader { try expectEqual(reader.read(old.count, at: 0).array, old) }
         if holder == "link" { expectEqual(disk.contents("/data/copy"), old) }
     }
@@ -139,7 +139,9 @@ import Testing
             return nil
         }
         try drop(of: replica)
-        #expect(cuts == 0 && spares(of: replica).isEmpty && replica.logFiles == [replica.file(4)])
+        expectTrue(
+            cuts == 0 && spares(of: replica).isEmpty && replica.logFiles == [replica.file(4)]
+        )
         _ = replica.simulation.run(for: .seconds(1))
         expectEqual(cuts, 3)
     }
@@ -148,8 +150,8 @@ import Testing
     func `old bytes go with time or with the free space`(isReused: Bool, isShort: Bool) throws {
         let replica = try filled()
         try drop(of: replica)
-        if isReused { #expect(try roll(replica)) }
-        #expect(replica.log.hasSpares && replica.log.releaseSpares(all: false).isEmpty)
+        if isReused { expectTrue(try roll(replica)) }
+        expectTrue(replica.log.hasSpares && replica.log.releaseSpares(all: false).isEmpty)
         if isShort {
             replica.segmentDisk?.spareBudget.observe(freeBytes: 1 << 20)
         } else {
@@ -157,7 +159,9 @@ import Testing
             _ = replica.simulation.run(for: .seconds(601))
         }
         for job in replica.log.releaseSpares(all: false) { job() }
-        #expect(spares(of: replica).isEmpty && replica.disk.contents(replica.file(8)).count < 4_096)
+        expectTrue(
+            spares(of: replica).isEmpty && replica.disk.contents(replica.file(8)).count < 4_096
+        )
         expectEqual(replica.segmentDisk?.spareBudget.reservedBytes, 0)
         try replica.checkAll()
     }
@@ -165,12 +169,12 @@ import Testing
     @Test func `old bytes that expire during a write are cut by the next`() throws {
         let replica = try filled()
         try drop(of: replica)
-        #expect(try roll(replica))
+        expectTrue(try roll(replica))
         replica.propose(2_000)
         let write = try unwrap(replica.beginDirectWrite())
         #expect(replica.log.releaseSpares(all: true).isEmpty)
         try replica.log.finishDirectWrite(write.perform())
-        #expect(try !roll(replica))
+        expectTrue(try !roll(replica))
         try replica.checkAll()
     }
 
@@ -178,7 +182,7 @@ import Testing
         let (full, deleted) = (try filled(), try filled())
         full.disk.capacity = 100 << 20
         for replica in [full, deleted] { try drop(of: replica) }
-        #expect(spares(of: full).isEmpty && spares(of: deleted).count == 1)
+        expectTrue(spares(of: full).isEmpty && spares(of: deleted).count == 1)
         try deleted.log.directory.place.remove()
         #expect(deleted.disk.paths.isEmpty)
     }

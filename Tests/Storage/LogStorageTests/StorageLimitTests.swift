@@ -8,7 +8,7 @@ import Testing
 @testable import LogStorage
 
 /// Flushes, rewrites and reads on a disk that is full or fails, and what they leave behind.
-@Suite struct StorageLimitTests {
+struct StorageLimitTests {
     private static let directory = "/data/topics/changelog-0"
     private static let value = String(repeating: "v", count: 100_000)
 
@@ -58,19 +58,19 @@ import Testing
         let log = try Self.makeLog(records: 3)
         let rewrite = try unwrap(log.log.beginRewrite(of: Offset(0)..<Offset(3)))
         try rewrite.finish()
-        #expect(log.log.finishRewrite(rewrite))
+        expectTrue(log.log.finishRewrite(rewrite))
         var state = log.state
         state.cleanedThrough = Offset(3)
         state.store(in: &log.log.sections)
         log.put("later", Self.value)
         log.disk.capacity = log.disk.usedBytes + 4_096
         log.flush()
-        #expect(log.log.unflushedBytes > 0 && Self.logFiles(log).count == 2)
+        expectTrue(log.log.unflushedBytes > 0 && Self.logFiles(log).count == 2)
 
         try log.log.finishFlush(try unwrap(log.log.beginRemoval(now: log.now)).perform())
         expectEqual(Self.logFiles(log), [Self.directory + "/" + LogFixture.name(0, "1.log")])
         try log.restart()
-        #expect(log.log.damage.isEmpty && log.log.logEndOffset == Offset(3))
+        expectTrue(log.log.damage.isEmpty && log.log.logEndOffset == Offset(3))
         expectEqual(log.state, state)
         expectEqual(log.log.segments.map(\.generation), [1])
     }
@@ -106,8 +106,8 @@ import Testing
         #expect(!flush(batches: 3, now: 1).contains(true))
         disk.failure = nil
         #expect(!flush(batches: 0, now: 1_000).contains(false))
-        #expect(logs.allSatisfy { $0.segments.map(\.baseOffset.rawValue) == [0, 1] })
-        #expect(!disk.paths.contains { $0.hasSuffix(LogFixture.name(3)) })
+        expectTrue(logs.allSatisfy { $0.segments.map(\.baseOffset.rawValue) == [0, 1] })
+        expectTrue(!disk.paths.contains { $0.hasSuffix(LogFixture.name(3)) })
     }
 
     /// The fetch then reads again, as it does when the file was gone before the read began.
@@ -156,7 +156,7 @@ import Testing
         let log = fixture.log
         var reader = try SegmentReader(log.segments[0], from: Offset(1), epochs: log.epochs)
         try expectEqual(reader.next(), batches[1])
-        #expect(log.segments[0].files.isIndexDamaged)
+        expectTrue(log.segments[0].files.isIndexDamaged)
     }
 
     @Test func `the cache forgets flushes whose batches a rewrite has evicted`() {

@@ -8,7 +8,7 @@ import Testing
 @testable import LogStorage
 
 /// The bucket as one more replica of a compacted log.
-@Suite struct TieredCompactionTests {
+struct TieredCompactionTests {
     /// A value, its tombstone, an aborted transaction and a value that stays, at offsets 0 to 4.
     private func uploadedLog() throws -> TieredReplicas {
         let group = try TieredReplicas()
@@ -28,13 +28,13 @@ import Testing
         let group = try uploadedLog()
         group.decide(cleanEverywhere: 5, dropBefore: 5)
         try await group[0].clean()
-        #expect(try group[0].offsets() == [1, 3, 4] && group[0].transactions.aborted.count == 1)
+        expectTrue(try group[0].offsets() == [1, 3, 4] && group[0].transactions.aborted.count == 1)
         try expectEqual(group.storedOffsets(), [0, 1, 2, 3, 4])
         group.apply(try group.storeCleaned())
-        #expect(try group.storedOffsets() == [1, 3, 4] && group.storeCleaned() == nil)
+        expectTrue(try group.storedOffsets() == [1, 3, 4] && group.storeCleaned() == nil)
         group.decide(cleanEverywhere: 5, dropBefore: 5)
         try await group[0].clean()
-        #expect(try group[0].offsets() == [4] && group[0].transactions.aborted.count == 0)
+        expectTrue(try group[0].offsets() == [4] && group[0].transactions.aborted.count == 0)
     }
 
     @Test func `an upload that a decision has overtaken does not count`() async throws {
@@ -70,7 +70,7 @@ import Testing
         try await group[0].clean()
         try expectNil(group.storeTail(from: 1, batches: 1))
         group.apply(try group.storeTail(from: 0))
-        #expect(try group.storedOffsets() == [] && group.remote.end == Offset(2))
+        expectTrue(try group.storedOffsets() == [] && group.remote.end == Offset(2))
     }
 
     @Test func `a capture holds compaction at its open transaction, and is void beyond it`() throws
@@ -102,7 +102,9 @@ import Testing
         group.apply(try group.storeCleaned())
         expectEqual(group[1].log.abortedInBucket.count, 1)
         group.decide(cleanEverywhere: 2, dropBefore: 2)
-        #expect(group[1].transactions.aborted.count == 1 && group[1].log.abortedInBucket.count == 0)
+        expectTrue(
+            group[1].transactions.aborted.count == 1 && group[1].log.abortedInBucket.count == 0
+        )
     }
 
     @Test func `a downloaded log drops the tombstones that the bucket still had`() async throws {
@@ -112,9 +114,9 @@ import Testing
         group.apply(try group.storeCleaned())
         group.decide(cleanEverywhere: 5, dropBefore: 5)
         let restored = try group.restore(manifest(of: group))
-        #expect(!restored.state.isStale && !restored.state.needsCleaning)
+        expectTrue(!restored.state.isStale && !restored.state.needsCleaning)
         try await group.download(into: restored)
-        #expect(try restored.offsets() == [1, 3, 4] && !restored.state.isStale)
+        expectTrue(try restored.offsets() == [1, 3, 4] && !restored.state.isStale)
         try restored.restart()
         try await restored.clean()
         try expectEqual(restored.offsets(), [4])
@@ -133,7 +135,7 @@ import Testing
         emptied.beforeStep = { [unowned emptied] in emptied.log.deleteRecords(before: Offset(3)) }
         await #expect(throws: CleaningInterrupted.self) { try await group.download(into: emptied) }
         emptied.flush()
-        #expect(!emptied.disk.paths.contains { $0.hasSuffix(".log") })
+        expectTrue(!emptied.disk.paths.contains { $0.hasSuffix(".log") })
     }
 
     @Test func `a download goes on after a power cut at any change of the disk`() async throws {
@@ -257,7 +259,7 @@ import Testing
         func check(_ restored: CompactedLog) throws {
             let read = try restored.committed(maxBytes: 500)
             let written = Set(committed.map { $0.key + ($0.value.map { "=" + $0 } ?? "") })
-            #expect(read.allSatisfy(written.contains))
+            expectTrue(read.allSatisfy(written.contains))
             var found: [String: String] = [:]
             for fields in read.map({ $0.split(separator: "=").map(String.init) }) {
                 found[fields[0]] = fields.dropFirst().first

@@ -7,7 +7,7 @@ import Testing
 @testable import LogStorage
 
 /// One replica's log with records in the bucket: what it uploads, drops and sends.
-@Suite struct TieredLogTests {
+struct TieredLogTests {
     private static let batchBytes = LogFixture.batch().bytes.count
 
     /// Forty batches of one record, a second apart from 1,000 ms on, in segments of five.
@@ -68,7 +68,7 @@ import Testing
         try tiered.retain()
         expectEqual(tiered.log.segments.count, 8)
         try tiered.upload(0..<14)
-        #expect(tiered.log.isRetentionDue && tiered.log.applyDeferredRetention(now: 50_000))
+        expectTrue(tiered.log.isRetentionDue && tiered.log.applyDeferredRetention(now: 50_000))
         try tiered.fixture.flush()
         try tiered.fixture.reopen()
         expectEqual(tiered.log.logStartOffset, .zero)
@@ -84,7 +84,7 @@ import Testing
         try tiered.retain()
         try tiered.fixture.reopen()
         try tiered.retain()
-        #expect(tiered.log.segments.isEmpty && tiered.log.logStartOffset == .zero)
+        expectTrue(tiered.log.segments.isEmpty && tiered.log.logStartOffset == .zero)
         tiered.fixture.append(count: 2)
         try tiered.fixture.flush()
         expectEqual(tiered.log.localStartOffset, Offset(40))
@@ -147,7 +147,7 @@ import Testing
         try tiered.upload(0..<14)
         try tiered.retain()
         tiered.log.endTiering(logStart: Offset(5), raftIndex: tiered.nextIndex())
-        #expect(!tiered.log.remote.isTiered && tiered.log.logStartOffset == Offset(10))
+        expectTrue(!tiered.log.remote.isTiered && tiered.log.logStartOffset == Offset(10))
         try tiered.upload(10..<12)
         expectEqual(tiered.log.remote.start, Offset(10))
         expectEqual(tiered.log.remote.end, Offset(12))
@@ -203,7 +203,7 @@ import Testing
         }
         let most: Int = 1_024 + 176 / 8 + 4
         let count: Int = tiered.log.remote.extents.count
-        #expect(count >= 1_000 && count <= most)
+        expectTrue(count >= 1_000 && count <= most)
     }
 
     @Test func `an extent that would outlive its retention is not absorbed`() throws {

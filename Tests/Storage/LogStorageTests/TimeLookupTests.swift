@@ -7,7 +7,7 @@ import Testing
 @testable import LogStorage
 
 /// The first record of at least a timestamp.
-@Suite struct TimeLookupTests {
+struct TimeLookupTests {
     private func lookUp(_ fixture: LogFixture, _ timestamp: Int64) throws -> TimeLookup.Found? {
         var next: Offset? = .zero
         while let start = next {

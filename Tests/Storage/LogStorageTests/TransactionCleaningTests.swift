@@ -8,7 +8,7 @@ import Testing
 @testable import LogStorage
 
 /// Compaction of transactional records and their markers.
-@Suite struct TransactionCleaningTests {
+struct TransactionCleaningTests {
     // KAFKA-14055
     @Test func `a record with a marker's key leaves the marker alone`() async throws {
         let log = try CompactedLog()
@@ -42,8 +42,8 @@ import Testing
             let seen = try log.committed()
             expectEqual(seen, expected)
         }
-        #expect(try await log.clean(keyMapBytes: 600).count > 2)
-        #expect(try log.committed() == expected && log.offsets().count == 80)
+        expectTrue(try await log.clean(keyMapBytes: 600).count > 2)
+        expectTrue(try log.committed() == expected && log.offsets().count == 80)
         expectEqual(log.transactions.aborted.count, 0)
     }
 
@@ -59,14 +59,14 @@ import Testing
         log.put("a", "2")
         log.decide(dropBefore: 0)
         try await log.clean()
-        #expect(try log.markers() == [5, 6] && log.offsets() == [2, 4, 5, 6, 7])
+        expectTrue(try log.markers() == [5, 6] && log.offsets() == [2, 4, 5, 6, 7])
         log.decide(dropBefore: 8)
         try await log.clean()
-        #expect(try log.markers() == [5] && log.committed() == ["b=1", "old=2", "a=2"])
+        expectTrue(try log.markers() == [5] && log.committed() == ["b=1", "old=2", "a=2"])
         log.put("b", "2")
         log.decide(dropBefore: 8)
         try await log.clean()
-        #expect(try log.markers().isEmpty && log.committed() == ["old=2", "a=2", "b=2"])
+        expectTrue(try log.markers().isEmpty && log.committed() == ["old=2", "a=2", "b=2"])
     }
 
     @Test func `a marker stays for a record behind the first change of an earlier segment`()
@@ -98,7 +98,7 @@ import Testing
         await #expect(throws: CleaningInterrupted.self) { try await log.clean() }
         log.end(7, .abort)
         try await log.clean()
-        #expect(try log.committed() == ["key=committed"] && log.offsets() == [0, 2])
+        expectTrue(try log.committed() == ["key=committed"] && log.offsets() == [0, 2])
     }
 
     // Redpanda #13609
@@ -109,12 +109,12 @@ import Testing
         log.abort(count: 2)
         log.decide(dropBefore: 4)
         try await log.clean()
-        #expect(try log.committed().isEmpty && log.markers().isEmpty)
+        expectTrue(try log.committed().isEmpty && log.markers().isEmpty)
         log.abort(count: 1)
         log.send(8, ("open", "1"))
         log.decide(upTo: 6, dropBefore: 6)
         try await log.clean()
-        #expect(try log.committed().isEmpty && log.offsets() == [6])
+        expectTrue(try log.committed().isEmpty && log.offsets() == [6])
         // The header that keeps a sequence begins no transaction.
         var derived = ProducerTable()
         for segment in log.log.segments {
@@ -159,7 +159,7 @@ import Testing
         try await lazy.clean()
         try expectEqual(eager.records(), lazy.records())
         try expectEqual(eager.committed(), lazy.committed())
-        #expect(try eager.markers().count < plain.markers().count)
+        expectTrue(try eager.markers().count < plain.markers().count)
     }
 
     private func table(_ records: [String]) -> [Substring: Substring] {

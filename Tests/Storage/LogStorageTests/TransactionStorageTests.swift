@@ -8,7 +8,7 @@ import Testing
 @testable import LogStorage
 
 /// The last stable offset and the aborted transactions, in memory and on disk.
-@Suite struct TransactionStorageTests {
+struct TransactionStorageTests {
     private static let chunk = AbortedIndex.chunkEntries
 
     private func abortedFiles(_ log: CompactedLog) -> [String] {
@@ -107,7 +107,7 @@ import Testing
         try log.restart()
         expectEqual(log.log.producers, before)
         expectEqual(log.transactions.aborted.count, 2 * Self.chunk - 10)
-        #expect(try log.committed().isEmpty)
+        expectTrue(try log.committed().isEmpty)
     }
 
     @Test func `a transaction outlives the deletion of its first records`() throws {
@@ -122,7 +122,7 @@ import Testing
         expectEqual(log.log.segments.count, 1)
         expectEqual(log.log.lastStableOffset, Offset(1))
         log.end(7, .abort)
-        #expect(try log.committed().isEmpty && log.log.lastStableOffset == Offset(3))
+        expectTrue(try log.committed().isEmpty && log.log.lastStableOffset == Offset(3))
         log.flush()
         for days: Int64 in [1, 2] {
             _ = log.log.applyRetention(now: ClusterTime(days * 86_400_000))

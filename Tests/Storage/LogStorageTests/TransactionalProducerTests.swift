@@ -7,7 +7,7 @@ import Testing
 @testable import LogStorage
 
 /// What a partition's leader accepts of transactional batches and markers.
-@Suite struct TransactionalProducerTests {
+struct TransactionalProducerTests {
     /// A leader whose appends are committed at once, or stay staged until ``commit()``.
     private final class Leader {
         var table = ProducerTable()
@@ -55,11 +55,11 @@ import Testing
     func `in the old protocol sequences go on across markers`(commitsAtOnce: Bool) {
         let leader = Leader(commitsAtOnce: commitsAtOnce)
         expectEqual(leader.append(data(0)), .new)
-        #expect(leader.isOpen(epoch: 0) && !leader.isOpen(epoch: 1))
+        expectTrue(leader.isOpen(epoch: 0) && !leader.isOpen(epoch: 1))
         let plain = LogFixture.batch(producerID: 7, epoch: 0, sequence: 1)
         expectEqual(leader.append(plain), .rejected(.invalidTxnState))
         expectEqual(leader.append(marker()), .new)
-        #expect(!leader.isOpen(epoch: 0))
+        expectTrue(!leader.isOpen(epoch: 0))
         expectEqual(leader.append(data(2)), .rejected(.outOfOrderSequenceNumber))
         expectEqual(leader.append(data(1)), .new)
         leader.commit()
@@ -81,7 +81,7 @@ import Testing
             leader.append(marker(epoch: 2, coordinator: 4)),
             .rejected(.transactionCoordinatorFenced)
         )
-        #expect(leader.isOpen(epoch: 2))
+        expectTrue(leader.isOpen(epoch: 2))
     }
 
     // KAFKA-19999
@@ -128,7 +128,7 @@ import Testing
     func `a coordinator's batches have no sequence`(commitsAtOnce: Bool) {
         let leader = Leader(commitsAtOnce: commitsAtOnce)
         for _ in 0..<2 { expectEqual(leader.append(data(-1, epoch: 3), bumpsEpoch: true), .new) }
-        #expect(leader.isOpen(epoch: 3))
+        expectTrue(leader.isOpen(epoch: 3))
         leader.commit()
         expectEqual(leader.table.transactions.open.map(\.firstOffset), [.zero])
     }
@@ -139,7 +139,7 @@ import Testing
         leader.commit()
         leader.append(marker(epoch: 1))
         leader.table.dropStaged()
-        #expect(leader.isOpen(epoch: 0))
+        expectTrue(leader.isOpen(epoch: 0))
     }
 
     @Test
@@ -153,15 +153,15 @@ import Testing
         }
         leader.append(marker(by: 8))
         leader.append(data(0))
-        #expect(!isNew())
+        expectTrue(!isNew())
         leader.append(marker())
-        #expect(isNew())
+        expectTrue(isNew())
         leader.commit()
-        #expect(!isNew())
+        expectTrue(!isNew())
         leader.table.expire(before: 1)
-        #expect(isNew())
+        expectTrue(isNew())
         leader.table.dropStaged()
-        #expect(isNew())
+        expectTrue(isNew())
     }
 
     @Test func `a producer with an open transaction neither expires nor is evicted`() {
@@ -175,7 +175,7 @@ import Testing
         )
         table.commit(data(0), now: 1)
         table.commit(LogFixture.batch(producerID: 8, epoch: 0, sequence: 0), now: 2)
-        #expect(table.producers[7] != nil && table.producers[8] == nil)
+        expectTrue(table.producers[7] != nil && table.producers[8] == nil)
         table.expire(before: 100)
         expectEqual(Array(table.producers.keys), [7])
     }

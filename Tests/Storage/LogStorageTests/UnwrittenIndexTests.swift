@@ -7,7 +7,7 @@ import Testing
 @testable import LogStorage
 
 /// Index entries that wait in memory, and what a crash leaves without them.
-@Suite struct UnwrittenIndexTests {
+struct UnwrittenIndexTests {
     /// Ten batches whose entries are written, and twenty whose entries wait.
     private func makeFixture() throws -> LogFixture {
         let fixture = try LogFixture(
@@ -15,7 +15,7 @@ import Testing
             cacheBytes: 1
         )
         for _ in 0..<3 { try flush(10, to: fixture) }
-        #expect(try writtenEntries(fixture) == 10 && fixture.log.segments[0].indexEntries == 30)
+        expectTrue(try writtenEntries(fixture) == 10 && fixture.log.segments[0].indexEntries == 30)
         return fixture
     }
 
@@ -39,7 +39,7 @@ import Testing
         }
         for segment in fixture.log.segments {
             let step = try SegmentScrub(segment, epochs: fixture.log.epochs, from: .zero).step()
-            #expect(step.isLast && step.damage.isEmpty && !segment.files.isIndexDamaged)
+            expectTrue(step.isLast && step.damage.isEmpty && !segment.files.isIndexDamaged)
         }
     }
 

@@ -8,7 +8,7 @@ import Testing
 @testable import LogStorage
 
 /// The ways to append, the choice between them, and flushes beside direct writes.
-@Suite struct WriteModeTests {
+struct WriteModeTests {
     @Test(arguments: 1...6 as ClosedRange<UInt64>)
     func `buffered and unbuffered writes take turns in one file`(seed: UInt64) throws {
         var settings = SegmentWriteSettings()
@@ -62,7 +62,7 @@ import Testing
         let replica = try committed()
         let adoption = try unwrap(beginAdoption(replica))
         replica.propose(2_000, 2_000)
-        #expect(try replica.writeDirectly() != nil)
+        expectTrue(try replica.writeDirectly() != nil)
         try replica.log.finishFlush(adoption.perform())
         replica.propose(20)
         replica.writeInline()
@@ -98,7 +98,7 @@ import Testing
         replica.disk.lose(replica.file(0))
         let adoption = try unwrap(beginAdoption(replica))
         #expect(throws: FileError.self) { try replica.log.finishFlush(adoption.perform()) }
-        #expect(replica.logFiles.isEmpty && !replica.log.canFlushBesideWrites)
+        expectTrue(replica.logFiles.isEmpty && !replica.log.canFlushBesideWrites)
         try replica.flush()
         try replica.checkAll()
     }
@@ -117,10 +117,10 @@ import Testing
         expectEqual(bufferedWrites(inCycleAt: 700), 124)
         expectEqual(bufferedWrites(inCycleAt: 1_500), 4)
         chooser.record(.reuse, bytes: 1_000, nanoseconds: 600)
-        #expect(chooser.reusesFiles)
+        expectTrue(chooser.reusesFiles)
         chooser.record(.reuse, bytes: 1_000, nanoseconds: 5_000)
-        #expect(!chooser.reusesFiles)
+        expectTrue(!chooser.reusesFiles)
         for _ in 0..<16 { _ = bufferedWrites(inCycleAt: 1_500) }
-        #expect(chooser.reusesFiles)
+        expectTrue(chooser.reusesFiles)
     }
 }

@@ -8,7 +8,7 @@ import Testing
 @testable import LogStorage
 
 /// What a start makes of direct writes, after power cuts, failures and damage.
-@Suite struct WrittenAheadRecoveryTests {
+struct WrittenAheadRecoveryTests {
     private typealias Step = (DirectlyWrittenLog) throws -> Void
 
     /// Both ways of writing, with rolls, truncations within and across files, and a restart.
@@ -49,7 +49,7 @@ import Testing
             replica.disk.failure = nil
             try replica.restart()
             replica.propose(2_000)
-            #expect(try replica.writeDirectly() != nil, "after \(change) changes")
+            expectTrue(try replica.writeDirectly() != nil, "after \(change) changes")
             try replica.checkAll()
         }
         #expect(change > 100)
@@ -111,7 +111,7 @@ import Testing
         try replica.restart()
         expectEqual(replica.logFiles, [replica.file(2)])
         replica.commit(through: 2)
-        #expect(try replica.flush() > 0)
+        expectTrue(try replica.flush() > 0)
         replica.commit()
         try expectEqual(replica.flush(), 0)
         try replica.checkAll()
@@ -172,7 +172,7 @@ import Testing
         replica.disk.powerOn()
         let before = replica.disk.paths.sorted().map(replica.disk.contents)
         let found = try replica.reopen()
-        #expect(found.intactCount == 1 && found.damage != nil && !found.isReadError)
+        expectTrue(found.intactCount == 1 && found.damage != nil && !found.isReadError)
         expectEqual(replica.disk.paths.sorted().map(replica.disk.contents), before)
         replica.log.finishScan(found)
         #expect(replica.log.leftovers.isEmpty)
@@ -193,15 +193,15 @@ import Testing
         replica.disk.failure = { operation, path in
             operation == .read && path.hasSuffix(".log") ? .inputOutput : nil
         }
-        #expect(try replica.reopen().isReadError)
+        expectTrue(try replica.reopen().isReadError)
         replica.disk.failure = nil
         try expectEqual(replica.reopen().intactCount, 3)
         replica.disk.lose(replica.file(1))
         let found = try replica.reopen()
-        #expect(found.intactCount == 1 && !found.isReadError)
+        expectTrue(found.intactCount == 1 && !found.isReadError)
         replica.log.finishScan(found)
         let unflushed = replica.log.leftovers.unflushed
-        #expect(unflushed.contains(replica.file(2)) && !unflushed.contains(replica.file(0)))
+        expectTrue(unflushed.contains(replica.file(2)) && !unflushed.contains(replica.file(0)))
     }
 
     @Test func `a reference does not fit another batch at its place`() throws {
@@ -233,7 +233,7 @@ import Testing
             guard let location = try? BatchLocation(decoding: ByteSlice(bytes)) else { continue }
             let references = [(location, LeaderEpoch(1))]
             let found = try replica.log.beginScan(of: references, cutsRest: true, now: 1).perform()
-            #expect(found.intactCount == 0 && found.damage != nil)
+            expectTrue(found.intactCount == 0 && found.damage != nil)
             #expect(throws: SegmentDamage.self) {
                 try location.read(in: replica.log.home, epoch: LeaderEpoch(1))
             }

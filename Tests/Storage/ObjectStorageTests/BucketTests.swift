@@ -7,7 +7,7 @@ import Simulator
 import TestSupport
 import Testing
 
-@Suite struct BucketTests {
+struct BucketTests {
     private let body = ObjectBody(ByteSlice("records"))
 
     private func refusal(_ world: StoreWorld, _ bucket: Bucket) -> ObjectStoreError.Reason? {
@@ -19,8 +19,8 @@ import Testing
                 try world.run { try await bucket.delete(["kept"]) }
             },
         ]
-        #expect(world.store.objects["refused"] == nil && world.store.objects["kept"] != nil)
-        #expect(errors[0] == errors[1] && bucket.failure == errors[0])
+        expectTrue(world.store.objects["refused"] == nil && world.store.objects["kept"] != nil)
+        expectTrue(errors[0] == errors[1] && bucket.failure == errors[0])
         return errors[0]?.reason
     }
 

@@ -9,7 +9,7 @@ import Simulator
 import TestSupport
 import Testing
 
-@Suite struct `Recovery points in the bucket` {
+struct `Recovery points in the bucket` {
     /// The steps of one writer of a point, which a test interleaves with those of others.
     private struct Round {
         let world: StoreWorld
@@ -127,7 +127,7 @@ import Testing
         expectEqual(existing(old + new), [old[0]] + new)
         expectEqual(report.deletedObjects, 1)
         expectEqual(report.deletedBytes, 7)
-        #expect(foreign.allSatisfy { world.store.objects[$0] != nil })
+        expectTrue(foreign.allSatisfy { world.store.objects[$0] != nil })
     }
 
     // AutoMQ #2660 and #3392.
@@ -137,7 +137,7 @@ import Testing
         let published = try round.publish(round.writeParts())
         world.store.condition = .flaky(percent: 2)
         let report = try round.collect(after: published)
-        #expect(!report.failures.isEmpty && report.failures.count == existing(names).count)
+        expectTrue(!report.failures.isEmpty && report.failures.count == existing(names).count)
         expectEqual(report.deletedObjects, 1_001 - report.failures.count)
         world.store.condition = .healthy
         try expectEqual(Round(world, bucket).finish().deletedObjects, report.failures.count)
@@ -150,15 +150,15 @@ import Testing
         let first = try Round(world, bucket)
         try expectEqual(first.finish().deletedObjects, Collector.maxPages)
         let second = try Round(world, bucket, after: first.collector.nextToken)
-        #expect(try second.finish().missing.isEmpty)
-        #expect(existing(names).isEmpty && second.collector.nextToken == nil)
+        expectTrue(try second.finish().missing.isEmpty)
+        expectTrue(existing(names).isEmpty && second.collector.nextToken == nil)
     }
 
     @Test func `a late root loses to the point that collected its parts`() throws {
         let deposed = try Round(world, bucket)
         let late = try deposed.writeParts()
         try Round(world, bucket).finish()
-        #expect(!isWhole(late))
+        expectTrue(!isWhole(late))
         expectEqual(reason { try deposed.publish(late) }, .alreadyExists)
     }
 
@@ -169,7 +169,7 @@ import Testing
         _ = try deposed.publish(late)
         expectEqual(reason { try successor.finish() }, .alreadyExists)
         try Round(world, bucket).finish()
-        #expect(isWhole(late))
+        expectTrue(isWhole(late))
     }
 
     @Test func `a root under the number of an expired point is neither reported nor kept`() throws {
@@ -177,7 +177,7 @@ import Testing
         let late = try deposed.writeParts()
         for _ in 0..<3 { try Round(world, bucket).finish() }
         expectEqual(reason { try deposed.publish(late) }, .alreadyExists)
-        #expect(try Round(world, bucket, kept: 10).finish().missing.isEmpty)
+        expectTrue(try Round(world, bucket, kept: 10).finish().missing.isEmpty)
         try expectEqual(points(), ["1-2", "1-3", "1-4"])
     }
 
@@ -188,7 +188,7 @@ import Testing
         let point = try next.writeParts()
         _ = try next.publish(point)
         try expectEqual(slow.collect(after: published).deletedObjects, 0)
-        #expect(try isWhole(point) && points() == ["1-1", "1-2"])
+        expectTrue(try isWhole(point) && points() == ["1-1", "1-2"])
     }
 
     @Test(arguments: [true, false])
@@ -202,9 +202,9 @@ import Testing
         let garbage = addObjects(1)
         let error = #expect(throws: ObjectStoreError.self) { try Round(world, bucket).finish() }
         expectEqual(error?.location.hasSuffix(key), true)
-        #expect(try existing(garbage) == garbage && points() == ["1-1", "1-2", "1-3"])
+        expectTrue(try existing(garbage) == garbage && points() == ["1-1", "1-2", "1-3"])
         try Round(world, bucket).finish()
-        #expect(try existing(garbage).isEmpty && points() == ["1-3", "1-4"])
+        expectTrue(try existing(garbage).isEmpty && points() == ["1-3", "1-4"])
     }
 
     @Test
@@ -220,7 +220,7 @@ import Testing
         expectEqual(reason { try old.collect(after: published) }, .notOwner)
         expectEqual(existing(garbage), garbage)
         try successor.finish()
-        #expect(try points() == ["1-2", "2-1"] && isWhole(published.point))
+        expectTrue(try points() == ["1-2", "2-1"] && isWhole(published.point))
     }
 
     @Test func `a restored cluster and its predecessor delete nothing that the other needs`() throws
@@ -229,13 +229,15 @@ import Testing
         try Round(world, bucket).finish(live: Set(shared))
         let restored = world.bucket(incarnation: 2)
         for _ in 0..<3 { try Round(world, restored, kept: 1).finish(live: [shared[0]]) }
-        #expect(try points() == ["1-1", "2-3"] && existing(shared) == shared)
+        expectTrue(try points() == ["1-1", "2-3"] && existing(shared) == shared)
         try expectEqual(pointToRestore(), "2-3")
         // The predecessor has no generation, so it may be of the release that these would stop.
-        #expect(world.store.objects["points/2-3"] == nil && world.store.objects["owners/2"] == nil)
+        expectTrue(
+            world.store.objects["points/2-3"] == nil && world.store.objects["owners/2"] == nil
+        )
 
         try Round(world, bucket, kept: 1).finish()
-        #expect(try points() == ["1-2", "2-3"] && existing(shared) == [shared[0]])
+        expectTrue(try points() == ["1-2", "2-3"] && existing(shared) == [shared[0]])
         try expectEqual(pointToRestore(), "1-2")
 
         let third = world.bucket(incarnation: 3)
@@ -243,7 +245,7 @@ import Testing
         #expect(world.store.objects["owners/2"] != nil)
         expectEqual(reason { try Round(world, restored) }, .notOwner)
         try Round(world, third, kept: 1).finish()
-        #expect(try points() == ["3-1"] && existing(shared).isEmpty)
+        expectTrue(try points() == ["3-1"] && existing(shared).isEmpty)
     }
 
     @Test(arguments: [true, false])
@@ -278,10 +280,10 @@ import Testing
         let restarted = world.bucket(claim: bucket.claim)
         restarted.ownership.connect(MemoryGenerationLog(), hasRestarted: true)
         try Round(world, restarted, kept: 1).finish()
-        #expect(try points() == ["1-1", "1-2"] && existing(known) == known)
+        expectTrue(try points() == ["1-1", "1-2"] && existing(known) == known)
         try world.pass(seconds: 30)
         try Round(world, restarted, kept: 1).finish()
-        #expect(try points() == ["1-3"] && existing(known + unknown) == unknown)
+        expectTrue(try points() == ["1-3"] && existing(known + unknown) == unknown)
         try world.pass(seconds: 86_400)
         try Round(world, restarted, kept: 1).finish()
         #expect(existing(unknown).isEmpty)
@@ -291,7 +293,7 @@ import Testing
     @Test func `many groups are divided into bounded parts`() throws {
         let groups = (0..<100).map(Self.group)
         let point = try Round(world, bucket).writeParts(groups: groups, partBytes: 1_000)
-        #expect(point.parts.count > 1 && point.parts.allSatisfy { $0.byteCount <= 1_000 })
+        expectTrue(point.parts.count > 1 && point.parts.allSatisfy { $0.byteCount <= 1_000 })
         let read = try point.parts.flatMap { part in
             try world.run { [world] in try await part.read(from: world.store).groups }
         }

@@ -7,7 +7,7 @@ import TestSupport
 import Testing
 
 /// Fetches that wait and fetches that do not, on a cache that is too small for both.
-@Suite struct DownloadPriorityTests {
+struct DownloadPriorityTests {
     /// Each extent is one download.
     private static func sample(cacheBytes: Int, extents: Int) -> RemoteSample {
         let sample = RemoteSample(cacheBytes: cacheBytes)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import ObjectStorage
 
-@Suite struct EncryptionKeyTests {
+struct EncryptionKeyTests {
     private let key = EncryptionKey(Array(0..<32))
     private let plaintext = Array("users".utf8)
     private let context = Array("object".utf8)

@@ -30,7 +30,7 @@ final class MemoryGenerationLog: GenerationLog, @unchecked Sendable {
     }
 }
 
-@Suite struct `Generations of the bucket` {
+struct `Generations of the bucket` {
     private let world = StoreWorld()
     private let log = MemoryGenerationLog()
     private let original: Bucket
@@ -68,7 +68,7 @@ final class MemoryGenerationLog: GenerationLog, @unchecked Sendable {
         let before = world.store.objects
         expectEqual(raise(copy), .notOwner)
         expectEqual(upload(copy), .notOwner)
-        #expect(world.store.objects == before && !copy.ownership.isConfirmed)
+        expectTrue(world.store.objects == before && !copy.ownership.isConfirmed)
         expectNil(failure { try await copy.ownership.takeOver() })
         expectEqual(upload(original), .notOwner)
         expectNil(upload(copy))
@@ -84,7 +84,7 @@ final class MemoryGenerationLog: GenerationLog, @unchecked Sendable {
         }
         expectNil(upload(original))
         expectNil(raise(restart(from: log)))
-        for copy in copies { #expect(upload(copy) == .notOwner && raise(copy) == .notOwner) }
+        for copy in copies { expectTrue(upload(copy) == .notOwner && raise(copy) == .notOwner) }
         expectNil(raise(original))
     }
 
@@ -104,7 +104,7 @@ final class MemoryGenerationLog: GenerationLog, @unchecked Sendable {
     func `a crash within a raise leaves the prefix the cluster's own`(isWritten: Bool) {
         log.commitsLeft = 1
         if !isWritten { world.store.condition = .full }
-        #expect(raise(original) != nil && log.applied?.intended != nil)
+        expectTrue(raise(original) != nil && log.applied?.intended != nil)
         (log.commitsLeft, world.store.condition) = (.max, .healthy)
         let restarted = restart(from: log)
         expectNil(upload(restarted))
@@ -127,7 +127,7 @@ final class MemoryGenerationLog: GenerationLog, @unchecked Sendable {
             }
             for race in races { await race.value }
         }
-        #expect(nodes.allSatisfy { $0.ownership.hasRaised })
+        expectTrue(nodes.allSatisfy { $0.ownership.hasRaised })
     }
 
     @Test func `an empty prefix, another cluster's and an old copy of the own get no object`()
@@ -138,14 +138,14 @@ final class MemoryGenerationLog: GenerationLog, @unchecked Sendable {
         let current = world.store.objects
         for objects in [[:], ["owners/1": ByteSlice("another\n")], old] {
             world.store.objects = objects
-            #expect(upload(original) == .notOwner && !original.ownership.isConfirmed)
+            expectTrue(upload(original) == .notOwner && !original.ownership.isConfirmed)
             if objects != old {
                 expectEqual(failure { try await original.ownership.takeOver() }, .notOwner)
             }
             expectEqual(world.store.objects, objects)
         }
         world.store.objects = current
-        #expect(upload(original) == nil && original.ownership.isConfirmed)
+        expectTrue(upload(original) == nil && original.ownership.isConfirmed)
     }
 
     @Test(arguments: [true, false])
@@ -160,7 +160,7 @@ final class MemoryGenerationLog: GenerationLog, @unchecked Sendable {
 
     @Test func `another cluster's prefix is not taken for the own by a stray generation`() {
         world.store.objects["owners/1"] = ByteSlice("another\n")
-        #expect(upload(original) == .notOwner && !original.ownership.isConfirmed)
+        expectTrue(upload(original) == .notOwner && !original.ownership.isConfirmed)
         expectEqual(raise(original), .notOwner)
     }
 
@@ -186,7 +186,7 @@ final class MemoryGenerationLog: GenerationLog, @unchecked Sendable {
             await world.platform.loops[0].sleep(nanoseconds: .seconds(48 * 3_600))
             return try await watch.isUnresponsive(in: restored, standing)
         }
-        #expect(!isUnresponsive)
+        expectTrue(!isUnresponsive)
     }
 
     @Test func `a predecessor counts as inactive a day after its last generation`() throws {

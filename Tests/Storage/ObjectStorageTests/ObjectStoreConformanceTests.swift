@@ -39,7 +39,7 @@ private func directoryStore(_ path: String, on platform: any HostPlatform) -> Di
     )
 }
 
-@Suite struct `Every object store` {
+struct `Every object store` {
     enum Kind: CaseIterable { case simulated, simulatedDirectory, realDirectory }
 
     private static let machine = RealPlatform(loopCount: 1)
@@ -78,7 +78,7 @@ private func directoryStore(_ path: String, on platform: any HostPlatform) -> Di
             try await store.put("empty", "")
             try await expectEqual(other.get("a/b/c", .whole(limit: 10)), ByteSlice("0123456789"))
             try await expectEqual(other.get("a/b/c", .range(7..<10)), ByteSlice("789"))
-            #expect(try await other.get("empty", .whole(limit: 0)).isEmpty)
+            expectTrue(try await other.get("empty", .whole(limit: 0)).isEmpty)
             await expectEqual(reason { try await store.get("a/b/c", .whole(limit: 9)) }, .damaged)
             await expectEqual(reason { try await store.get("a/b/c", .range(7..<11)) }, .damaged)
             await expectEqual(reason { try await store.get("a/x/y", .range(0..<1)) }, .notFound)
@@ -159,7 +159,7 @@ private func directoryStore(_ path: String, on platform: any HostPlatform) -> Di
     }
 }
 
-@Suite struct `The directory store` {
+struct `The directory store` {
     let world = StoreWorld()
     let files: SimulatedFileSystem
     let platform: SimulatedPlatform
@@ -199,8 +199,8 @@ private func directoryStore(_ path: String, on platform: any HostPlatform) -> Di
             files.cutPower()
             files.powerOn()
             let found = files.exists("/bucket/data/2/a") ? files.contents("/bucket/data/2/a") : nil
-            #expect(found == Array(text.utf8) || found == nil && acknowledged == 0, "\(changes)")
-            #expect(acknowledged < 2 || !files.exists("/bucket/data/1/gone"), "\(changes)")
+            expectTrue(found == Array(text.utf8) || found == nil && acknowledged == 0, "\(changes)")
+            expectTrue(acknowledged < 2 || !files.exists("/bucket/data/1/gone"), "\(changes)")
             outcomes.insert(acknowledged)
         }
         expectEqual(outcomes, [0, 1, 2])
@@ -217,7 +217,7 @@ private func directoryStore(_ path: String, on platform: any HostPlatform) -> Di
             await expectEqual(reason { try await store.put("a", "x") }, .refused)
             await expectEqual(reason { try await store.delete(["a"]) }, .refused)
         }
-        #expect(!files.exists("/bucket"))
+        expectTrue(!files.exists("/bucket"))
     }
 
     @Test(arguments: ["../a", "a/../../b", "/a", "a//b", "", ".staging/1", "a\0b"])

@@ -7,7 +7,7 @@ import Simulator
 import TestSupport
 import Testing
 
-@Suite struct RemoteReaderTests {
+struct RemoteReaderTests {
     @Test func `a sequential reader gets whole extents per request, several at once`() throws {
         let sample = RemoteSample()
         sample.append(extents: 40, of: 64)
@@ -134,7 +134,7 @@ import Testing
         var unsent = try (0..<19).map(isShared)
         expectEqual(unsent.filter(\.0).count, 3)
         unsent = []
-        #expect(try isShared(19).0)
+        expectTrue(try isShared(19).0)
     }
 
     @Test func `a batch beyond the limit is returned only as a response's first`() throws {
@@ -214,7 +214,7 @@ import Testing
         let small = try sample.world.run {
             try await sample.fetch(all, maxBytes: 100, minOneBatch: false)
         }
-        #expect(small.records.isEmpty && small.end == .zero)
+        expectTrue(small.records.isEmpty && small.end == .zero)
         #expect(sample.store.requests.gets - gets <= 2, "the gaps are not read again")
     }
 
@@ -268,7 +268,7 @@ import Testing
         sample.store.objects[key] = reason == .damaged ? object?.prefix(20_000) : nil
         let read = try sample.consumeAll()
         let error = try unwrap(read.error)
-        #expect(error.reason == reason && error.location.hasSuffix(key))
+        expectTrue(error.reason == reason && error.location.hasSuffix(key))
         #expect(read.batches.count >= (reason == .damaged ? 55 : 40))
         sample.reader.report(error)
         // A client that retries at once causes no request.

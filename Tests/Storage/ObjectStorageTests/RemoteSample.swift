@@ -4,6 +4,7 @@ import LogStorage
 import ObjectStorage
 import Platform
 import Simulator
+import TestSupport
 import Testing
 
 /// A partition's extents in a simulated store, and a reader for them.
@@ -160,7 +161,7 @@ final class RemoteSample: @unchecked Sendable {
                     Issue.record("a fetch from \(next) ends at \(read.end)")
                     break
                 }
-                #expect(batches.count == 1 || read.records.count <= maxBytes)
+                expectTrue(batches.count == 1 || read.records.count <= maxBytes)
                 found += batches
                 next = read.end
             } catch {

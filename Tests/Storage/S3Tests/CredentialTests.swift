@@ -7,7 +7,7 @@ import Testing
 
 @testable import S3
 
-@Suite struct `Renewal of credentials` {
+struct `Renewal of credentials` {
     /// Issues credentials KEY-1, KEY-2 and so on.
     final class Issuer: CredentialLoader, @unchecked Sendable {
         let loop: EventLoop
@@ -124,7 +124,7 @@ import Testing
 }
 
 /// Settings are only resolved here; the default addresses are compared as text.
-@Suite struct `Resolution of S3 settings` {
+struct `Resolution of S3 settings` {
     static let identity = ["AWS_WEB_IDENTITY_TOKEN_FILE": "/t", "AWS_ROLE_ARN": "arn:r"]
     static let home = ["HOME": "/h"]
     static let files = [
@@ -190,7 +190,7 @@ import Testing
             "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI": "/v2/id?x=1",
             "AWS_EC2_METADATA_SERVICE_ENDPOINT": "http://127.0.0.1:7",
         ]
-        #expect(source(container).hasPrefix("error: there are no credentials"))
+        expectTrue(source(container).hasPrefix("error: there are no credentials"))
         expectEqual(
             source(container, S3World.keys) { $0.credentialService = .container },
             "the container's service at http://169.254.170.2/v2/id"
@@ -224,15 +224,15 @@ import Testing
     }
 
     @Test func `an incomplete or ambiguous source is an error, and no reason to use another`() {
-        #expect(source(Self.home, ["AWS_ACCESS_KEY_ID": "a"]).contains("set both"))
-        #expect(source(Self.home, ["AWS_WEB_IDENTITY_TOKEN_FILE": "/t"]).contains("needs both"))
-        #expect(source(S3World.keys) { $0.accessKeyID = Secret("a") }.contains("set both"))
-        #expect(source(Self.home, ["AWS_PROFILE": "typo"]).contains("no readable file has"))
-        #expect(source { $0.credentialService = .container }.contains("has no role"))
-        #expect(
+        expectTrue(source(Self.home, ["AWS_ACCESS_KEY_ID": "a"]).contains("set both"))
+        expectTrue(source(Self.home, ["AWS_WEB_IDENTITY_TOKEN_FILE": "/t"]).contains("needs both"))
+        expectTrue(source(S3World.keys) { $0.accessKeyID = Secret("a") }.contains("set both"))
+        expectTrue(source(Self.home, ["AWS_PROFILE": "typo"]).contains("no readable file has"))
+        expectTrue(source { $0.credentialService = .container }.contains("has no role"))
+        expectTrue(
             source { ($0.profile, $0.credentialService) = ("a", .instance) }.contains("keep one")
         )
-        #expect(source(S3World.keys, ["AWS_SESSION_TOKEN": "a\r\nb: c"]).contains("printable"))
+        expectTrue(source(S3World.keys, ["AWS_SESSION_TOKEN": "a\r\nb: c"]).contains("printable"))
     }
 
     @Test func `a profile merges both files, without nested values`() throws {

@@ -5,7 +5,7 @@ import Testing
 
 @testable import S3
 
-@Suite struct MSKSignerTests {
+struct MSKSignerTests {
     private let time: Int64 = 1_369_353_600_000
 
     private func credentials(token: String? = nil) throws -> Credentials {
@@ -28,7 +28,7 @@ import Testing
             credentials: try credentials(),
             atMilliseconds: time
         )
-        #expect(
+        expectTrue(
             url.query.hasSuffix("=aeeed9bbccd4d02ee5c0109b86d86835f995330da4c265957d157751f604d404")
         )
     }
@@ -51,10 +51,10 @@ import Testing
             decoding: try unwrap(Base64.url.decode(Array(token.utf8))),
             as: UTF8.self
         )
-        #expect(
+        expectTrue(
             url.hasPrefix("https://kafka.eu-west-1.amazonaws.com/?Action=kafka-cluster%3AConnect&")
         )
-        #expect(url.hasSuffix("&X-Amz-Signature=\(signature)&User-Agent=chronik"))
+        expectTrue(url.hasSuffix("&X-Amz-Signature=\(signature)&User-Agent=chronik"))
     }
 
     @Test func `a broker's name says its region`() {

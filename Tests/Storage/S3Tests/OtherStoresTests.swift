@@ -6,7 +6,7 @@ import Testing
 
 @testable import S3
 
-@Suite struct `Stores that differ from AWS` {
+struct `Stores that differ from AWS` {
     let world = S3World()
     static let put = `The S3 store`.put
     static let md5 = ["etag": "\"25F9E794323B453885F5181F1B624D0B\""]

@@ -40,7 +40,7 @@ enum Samples {
         + "[backup]\r\n  AWS_ACCESS_KEY_ID = BACKUP\r\n  aws_secret_access_key = b=/+#\r\n"
 }
 
-@Suite struct `Parsers of the S3 module` {
+struct `Parsers of the S3 module` {
     @Test(
         arguments: [
             ("2013-05-24T00:00:00Z", 0), ("2013-05-24T00:00:07.123456Z", 7),
@@ -106,10 +106,10 @@ enum Samples {
         let response = buffer(lines, pieces: [1, 2, 9], limit: 0).response
         expectEqual(response?.headers, ["etag": "a:b"])
         expectEqual(response?.body?.array, [0, 1, 1] + [UInt8](repeating: 2, count: 9))
-        #expect(!buffer(lines, pieces: [70_000, 30_000], limit: 100_000).isTooLarge)
-        #expect(buffer(lines, pieces: [70_000, 30_001], limit: 100_000).isTooLarge)
-        #expect(buffer(["HTTP/1.1 500 X"], pieces: [70_000], limit: 100_000).isTooLarge)
-        #expect(
+        expectTrue(!buffer(lines, pieces: [70_000, 30_000], limit: 100_000).isTooLarge)
+        expectTrue(buffer(lines, pieces: [70_000, 30_001], limit: 100_000).isTooLarge)
+        expectTrue(buffer(["HTTP/1.1 500 X"], pieces: [70_000], limit: 100_000).isTooLarge)
+        expectTrue(
             buffer(["HTTP/1.1 200", "Content-Length: \(Int.max)"], pieces: [1], limit: 9).isTooLarge
         )
     }
@@ -181,7 +181,7 @@ enum Samples {
             for _ in 0..<1_000 {
                 await world.platform.loops[0].sleep(nanoseconds: .seconds(1))
                 if let page = try? await store.list(prefix: "data/", after: nil) {
-                    #expect(page.entries.allSatisfy { $0.key.utf8.starts(with: "data/".utf8) })
+                    expectTrue(page.entries.allSatisfy { $0.key.utf8.starts(with: "data/".utf8) })
                     successes += 1
                 }
                 if let bytes = try? await store.get("k", .range(2..<5)) {

@@ -8,7 +8,7 @@ import Testing
 @testable import S3
 
 /// Requests reach only the world's script.
-@Suite struct `Roles of profiles and containers` {
+struct `Roles of profiles and containers` {
     static let config = """
         [default]
         region = eu-west-1
@@ -76,7 +76,7 @@ import Testing
             $0.profile = "second"
             $0.role = MSKOptions.Role(arn: "arn:last", session: nil, externalID: nil, region: nil)
         }
-        #expect(url.contains("X-Amz-Credential=ROLE3%2F"))
+        expectTrue(url.contains("X-Amz-Credential=ROLE3%2F"))
         let callers = world.requests.map { $0.headers["authorization"]?.prefix { $0 != "/" } }
         expectEqual(callers.map { $0?.split(separator: "=").last }, ["USER", "ROLE1", "ROLE2"])
         expectEqual(
@@ -115,13 +115,13 @@ import Testing
     ])
     func `a mistaken profile is refused with its remedy`(lines: String, remedy: String) {
         let found = source(lines)
-        #expect(found.hasPrefix("error") && found.contains(remedy), "\(found)")
+        expectTrue(found.hasPrefix("error") && found.contains(remedy), "\(found)")
     }
 
     @Test func `without other credentials MSK takes the container's role`() throws {
         world.respond = { _ in .reply(200, Samples.containerRole) }
-        #expect(try token().contains("X-Amz-Credential=ASIAKEY%2F"))
-        #expect(try token { $0.profile = "user" }.contains("X-Amz-Credential=USER%2F"))
+        expectTrue(try token().contains("X-Amz-Credential=ASIAKEY%2F"))
+        expectTrue(try token { $0.profile = "user" }.contains("X-Amz-Credential=USER%2F"))
         #expect(throws: S3SetupError.self) { try token { $0.profile = "default" } }
         #expect(throws: S3SetupError.self) {
             try token { $0.credentialService = S3Options.CredentialService.none }

@@ -6,7 +6,7 @@ import Testing
 
 @testable import S3
 
-@Suite struct `The S3 store` {
+struct `The S3 store` {
     let world = S3World()
     static let put: @Sendable (S3ObjectStore) async throws -> Void = {
         try await $0.put("data/1", ByteSlice("123456789"), checksum: 0xe306_9283, .ifAbsent)
@@ -156,7 +156,7 @@ import Testing
     ])
     func `a listing that may be incomplete is an error`(text: String, replacement: String) throws {
         let response = HTTPResponse.reply(200, Self.listing.replacing(text, with: replacement))
-        #expect(try world.failure(given: response, Self.list) != nil)
+        expectTrue(try world.failure(given: response, Self.list) != nil)
     }
 
     // Scenario 41 (AutoMQ #3392).

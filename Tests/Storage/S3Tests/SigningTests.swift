@@ -7,7 +7,7 @@ import Testing
 @testable import S3
 
 /// The examples of "Signature Calculations for the Authorization Header" in S3's API reference.
-@Suite struct `Signature Version 4` {
+struct `Signature Version 4` {
     private func authorization(
         _ method: HTTPRequest.Method,
         key: String = "",
@@ -54,17 +54,17 @@ import Testing
             headers: headers,
             body: "Welcome to Amazon S3."
         )
-        #expect(
+        expectTrue(
             signed.hasSuffix("98ad721746da40c64f1a55b78f14c238d841ea1380cd77a1b5971af0ece108bd")
         )
     }
 
     @Test func `a parameter without a value, and parameters in order`() throws {
-        #expect(
+        expectTrue(
             try authorization(.get, query: ["lifecycle": ""])
                 .hasSuffix("fea454ca298b7da1c68078a5d1bdbfbbe0d65c699e0f91ac7a200a0136783543")
         )
-        #expect(
+        expectTrue(
             try authorization(.get, query: ["prefix": "J", "max-keys": "2"])
                 .hasSuffix("34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7")
         )

@@ -6,7 +6,7 @@ import Testing
 @testable import WriteAheadLog
 
 /// What a commit must not wait for: other batches, and the zeros of the next file.
-@Suite struct CommitLatencyTests {
+struct CommitLatencyTests {
     private let harness = LogHarness.spacious()
 
     private func submit(_ kind: WALRecord.Kind, count: Int = 1, bytes: Int = 40) {
@@ -127,7 +127,7 @@ import Testing
         harness.files.failure = { $0 == .sync && $1 == next ? .other(errno: 5) : nil }
         submit(.entry, bytes: 400 << 10)
         harness.machine.settle()
-        #expect(harness.sizes(".new").isEmpty && harness.log?.state == .writing)
+        expectTrue(harness.sizes(".new").isEmpty && harness.log?.state == .writing)
         harness.files.failure = { _, _ in nil }
         submit(.entry, bytes: 200 << 10)
         harness.machine.settle()

@@ -9,7 +9,7 @@ import Testing
 /// Logs damaged in every way a disk can: cut, refused or served intact, never a wrong byte.
 ///
 /// `CHRONIK_DAMAGE_CASES` sets the number of cases.
-@Suite struct DamageTests {
+struct DamageTests {
     /// A batch as the disk holds it.
     private struct Extent {
         let path: String
@@ -55,7 +55,7 @@ import Testing
             "damaged logs: \(outcomes.intact) served intact, \(outcomes.cut) cut,",
             "\(outcomes.refused) refused; seeds \(seeds)"
         )
-        #expect(outcomes.intact > 0 && outcomes.cut > 0 && outcomes.refused > 0)
+        expectTrue(outcomes.intact > 0 && outcomes.cut > 0 && outcomes.refused > 0)
     }
 
     @Test func `behind damage, all that is intact is found, and the possible loss is reported`()
@@ -77,7 +77,7 @@ import Testing
             }
         }
         print("damaged logs: \(passed) read past damage, \(refused) refused, \(plain) without")
-        #expect(passed > 0 && refused == 0 && plain > 0)
+        expectTrue(passed > 0 && refused == 0 && plain > 0)
     }
 
     private enum Survival { case passed, refused, plain }
@@ -120,7 +120,7 @@ import Testing
             Array(image.records.suffix(missing.count)) == missing && !image.isClean
             && kind != "truncation"
         #expect(harness.damage.count <= 1, note)
-        if harness.damage.isEmpty { #expect(missing.isEmpty || isCut, note) }
+        if harness.damage.isEmpty { expectTrue(missing.isEmpty || isCut, note) }
         if let last = harness.damage.last?.damage, let worst = harness.damage.first {
             let term = missing.map { TestRecord.record($0).term }.max() ?? 0
             #expect(last.highestTerm >= term, note)
@@ -236,7 +236,7 @@ import Testing
                     && after.count < WALBlock.roundedUp($0.range.upperBound) + BatchHeader.size
             }
             let mayRefuse = isHeadTouched || touched.dropLast().contains(true) || isCutAtEnd == true
-            #expect(mayRefuse || (image.isClean && touched.contains(true)), note)
+            expectTrue(mayRefuse || (image.isClean && touched.contains(true)), note)
             return
         }
         expectEqual(Array(image.records.prefix(harness.found.count)), harness.found, note)
@@ -245,11 +245,11 @@ import Testing
             #expect(!touched.contains(true), note)
         } else {
             outcomes.cut += 1
-            #expect(!image.isClean && kind != "truncation", note)
+            expectTrue(!image.isClean && kind != "truncation", note)
             // All that is missing was hit: nothing intact was dropped.
             for (batch, isTouched) in zip(image.batches, touched)
             where batch.records.upperBound > harness.found.count {
-                #expect(batch.records.lowerBound >= harness.found.count && isTouched, note)
+                expectTrue(batch.records.lowerBound >= harness.found.count && isTouched, note)
             }
         }
         if let sample = harness.found.last { try harness.checkRead(sample) }

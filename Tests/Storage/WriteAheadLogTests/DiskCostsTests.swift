@@ -3,7 +3,7 @@ import Testing
 
 @testable import WriteAheadLog
 
-@Suite struct DiskCostsTests {
+struct DiskCostsTests {
     private var estimator = DiskCostEstimator()
 
     @Test mutating func `the sync time is the least of the last commits`() {

@@ -5,7 +5,7 @@ import Testing
 
 @testable import WriteAheadLog
 
-@Suite struct ErasureTests {
+struct ErasureTests {
     /// A log with live files, free ones, and a next file that was recycled.
     private func usedLog() throws -> LogHarness {
         let harness = LogHarness()
@@ -71,7 +71,7 @@ import Testing
         expectEqual(harness.holders(of: earlier), [])
         let file = harness.currentFile
         for _ in 0..<20 { harness.write(1) }
-        #expect(harness.acknowledged == harness.submitted.count && harness.currentFile > file)
+        expectTrue(harness.acknowledged == harness.submitted.count && harness.currentFile > file)
     }
 
     @Test func `a file that cannot be overwritten is removed`() throws {

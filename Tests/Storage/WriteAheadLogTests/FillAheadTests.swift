@@ -5,7 +5,7 @@ import Testing
 @testable import WriteAheadLog
 
 /// The zeros of the next file, which are written while the one before is in use.
-@Suite struct FillAheadTests {
+struct FillAheadTests {
     /// A log that has filled a part of its second file.
     private func begun() throws -> LogHarness {
         let harness = LogHarness.spacious()
@@ -41,7 +41,7 @@ import Testing
             harness.write()
             #expect(harness.files.usedBytes - before <= ZeroFill.pieceBytes * 5 / 4)
         }
-        #expect(harness.logSizes == [1 << 20, 1 << 20] && harness.sizes(".new").isEmpty)
+        expectTrue(harness.logSizes == [1 << 20, 1 << 20] && harness.sizes(".new").isEmpty)
     }
 
     @Test func `on a slow disk they take little more bandwidth than the log`() throws {
@@ -62,7 +62,7 @@ import Testing
         for _ in 0..<300 { harness.write() }
         let all = harness.submitted
         try harness.open()
-        #expect(harness.found == all && harness.logSizes.count > 1)
+        expectTrue(harness.found == all && harness.logSizes.count > 1)
     }
 
     @Test func `a disk that gets short meanwhile has them back`() throws {

@@ -3,7 +3,7 @@ import Testing
 
 @testable import WriteAheadLog
 
-@Suite struct GatherPolicyTests {
+struct GatherPolicyTests {
     private func policy() -> GatherPolicy {
         GatherPolicy(maxWaitNanoseconds: 500, enoughBytes: 10_000)
     }
@@ -25,9 +25,9 @@ import Testing
         var policy = policy()
         policy.committed(records: 64, pending: 0, now: 0)
         expectEqual(policy.decide(records: 10, bytes: 100, now: 10), .wait(nanoseconds: 500))
-        #expect(!policy.isEnough(records: 47, bytes: 9_999))
-        #expect(policy.isEnough(records: 48, bytes: 100))
-        #expect(policy.isEnough(records: 5, bytes: 10_000))
+        expectTrue(!policy.isEnough(records: 47, bytes: 9_999))
+        expectTrue(policy.isEnough(records: 48, bytes: 100))
+        expectTrue(policy.isEnough(records: 5, bytes: 10_000))
     }
 
     @Test func `a timeout drops the expectation to what was there`() {

@@ -5,7 +5,7 @@ import Testing
 
 @testable import WriteAheadLog
 
-@Suite struct GroupCommitTests {
+struct GroupCommitTests {
     @Test func `what was acknowledged is there after a restart`() throws {
         let harness = LogHarness()
         try harness.open()

@@ -5,7 +5,7 @@ import Testing
 
 @testable import WriteAheadLog
 
-@Suite struct LogFilesTests {
+struct LogFilesTests {
     @Test func `the next file is ready before it is needed`() throws {
         let harness = LogHarness()
         try harness.open()
@@ -46,8 +46,8 @@ import Testing
         harness.machine.settle()
         let current = log.inventory.oldestSequence
         while harness.positions[harness.acknowledged - 1]?.file != current + 4 { harness.write(1) }
-        #expect(harness.logSizes.allSatisfy { $0 == 64 << 10 })
-        #expect(!harness.files.paths.contains { $0.hasSuffix(".free") })
+        expectTrue(harness.logSizes.allSatisfy { $0 == 64 << 10 })
+        expectTrue(!harness.files.paths.contains { $0.hasSuffix(".free") })
         let all = harness.submitted
         try harness.open()
         expectEqual(harness.found, all.suffix(harness.found.count))
@@ -113,7 +113,7 @@ import Testing
         harness.machine.settle()
         expectEqual(harness.sizes(".free"), [64 << 10])
         while harness.files.paths.contains(where: { $0.hasSuffix(".free") }) { harness.write(1) }
-        #expect(harness.logSizes.allSatisfy { $0 <= 64 << 10 })
+        expectTrue(harness.logSizes.allSatisfy { $0 <= 64 << 10 })
         let all = harness.submitted
         try harness.open()
         expectEqual(harness.found, all.suffix(harness.found.count))
@@ -131,7 +131,7 @@ import Testing
         while (harness.logSizes.last ?? 0) < 400 << 10 { harness.write(1) }
         log.release(before: try unwrap(harness.positions[harness.acknowledged - 1]).file)
         harness.machine.settle()
-        #expect(harness.logSizes.count == 1 && !harness.sizes(".free").isEmpty)
+        expectTrue(harness.logSizes.count == 1 && !harness.sizes(".free").isEmpty)
         #expect(harness.files.usedBytes <= harness.configuration.totalBytes)
     }
 
@@ -243,7 +243,7 @@ import Testing
             log.release(before: below)
             harness.machine.settle()
             asks += 1
-            #expect(!asked.isEmpty || log.pressure < .walAtLimit)
+            expectTrue(!asked.isEmpty || log.pressure < .walAtLimit)
             guard !asked.isEmpty else { break }
         }
         #expect(asks > 1)
@@ -343,7 +343,7 @@ import Testing
         harness.submit(2)
         harness.machine.settle()
         harness.files.failure = { _, _ in nil }
-        #expect(log.isPoisoned)
+        expectTrue(log.isPoisoned)
         expectEqual(harness.acknowledged, 3)
         let operations = harness.files.operations
         let syncs = harness.files.syncs

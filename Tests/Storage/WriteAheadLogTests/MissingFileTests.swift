@@ -5,7 +5,7 @@ import Testing
 @testable import WriteAheadLog
 
 /// Files at either end of the log that are deleted or cut, which no later batch reveals.
-@Suite struct MissingFileTests {
+struct MissingFileTests {
     enum Loss: CaseIterable, Sendable {
         case oldestDeleted, newestDeleted, newestEmptied, newestCutToHeader, newestCutInBatch
         case newestCutBetweenBatches, newestHeaderFlipped, allDeleted
@@ -103,7 +103,7 @@ import Testing
             harness.log?.release(before: .max)
             harness.machine.settle()
             try harness.open()
-            #expect(harness.damage.isEmpty && !harness.found.isEmpty)
+            expectTrue(harness.damage.isEmpty && !harness.found.isEmpty)
         }
     }
 
@@ -171,11 +171,11 @@ import Testing
         for path in harness.files.paths where path.hasSuffix(".new") {
             try harness.files.remove(path)
         }
-        #expect(!harness.files.exists(LogHarness.boundsPath))
+        expectTrue(!harness.files.exists(LogHarness.boundsPath))
         let newest = harness.submitted.last
         harness.files.capacity = harness.files.usedBytes
         try harness.open()
-        #expect(harness.found.last == newest && !harness.files.exists(LogHarness.boundsPath))
+        expectTrue(harness.found.last == newest && !harness.files.exists(LogHarness.boundsPath))
     }
 
     @Test func `the bounds cost one sync per file and none per commit`() throws {

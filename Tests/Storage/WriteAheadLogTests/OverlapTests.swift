@@ -5,7 +5,7 @@ import Testing
 @testable import WriteAheadLog
 
 /// Several commits in flight: their order, their errors, and what a crash leaves of them.
-@Suite struct OverlapTests {
+struct OverlapTests {
     private let harness = LogHarness.spacious()
     private let path = "/wal/" + FileName.log(1)
 
@@ -28,7 +28,7 @@ import Testing
     /// Runs so many of the three jobs of a batch's commit.
     private func run(batch: UInt64, jobs: Int = 3) {
         let lane = harness.machine.lanes[PipelinedCommit.lane(ofBatch: batch)]
-        for _ in 0..<jobs { #expect(lane.step()) }
+        for _ in 0..<jobs { expectTrue(lane.step()) }
         while harness.machine.loop.step() {}
     }
 
@@ -72,7 +72,7 @@ import Testing
         harness.machine.settle()
         let overlaps = isAllowed && latency == 1_000_000
         expectEqual(log.metrics.overlappedCommits.current, (overlaps ? 2 : 0))
-        #expect(harness.acknowledged == 4 && harness.machine.lanes.isEmpty != overlaps)
+        expectTrue(harness.acknowledged == 4 && harness.machine.lanes.isEmpty != overlaps)
     }
 
     @Test(arguments: 0..<8, [false, true])
@@ -89,7 +89,7 @@ import Testing
         try harness.open()
         expectEqual(harness.found, expected)
         let behindEnd = harness.files.contents(path).dropFirst((1 + expected.count) * WALBlock.size)
-        #expect(behindEnd.prefix(3 * WALBlock.size).allSatisfy { $0 == 0 })
+        expectTrue(behindEnd.prefix(3 * WALBlock.size).allSatisfy { $0 == 0 })
         for _ in 0..<2 {
             if losesErasure {
                 let cut = (1 + expected.count) * WALBlock.size..<8 * WALBlock.size
@@ -134,7 +134,7 @@ import Testing
         harness.survivesDamage = true
         try harness.open()
         expectEqual(harness.damage.map(\.found), [1])
-        #expect(harness.found.count == 4 && !harness.found.contains(numbers[1]))
+        expectTrue(harness.found.count == 4 && !harness.found.contains(numbers[1]))
     }
 
     /// The intake learns of a commit's end only after the acknowledgement.
@@ -183,8 +183,8 @@ import Testing
         harness.machine.settle()
         expectEqual(harness.acknowledged, 1)
         expectEqual(harness.failures.count, 4)
-        #expect(harness.log?.isPoisoned == true && isReported)
-        #expect(harness.close() != nil && harness.files.operations == operations)
+        expectTrue(harness.log?.isPoisoned == true && isReported)
+        expectTrue(harness.close() != nil && harness.files.operations == operations)
     }
 
     @Test func `a write that finds the disk full is made again in its place`() throws {
@@ -231,10 +231,10 @@ import Testing
             record(3, microseconds: 50_000, isOverlapped: true)
             record(10, microseconds: 1_100, isOverlapped: true)
         }
-        #expect(!policy.isPaused)
+        expectTrue(!policy.isPaused)
         record(OverlapPolicy.slowLimit, microseconds: 3_000, isOverlapped: true)
-        #expect(policy.isPaused)
+        expectTrue(policy.isPaused)
         record(OverlapPolicy.pauseCommits, microseconds: 1_000, isOverlapped: false)
-        #expect(!policy.isPaused)
+        expectTrue(!policy.isPaused)
     }
 }

@@ -9,7 +9,7 @@ import Testing
 ///
 /// After each restart the log holds what was handed over, in order and without holes, from no later
 /// than what was last released to no earlier than what was last acknowledged.
-@Suite struct PowerCutTests {
+struct PowerCutTests {
     /// `CHRONIK_POWER_CUT_SEEDS` sets how many.
     private static let seeds =
         ProcessInfo.processInfo.environment["CHRONIK_POWER_CUT_SEEDS"].flatMap(Int.init)
@@ -55,7 +55,7 @@ import Testing
             try harness.open()
             return true
         } catch {
-            #expect(harness.files.isDown, "refused: \(error)")
+            expectTrue(harness.files.isDown, "refused: \(error)")
             harness.files.restart(&generator)
             return false
         }

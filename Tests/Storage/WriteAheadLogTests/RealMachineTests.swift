@@ -8,7 +8,7 @@ import Testing
 @testable import WriteAheadLog
 
 /// The log on real threads and a real disk.
-@Suite struct RealMachineTests {
+struct RealMachineTests {
     private static let platform = RealPlatform(loopCount: 2)
 
     private func withDirectory(_ body: (String) throws -> Void) throws {
@@ -68,7 +68,7 @@ import Testing
         nonisolated(unsafe) var last = [UInt64](repeating: 0, count: producers)
         let again = try open(directory, workers) { header, _, _ in
             let producer = Int(header.group)
-            #expect(last[producer] == 0 || header.index == last[producer] + 1)
+            expectTrue(last[producer] == 0 || header.index == last[producer] + 1)
             last[producer] = header.index
         }
         expectEqual(last, [UInt64](repeating: UInt64(requests), count: producers))

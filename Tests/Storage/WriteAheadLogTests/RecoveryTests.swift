@@ -5,7 +5,7 @@ import Testing
 
 @testable import WriteAheadLog
 
-@Suite struct RecoveryTests {
+struct RecoveryTests {
     private func file(_ sequence: UInt64) -> String { "/wal/" + FileName.log(sequence) }
 
     /// A log of some files, not closed.
@@ -104,9 +104,9 @@ import Testing
     @Test func `the marker of a clean shutdown is gone before anything is written`() throws {
         let harness = try someLog()
         expectNil(harness.close())
-        #expect(harness.files.exists("/wal/clean-shutdown"))
+        expectTrue(harness.files.exists("/wal/clean-shutdown"))
         try harness.open()
-        #expect(!harness.files.exists("/wal/clean-shutdown"))
+        expectTrue(!harness.files.exists("/wal/clean-shutdown"))
         harness.write(3)
         try harness.open()
         expectEqual(harness.found, Array(0..<123))
@@ -176,9 +176,9 @@ import Testing
         let rubbish = ByteSlice([UInt8](repeating: 0xAB, count: 20_000))
         try rubbish.withUnsafeBytes { (bytes) throws(FileError) in try file.write(bytes, at: 0) }
         try harness.open()
-        #expect(!harness.files.exists("/wal/" + FileName.new(77)))
+        expectTrue(!harness.files.exists("/wal/" + FileName.new(77)))
         for _ in 0..<60 { harness.write(2) }
-        #expect(!harness.files.exists(free))
+        expectTrue(!harness.files.exists(free))
         let all = harness.submitted
         try harness.open()
         expectEqual(harness.found, all)

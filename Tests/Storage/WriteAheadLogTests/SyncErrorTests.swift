@@ -6,7 +6,7 @@ import Testing
 
 /// After an error of the disk nothing is acknowledged any more, whatever the disk says later: what
 /// the kernel then calls clean may never have reached it.
-@Suite struct SyncErrorTests {
+struct SyncErrorTests {
     enum Path: CaseIterable, Sendable { case worker, inline }
 
     private func harness(_ path: Path) throws -> LogHarness {
@@ -54,11 +54,11 @@ import Testing
         let arePoisoned = harness.failures.allSatisfy { error in
             if case .poisoned = error { true } else { false }
         }
-        #expect(arePoisoned)
+        expectTrue(arePoisoned)
         // Nothing is tried again, and nothing vouches for where the log ended.
         #expect(harness.close() != nil)
         expectEqual(harness.files.operations, writes)
-        #expect(!harness.files.exists("/wal/clean-shutdown"))
+        expectTrue(!harness.files.exists("/wal/clean-shutdown"))
         // What was acknowledged is there; the next incarnation writes the last batch anew.
         try harness.open()
         expectEqual(Array(harness.found.prefix(3)), [0, 1, 2])

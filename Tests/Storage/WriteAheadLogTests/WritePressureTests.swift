@@ -3,7 +3,7 @@ import Testing
 
 @testable import WriteAheadLog
 
-@Suite struct WritePressureTests {
+struct WritePressureTests {
     @Test func `produces are limited no later than any other write to the WAL`() {
         let produces = WritePressure.allCases.map { $0.admission(of: .produce) }
         expectEqual(produces, produces.sorted())

@@ -155,7 +155,7 @@ final class ModelConsumer {
                 own([:])
                 (epoch, next) = (0, nil)
             }
-            #expect(result.code != .invalidRequest && result.code != .fencedInstanceId)
+            expectTrue(result.code != .invalidRequest && result.code != .fencedInstanceId)
             (sendsEverything, due) = (true, coordinator.now + 100)
             return
         }

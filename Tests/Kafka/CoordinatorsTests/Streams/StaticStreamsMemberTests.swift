@@ -5,7 +5,7 @@ import TestSupport
 import Testing
 
 /// Stream threads with `group.instance.id`; "t" has two partitions.
-@Suite struct StaticStreamsMemberTests {
+struct StaticStreamsMemberTests {
     private let success: ErrorCode? = ErrorCode.none
     private let first = NamedTasks(active: ["0_0"])
     private let pause = StreamsRequest("a", epoch: -2).instance("i")

@@ -67,7 +67,7 @@ private final class ModelThread {
 }
 
 /// Threads that come and go while responses are lost, writes fail and the coordinator moves.
-@Suite struct StreamsChurnTests {
+struct StreamsChurnTests {
     private static let tick: Int64 = 500
 
     @Test(arguments: 0..<sized(4, full: 12) as Range<UInt64>)

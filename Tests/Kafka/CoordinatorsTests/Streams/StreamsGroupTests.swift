@@ -9,7 +9,7 @@ import TestSupport
 import Testing
 
 /// Membership in a streams group; "t" has two partitions.
-@Suite struct StreamsGroupTests {
+struct StreamsGroupTests {
     private let success: ErrorCode? = ErrorCode.none
     private let both = NamedTasks(active: ["0_0", "0_1"])
     private let first = NamedTasks(active: ["0_0"])
@@ -87,7 +87,7 @@ import Testing
         coordinator.grow("t", to: 3)
         let lost = try coordinator.report("a")
         let again = try coordinator.streams(.init("a", epoch: old, owning: both))
-        #expect(lost.epoch > old && again.epoch == lost.epoch && again.tasks == lost.tasks)
+        expectTrue(lost.epoch > old && again.epoch == lost.epoch && again.tasks == lost.tasks)
         try expectEqual(coordinator.streams(.init("a", epoch: old + 9)).code, .fencedMemberEpoch)
         try expectEqual(coordinator.streams(.init("x", epoch: old)).code, .unknownMemberId)
     }
@@ -137,7 +137,9 @@ import Testing
         let successor = try unwrap(members.first { $0.assignment.named.standby.contains("0_0") })
         try coordinator.streams(.init("a", epoch: -1))
         try coordinator.settleStreams()
-        #expect(try coordinator.thread(successor.memberId).assignment.named.active.contains("0_0"))
+        expectTrue(
+            try coordinator.thread(successor.memberId).assignment.named.active.contains("0_0")
+        )
     }
 
     // MARK: Statuses
@@ -303,7 +305,7 @@ import Testing
         other.follow(snapshot.reversed())
         expectEqual(other.shard.records(of: "g"), snapshot)
         expectEqual(other.groupType, .streams)
-        #expect(try other.streamsGroup() == coordinator.streamsGroup() && other.offset("t") == 5)
+        expectTrue(try other.streamsGroup() == coordinator.streamsGroup() && other.offset("t") == 5)
     }
 
     @Test func `an application resumes from the offsets of a recovery point`() throws {
@@ -348,13 +350,15 @@ import Testing
         let epoch = try coordinator.thread("a").memberEpoch
         _ = try coordinator.commitCode([0, 1], member: "a", epoch: epoch)
         outliveRetention()
-        #expect(try deleteFirstOffset() == .groupSubscribedToTopic && coordinator.offset("t") == 5)
+        expectTrue(
+            try deleteFirstOffset() == .groupSubscribedToTopic && coordinator.offset("t") == 5
+        )
         try coordinator.streams(.init("a", epoch: -1))
-        #expect(try deleteFirstOffset() == success && coordinator.offset("t") == nil)
+        expectTrue(try deleteFirstOffset() == success && coordinator.offset("t") == nil)
         coordinator.take(coordinator.shard.expireOffsets())
         expectEqual(coordinator.offset("t", 1), 5)
         outliveRetention()
-        #expect(coordinator.shard.recordCount == 0 && coordinator.shard.list().isEmpty)
+        expectTrue(coordinator.shard.recordCount == 0 && coordinator.shard.list().isEmpty)
     }
 
     // MARK: Other kinds of group
@@ -437,7 +441,7 @@ import Testing
         // A group that runs takes new tasks even beyond the share.
         coordinator.grow("t", to: 100)
         try coordinator.settleStreams()
-        #expect(share.isFull)
+        expectTrue(share.isFull)
         try coordinator.streams(.init("a", epoch: -1))
         coordinator.delete()
         expectEqual(share.bytes, 0)

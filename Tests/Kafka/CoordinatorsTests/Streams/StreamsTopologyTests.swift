@@ -5,7 +5,7 @@ import TestSupport
 import Testing
 
 /// From a topology and the topics that exist to tasks and internal topics.
-@Suite struct StreamsTopologyTests {
+struct StreamsTopologyTests {
     private typealias Subtopology = StreamsRequest.Subtopology
 
     private func join(
@@ -25,7 +25,7 @@ import Testing
         try expectEqual(coordinator.report("a").missingTopics, ["counts": 2])
         coordinator.grow("counts", to: 2)
         let ready = try coordinator.report("a")
-        #expect(ready.statuses == [] && ready.missingTopics.isEmpty)
+        expectTrue(ready.statuses == [] && ready.missingTopics.isEmpty)
         expectEqual(ready.tasks?.active, ["0_0", "0_1", "1_0", "1_1"])
         let described = try coordinator.streamsGroup().topology?.subtopologies
         expectEqual(described?[1].stateChangelogTopics.map(\.partitions), [2])
@@ -76,7 +76,7 @@ import Testing
         ]
         for topology in topologies {
             let result = try join(topology)
-            #expect(result.code == ErrorCode.none && result.missingTopics.isEmpty)
+            expectTrue(result.code == ErrorCode.none && result.missingTopics.isEmpty)
             expectEqual(result.statuses, [.incorrectlyPartitionedTopics])
         }
     }

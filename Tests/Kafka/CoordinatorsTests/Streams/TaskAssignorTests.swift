@@ -4,7 +4,7 @@ import Testing
 
 @testable import Coordinators
 
-@Suite struct TaskAssignorTests {
+struct TaskAssignorTests {
     private typealias Targets = [String: Set<StreamsTask>]
 
     /// A member's id is its process and a number, as in "2-1".
@@ -49,7 +49,9 @@ import Testing
             defer { previous = targets }
             expectEqual(targets.values.flatMap(active).sorted(), tasks.sorted())
             let (share, extras) = tasks.count.quotientAndRemainder(dividingBy: members.count)
-            #expect(members.allSatisfy { (share...share + 1).contains(active(targets[$0]).count) })
+            expectTrue(
+                members.allSatisfy { (share...share + 1).contains(active(targets[$0]).count) }
+            )
 
             let had = members.map { active(previous[$0]).count }
             let most = had.reduce(0) { $0 + min($1, share) } + min(extras, had.count { $0 > share })

@@ -6,7 +6,7 @@ import TestSupport
 import Testing
 
 /// What client tags and reported offsets do to the tasks of a streams group.
-@Suite struct TaskPlacementTests {
+struct TaskPlacementTests {
     private static let stateful = [
         StreamsRequest.Subtopology("0", reads: ["t"], changelogs: ["counts"])
     ]
@@ -52,7 +52,7 @@ import Testing
         try #require(!isSpread(try settled()))
         configure(coordinator, "rack.aware.assignment.tags", "zone")
         let spread = try settled()
-        #expect(isSpread(spread) && spread.map(\.standby.count) == [2, 2, 2, 2])
+        expectTrue(isSpread(spread) && spread.map(\.standby.count) == [2, 2, 2, 2])
         configure(coordinator, "rack.aware.assignment.tags", "zone,hall")
         try expectEqual(settled(), spread)
     }

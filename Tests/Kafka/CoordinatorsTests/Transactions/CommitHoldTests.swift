@@ -4,7 +4,7 @@ import Testing
 
 @testable import Coordinators
 
-@Suite struct `A hold on commits` {
+struct `A hold on commits` {
     private let harness = TransactionHarness()
 
     @Test(arguments: TransactionProtocol.both)
@@ -16,8 +16,8 @@ import Testing
         expectEqual(harness.replies[held]?.code, ErrorCode.none)
         try expectEqual(harness.call(.end(.commit, producer, spoken)).code, ErrorCode.none)
         #expect(harness.markers.isEmpty)
-        #expect(!harness.release(2) && harness.actions.isEmpty)
-        #expect(harness.release(1))
+        expectTrue(!harness.release(2) && harness.actions.isEmpty)
+        expectTrue(harness.release(1))
         harness.settle()
         expectEqual(harness.markers, harness.expectedMarkers(.commit, spoken.marking(producer)))
         expectEqual(harness.metadata?.state, .completeCommit)
@@ -28,7 +28,7 @@ import Testing
         _ = harness.hold(1)
         try harness.call(.end(.abort, producer, .original))
         expectEqual(harness.markers, harness.expectedMarkers(.abort, producer))
-        #expect(harness.release(1))
+        expectTrue(harness.release(1))
     }
 
     @Test func `begins only once a commit with some of its markers has them all`() throws {
@@ -48,7 +48,7 @@ import Testing
         // The same id's next transaction is held like any other.
         try harness.call(.add([TransactionHarness.a], producer, .original))
         try harness.call(.end(.commit, producer, .original))
-        #expect(harness.markers.count == 2 && harness.release(1))
+        expectTrue(harness.markers.count == 2 && harness.release(1))
     }
 
     @Test func `holds a commit whose record was still being written`() throws {
@@ -56,7 +56,7 @@ import Testing
         harness.submit(.end(.commit, producer, .original))
         let held = harness.hold(1)
         harness.settle()
-        #expect(harness.replies[held]?.code == ErrorCode.none && harness.markers.isEmpty)
+        expectTrue(harness.replies[held]?.code == ErrorCode.none && harness.markers.isEmpty)
     }
 
     @Test func `fails if a marker cannot be written in time`() throws {
@@ -65,7 +65,7 @@ import Testing
         try harness.call(.end(.commit, producer, .original))
         let held = harness.hold(1)
         harness.pass(1_000)
-        #expect(harness.replies[held]?.code == .requestTimedOut && !harness.release(1))
+        expectTrue(harness.replies[held]?.code == .requestTimedOut && !harness.release(1))
     }
 
     enum End: CaseIterable { case expiry, newTerm, laterHold }
@@ -84,7 +84,7 @@ import Testing
         case .laterHold: expectNil(harness.replies[harness.hold(2)])
         }
         harness.settle()
-        #expect(harness.markers.count == 2 && !harness.release(1))
+        expectTrue(harness.markers.count == 2 && !harness.release(1))
         expectEqual(harness.release(2), (end == .laterHold))
     }
 }

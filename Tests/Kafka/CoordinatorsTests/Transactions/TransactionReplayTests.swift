@@ -6,7 +6,7 @@ import Testing
 
 @testable import Coordinators
 
-@Suite struct TransactionReplayTests {
+struct TransactionReplayTests {
     private static let ids = ["t", "u", "v"]
     private static let partitions = (0..<4).map {
         TopicPartition(topic: "p\($0 / 2)", partition: $0)
@@ -28,11 +28,11 @@ import Testing
             harness.settle()
             harness.pass(10_000)
         }
-        #expect(harness.shard.transactions.values.allSatisfy { !$0.state.isOpen })
+        expectTrue(harness.shard.transactions.values.allSatisfy { !$0.state.isOpen })
         expectEqual(harness.replies.count, harness.submitted)
         expectEqual(harness.observer.openTransactions, 0)
         expectEqual(harness.shard.nextDeadline, .max)
-        #expect(harness.replies.values.allSatisfy { $0.producer?.epoch != Int16.max })
+        expectTrue(harness.replies.values.allSatisfy { $0.producer?.epoch != Int16.max })
         try Self.checkTransitions(harness)
     }
 
@@ -79,17 +79,17 @@ import Testing
                 continue
             }
             guard let next else {
-                #expect(!last.state.isOpen)
+                expectTrue(!last.state.isOpen)
                 continue
             }
-            #expect(
+            expectTrue(
                 next.producer.id > last.producer.id || next.producer.epoch >= last.producer.epoch
             )
             if last.state == .ongoing {
-                #expect(next.state.isOpen && last.partitions.allSatisfy { next.contains($0) })
+                expectTrue(next.state.isOpen && last.partitions.allSatisfy { next.contains($0) })
             } else if last.state.isPrepared {
                 completed += 1
-                #expect(!next.state.isOpen && next.state.outcome == last.state.outcome)
+                expectTrue(!next.state.isOpen && next.state.outcome == last.state.outcome)
                 let marked = harness.markers.filter {
                     $0.marker.producer == last.producer && $0.marker.outcome == last.state.outcome
                 }

@@ -15,7 +15,7 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
     .initialize(timeoutMilliseconds: TransactionHarness.timeout, current: current)
 }
 
-@Suite struct TransactionEndTests {
+struct TransactionEndTests {
     let harness = TransactionHarness()
 
     @Test(arguments: TransactionProtocol.both, [TransactionMarker.Outcome.commit, .abort])
@@ -25,11 +25,11 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
     ) throws {
         let producer = try harness.begin(spoken)
         let token = harness.submit(.end(outcome, producer, spoken))
-        #expect(harness.replies[token] == nil && harness.actions.isEmpty)
+        expectTrue(harness.replies[token] == nil && harness.actions.isEmpty)
         harness.finishWrite()
         let next = spoken == .original ? nil : producer.bumped
         expectEqual(harness.replies[token], TransactionReply(success, producer: next))
-        #expect(harness.metadata?.state.isPrepared == true && harness.writes.isEmpty)
+        expectTrue(harness.metadata?.state.isPrepared == true && harness.writes.isEmpty)
         harness.settle()
         expectEqual(harness.markers, harness.expectedMarkers(outcome, spoken.marking(producer)))
         expectEqual(
@@ -64,7 +64,7 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
         let commit = try harness.call(.end(.commit, producer, .epochPerTransaction))
         expectEqual(commit.code, .invalidTxnState)
         let abort = try harness.call(.end(.abort, producer, .epochPerTransaction))
-        #expect(abort.producer == producer.bumped && harness.markers.isEmpty)
+        expectTrue(abort.producer == producer.bumped && harness.markers.isEmpty)
         expectEqual(harness.metadata?.state, .completeAbort)
     }
 
@@ -107,7 +107,7 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
             harness.submit(initialize(next)),
         ]
         harness.pass(harness.settings.options.maxHold)
-        #expect(tokens.allSatisfy { harness.replies[$0]?.code == .concurrentTransactions })
+        expectTrue(tokens.allSatisfy { harness.replies[$0]?.code == .concurrentTransactions })
         expectEqual(
             harness.shard.verify([a], id: "t", producer: next),
             [a: .concurrentTransactions]
@@ -128,10 +128,10 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
         }
         harness.performAction()
         expectEqual(harness.writes.map(\.records.count), [2])
-        #expect(tokens.allSatisfy { harness.replies[$0] == nil })
+        expectTrue(tokens.allSatisfy { harness.replies[$0] == nil })
         harness.finishWrite()
-        #expect(tokens.allSatisfy { harness.replies[$0] == TransactionReply(success) })
-        #expect(harness.metadata?.partitions == [a, b] && harness.writes.isEmpty)
+        expectTrue(tokens.allSatisfy { harness.replies[$0] == TransactionReply(success) })
+        expectTrue(harness.metadata?.partitions == [a, b] && harness.writes.isEmpty)
     }
 
     // KAFKA-19999
@@ -187,7 +187,7 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
         let failed = harness.submit(.end(.commit, producer, .original))
         harness.finishWrite(.notEnoughReplicas)
         expectEqual(harness.replies[failed]?.code, .coordinatorNotAvailable)
-        #expect(harness.metadata?.state == .ongoing && harness.actions.isEmpty)
+        expectTrue(harness.metadata?.state == .ongoing && harness.actions.isEmpty)
         let late = harness.submit(.end(.commit, producer, .original))
         harness.finishWrite(.requestTimedOut, commits: true)
         expectEqual(harness.replies[late]?.code, success)
@@ -219,7 +219,7 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
     }
 }
 
-@Suite struct TransactionFencingTests {
+struct TransactionFencingTests {
     let harness = TransactionHarness()
 
     @Test(arguments: TransactionProtocol.both)
@@ -305,7 +305,7 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
         harness.performAction()
         harness.finishWrite()
         let next = try unwrap(harness.replies[token]?.producer)
-        #expect(next.id != producer.id && next.epoch == 0)
+        expectTrue(next.id != producer.id && next.epoch == 0)
         harness.failOver()
         let retry = try harness.call(.end(.commit, producer, .epochPerTransaction))
         expectEqual(retry.producer, next)
@@ -326,7 +326,7 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
         harness.settle()
         expectEqual(harness.markers, harness.expectedMarkers(.abort, producer.bumped))
         let next = try harness.initialize(current: producer)
-        #expect(next.id != producer.id && next.epoch == 0)
+        expectTrue(next.id != producer.id && next.epoch == 0)
         try expectEqual(harness.initialize(current: producer), next)
     }
 
@@ -337,13 +337,13 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
             try isOngoing ? harness.begin(.original, epoch: epoch) : harness.initialize(at: epoch)
         let next = try harness.initialize()
         let isRotated = epoch == 32_766 || isOngoing
-        #expect(isRotated ? next.id != old.id && next.epoch <= 1 : next == old.bumped)
+        expectTrue(isRotated ? next.id != old.id && next.epoch <= 1 : next == old.bumped)
         expectEqual(harness.observer.events.contains(.producerIDRotated), isRotated)
         try expectEqual(harness.call(initialize(old)).code, .producerFenced)
     }
 }
 
-@Suite struct TransactionLimitTests {
+struct TransactionLimitTests {
     @Test func `bad requests write nothing`() throws {
         let harness = TransactionHarness()
         for timeout: Int32 in [.min, 0, 900_001] {
@@ -398,7 +398,7 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
         let late = try harness.call(.add([a], idle, .original), for: "idle")
         expectEqual(late.code, .invalidProducerIdMapping)
         expectEqual(harness.replayed(harness.log).snapshotKeys, ["t"])
-        #expect(try harness.initialize("idle", current: idle).id != idle.id)
+        expectTrue(try harness.initialize("idle", current: idle).id != idle.id)
     }
 
     @Test func `records have Kafka's layout`() {

@@ -8,7 +8,7 @@ import ServerDefaults
 import TestSupport
 import Testing
 
-@Suite struct GroupActTests {
+struct GroupActTests {
     private let log = PositionLog()
     private let tool = PositionLog.tool
 
@@ -34,7 +34,7 @@ import Testing
         log.commit(0, 5, by: tool)
         log.undo()
         expectEqual(log.offsets(), [10])
-        #expect(log.acts.map(\.kind) == [.undo] && log.acts[0].principal == "User:bob")
+        expectTrue(log.acts.map(\.kind) == [.undo] && log.acts[0].principal == "User:bob")
         log.undo()
         expectEqual(log.offsets(), [0, 5])
     }
@@ -82,7 +82,7 @@ import Testing
         log.commit(10, by: tool)
         log.commit(10, by: tool)
         log.commit(0, by: tool, producer: 1)
-        #expect(log.acts.isEmpty && log.recordCount == 3)
+        expectTrue(log.acts.isEmpty && log.recordCount == 3)
     }
 
     @Test func `nothing is saved below level 4, or while undo is off`() {
@@ -132,7 +132,7 @@ import Testing
         log.create("t")
         log.commit(3)
         let plan = try log.shard.groupActs.plan(reset.number, of: "g")
-        #expect(plan.changes.isEmpty && plan.missing.count == 1)
+        expectTrue(plan.changes.isEmpty && plan.missing.count == 1)
         log.undo(reset)
         expectEqual(log.offsets(), [3])
         log.bringBack(deletion, as: "u")
@@ -186,7 +186,7 @@ import Testing
             log.wall += 6 * PositionLog.day
             log.expire()
         }
-        #expect(log.offsets() == [10] && old.offsets().isEmpty)
+        expectTrue(log.offsets() == [10] && old.offsets().isEmpty)
     }
 
     // MARK: Share groups

@@ -8,7 +8,7 @@ import Testing
 @testable import ClusterMetadata
 @testable import Coordinators
 
-@Suite struct GroupRewindTests {
+struct GroupRewindTests {
     private let log = PositionLog(level: .level5)
 
     /// Moves the start of the first partition.
@@ -174,7 +174,7 @@ import Testing
         others.bytes = others.share.limit - others.share.bytes
         log.expire()
         others.bytes = 0
-        #expect(GroupRewind(log.shard).hasLostOffsets(in: scope(act, 0..<100)))
+        expectTrue(GroupRewind(log.shard).hasLostOffsets(in: scope(act, 0..<100)))
         for act in [act, hide(before: 200)] { log.image.replay(.undo(.end(act: act.id, .expired))) }
         log.expire()
         expectEqual([saved.recordCount, saved.byteCount], [0, 0])

@@ -6,7 +6,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct KeptOffsetsTests {
+struct KeptOffsetsTests {
     enum Interlude: CaseIterable {
         case nothing, failover, newTopic, groupDeletion, expiry
     }
@@ -140,7 +140,7 @@ import Testing
         log.expire()
         log.failOver()
         let found = log.shard.topicPositions.groups(of: act)
-        #expect(found.groups.isEmpty && found.missing.count == 1)
+        expectTrue(found.groups.isEmpty && found.missing.count == 1)
         others.bytes = 0
     }
 

@@ -14,7 +14,7 @@ import Testing
 @testable import Partitions
 
 /// A cluster knows its own prefix from any other.
-@Suite struct BucketClaimTests {
+struct BucketClaimTests {
     private func storeErrors(_ cluster: TieredCluster) throws -> [String] {
         let admin = try unwrap(cluster[1].node).admin
         return try cluster.nodes.perform { _ in await admin.health() }.issues.compactMap {
@@ -48,7 +48,7 @@ import Testing
         try cluster.flush()
         cluster.run(seconds: 10)
         #expect(cluster.store.objects.isEmpty)
-        #expect(try cluster.on(1) { $0.log.localStartOffset } <= Offset(20))
+        expectTrue(try cluster.on(1) { $0.log.localStartOffset } <= Offset(20))
 
         cluster.store.objects = findsFormerPrefix ? former : ["owners/1": ByteSlice(line + "\n")]
         try cluster.waitUploaded()

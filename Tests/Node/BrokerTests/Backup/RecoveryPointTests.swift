@@ -17,7 +17,7 @@ import Testing
 @testable import NodeCore
 @testable import Operations
 
-@Suite struct `Recovery points` {
+struct `Recovery points` {
     /// A point with all of its parts.
     private struct Saved {
         let root: RecoveryPoint
@@ -123,10 +123,12 @@ import Testing
             try commit(Int64(node), of: "readers", in: cluster)
             let saved = try take(cluster, through: NodeID(node))
             let manifest = try saved.manifest("orders")
-            #expect(manifest.offsets == Offset(0)..<Offset(Int64(3 * node)) && manifest.isComplete)
-            #expect(manifest.extents.allSatisfy { $0.content != nil })
-            #expect(saved.objects.allSatisfy { cluster.store.objects[$0.key] != nil })
-            #expect(try saved.manifest("orders", 1).offsets.isEmpty)
+            expectTrue(
+                manifest.offsets == Offset(0)..<Offset(Int64(3 * node)) && manifest.isComplete
+            )
+            expectTrue(manifest.extents.allSatisfy { $0.content != nil })
+            expectTrue(saved.objects.allSatisfy { cluster.store.objects[$0.key] != nil })
+            expectTrue(try saved.manifest("orders", 1).offsets.isEmpty)
             try expectEqual(saved.manifest("local").offsets, Offset(4)..<Offset(4))
             expectEqual(
                 saved.root.topics.map { "\($0.name) \($0.isTiered)" },
@@ -134,7 +136,7 @@ import Testing
                     "local false", "orders true",
                 ]
             )
-            #expect(saved.root.nodeCount == nodes && saved.root.highestEpoch > 0)
+            expectTrue(saved.root.nodeCount == nodes && saved.root.highestEpoch > 0)
             expectEqual(saved.image.topic("orders")?.configs["retention.ms"], "86400001")
             let offsets = saved.parts.flatMap(\.groups).flatMap(\.offsets)
             expectEqual(offsets.map { "\($0.offset) \($0.metadata)" }, ["\(node) note"])
@@ -188,9 +190,9 @@ import Testing
         cluster[1].kill()
         try cluster.start([cluster[1]])
         cluster.run(seconds: 20)
-        #expect(try roots(cluster).count == 1 && age(on: cluster[1], in: cluster) >= 50)
+        expectTrue(try roots(cluster).count == 1 && age(on: cluster[1], in: cluster) >= 50)
         cluster.run(seconds: 15)
-        #expect(try roots(cluster).count == 2 && age(on: cluster[1], in: cluster) <= 6)
+        expectTrue(try roots(cluster).count == 2 && age(on: cluster[1], in: cluster) <= 6)
     }
 
     @Test func `a topic that is deleted during its upload does not cost the point`() throws {
@@ -251,10 +253,10 @@ import Testing
         try cluster.wait("three more points") { roots(cluster).count >= count + 3 }
         for machine in cluster.nodes.up {
             let admin = try unwrap(machine.node).admin
-            #expect(try age(on: machine, in: cluster) <= 3)
+            expectTrue(try age(on: machine, in: cluster) <= 3)
             let listing = try cluster.nodes.perform { _ in await admin.recoveryPoints() }
             guard case .listed(let points, []) = listing else { throw CutError("\(listing)") }
-            #expect(points.count >= count + 3 && points.last?.id == "1-1")
+            expectTrue(points.count >= count + 3 && points.last?.id == "1-1")
         }
     }
 
@@ -267,7 +269,7 @@ import Testing
         try cluster.nodes.deleteTopic("orders")
         try take(cluster)
         cluster.run(seconds: 2)
-        #expect(!objects.isEmpty && objects.allSatisfy { cluster.store.objects[$0.key] != nil })
+        expectTrue(!objects.isEmpty && objects.allSatisfy { cluster.store.objects[$0.key] != nil })
         try take(cluster)
         cluster.run(seconds: 2)
         // The owner, two generations, and a root and its metadata per point.
@@ -300,12 +302,12 @@ import Testing
         try expectEqual(storeIssues(cluster), [])
         cluster.store.condition = .refusingCredentials
         try cluster.produce(3)
-        #expect("\(try request(cluster, through: 2))".contains("the credentials are refused"))
+        expectTrue("\(try request(cluster, through: 2))".contains("the credentials are refused"))
         cluster.run(seconds: 5)
         for node in [1, 2, 3] as [NodeID] {
             let issues = try storeIssues(cluster, on: node)
-            #expect(issues.contains { $0.hasPrefix("the object store fails") }, "\(issues)")
-            #expect(
+            expectTrue(issues.contains { $0.hasPrefix("the object store fails") }, "\(issues)")
+            expectTrue(
                 issues.contains {
                     $0.hasPrefix("no recovery point for") && $0.hasSuffix("refused")
                 },
@@ -337,12 +339,12 @@ import Testing
         try cluster.nodes.createTopic("far", on: [[3]])
         try #require(try cluster.alter("far", ["remote.storage.enable": "true"]) == nil)
         try expectEqual(request(cluster, through: 3), .noStore)
-        #expect(
+        expectTrue(
             "\(try request(cluster))".contains(
                 "node 3: it is starting or stopping, or has no object.store.url"
             )
         )
-        #expect(
+        expectTrue(
             try storeIssues(cluster).contains { $0.contains("orders-0, but no object store") }
         )
     }

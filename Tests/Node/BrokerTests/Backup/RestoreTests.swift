@@ -18,7 +18,7 @@ import Testing
 @testable import Operations
 @testable import Partitions
 
-@Suite struct RestoreTests {
+struct RestoreTests {
     /// What a destroyed cluster has left.
     private struct Saved {
         let objects: [String: ByteSlice]
@@ -101,7 +101,7 @@ import Testing
         let image = new[1].image
         expectEqual(image.sortedTopics.map(\.id), saved.image.sortedTopics.map(\.id))
         expectEqual(image.sortedTopics.map(\.configs), saved.image.sortedTopics.map(\.configs))
-        #expect(
+        expectTrue(
             image.sortedTopics.allSatisfy { $0.partitions.allSatisfy { $0.replicas.count == to } }
         )
         expectEqual(image.bucketClaim?.incarnation, 2)
@@ -148,7 +148,7 @@ import Testing
             if flushes { try new.flush() }
             for machine in new.nodes.machines { machine.kill() }
             try new.start(new.nodes.machines)
-            #expect(try new.committedOffsets().contains("orders-0 50 at 50"))
+            expectTrue(try new.committedOffsets().contains("orders-0 50 at 50"))
             try expectEqual(new.served(), saved.orders)
         }
 
@@ -183,7 +183,7 @@ import Testing
             new.store.condition = seed % 3 == 0 ? .refusingCredentials : .down
             for machine in new.nodes.machines { machine.start() }
             new.run(seconds: 5)
-            #expect(new.nodes.machines.allSatisfy { $0.node == nil && $0.failure == nil })
+            expectTrue(new.nodes.machines.allSatisfy { $0.node == nil && $0.failure == nil })
             new.store.condition = .flaky(percent: 25)
             for _ in 0..<8 {
                 _ = new.nodes.simulation.run(for: .milliseconds(Int64(generator.below(400))))
@@ -221,7 +221,7 @@ import Testing
         let newest = try cluster.nextPoint()
         try cluster.destroy()
         cluster.store.requests = .init()
-        #expect(try cluster.prepare(cluster[1]).point.id >= newest.id)
+        expectTrue(try cluster.prepare(cluster[1]).point.id >= newest.id)
         expectEqual(cluster.store.requests.puts + cluster.store.requests.deletes, 0)
         try cluster.restore(point: chosen.id)
         try expectEqual(cluster.served(), ["record 0 ", "record 1 "])
@@ -240,11 +240,11 @@ import Testing
         let later = try cluster.nextPoint().id
         try cluster.destroy()
         if takesOver {
-            #expect(try cluster.prepare(cluster[1]).point.id >= later)
+            expectTrue(try cluster.prepare(cluster[1]).point.id >= later)
         } else {
             let refusal = failure { try cluster.prepare(cluster[1]) }
-            #expect(refusal.contains("--point 2-") && refusal.contains("--point \(original) "))
-            #expect(!cluster[1].disk.exists("/data/restore"))
+            expectTrue(refusal.contains("--point 2-") && refusal.contains("--point \(original) "))
+            expectTrue(!cluster[1].disk.exists("/data/restore"))
         }
         for id in [original, later] {
             try expectEqual(cluster.prepare(cluster[1], point: id).point.id, id)
@@ -274,7 +274,7 @@ import Testing
 
         // Both were prepared when the old cluster was the last owner.
         late.start()
-        #expect(failure(of: late).contains("owners/2: the prefix belongs to another cluster"))
+        expectTrue(failure(of: late).contains("owners/2: the prefix belongs to another cluster"))
         new.kill()
     }
 
@@ -314,17 +314,17 @@ import Testing
         cluster.run(seconds: 4)
         let (machine, objects) = (standalone(2, beside: cluster), cluster.store.objects)
         let prepare = { _ = try cluster.prepare(machine, point: point.id) }
-        #expect(failure { try cluster.prepare(cluster[1]) }.contains("needs an empty directory"))
+        expectTrue(failure { try cluster.prepare(cluster[1]) }.contains("needs an empty directory"))
         let unknown = RecoveryPointID(incarnation: 7, number: 7)
-        #expect(failure { try cluster.prepare(machine, point: unknown) }.contains("see --list"))
+        expectTrue(failure { try cluster.prepare(machine, point: unknown) }.contains("see --list"))
         cluster.store.objects = [:]
-        #expect(failure(prepare).contains("has no recovery point"))
+        expectTrue(failure(prepare).contains("has no recovery point"))
         for key in [point.id.key, point.metadata.name.key, point.parts[0].name.key] {
             cluster.store.objects = objects
             cluster.store.objects[key] = objects[key]?.dropFirst(1)
-            #expect(failure(prepare).contains("simulated://bucket/\(key): "))
+            expectTrue(failure(prepare).contains("simulated://bucket/\(key): "))
         }
-        #expect(!machine.disk.exists("/data/restore"))
+        expectTrue(!machine.disk.exists("/data/restore"))
 
         cluster.store.objects = objects
         let part = try RecoveryPart(decoding: unwrap(objects[point.parts[0].name.key]))
@@ -335,12 +335,12 @@ import Testing
         let bare = standalone(3, beside: cluster, hasStore: false)
         try cluster.prepare(bare)
         bare.start()
-        #expect(failure(of: bare).contains("object.store.url = simulated://bucket"))
+        expectTrue(failure(of: bare).contains("object.store.url = simulated://bucket"))
 
         // The point expires between the command and the start: the prefix keeps its owner.
         cluster.store.objects[point.id.key] = nil
         machine.start()
-        #expect(failure(of: machine).contains("run `chronik-server restore` again"))
+        expectTrue(failure(of: machine).contains("run `chronik-server restore` again"))
         expectNil(cluster.store.objects[OwnerListing.provisionalKey(2)])
     }
 
@@ -359,7 +359,7 @@ import Testing
                 .write(in: "/data", new[3].disk)
         }
         new[3].start()
-        #expect(failure(of: new[3]).contains("To join that cluster, delete /data/restore"))
+        expectTrue(failure(of: new[3]).contains("To join that cluster, delete /data/restore"))
     }
 
     /// Takes the share table's place in a recovery point.
@@ -405,6 +405,6 @@ import Testing
         }
         try file.write(in: "/data", disk)
         machine.start()
-        #expect(failure(of: machine).contains("set object.store.url = s3://other/prefix"))
+        expectTrue(failure(of: machine).contains("set object.store.url = s3://other/prefix"))
     }
 }

@@ -7,7 +7,7 @@ import TestSupport
 import Testing
 
 /// The files of a restored node that has not flushed yet: only its WAL has the point's manifests.
-@Suite struct RestoredDirectoryTests {
+struct RestoredDirectoryTests {
     @Test func `inspect finds no damage, and a repair keeps the restored records`() throws {
         let old = try TieredCluster.takingPoints(1)
         try old.createTopic()
@@ -31,7 +31,7 @@ import Testing
                 now: new.nodes.simulation.clock.wall
             )
         }
-        #expect(machine.disk.exists(directory + "/checkpoint"))
+        expectTrue(machine.disk.exists(directory + "/checkpoint"))
         try new.start([machine])
         try expectEqual(new.served(), (old.produced() + new.produced()).map(TieredCluster.text))
     }

@@ -17,7 +17,7 @@ import Testing
 @testable import NodeCore
 
 /// Users, ACLs and quotas in recovery points.
-@Suite struct SecurityRestoreTests {
+struct SecurityRestoreTests {
     private static let key = EncryptionKey(Array(0..<32))
     private static let otherKey = EncryptionKey(Array(1...32))
 
@@ -64,7 +64,7 @@ import Testing
                 }
         }
         for (name, object) in old.store.objects {
-            #expect(secrets.allSatisfy { object.array.firstRange(of: $0) == nil }, "in \(name)")
+            expectTrue(secrets.allSatisfy { object.array.firstRange(of: $0) == nil }, "in \(name)")
         }
         return (old.store.objects, image)
     }
@@ -86,7 +86,9 @@ import Testing
         for machine in new.nodes.machines { try new.prepare(machine, key: Self.key) }
         for machine in new.nodes.machines { machine.start() }
         try new.nodes.eventually("all nodes are ready") {
-            #expect(new.nodes.up.allSatisfy { $0.image.securityRecords == image.securityRecords })
+            expectTrue(
+                new.nodes.up.allSatisfy { $0.image.securityRecords == image.securityRecords }
+            )
             return new.nodes.up.count == 3
         }
     }
@@ -104,7 +106,7 @@ import Testing
         let restored = new[1].image
         expectEqual(restored.withoutUsers.securityRecords, image.withoutUsers.securityRecords)
         expectEqual(restored.users.names, ["first-admin"])
-        #expect(restored.users.isBootstrapUser("first-admin"))
+        expectTrue(restored.users.isBootstrapUser("first-admin"))
         #expect(
             restored.users.credentials(of: "first-admin")
                 != image.users.credentials(of: "first-admin")

@@ -18,7 +18,7 @@ import Testing
 @testable import Partitions
 
 /// Leadership and replicas that move between whole nodes.
-@Suite struct ClusterMovesTests {
+struct ClusterMovesTests {
     private static let spread: [[NodeID]] = [
         [1, 2, 3], [2, 3, 1], [3, 1, 2], [1, 3, 2], [2, 1, 3], [3, 2, 1],
     ]
@@ -278,7 +278,7 @@ import Testing
         cluster.machine(3).start()
         try cluster.machine(3).waitReady()
         try cluster.waitPlaced("orders", on: [1, 2])
-        #expect(try cluster.ask(list, version: 0).topics.isEmpty)
+        expectTrue(try cluster.ask(list, version: 0).topics.isEmpty)
     }
 
     @Test func `what a crash left of a deleted topic goes, and nothing else`() throws {
@@ -310,10 +310,10 @@ import Testing
         try cluster.eventually("what was left is gone") {
             !third.hasFiles(of: "left") && !third.hasFiles(of: "gone", 7)
         }
-        #expect(third.hasFiles(of: "orders") && third.hasFiles(of: "__chronik_metadata"))
-        #expect(third.disk.exists("/data/topics/notes"))
-        #expect(third.hasFiles(of: "copy", 1))
-        #expect(cluster.machine(1).hasFiles(of: "left"))
+        expectTrue(third.hasFiles(of: "orders") && third.hasFiles(of: "__chronik_metadata"))
+        expectTrue(third.disk.exists("/data/topics/notes"))
+        expectTrue(third.hasFiles(of: "copy", 1))
+        expectTrue(cluster.machine(1).hasFiles(of: "left"))
     }
 
     @Test func `a node whose data is lost but not its log fetches it again`() throws {
@@ -407,7 +407,7 @@ import Testing
             }
             // More than the log may have; the damage is gone with its file then.
             for _ in 0..<100 { try expectEqual(produce(value, to: "orders"), 0) }
-            #expect(try produce(ByteSlice("new"), to: "alone") != 0)
+            expectTrue(try produce(ByteSlice("new"), to: "alone") != 0)
             third.kill()
         }
     }

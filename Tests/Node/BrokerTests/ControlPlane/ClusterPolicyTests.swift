@@ -17,7 +17,7 @@ import Testing
 @testable import RecordAPIs
 
 /// Nodes of one cluster with unequal security settings.
-@Suite struct ClusterPolicyTests {
+struct ClusterPolicyTests {
     private static let grant = CreateAclsRequest(of: [.alice(may: .read, .topic, "t")])
     private static let alice = ClientIdentity(
         principal: AuthorizedCluster.alice,
@@ -204,7 +204,7 @@ import Testing
         }
         try restart(cluster.machine(1)) { $0.protection.offsetsReplicas = 4 }
         let conditions = try unwrap(cluster.machine(1).node).admin.shards[0].localNode.conditions
-        #expect(
+        expectTrue(
             conditions.all.contains {
                 $0.message.hasPrefix("__consumer_offsets has a replication factor of 3")
             }

@@ -21,7 +21,7 @@ import Testing
 @testable import Undo
 
 /// What is stamped with the cluster's time, or compared with it, on nodes whose clocks are wrong.
-@Suite struct ClusterTimeReadingTests {
+struct ClusterTimeReadingTests {
     private static let day: Int64 = 86_400_000
 
     /// Sets all clocks a month ahead, which the cluster's time does not follow.
@@ -78,17 +78,17 @@ import Testing
         try cluster.nodes.perform { _ in await node.admin.sampleMetrics() }
         let series = "chronik_partition_oldest_transaction_age_seconds"
         let age = try unwrap(cluster[1].gauge(series + #"{topic="orders",partition="0"}"#))
-        #expect(age > 1 && age < 60)
+        expectTrue(age > 1 && age < 60)
 
         let forecast = try cluster.nodes.perform { _ in
             await node.forecasts.forecast(for: .deleteTopics(["orders"]))
         }
         let until = try unwrap(forecast.until).rawValue
-        #expect(isRecent(until - Self.day, in: cluster))
+        expectTrue(isRecent(until - Self.day, in: cluster))
 
         let warnings = try cluster.nodes.perform { _ in await node.admin.health() }.warnings
         let reason = "a disk is low on free space"
-        #expect(warnings.contains(.endedEarly(topic: "deleted", act: act, reason: reason)))
+        expectTrue(warnings.contains(.endedEarly(topic: "deleted", act: act, reason: reason)))
     }
 
     @Test func `a link does not take a fresh position for an old one`() throws {
@@ -126,7 +126,7 @@ import Testing
         try old.commit(offset: 1, in: "orders")
         jump(old)
         let point = try old.nextPoint()
-        #expect(isRecent(point.time.rawValue, in: old))
+        expectTrue(isRecent(point.time.rawValue, in: old))
         // One of them restores the group.
         for wrong: NodeID in [1, 2, 3] {
             let new = try TieredCluster.empty(3, objects: old.store.objects)
@@ -136,7 +136,7 @@ import Testing
             for machine in new.nodes.machines { try machine.waitReady() }
             try new.waitRestored()
             let committed = try commitTime(in: new)
-            #expect(isRecent(committed, in: new), "node \(wrong) is behind")
+            expectTrue(isRecent(committed, in: new), "node \(wrong) is behind")
         }
     }
 }

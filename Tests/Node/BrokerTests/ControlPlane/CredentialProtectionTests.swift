@@ -12,7 +12,7 @@ import Testing
 @testable import ControlPlane
 @testable import NodeCore
 
-@Suite struct CredentialProtectionTests {
+struct CredentialProtectionTests {
     private final class Recorder: CredentialProtection {
         let wasCalled = Atomic(false)
 
@@ -39,7 +39,7 @@ import Testing
         let others = cluster.machines.filter { $0.id != leader }.map { "node\($0.id)" }
         for other in others { cluster.simulation.network.partition("node\(leader)", other) }
         let request = AlterUserScramCredentialsRequest(setting: ["alice"])
-        #expect(try cluster.ask(request, version: 0, of: cluster.machine(leader)).errors != [])
+        expectTrue(try cluster.ask(request, version: 0, of: cluster.machine(leader)).errors != [])
         expectEqual(protected, [leader])
 
         for other in others { cluster.simulation.network.heal("node\(leader)", other) }

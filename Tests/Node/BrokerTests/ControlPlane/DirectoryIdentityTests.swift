@@ -10,7 +10,7 @@ import Testing
 
 @testable import ControlPlane
 
-@Suite struct DirectoryIdentityTests {
+struct DirectoryIdentityTests {
     private static func id(_ number: UInt64) -> KafkaUUID { KafkaUUID(high: 1, low: number) }
 
     /// After one start per branch, each with so many witnessed generations.
@@ -46,21 +46,21 @@ import Testing
     @Test func `a directory includes all its earlier states, however many starts ago`() {
         let early = lineage([1])
         let late = lineage(Array(2...100), from: early)
-        #expect(late.includes(early.current) && late.includes(late.current))
-        #expect(!early.includes(late.current))
+        expectTrue(late.includes(early.current) && late.includes(late.current))
+        expectTrue(!early.includes(late.current))
     }
 
     @Test func `a copy that has passed the original's generation is still detected`() {
         let copy = lineage([1])
         let seen = lineage([2], from: copy).current
         let busy = lineage([3], from: copy, each: 1_000)
-        #expect(busy.current.generation > seen.generation && !busy.includes(seen))
+        expectTrue(busy.current.generation > seen.generation && !busy.includes(seen))
     }
 
     @Test func `no number of refused starts hides a copy`() {
         let copy = lineage([1])
         let seen = lineage([2], from: copy).current
-        #expect(!lineage(Array(3...1_000), from: copy, each: 0).includes(seen))
+        expectTrue(!lineage(Array(3...1_000), from: copy, each: 0).includes(seen))
     }
 
     @Test func `a copy that abstains supersedes the original, which is then the old one`() {
@@ -69,7 +69,7 @@ import Testing
         let unseen = lineage([3, 4], from: seen)
         copy.supersede(seen.current)
         copy.start(branch: 5)
-        #expect(copy.includes(unseen.current) && !unseen.includes(copy.current))
+        expectTrue(copy.includes(unseen.current) && !unseen.includes(copy.current))
     }
 
     @Test func `a peer needs the cluster's id, its registered directory, or an empty one`() {
@@ -137,7 +137,7 @@ import Testing
             peer.epoch = BrokerEpoch(peer.epoch.rawValue + 1)
             old.witness(peer, of: node)
         }
-        #expect(old.witnesses.count == 256 && old.witnesses[300] != nil)
+        expectTrue(old.witnesses.count == 256 && old.witnesses[300] != nil)
         try file.write(old)
         disk.damage(file.path) { $0[seed % 2 == 0 ? 20 : $0.count / 2 + 20] ^= 1 }
         disk.capacity = disk.usedBytes
@@ -148,7 +148,7 @@ import Testing
         disk.powerOn()
         let found = try file.read()
         expectEqual(isWritten, (seed % 5 == 4))
-        #expect(found == new || (found == old && !isWritten))
+        expectTrue(found == new || (found == old && !isWritten))
     }
 
     @Test func `a topic that a snapshot lacks without a deletion has vanished`() {

@@ -14,7 +14,7 @@ import Testing
 @testable import Partitions
 
 /// Leaderships that an operator moves, in spite of what goes wrong on the way.
-@Suite struct LeadershipTransferTests {
+struct LeadershipTransferTests {
     private static func transfer(
         _ cluster: PartitionCluster,
         from leader: PartitionNode,
@@ -87,7 +87,7 @@ import Testing
         expectEqual(box.value, .transferred)
         expectEqual(lost.value, 12)
         #expect(taken > 0)
-        #expect(try cluster.leader() === successor)
+        expectTrue(try cluster.leader() === successor)
         expectEqual(successor.logEnd, Offset(Int64(taken)))
     }
 
@@ -98,7 +98,7 @@ import Testing
         let successor = try unwrap(cluster.followers(of: leader).first)
         _ = Self.loseRequests(cluster, .max)
         let (outcome, milliseconds) = try Self.transfer(cluster, from: leader, to: successor)
-        #expect(Self.isRefusal(outcome, with: "does not take over"), "\(outcome)")
+        expectTrue(Self.isRefusal(outcome, with: "does not take over"), "\(outcome)")
         #expect(milliseconds < 4_000)
         try expectEqual(leader.produce(.of("it goes on")).error, .none)
     }
@@ -110,7 +110,7 @@ import Testing
         let successor = try unwrap(cluster.followers(of: leader).first)
         cluster.wire.isolate(successor.replicaID, from: cluster.ids)
         let (outcome, milliseconds) = try Self.transfer(cluster, from: leader, to: successor)
-        #expect(Self.isRefusal(outcome, with: "is unreachable"), "\(outcome)")
+        expectTrue(Self.isRefusal(outcome, with: "is unreachable"), "\(outcome)")
         #expect(milliseconds < 1_000)
         try expectEqual(leader.produce(.of("it goes on")).error, .none)
     }
@@ -126,7 +126,7 @@ import Testing
         }
         try leader.produce(.of("missed"))
         let (outcome, milliseconds) = try Self.transfer(cluster, from: leader, to: successor)
-        #expect(Self.isRefusal(outcome, with: "it lacks"), "\(outcome)")
+        expectTrue(Self.isRefusal(outcome, with: "it lacks"), "\(outcome)")
         #expect(milliseconds < 2_500)
         try expectEqual(leader.produce(.of("it goes on")).error, .none)
     }
@@ -154,7 +154,7 @@ import Testing
         }
         try #require(isWaiting)
         let (outcome, milliseconds) = try Self.transfer(cluster, from: leader, to: late)
-        #expect(Self.isRefusal(outcome, with: "snapshot"), "\(outcome)")
+        expectTrue(Self.isRefusal(outcome, with: "snapshot"), "\(outcome)")
         #expect(milliseconds < 50)
         try expectEqual(leader.produce(.of("nobody noticed")).error, .none)
     }

@@ -12,7 +12,7 @@ import Testing
 @testable import RecordAPIs
 
 /// When a change of the metadata is acknowledged, and what becomes of it.
-@Suite struct MetadataAcknowledgementTests {
+struct MetadataAcknowledgementTests {
     private static let hosts = ["node1", "node2", "node3"]
 
     private static func leader(of cluster: NodeCluster) throws -> Machine {
@@ -112,7 +112,7 @@ import Testing
         try cluster.eventually("all nodes know the topic") {
             cluster.up.allSatisfy { $0.topic("other") != nil }
         }
-        #expect(cluster.up.allSatisfy { $0.topic("lost") == nil && $0.topic("kept") != nil })
+        expectTrue(cluster.up.allSatisfy { $0.topic("lost") == nil && $0.topic("kept") != nil })
         try expectEqual(Self.metric(Self.lost, of: leader), "\(Self.lost) 1")
         try expectEqual(Self.metric(Self.early, of: leader), "\(Self.early) 0")
     }

@@ -12,7 +12,7 @@ import Testing
 @testable import NodeCore
 @testable import Partitions
 
-@Suite struct MetadataLoaderTests {
+struct MetadataLoaderTests {
     /// Stands for the release that wrote the record, and accepts it.
     private final class OtherRelease: ReplicatedState, StateLoader {
         let replicatedLog: ReplicatedLog
@@ -79,6 +79,6 @@ import Testing
             supervisor.issues.withLock { $0.count } == 2
         }
         let issues = supervisor.issues.withLock { $0 }
-        #expect(issues.allSatisfy { $0.hasSuffix("upgrade this node") })
+        expectTrue(issues.allSatisfy { $0.hasSuffix("upgrade this node") })
     }
 }

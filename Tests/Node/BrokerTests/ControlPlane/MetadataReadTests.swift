@@ -13,7 +13,7 @@ import Testing
 @testable import NodeCore
 
 /// Reads of the metadata as of now, on a node that is not as far.
-@Suite struct MetadataReadTests {
+struct MetadataReadTests {
     /// Responds that more is committed than will ever be.
     private struct LeaderAhead: NodeCalls {
         let livePeers: [NodeID: UInt64] = [:]

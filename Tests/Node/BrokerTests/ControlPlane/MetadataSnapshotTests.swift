@@ -5,7 +5,7 @@ import TestSupport
 import Testing
 
 /// The log of the metadata is cut, and what it said is not lost.
-@Suite struct MetadataSnapshotTests {
+struct MetadataSnapshotTests {
     private static func agree(_ cluster: NodeCluster) throws {
         try cluster.eventually("all nodes know the same") {
             let known = cluster.machines.map(\.summary)
@@ -28,7 +28,7 @@ import Testing
         try cluster.createTopic("later", on: [[1, 2]])
         for machine in cluster.up {
             let log = try cluster.metadataLog(on: machine)
-            #expect(log.start > 0 && log.end - log.start < 60, "\(log)")
+            expectTrue(log.start > 0 && log.end - log.start < 60, "\(log)")
         }
         // One that was away for all of it.
         away.start()
@@ -43,7 +43,7 @@ import Testing
         try Self.agree(cluster)
         let known = cluster.machine(3).image.sortedTopics.map(\.name)
         expectEqual(known.filter { !$0.hasPrefix("__") }, ["kept", "later"])
-        #expect(try cluster.metadataLog(on: cluster.machine(3)).start > 0)
+        expectTrue(try cluster.metadataLog(on: cluster.machine(3)).start > 0)
         try cluster.createTopic("last", on: [[3, 2, 1]])
     }
 

@@ -10,7 +10,7 @@ import Testing
 @testable import NodeCore
 
 /// The table of node 1, which is configured with nodes 1 to 3.
-@Suite struct PeerTableTests {
+struct PeerTableTests {
     private static func address(_ host: String) -> SocketAddress {
         SocketAddress(host: host, port: 5001)
     }
@@ -88,14 +88,14 @@ import Testing
         var table = table(own)
         table.merge(foreign)
         expectEqual(table.list, own)
-        #expect(isRefusal(call(&table, as: node(2, cluster: 2), with: foreign)))
+        expectTrue(isRefusal(call(&table, as: node(2, cluster: 2), with: foreign)))
         expectEqual(table.list, own)
     }
 
     @Test func `a node of another cluster of the same name gets no notice of removal`() {
         var table = table(list(9, [1, 2, 3]))
         let foreign = list(5, [1, 2, 3, 4], cluster: 2)
-        #expect(isRefusal(call(&table, as: node(4, cluster: 2), with: foreign)))
+        expectTrue(isRefusal(call(&table, as: node(4, cluster: 2), with: foreign)))
         expectEqual(call(&table, as: node(4), with: list(5, [1, 2, 3, 4])), .removed)
     }
 
@@ -111,11 +111,11 @@ import Testing
     }
 
     @Test func `in a known cluster only an initial voter that comes late begins as one`() {
-        #expect(table(MemberList()).mayFormCluster(agreeing: [2]))
-        #expect(table(list(5, [2, 4])).mayFormCluster(agreeing: [2, 3]))
-        #expect(!table(list(5, [4])).mayFormCluster(agreeing: [2, 3]))
-        #expect(!table(list(5, [1, 2])).mayFormCluster(agreeing: [2, 3]))
-        #expect(!table(list(5, [2], removed: [1])).mayFormCluster(agreeing: [2, 3]))
+        expectTrue(table(MemberList()).mayFormCluster(agreeing: [2]))
+        expectTrue(table(list(5, [2, 4])).mayFormCluster(agreeing: [2, 3]))
+        expectTrue(!table(list(5, [4])).mayFormCluster(agreeing: [2, 3]))
+        expectTrue(!table(list(5, [1, 2])).mayFormCluster(agreeing: [2, 3]))
+        expectTrue(!table(list(5, [2], removed: [1])).mayFormCluster(agreeing: [2, 3]))
     }
 
     @Test func `a joining node dials a member once it has asked it`() {
@@ -146,12 +146,12 @@ import Testing
     @Test func `a removed id is added again by configuration, without a secret`() {
         var table = table(list(5, [1, 2], removed: [3]), admitsByCertificate: false)
         let again = node(3, disk: 1)
-        #expect(isRefusal(call(&table, as: again, isJoining: false, certificate: "client")))
-        #expect(isRefusal(call(&table, as: node(4), certificate: "node4")))
+        expectTrue(isRefusal(call(&table, as: again, isJoining: false, certificate: "client")))
+        expectTrue(isRefusal(call(&table, as: node(4), certificate: "node4")))
         expectEqual(call(&table, as: node(3), isJoining: false, certificate: "node3"), .removed)
         expectNil(table.addresses[3])
         let response = call(&table, as: again, isJoining: false, certificate: "node3")
-        #expect(response == .cluster(table.description) && table.addresses[3] == again.raft)
+        expectTrue(response == .cluster(table.description) && table.addresses[3] == again.raft)
     }
 
     @Test func `a member at its registered address takes it back from a copy`() {

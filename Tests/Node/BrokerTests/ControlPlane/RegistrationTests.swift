@@ -17,7 +17,7 @@ import Testing
 @testable import Partitions
 
 /// Nodes that join while the cluster cannot take them in.
-@Suite struct RegistrationTests {
+struct RegistrationTests {
     @Test func `a node waits while the metadata leader has no space for a single record`() throws {
         let cluster = try NodeCluster(seed: 5)
         let joining = cluster.machine(1)
@@ -50,7 +50,7 @@ import Testing
         }
         cluster.machine(2).start()
         try alone.waitReady()
-        #expect(try cluster.ask(MetadataRequest(), version: 12, of: alone).brokers.count > 0)
+        expectTrue(try cluster.ask(MetadataRequest(), version: 12, of: alone).brokers.count > 0)
     }
 
     @Test func `a node that comes back elsewhere after a crash of all is taken in`() throws {
@@ -180,7 +180,7 @@ import Testing
         }
         // Longer than it waits for its registration to arrive in its own image.
         _ = cluster.simulation.run(for: MetadataService.timeout + .seconds(10))
-        #expect(!third.hasFiles(of: MetadataPartition.id.topic))
+        expectTrue(!third.hasFiles(of: MetadataPartition.id.topic))
         third.disk.cutPower()
         third.kill()
         third.disk.failure = nil
@@ -246,7 +246,7 @@ import Testing
         for machine in cluster.machines { machine.start() }
         // The first node has reached both others, and begins.
         _ = cluster.simulation.run(for: .seconds(20))
-        #expect(cluster.machines.allSatisfy { $0.node == nil && $0.failure == nil })
+        expectTrue(cluster.machines.allSatisfy { $0.node == nil && $0.failure == nil })
         for id in restarted { cluster.machine(id).kill() }
         cluster.simulation.network.heal("node2", "node3")
         for id in restarted { cluster.machine(id).start() }
@@ -268,7 +268,7 @@ import Testing
         _ = cluster.simulation.run(for: .seconds(20))
         for machine in cluster.up {
             let known = try unwrap(machine.image.broker(2))
-            #expect(!known.isFenced && known.registration.incarnation != old.incarnation)
+            expectTrue(!known.isFenced && known.registration.incarnation != old.incarnation)
         }
     }
 
@@ -284,14 +284,14 @@ import Testing
             Issue.record("a node that is alive is removed")
             return
         }
-        #expect(alive.contains("alive"))
+        expectTrue(alive.contains("alive"))
         leaving.kill()
         try expectEqual(cluster.reassign("t", to: [1, 2, 4]), ErrorCode.none)
         guard case .refused(let needed) = try remove() else {
             Issue.record("a node with replicas is removed")
             return
         }
-        #expect(needed.contains("1 partitions"))
+        expectTrue(needed.contains("1 partitions"))
         try expectEqual(cluster.reassign("t", to: nil), ErrorCode.none)
         try cluster.eventually("it is removed") { (try? remove()) == .done }
         try expectEqual(Self.voters(cluster), [1, 2, 3])

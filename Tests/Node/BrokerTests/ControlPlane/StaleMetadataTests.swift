@@ -13,7 +13,7 @@ import Testing
 @testable import ControlPlane
 
 /// Clients' changes through a node that cannot apply them.
-@Suite struct StaleMetadataTests {
+struct StaleMetadataTests {
     private final class Supervisor: MembershipObserver {
         let reasons = Mutex<[String]>([])
 
@@ -54,10 +54,10 @@ import Testing
         let acl = SecurityRecord.acl(.alice(may: .read, .topic, "first"))
         let command = MetadataCommand(.security(.alter(changes: [[acl]], validateOnly: false)))
         let isDone = try cluster.perform { _ in (try? await metadata.write(command)) != nil }
-        #expect(!isDone && leader.image.acls.all.count == 1)
+        expectTrue(!isDone && leader.image.acls.all.count == 1)
         try cluster.eventually("it ends") { supervisor.reasons.withLock { $0.count == 1 } }
         let reason = supervisor.reasons.withLock { $0[0] }
-        #expect(
+        expectTrue(
             reason.hasPrefix("node \(follower.id) cannot read or write its log of the metadata")
         )
     }
@@ -65,7 +65,7 @@ import Testing
     @Test func `a node that fails before it applies a change does not report success`() throws {
         failSyncs()
         try expectEqual(grant("first"), [.requestTimedOut])
-        #expect(leader.image.acls.all.count == 1 && follower.image.acls.isEmpty)
+        expectTrue(leader.image.acls.all.count == 1 && follower.image.acls.isEmpty)
 
         try expectEqual(grant("second"), [.kafkaStorageError])
         expectEqual(leader.image.acls.all.count, 1)

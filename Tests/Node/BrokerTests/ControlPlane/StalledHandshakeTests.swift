@@ -11,7 +11,7 @@ import Testing
 @testable import Operations
 
 /// Node 1 reads a stamp of node 2 only after it has witnessed later ones.
-@Suite struct StalledHandshakeTests {
+struct StalledHandshakeTests {
     private let cluster: NodeCluster
     private let reader: PeerAdmission
     private let peer = ReplicaID(2)
@@ -49,7 +49,7 @@ import Testing
 
     @Test func `the same stamp in a later handshake is an old copy`() throws {
         let found = try unwrap(refusal(after: reader.stamp(for: peer)))
-        #expect(found.description.hasSuffix("as an old copy would"))
+        expectTrue(found.description.hasSuffix("as an old copy would"))
     }
 
     @Test func `without an order it is refused, and retriable only at first`() {

@@ -18,7 +18,7 @@ import Testing
 @testable import Partitions
 
 /// Partitions without a majority go on from one replica, while the cluster runs.
-@Suite struct SurvivorTests {
+struct SurvivorTests {
     private func make(
         _ nodes: Int = 3,
         seed: UInt64,
@@ -132,8 +132,8 @@ import Testing
         try start(1, in: cluster)
         try replace(3, cluster)
         try expectEqual(verdicts(cluster), [.mayLoseRecords])
-        #expect(try !elect(cluster, isUnclean: false))
-        #expect(try elect(cluster, isUnclean: true))
+        expectTrue(try !elect(cluster, isUnclean: false))
+        expectTrue(try elect(cluster, isUnclean: true))
         try produce(2, cluster)
     }
 
@@ -156,8 +156,8 @@ import Testing
         try start(1, in: cluster)
         try replace(3, cluster)
         try expectEqual(verdicts(cluster), [.mayLoseRecords])
-        #expect(try !elect(cluster, isUnclean: false))
-        #expect(try elect(cluster, isUnclean: true))
+        expectTrue(try !elect(cluster, isUnclean: false))
+        expectTrue(try elect(cluster, isUnclean: true))
         try produce(3, cluster)
         try start(3, in: cluster)
         try expect([1, 3], on: [1, 3], cluster)
@@ -174,8 +174,8 @@ import Testing
         for id in [1, 2] as [NodeID] { try cluster.machine(id).stop() }
         try start(3, in: cluster)
         try expectEqual(verdicts(cluster), [.mayLoseRecords])
-        #expect(try !elect(cluster, isUnclean: false))
-        #expect(try elect(cluster, isUnclean: true))
+        expectTrue(try !elect(cluster, isUnclean: false))
+        expectTrue(try elect(cluster, isUnclean: true))
         try produce(3, cluster)
         let image = cluster.machine(3).image
         let copy = try MetadataImage(
@@ -184,7 +184,7 @@ import Testing
         expectEqual(copy.topic("t")?.partitions[0].assignment.election?.stale, [1, 2])
         try start(1, 2, in: cluster)
         try expect([1, 3], on: [1, 2, 3], cluster)
-        #expect(
+        expectTrue(
             cluster.machine(1).disk.paths.contains {
                 $0.hasPrefix("/data/quarantine/") && $0.hasSuffix(".log")
             }
@@ -202,7 +202,7 @@ import Testing
         for id in [1, 2] as [NodeID] { cluster.machine(id).kill() }
         try start(3, in: cluster)
         try expectEqual(verdicts(cluster), [.mayLoseRecords])
-        #expect(try elect(cluster, isUnclean: true))
+        expectTrue(try elect(cluster, isUnclean: true))
         try produce(3, cluster)
         try start(1, 2, in: cluster)
         try expect([1, 3], on: [1, 2, 3], cluster)
@@ -227,7 +227,7 @@ import Testing
         try expect([1], on: [1, 2, 3], cluster)
         for id in [1, 2] as [NodeID] { cluster.machine(id).kill() }
         try expectEqual(verdicts(cluster), [.mayLoseRecords])
-        #expect(try elect(cluster, isUnclean: true))
+        expectTrue(try elect(cluster, isUnclean: true))
         try produce(2, cluster)
         let group = try unwrap(cluster.machine(3).partition("t")).groupID
         let shards = try unwrap(cluster.machine(3).node).admin.shards
@@ -257,7 +257,7 @@ import Testing
         cluster.machine(3).kill()
         try expectEqual(cluster.reassign("t", to: [2, 1]), ErrorCode.none)
         try expectEqual(verdicts(cluster), [.complete])
-        #expect(try elect(cluster, isUnclean: false))
+        expectTrue(try elect(cluster, isUnclean: false))
         try cluster.waitPlaced("t", on: [2, 1])
         try expectEqual(cluster.content(of: "t", on: cluster.machine(2)), [ByteSlice([1])])
     }
@@ -267,7 +267,7 @@ import Testing
         cluster.machine(3).kill()
         try replace(3, cluster)
         try expectEqual(verdicts(cluster), [.impossible])
-        #expect(try !elect(cluster, isUnclean: true))
+        expectTrue(try !elect(cluster, isUnclean: true))
         expectNil(cluster.machine(1).partition("t")?.assignment.election)
     }
 

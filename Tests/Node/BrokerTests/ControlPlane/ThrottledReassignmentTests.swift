@@ -14,7 +14,7 @@ import Testing
 @testable import Partitions
 
 /// Reassignments under the throttles of `kafka-reassign-partitions.sh`, in virtual time.
-@Suite struct ThrottledReassignmentTests {
+struct ThrottledReassignmentTests {
     enum Side: String, CaseIterable { case leader, follower }
     enum Transfer: CaseIterable { case entries, snapshot }
 
@@ -91,9 +91,9 @@ import Testing
         try expectEqual(cluster.reassign(Self.topic, to: [1, 2, 3]), ErrorCode.none)
         let load = NodeLoad(cluster, Self.topic, pause: .milliseconds(500))
         _ = cluster.simulation.run(for: .seconds(17))
-        #expect(load.acknowledged.count >= 30 && load.errors.isEmpty)
+        expectTrue(load.acknowledged.count >= 30 && load.errors.isEmpty)
         expectEqual(cluster.machine(1).partition(Self.topic)?.assignment.adding, [3])
-        #expect(total(\.throttledBytes) == 0 && total(\.snapshotsSent) <= 1)
+        expectTrue(total(\.throttledBytes) == 0 && total(\.snapshotsSent) <= 1)
         for side in Side.allCases { try throttle(side, rate: nil) }
         try cluster.waitPlaced(Self.topic, on: [1, 2, 3], seconds: 3)
         try load.finish()

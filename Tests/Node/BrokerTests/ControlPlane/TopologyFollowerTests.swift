@@ -13,7 +13,7 @@ import WriteAheadLog
 @testable import NodeCore
 @testable import Partitions
 
-@Suite struct TopologyFollowerTests {
+struct TopologyFollowerTests {
     private struct NoCoordinators: InternalTopicOwners {
         func makeState(of id: TopicPartition, on loop: EventLoop) -> (any ReplicatedState)? { nil }
         func topicDeleted(_ topic: MetadataImage.Topic) {}

@@ -12,7 +12,7 @@ import Testing
 @testable import RecordAPIs
 
 /// The feature level of whole nodes: finalized, held back, shown and enforced.
-@Suite struct UpgradeTests {
+struct UpgradeTests {
     private static func heldCluster(_ count: Int = 3, seed: UInt64) throws -> NodeCluster {
         try NodeCluster(count, seed: seed) { $0.broker.maxFeatureLevel = .initial }
     }
@@ -54,7 +54,7 @@ import Testing
             for machine in cluster.up { lowest = min(lowest, machine.image.featureLevel) }
             return cluster.up.count == 3
         }
-        #expect(areUp && lowest == .newest)
+        expectTrue(areUp && lowest == .newest)
     }
 
     @Test func `a standalone node keeps the old format until its limit is lifted`() throws {
@@ -64,10 +64,10 @@ import Testing
         }
         let machine = cluster.machine(1)
         expectEqual(machine.image.featureLevel, .initial)
-        #expect(Self.properties(of: machine).contains("version=1"))
+        expectTrue(Self.properties(of: machine).contains("version=1"))
         try Self.restart(machine, with: .newest)
         expectEqual(machine.image.featureLevel, .newest)
-        #expect(Self.properties(of: machine).contains("version=2"))
+        expectTrue(Self.properties(of: machine).contains("version=2"))
         let refusal = #expect(throws: NodeError.self) {
             try Self.restart(machine, with: .initial)
         }
@@ -87,13 +87,13 @@ import Testing
         for (id, level) in steps {
             try Self.restart(cluster.machine(id), with: level)
             _ = cluster.simulation.run(for: .seconds(3))
-            #expect(cluster.machines.allSatisfy { $0.image.featureLevel == .initial })
+            expectTrue(cluster.machines.allSatisfy { $0.image.featureLevel == .initial })
         }
         try Self.restart(cluster.machine(1), with: .newest)
         try cluster.eventually("every directory is marked") {
             cluster.machines.allSatisfy { Self.properties(of: $0).contains("feature.level=5") }
         }
-        #expect(cluster.machines.allSatisfy { $0.image.featureLevel == .newest })
+        expectTrue(cluster.machines.allSatisfy { $0.image.featureLevel == .newest })
     }
 
     @Test func `an upgraded node that is down holds the level until it is back`() throws {
@@ -103,7 +103,7 @@ import Testing
         try cluster.eventually("it is fenced") { cluster.up[0].image.broker(4)?.isFenced == true }
         try Self.restart(cluster.machine(5), with: .newest)
         _ = cluster.simulation.run(for: .seconds(5))
-        #expect(cluster.up.allSatisfy { $0.image.featureLevel == .initial })
+        expectTrue(cluster.up.allSatisfy { $0.image.featureLevel == .initial })
         try expectEqual(Self.update(cluster, to: 2).errorMessage?.contains("node 4 is down"), true)
         cluster.machine(4).start()
         try cluster.eventually("it is finalized") { cluster.up[0].image.featureLevel == .newest }
@@ -145,7 +145,7 @@ import Testing
             try cluster.createTopic("brief-\(number)", on: [[1, 2]])
             try cluster.deleteTopic("brief-\(number)")
         }
-        #expect(try cluster.metadataLog(on: cluster.machine(1)).start > 0)
+        expectTrue(try cluster.metadataLog(on: cluster.machine(1)).start > 0)
         for machine in cluster.machines { try machine.stop() }
         // With node 3 down the level could not be finalized a second time.
         for id: NodeID in [1, 2] { cluster.machine(id).start() }
@@ -192,7 +192,7 @@ import Testing
             try Self.update(cluster, to: 2, of: "metadata.version"),
             try Self.update(cluster, to: 2, of: String(repeating: "n", count: 32_767)),
         ]
-        #expect(refused.allSatisfy { $0.errorCode == ErrorCode.invalidUpdateVersion.rawValue })
+        expectTrue(refused.allSatisfy { $0.errorCode == ErrorCode.invalidUpdateVersion.rawValue })
         expectEqual(cluster.machine(1).image.featureLevel, .newest)
     }
 }

@@ -12,7 +12,7 @@ import Testing
 @testable import Operations
 @testable import Partitions
 
-@Suite struct WrongClockTests {
+struct WrongClockTests {
     private static let year: Int64 = 365 * 86_400_000
 
     /// With five records that are kept for a minute.
@@ -62,7 +62,7 @@ import Testing
         cluster[1].platform?.wallOffsetMilliseconds = 3_600_000
         if restarts { try cluster.restart(1, clockError: 3_600_000) }
         cluster.run(seconds: 20)
-        #expect(try cluster.starts() == [0, 0, 0] && cluster.nodesWithClockWarning == [1])
+        expectTrue(try cluster.starts() == [0, 0, 0] && cluster.nodesWithClockWarning == [1])
         guard isTiered == "false" else { return }
         try cluster.wait("the others expire") { try cluster.starts() == [0, 5, 5] }
     }
@@ -90,7 +90,7 @@ import Testing
         cluster.run(seconds: 2)
         try cluster.restart(1, clockError: Self.year)
         cluster.run(seconds: 45)
-        #expect(try cluster.starts() == [0] && cluster[1].image.undo.count == 1)
+        expectTrue(try cluster.starts() == [0] && cluster[1].image.undo.count == 1)
         expectEqual(cluster.nodesWithClockWarning, [])
         try cluster.wait("both expire", seconds: 20) {
             try cluster.starts() == [5] && cluster[1].image.undo.count == 0
@@ -109,7 +109,7 @@ import Testing
         try cluster.alterBroker(nil, "clock.accepted.time", "0")
         try cluster.restart(3, clockError: Self.year)
         cluster.run(seconds: 3)
-        #expect(try cluster.starts() == [0, 0, 0] && cluster.nodesWithClockWarning == [])
+        expectTrue(try cluster.starts() == [0, 0, 0] && cluster.nodesWithClockWarning == [])
         try cluster.wait("all expire", seconds: 70) { try cluster.starts() == [5, 5, 5] }
     }
 

@@ -13,7 +13,7 @@ import Testing
 @testable import Coordination
 @testable import Partitions
 
-@Suite struct CoordinatorFailoverTests {
+struct CoordinatorFailoverTests {
     private static let offsets = TopicPartition(topic: "__consumer_offsets", partition: 0)
 
     private static func request(
@@ -268,7 +268,7 @@ import Testing
         }
         try late.start()
         try cluster.settle()
-        #expect(cluster.wire.snapshotBytes > 0 && !mustFail)
+        expectTrue(cluster.wire.snapshotBytes > 0 && !mustFail)
         // The other follower goes, so that nobody else can take over.
         let other = try unwrap(cluster.followers(of: leader).first { $0 !== late })
         let id = Self.offsets

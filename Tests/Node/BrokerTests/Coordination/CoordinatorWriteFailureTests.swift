@@ -12,7 +12,7 @@ import Testing
 @testable import Partitions
 
 /// A coordinator whose partition refuses writes at once, while it still leads.
-@Suite struct CoordinatorWriteFailureTests {
+struct CoordinatorWriteFailureTests {
     @Test(arguments: [false, true])
     func `fencing a transaction during a leadership transfer is refused for now`(
         bumpsEpoch: Bool

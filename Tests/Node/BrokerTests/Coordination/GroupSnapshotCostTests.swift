@@ -9,7 +9,7 @@ import Testing
 @testable import NodeCore
 
 /// How many records the snapshots of `__consumer_offsets` add to its log.
-@Suite struct GroupSnapshotCostTests {
+struct GroupSnapshotCostTests {
     private let cluster: NodeCluster
 
     init() throws {

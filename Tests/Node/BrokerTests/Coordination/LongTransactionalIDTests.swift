@@ -9,7 +9,7 @@ import Testing
 @testable import Broker
 @testable import NodeCore
 
-@Suite struct LongTransactionalIDTests {
+struct LongTransactionalIDTests {
     @Test func `the longest id commits across a restart of its coordinator`() throws {
         let cluster = try NodeCluster(3, seed: 1) { $0.broker.options.transactionPartitions = 1 }
         try cluster.createTopic("a", on: [[1, 2, 3]])

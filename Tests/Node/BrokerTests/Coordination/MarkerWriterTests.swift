@@ -14,7 +14,7 @@ import WriteAheadLog
 @testable import Partitions
 
 /// Markers from node 1 to the leaders of partitions, and from an operator.
-@Suite struct MarkerWriterTests {
+struct MarkerWriterTests {
     private typealias World = ScriptedCoordinator
     private static let written = ErrorCode.none
 
@@ -27,7 +27,7 @@ import WriteAheadLog
             let request = World.request(partitions: [Int32(index)])
             try expectEqual(world.produce(request, node: node), [.appended(0)])
         }
-        #expect(try world.write(to: [0, 1, 2, 3, 3]).allSatisfy { $0 == Self.written })
+        expectTrue(try world.write(to: [0, 1, 2, 3, 3]).allSatisfy { $0 == Self.written })
         for (index, node) in leaders.enumerated() {
             try expectEqual(world.offsets(of: Int32(index), node: node), [2, 2])
         }

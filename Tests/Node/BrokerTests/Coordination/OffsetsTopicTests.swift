@@ -10,7 +10,7 @@ import Testing
 
 @testable import Broker
 
-@Suite struct OffsetsTopicTests {
+struct OffsetsTopicTests {
     private static func request(
         _ partition: Int32,
         _ offset: Int64,
@@ -132,14 +132,14 @@ import Testing
         try commit(7)
         try expectEqual(Self.committed(0, in: cluster), 7)
         try cluster.flush(machine)
-        #expect(machine.hasFiles(of: "t"))
+        expectTrue(machine.hasFiles(of: "t"))
         machine.delayRemoval(of: "t", by: .seconds(10))
         try cluster.deleteTopic("t")
         try cluster.createTopic("t", on: [[2]])
         try expectEqual(Self.committed(0, in: cluster), -1)
         try commit(3)
         _ = cluster.simulation.run(for: .seconds(90))
-        #expect(!machine.hasFiles(of: "t"))
+        expectTrue(!machine.hasFiles(of: "t"))
         try expectEqual(Self.committed(0, in: cluster), 3)
     }
 
@@ -190,7 +190,7 @@ import Testing
         }
         expectEqual(last.sorted(), places.map { Int64($0) })
         // Of 820 records.
-        #expect(try Self.logStart(in: cluster) > 400)
+        expectTrue(try Self.logStart(in: cluster) > 400)
         machine.kill()
         machine.start()
         try machine.waitReady()
@@ -294,7 +294,7 @@ import Testing
         }
         expectEqual(codes, [0])
         // With 40 offsets and as many saved ones, it was worth it after 320 of some 400 records.
-        #expect(try Self.logStart(of: group, in: cluster) > 0)
+        expectTrue(try Self.logStart(of: group, in: cluster) > 0)
         try expectEqual(Self.committed(0, of: group, in: cluster), 8)
         var request = DeleteGroupsRequest()
         request.groupsNames = [group]

@@ -12,7 +12,7 @@ import Testing
 @testable import NodeCore
 
 /// Transactions through whole nodes; each test with an argument runs in both protocols.
-@Suite struct TransactionCoordinatorTests {
+struct TransactionCoordinatorTests {
     private static func cluster(
         _ nodes: Int = 3,
         seed: UInt64,
@@ -57,7 +57,7 @@ import Testing
         node.kill()
         node.start()
         try node.waitReady()
-        #expect(try open.stableLog(of: "b").isEmpty)
+        expectTrue(try open.stableLog(of: "b").isEmpty)
         try open.end(commits: true)
         try open.wait(for: "CompleteCommit")
         try expectEqual(open.stableLog(of: "b"), ["early", "commit"])
@@ -197,7 +197,7 @@ import Testing
         try expectEqual(ids { $0.transactionalIdPattern = "app-i.*|busy" }, [idle.id])
         let invalid = try list { $0.transactionalIdPattern = "(" }
         expectEqual(invalid.errorCode, ErrorCode.invalidRegularExpression.rawValue)
-        #expect(try ids { ($0.stateFilters, $0.durationFilter) = (["Ongoing"], 5_000) }.isEmpty)
+        expectTrue(try ids { ($0.stateFilters, $0.durationFilter) = (["Ongoing"], 5_000) }.isEmpty)
         _ = cluster.simulation.run(for: .seconds(22))
         try expectEqual(ids { $0.durationFilter = 5_000 }, [busy.id])
         try expectEqual(idle.describe().errorCode, ErrorCode.transactionalIdNotFound.rawValue)

@@ -14,7 +14,7 @@ import Testing
 @testable import Partitions
 
 /// Transactional produces to node 2, verified by a scripted coordinator on node 1.
-@Suite struct TransactionVerificationTests {
+struct TransactionVerificationTests {
     private typealias World = ScriptedCoordinator
 
     @Test(arguments: [3, 11, 12] as [Int16])

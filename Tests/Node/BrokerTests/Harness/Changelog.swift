@@ -201,7 +201,7 @@ struct Changelog {
             ]
             var rest = part.records?.joined() ?? ByteSlice()
             while let batch = try? RecordBatch.framed(rest) {
-                #expect(batch.isIntact && batch.nextOffset > next)
+                expectTrue(batch.isIntact && batch.nextOffset > next)
                 for record in try batch.records() where record.offset >= next {
                     position = record.offset + 1
                 }

@@ -110,7 +110,7 @@ final class PartitionCluster: @unchecked Sendable {
             }
         }
         let ends = nodes.map { $0.isOn ? $0.logEnd : -2 }
-        #expect(isSettled, "log ends \(ends)")
+        expectTrue(isSettled, "log ends \(ends)")
     }
 }
 
@@ -448,7 +448,7 @@ final class PartitionNode: @unchecked Sendable {
             while !rest.isEmpty {
                 let length = Int(rest.loadBigEndian(at: 8) as Int32) + 12
                 let batch = RecordBatch(committed: rest.prefix(length))
-                #expect(batch.isIntact)
+                expectTrue(batch.isIntact)
                 offset = batch.nextOffset
                 rest = rest.dropFirst(length)
             }

@@ -61,7 +61,7 @@ extension TestClient {
             guard first.errorCode == 0 else { return first }
             let proof = try scram.proof(for: first.authBytes.array)
             let last = try await exchange(proof.message, version)
-            #expect(last.errorCode != 0 || proof.accepts(serverFinal: last.authBytes.array))
+            expectTrue(last.errorCode != 0 || proof.accepts(serverFinal: last.authBytes.array))
             return last
         }
     }

@@ -12,7 +12,7 @@ import Testing
 @testable import KafkaServer
 @testable import NodeCore
 
-@Suite struct ApiVersionsTests {
+struct ApiVersionsTests {
     @Test(arguments: [6, 99, -1] as [Int16])
     func `an unknown version gets a response in version 0, and the client asks again`(
         version: Int16
@@ -83,12 +83,12 @@ import Testing
         let finalized = try cluster.ask(request, version: 4).finalizedFeatures.map {
             "\($0.name) \($0.maxVersionLevel)"
         }
-        #expect(finalized.contains("share.version \(level == .level4 ? 2 : 1)"))
-        #expect(finalized.contains("metadata.version 29"))
-        #expect(try updates("share.version", to: 1) && updates("metadata.version", to: 29))
+        expectTrue(finalized.contains("share.version \(level == .level4 ? 2 : 1)"))
+        expectTrue(finalized.contains("metadata.version 29"))
+        expectTrue(try updates("share.version", to: 1) && updates("metadata.version", to: 29))
         try expectEqual(updates("share.version", to: 2), (level == .level4))
         try expectEqual(updates("share.version", to: 1, type: 2), (level == .level3))
-        #expect(try !updates("share.version", to: 3) && !updates("metadata.version", to: 30))
+        expectTrue(try !updates("share.version", to: 3) && !updates("metadata.version", to: 30))
     }
 
     @Test func `the name and version of the client's software are checked`() throws {

@@ -14,7 +14,7 @@ import Testing
 @testable import NodeCore
 
 /// What the audit log gets of requests that are padded, repeat themselves, or have no known outcome.
-@Suite struct AuditedChangeTests {
+struct AuditedChangeTests {
     private static let padding = String(repeating: "x", count: AuditLogger.maxValueLength)
 
     private func details(_ secured: AuthorizedCluster) -> [String] {

@@ -15,7 +15,7 @@ import Testing
 @testable import NodeCore
 
 /// Every version of every API against no login, no ACL, other ACLs, a deny and the right ACLs.
-@Suite struct AuthorizationMatrixTests {
+struct AuthorizationMatrixTests {
     @Test func `the matrix has every version of every API`() {
         for (api, versions) in SupportedAPIs.versions {
             let covered = MatrixRow.all.filter { $0.api == api }.flatMap(\.versions)
@@ -171,7 +171,7 @@ private struct MatrixRun {
         try withoutEffect("no login") { version in
             guard !Self.beforeLogin.contains(row.api) else { return }
             let isClosed = try row.isClosedWithoutLogin(scene, version)
-            #expect(
+            expectTrue(
                 isClosed,
                 "\(row.api) v\(version), no login"
             )
@@ -193,7 +193,7 @@ private struct MatrixRun {
             let label: Comment = "\(row.api) v\(version), \(acls)"
             let reply = try row.ask(scene, version)
             expectEqual(reply.errors, Set([need.error].compactMap(\.self)), label)
-            if need.error == nil { #expect(!reply.text.contains("-real"), label) }
+            if need.error == nil { expectTrue(!reply.text.contains("-real"), label) }
             guard acls == "no ACL" else { return }
             let absent = try row.ask(scene.absent, version)
             expectEqual(absent.text.replacing("-gone", with: "-real"), reply.text, label)
@@ -205,7 +205,7 @@ private struct MatrixRun {
         for version in row.versions { try body(version) }
         let after = try secured.logRanges()
         let changed = after.filter { before[$0.key] != $0.value }
-        #expect(
+        expectTrue(
             changed.isEmpty && after.count == before.count,
             "\(row.api) had an effect with \(acls): \(changed.keys)"
         )
@@ -219,7 +219,7 @@ private struct MatrixRun {
         let label: Comment = "\(row.api), the right ACLs: \(reply.text)"
         expectEqual(reply.errors, row.expected, label)
         if row.needs.contains(where: { $0.error == nil }) {
-            #expect(reply.text.contains("-real"), label)
+            expectTrue(reply.text.contains("-real"), label)
         }
         expectEqual(
             (try secured.logRanges() != before),

@@ -18,7 +18,7 @@ import Testing
 @testable import Operations
 
 /// Requests that are partly allowed, and ACLs that change; alice has ACLs on `open`, not on `secret`.
-@Suite struct AuthorizationTests {
+struct AuthorizationTests {
     private static let refused = ErrorCode.topicAuthorizationFailed.rawValue
 
     private func start(
@@ -53,11 +53,11 @@ import Testing
             response.responses.map { $0.partitionResponses[0].errorCode },
             [0, Self.refused]
         )
-        #expect(
+        expectTrue(
             secured.events.contains(.refused(request: "produce", .write, .topic, name: "secret"))
         )
         for topics in [["secret"], ["open", "secret"]] {
-            #expect(
+            expectTrue(
                 try secured.closes(secured.connect(), on: produce(to: topics, acks: 0), version: 9)
             )
         }
@@ -78,7 +78,7 @@ import Testing
         var request = produce(to: ["open"])
         request.transactionalId = victim.id
         request.topicData[0].partitionData[0].records?.append(batch)
-        #expect(try !secured.ask(request, version: 9).errors.isEmpty)
+        expectTrue(try !secured.ask(request, version: 9).errors.isEmpty)
         request.transactionalId = nil
         request.topicData[0].partitionData[0].records = ByteRope(batch)
         try expectEqual(
@@ -344,7 +344,7 @@ import Testing
                 )
                 .operations(on: .topic, "t").contains(.read)
         }
-        #expect(mayRead(name) && !mayRead("alice"))
+        expectTrue(mayRead(name) && !mayRead("alice"))
     }
 
     // Scenario 50: KAFKA-13649.

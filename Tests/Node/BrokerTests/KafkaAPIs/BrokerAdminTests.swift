@@ -6,7 +6,7 @@ import TestSupport
 import Testing
 
 /// AlterReplicaLogDirs and UnregisterBroker.
-@Suite struct BrokerAdminTests {
+struct BrokerAdminTests {
     @Test func `a replica can be moved only to the directory that it is in`() throws {
         let cluster = try NodeCluster(2, seed: 1)
         try cluster.createTopic("t", on: [[1], [2], [1]])

@@ -11,7 +11,7 @@ import Testing
 @testable import Partitions
 
 /// What franz-go, kafka-go, KafkaJS and sarama rely on, and Raft alone would not give them.
-@Suite struct ClientAssumptionTests {
+struct ClientAssumptionTests {
     @Test func `an offset that was committed with leader epoch 0 is not truncated`() throws {
         let cluster = try PartitionCluster()
         let leader = try cluster.leader()
@@ -54,7 +54,7 @@ import Testing
         for other in cluster.machines where other.id != asked.id { other.kill() }
         _ = cluster.simulation.run(for: .seconds(10))
         let alone = try cluster.metadata(of: [], by: asked)
-        #expect(
+        expectTrue(
             alone.controllerId == -1 && alone.brokers.contains { $0.nodeId == asked.id.rawValue }
         )
     }

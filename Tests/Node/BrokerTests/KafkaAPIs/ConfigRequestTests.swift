@@ -12,7 +12,7 @@ import Testing
 @testable import NodeCore
 
 /// How configurations are described to clients, and what clients may change.
-@Suite struct ConfigRequestTests {
+struct ConfigRequestTests {
     private static let topic: Int8 = 2
     private static let broker: Int8 = 4
     private static let logger: Int8 = 8
@@ -88,7 +88,7 @@ import Testing
         expectEqual(refused.errorCode, ErrorCode.invalidRequest.rawValue)
         let remedy = "--entity-type brokers --entity-default"
         expectEqual(refused.errorMessage?.contains(remedy), true)
-        #expect(cluster.machines.allSatisfy { $0.image.brokerConfigs.isEmpty })
+        expectTrue(cluster.machines.allSatisfy { $0.image.brokerConfigs.isEmpty })
 
         try expectEqual(Self.change([key: "5"], of: Self.broker, "", in: cluster).errorCode, 0)
         // It has none of its own that could be deleted.
@@ -225,8 +225,8 @@ import Testing
         expectNil(set.errorMessage)
         let all = try Self.described(Self.topic, "t", in: cluster)
         expectEqual(all.filter { $0.configSource != 5 }.map(\.value), ["0.25"])
-        #expect(all.allSatisfy { !$0.readOnly && $0.documentation == nil })
-        #expect(try Self.described(Self.broker, "", in: cluster).isEmpty)
+        expectTrue(all.allSatisfy { !$0.readOnly && $0.documentation == nil })
+        expectTrue(try Self.described(Self.broker, "", in: cluster).isEmpty)
     }
 
     @Test func `a resource that is named twice is not changed`() throws {
@@ -295,7 +295,7 @@ import Testing
         #expect((7 << 20...8 << 20).contains(described * 2 * long.utf8.count))
         expectEqual(results[described].errorMessage?.contains("another request"), true)
         let excessive = ErrorCode.policyViolation.rawValue
-        #expect(
+        expectTrue(
             results[described...].allSatisfy { $0.errorCode == excessive && $0.configs.isEmpty }
         )
     }

@@ -12,7 +12,7 @@ import Testing
 @testable import NodeCore
 
 /// The consumer protocol on one simulated node with the topic `t` of two partitions.
-@Suite struct ConsumerGroupRequestTests {
+struct ConsumerGroupRequestTests {
     private func start(level: FeatureLevel = .newest) throws -> NodeCluster {
         let cluster = try NodeCluster(1, seed: 45) {
             $0.broker.maxFeatureLevel = level
@@ -44,7 +44,7 @@ import Testing
         (list.typesFilter, list.statesFilter) = (["Consumer"], ["stable"])
         try expectEqual(cluster.ask(list, version: 5).groups.map(\.groupType), ["consumer"])
         list.typesFilter = ["classic"]
-        #expect(try cluster.ask(list, version: 5).groups.isEmpty)
+        expectTrue(try cluster.ask(list, version: 5).groups.isEmpty)
     }
 
     @Test func `a pattern is resolved, and again for a new topic`() throws {

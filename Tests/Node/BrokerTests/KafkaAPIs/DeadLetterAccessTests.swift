@@ -6,7 +6,7 @@ import Security
 import TestSupport
 import Testing
 
-@Suite struct DeadLetterAccessTests {
+struct DeadLetterAccessTests {
     @Test func `every node learns who named a dead-letter topic, whichever node was asked`() throws
     {
         let secured = try AuthorizedCluster(3, seed: 86)

@@ -13,7 +13,7 @@ import Testing
 @testable import NodeCore
 
 /// The expected errors and times are those of Kafka 4.3.1, except where a test says otherwise.
-@Suite struct DelegationTokenTests {
+struct DelegationTokenTests {
     private typealias Token = CreateDelegationTokenResponse
 
     /// A cluster with ACLs and the users alice, bob and root, whose tokens last 60 s and at most 100.
@@ -130,17 +130,17 @@ import Testing
         try expectEqual(site.expire(tokens[2]), [])
         try site.restart()
         for node: NodeID in [1, 2, 3] {
-            #expect(try site.isServed(unwrap(site.session(tokens[1], at: node))))
+            expectTrue(try site.isServed(unwrap(site.session(tokens[1], at: node))))
             expectEqual(site.secured.audit.events.last?.client.principal, AuthorizedCluster.alice)
-            #expect(try site.session(tokens[2], at: node) == nil)
+            expectTrue(try site.session(tokens[2], at: node) == nil)
         }
         site.wait(seconds: 40)
         try expectEqual(site.renew(tokens[0]).expiryTimestampMs, tokens[0].maxTimestampMs)
         site.wait(seconds: 20)
         for node: NodeID in [1, 2, 3] {
-            #expect(try site.session(tokens[0], at: node) != nil)
-            #expect(try site.session(tokens[1], at: node) == nil)
-            #expect(site.lastRefusal.contains("expired at"))
+            expectTrue(try site.session(tokens[0], at: node) != nil)
+            expectTrue(try site.session(tokens[1], at: node) == nil)
+            expectTrue(site.lastRefusal.contains("expired at"))
         }
         try expectEqual(site.renew(tokens[1]).errors, [.delegationTokenExpired])
         try expectEqual(site.expire(tokens[1], in: 5_000), [.delegationTokenExpired])
@@ -157,11 +157,11 @@ import Testing
         site.wait(seconds: 61)
         try unwrap(site.cluster.machine(2).platform).wallOffsetMilliseconds = offset
         site.wait(seconds: 10)
-        #expect(try site.session(old, at: 2) == nil)
+        expectTrue(try site.session(old, at: 2) == nil)
         let (now, new) = (site.cluster.clients.clock.wallMilliseconds, try site.create(at: 2))
         guard offset < 0 else { return expectEqual(new.errors, [.unknownServerError]) }
         #expect(abs(new.issueTimestampMs - now) < 2_000)
-        #expect(try site.session(new, at: 1) != nil)
+        expectTrue(try site.session(new, at: 1) != nil)
     }
 
     // Kafka lets these sessions go on until the expiry that they began with.
@@ -180,16 +180,16 @@ import Testing
         site.wait(seconds: 3)
         try site.cluster.alterSecurity([.removeCredential(user: "bob", .sha256)])
         try expectEqual(sessions.dropFirst().map(site.isServed), [false, false])
-        #expect(try site.session(tokens[2]) == nil)
+        expectTrue(try site.session(tokens[2]) == nil)
     }
 
     @Test func `a token needs its own secret, is no password, and gets no other token`() throws {
         let site = try Site()
         var (token, other) = (try site.create(), try site.create(as: "bob"))
         let secret = Base64.standard.encode(token.hmac.array)
-        #expect(try site.session(token.tokenId, secret, isToken: false) == nil)
-        #expect(try site.session(other.tokenId, secret, isToken: true) == nil)
-        #expect(try site.session(secret, token.tokenId, isToken: true) == nil)
+        expectTrue(try site.session(token.tokenId, secret, isToken: false) == nil)
+        expectTrue(try site.session(other.tokenId, secret, isToken: true) == nil)
+        expectTrue(try site.session(secret, token.tokenId, isToken: true) == nil)
         #expect(!"\(site.secured.audit.events)".contains(secret))
 
         let (session, refused) = (
@@ -239,7 +239,7 @@ import Testing
             tokens.map(\.principalName) + tokens.map(\.tokenRequesterPrincipalName),
             ["carol", "carol", "alice", "alice"]
         )
-        #expect(try site.session(tokens[1]) != nil)
+        expectTrue(try site.session(tokens[1]) != nil)
         expectEqual(site.secured.audit.events.last?.client.principal, Principal(user: "carol"))
 
         try expectEqual(site.visible(to: "alice"), tokens.map(\.tokenId))
@@ -276,8 +276,8 @@ import Testing
         expectEqual(warnings(), [])
         machine.changeBroker { $0.delegationTokens.secretKey = key.map(KeyPassword.init) }
         try site.restart()
-        #expect(try site.session(token) == nil)
-        #expect(site.lastRefusal.contains("delegation.token.secret.key"))
+        expectTrue(try site.session(token) == nil)
+        expectTrue(site.lastRefusal.contains("delegation.token.secret.key"))
         expectEqual(warnings(), ["token_key_differs"])
         try expectEqual(site.create().errors, key == nil ? [.delegationTokenAuthDisabled] : [])
     }

@@ -26,7 +26,7 @@ extension DescribeQuorumRequest {
     }
 }
 
-@Suite struct DescribeQuorumTests {
+struct DescribeQuorumTests {
     private static let request = DescribeQuorumRequest(topic: "__cluster_metadata")
 
     @Test(arguments: [0, 1, 2] as [Int16])
@@ -80,7 +80,7 @@ extension DescribeQuorumRequest {
         let cluster = try NodeCluster(1, seed: 3) { $0.cluster = nil }
         let response = try cluster.ask(Self.request, version: 2)
         let quorum = response.topics[0].partitions[0]
-        #expect(quorum.leaderId == 1 && quorum.highWatermark > 0)
+        expectTrue(quorum.leaderId == 1 && quorum.highWatermark > 0)
         expectEqual(quorum.currentVoters.map(\.logEndOffset), [quorum.highWatermark])
         expectEqual(response.nodes.map(\.listeners), [[]])
         let others = [

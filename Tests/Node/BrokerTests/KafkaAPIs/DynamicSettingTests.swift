@@ -10,7 +10,7 @@ import Testing
 @testable import NodeCore
 
 /// Kafka's dynamic broker keys beyond the defaults of topics.
-@Suite struct DynamicSettingTests {
+struct DynamicSettingTests {
     private func alter(
         _ values: KeyValuePairs<String, String?>,
         of broker: String = "",
@@ -30,7 +30,7 @@ import Testing
         request.resources = [resource]
         let code = try cluster.ask(request, version: 1, of: cluster.machine(1)).responses[0]
             .errorCode
-        #expect(code == 0 || code == ErrorCode.invalidRequest.rawValue)
+        expectTrue(code == 0 || code == ErrorCode.invalidRequest.rawValue)
         _ = cluster.simulation.run(for: .seconds(1))
         return code == 0
     }
@@ -45,12 +45,16 @@ import Testing
             return clients.count
         }
         try expectEqual(served(from: 1, of: 2), 2)
-        #expect(try alter(["max.connections.per.ip": "3"], in: cluster))
+        expectTrue(try alter(["max.connections.per.ip": "3"], in: cluster))
         try expectEqual(served(from: 1), 1)
-        #expect(try alter(["max.connections.per.ip.overrides": "10.0.0.2:5"], of: "2", in: cluster))
+        expectTrue(
+            try alter(["max.connections.per.ip.overrides": "10.0.0.2:5"], of: "2", in: cluster)
+        )
         try expectEqual(served(from: 2), 5)
-        #expect(try alter(["max.connections.per.ip": nil, "max.connections": "9"], in: cluster))
-        #expect(try alter(["max.connections": "10", "num.io.threads": "9"], of: "2", in: cluster))
+        expectTrue(try alter(["max.connections.per.ip": nil, "max.connections": "9"], in: cluster))
+        expectTrue(
+            try alter(["max.connections": "10", "num.io.threads": "9"], of: "2", in: cluster)
+        )
         try expectEqual(served(from: 1), 2)
     }
 
@@ -64,10 +68,10 @@ import Testing
             "group.consumer.assignment.interval.ms": "999999",
         ]
         for (key, value) in refused {
-            #expect(try !alter(["log.retention.ms": "5", key: value], in: cluster), "\(key)")
+            expectTrue(try !alter(["log.retention.ms": "5", key: value], in: cluster), "\(key)")
         }
         #expect(cluster.machine(1).image.brokerConfigs.isEmpty)
-        #expect(try alter(["max.connection.creation.rate": "2147483647"], in: cluster))
+        expectTrue(try alter(["max.connection.creation.rate": "2147483647"], in: cluster))
     }
 
     @Test func `a shorter backoff wakes the cleaner`() throws {
@@ -78,7 +82,7 @@ import Testing
         for value in 0..<30 { try log.produce([("key", "\(value)")]) }
         _ = log.cluster.simulation.run(for: .seconds(10))
         expectEqual(metrics.passes.current, 0)
-        #expect(try alter(["log.cleaner.backoff.ms": "0"], in: log.cluster))
+        expectTrue(try alter(["log.cleaner.backoff.ms": "0"], in: log.cluster))
         try log.cluster.eventually("a pass", seconds: 10) { metrics.passes.current > 0 }
     }
 }

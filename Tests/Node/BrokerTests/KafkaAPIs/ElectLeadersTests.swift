@@ -12,7 +12,7 @@ import Testing
 @testable import KafkaAPIs
 @testable import Operations
 
-@Suite struct ElectLeadersTests {
+struct ElectLeadersTests {
     private static func request(
         _ topics: [(String, [Int32])]?,
         type: Int8 = 0

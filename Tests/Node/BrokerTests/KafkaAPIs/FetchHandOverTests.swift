@@ -9,7 +9,7 @@ import Testing
 @testable import Broker
 
 /// The hand-overs of a fetch that follow one another: each is made to take one step of virtual time.
-@Suite struct FetchHandOverTests {
+struct FetchHandOverTests {
     /// Far above the simulator's own delays.
     private static let step = Int64.milliseconds(150)
 
@@ -45,7 +45,7 @@ import Testing
             let began = loop.clock.monotonicNanoseconds
             let response = try await client.call(request, version: 11)
             expectEqual(response.partitions.map(\.errorCode), all.map { _ in 0 })
-            #expect(response.sizes.allSatisfy { ($0 == 0) == (records == .absent) })
+            expectTrue(response.sizes.allSatisfy { ($0 == 0) == (records == .absent) })
             return (loop.clock.monotonicNanoseconds - began + step / 2) / step
         }
     }
@@ -57,7 +57,7 @@ import Testing
     {
         let two = try Self.steps(loops: 2, partitions: 16, records)
         let eight = try Self.steps(loops: 8, partitions: 16, records)
-        #expect(eight <= two && (2...most).contains(two))
+        expectTrue(eight <= two && (2...most).contains(two))
     }
 
     @Test func `the cold reads of one loop overlap`() throws {

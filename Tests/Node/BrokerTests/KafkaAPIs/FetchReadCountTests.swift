@@ -12,7 +12,7 @@ import Testing
 @testable import Partitions
 
 /// How often a fetch reads its partitions, and that it misses nothing between a read and its wait.
-@Suite struct FetchReadCountTests {
+struct FetchReadCountTests {
     private static let topic = "events"
     private let cluster: NodeCluster
 
@@ -131,7 +131,7 @@ import Testing
             let request = Self.request([0], from: 1, waitMs: waitMs)
             try await expectEqual(consumer.call(request, version: 11).sizes, [0])
             let late = loop.clock.monotonicNanoseconds - began - .milliseconds(Int64(waitMs))
-            #expect(late >= 0 && late < .milliseconds(50))
+            expectTrue(late >= 0 && late < .milliseconds(50))
         }
         try expectEqual(counts(), Counts(reads: 3))
     }
@@ -163,7 +163,7 @@ import Testing
         fetches.changed()
         fetches.add(PartitionWatch(slot: 0, serial: 1), for: list, after: seen)
         list.notify(signal)
-        #expect(signal.hasFired && fetches.watchCount == 0)
+        expectTrue(signal.hasFired && fetches.watchCount == 0)
     }
 
     @Test func `a commit or a removal between a read and the wait ends the wait at once`() throws {
@@ -183,16 +183,16 @@ import Testing
             }
         }
         let first = try register()
-        #expect(!first.hasFired)
+        expectTrue(!first.hasFired)
         try withClients { _, producer, _ in try await Self.produce(to: 0, by: producer) }
         let second = try register()
-        #expect(first.hasFired && !second.hasFired)
+        expectTrue(first.hasFired && !second.hasFired)
         try cluster.keepNothingForUndo()
         try cluster.deleteTopic(Self.topic)
         try cluster.eventually("its files are gone") {
             !cluster.machine(1).hasFiles(of: Self.topic)
         }
-        #expect(second.hasFired)
-        #expect(try register().hasFired)
+        expectTrue(second.hasFired)
+        expectTrue(try register().hasFired)
     }
 }

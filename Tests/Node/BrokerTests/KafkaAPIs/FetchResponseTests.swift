@@ -13,7 +13,7 @@ import Testing
 @testable import RecordAPIs
 
 /// What a fetch returns, beside Kafka's behaviour.
-@Suite struct FetchResponseTests {
+struct FetchResponseTests {
     /// The lengths of the values in each partition; the partitions alternate between two loops.
     private static let values: [[Int]] = [
         [], [], [5_000, 10], [5_000, 10], [10, 10], [10, 10], [400, 400, 400], [400, 400, 400],
@@ -131,8 +131,8 @@ import Testing
             let codes = try cluster.ask(request, version: 11).partitions.map(\.errorCode)
             return (codes, cluster.simulation.clock.monotonicNanoseconds - began >= .seconds(3))
         }
-        #expect(try ask([99, 0]) == ([0, 3], true))
-        #expect(try ask([99, -1]) == ([3, 3], false))
+        expectTrue(try ask([99, 0]) == ([0, 3], true))
+        expectTrue(try ask([99, -1]) == ([3, 3], false))
     }
 
     @Test func `aborted transactions are listed for read_committed only`() throws {

@@ -14,7 +14,7 @@ import Testing
 @testable import Partitions
 
 /// A fetch in a session costs what has changed, and misses no change; nodes have two loops.
-@Suite struct FetchSessionChangeTests {
+struct FetchSessionChangeTests {
     private static let topic = "events"
 
     /// Keeps a session as Kafka's Java consumer does: it names the partitions that it has advanced.
@@ -131,9 +131,9 @@ import Testing
         let cluster = try start(partitions: 2_000)
         let few = try work(in: cluster, partitions: 20, inSession: true)
         let many = try work(in: cluster, partitions: 2_000, inSession: true)
-        #expect(few > 0 && many <= 2 * few)
+        expectTrue(few > 0 && many <= 2 * few)
         // The count does see a fetch that looks at every partition.
-        #expect(try work(in: cluster, partitions: 200, inSession: false) > 20 * few)
+        expectTrue(try work(in: cluster, partitions: 200, inSession: false) > 20 * few)
     }
 
     @Test func `records that did not fit come in turns, without being asked for again`() throws {
@@ -156,7 +156,7 @@ import Testing
         try expectEqual(consumer.fetch().map(\.hasRecords), [true])
         consumer.next.topics = []
         try expectEqual(consumer.fetch().map(\.hasRecords), [true])
-        #expect(try consumer.fetch().isEmpty)
+        expectTrue(try consumer.fetch().isEmpty)
         consumer.next.topics = FetchRequest(Self.topic, 1, from: 0).topics
         try expectEqual(consumer.fetch().map(\.hasRecords), [true])
         consumer.next.topics = FetchRequest(Self.topic, 1, from: 2).topics
@@ -170,7 +170,7 @@ import Testing
         try produce(to: 0, in: cluster)
         let consumer = try Consumer(cluster, partitions: 2)
         try consumer.fetch()
-        #expect(try consumer.fetch().isEmpty)
+        expectTrue(try consumer.fetch().isEmpty)
         try #require(cluster.truncate(Self.topic, before: 1).map(\.errorCode) == [0])
         try expectEqual(consumer.fetch().map(\.logStartOffset), [1])
     }
@@ -193,12 +193,14 @@ import Testing
         try secured.setAcls([.alice(may: .read, .topic, Self.topic)])
         let consumer = try Consumer(secured.cluster, partitions: 2, over: secured.connect())
         try expectEqual(consumer.fetch().map(\.errorCode), [0, 0])
-        #expect(try consumer.fetch().isEmpty)
+        expectTrue(try consumer.fetch().isEmpty)
         try secured.setAcls([])
         try produce(to: 0, in: secured.cluster)
         let refused = try consumer.fetch()
-        #expect(refused.count == 2 && !refused.contains(where: \.hasRecords))
-        #expect(refused.allSatisfy { $0.errorCode == ErrorCode.topicAuthorizationFailed.rawValue })
+        expectTrue(refused.count == 2 && !refused.contains(where: \.hasRecords))
+        expectTrue(
+            refused.allSatisfy { $0.errorCode == ErrorCode.topicAuthorizationFailed.rawValue }
+        )
     }
 
     @Test func `a lost leadership is reported for an idle partition`() throws {
@@ -240,7 +242,7 @@ import Testing
         let consumer = try Consumer(cluster, partitions: 1)
         consumer.next.rackId = "rack2"
         try expectEqual(consumer.fetch().map(\.preferredReadReplica), [-1])
-        #expect(try consumer.fetch().isEmpty)
+        expectTrue(try consumer.fetch().isEmpty)
         cluster.machine(2).start()
         try expectEqual(consumer.news().map(\.preferredReadReplica), [2])
     }

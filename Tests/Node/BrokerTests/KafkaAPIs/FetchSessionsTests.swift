@@ -13,7 +13,7 @@ import Testing
 @testable import RecordAPIs
 
 /// Incremental fetches, as KIP-227 has them.
-@Suite struct FetchSessionsTests {
+struct FetchSessionsTests {
     private final class HandClock: Clock, @unchecked Sendable {
         // Unchecked: a test runs on one thread at a time.
         var now: Int64 = 0
@@ -81,7 +81,7 @@ import Testing
         await #expect(throws: Rejected.self) {
             _ = try await open(request(session: session, epoch: 1, [("t", 500_000, 0)]))
         }
-        #expect(try await open(request(epoch: 0, [("u", 0, 0)])).sessionID != 0)
+        expectTrue(try await open(request(epoch: 0, [("u", 0, 0)])).sessionID != 0)
     }
 
     private func opening(
@@ -178,7 +178,7 @@ import Testing
 
     @Test func `a fetch without a session leaves none behind`() async throws {
         let plan = try await open(request(epoch: -1, [("t", 0, 5)]))
-        #expect(plan.sessionID == 0 && !plan.isIncremental && names(plan) == ["t-0@5"])
+        expectTrue(plan.sessionID == 0 && !plan.isIncremental && names(plan) == ["t-0@5"])
         let response = close(plan, [result(9)])
         expectEqual(response.sessionId, 0)
         expectEqual(included(response), ["t-0"])
@@ -186,7 +186,7 @@ import Testing
 
     @Test func `an incremental fetch names what changed and returns what changed`() async throws {
         let full = try await open(request(epoch: 0, [("t", 0, 0), ("t", 1, 0), ("u", 0, 0)]))
-        #expect(full.sessionID != 0 && !full.isIncremental)
+        expectTrue(full.sessionID != 0 && !full.isIncremental)
         let first = close(full, [result(5), result(5), result(5)])
         expectEqual(included(first), ["t-0", "t-1", "u-0"])
         // Partitions of a topic that follow one another share its entry.
@@ -194,7 +194,7 @@ import Testing
 
         let id = full.sessionID
         let second = try await open(request(session: id, epoch: 1, [("t", 1, 3)]))
-        #expect(second.isIncremental && names(second) == ["t-0@0", "t-1@3", "u-0@0"])
+        expectTrue(second.isIncremental && names(second) == ["t-0@0", "t-1@3", "u-0@0"])
         let response = close(
             second,
             [result(5), result(5, records: "x"), result(6)]
@@ -334,7 +334,7 @@ import Testing
         await expectEqual(rejection(request(session: id, epoch: 1)), .fetchSessionIdNotFound)
         let first = try await open(request(epoch: 0)).sessionID
         let second = try await open(request(session: first, epoch: 0)).sessionID
-        #expect(second != 0 && second != first)
+        expectTrue(second != 0 && second != first)
         await expectEqual(rejection(request(session: first, epoch: 1)), .fetchSessionIdNotFound)
     }
 
@@ -344,7 +344,7 @@ import Testing
         let first = try await open(request(epoch: 0)).sessionID
         clock.now = .seconds(60)
         let second = try await open(request(epoch: 0)).sessionID
-        #expect(first != 0 && second != 0)
+        expectTrue(first != 0 && second != 0)
         try await expectEqual(open(request(epoch: 0, [("t", 0, 0)])).sessionID, 0)
         clock.now = .seconds(121)
         let third = try await open(request(epoch: 0)).sessionID

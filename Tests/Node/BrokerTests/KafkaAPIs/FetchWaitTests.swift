@@ -11,7 +11,7 @@ import Testing
 @testable import NodeCore
 
 /// How long a fetch waits for more than there is.
-@Suite struct FetchWaitTests {
+struct FetchWaitTests {
     private static let topic = "events"
 
     private static func fetch(
@@ -47,7 +47,7 @@ import Testing
         let began = cluster.simulation.clock.monotonicNanoseconds
         let found = try Self.fetch(request, from: cluster)
         let took = cluster.simulation.clock.monotonicNanoseconds - began
-        #expect(found.errorCode == 0 && found.records?.count ?? 0 > 10 * 102_300)
+        expectTrue(found.errorCode == 0 && found.records?.count ?? 0 > 10 * 102_300)
         #expect(took < .seconds(1))
     }
 

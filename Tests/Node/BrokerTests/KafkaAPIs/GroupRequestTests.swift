@@ -13,7 +13,7 @@ import Testing
 @testable import NodeCore
 
 /// The group APIs of one simulated node with the topic `t` of two partitions.
-@Suite struct GroupRequestTests {
+struct GroupRequestTests {
     private static let binary = String(wireBytes: [0x6d, 0xfc, 0xff])
 
     private func start(level: FeatureLevel = .newest) throws -> NodeCluster {
@@ -90,7 +90,7 @@ import Testing
             let result = try cluster.ask(request, version: 4, of: machine).topics.first
             expectEqual(result?.errorCode, 17)
             let isEchoed = result?.name == topic.name
-            #expect(isEchoed)
+            expectTrue(isEchoed)
         }
     }
 
@@ -241,7 +241,7 @@ import Testing
         let first = try cluster.ask(fetch, version: 1)
         expectEqual(first.topics.flatMap(\.partitions).map(\.errorCode), [16])
         let second = try cluster.ask(fetch, version: 2)
-        #expect(second.errorCode == 16 && second.topics.isEmpty)
+        expectTrue(second.errorCode == 16 && second.topics.isEmpty)
         try expectEqual(cluster.ask(HeartbeatRequest(), version: 4).errorCode, 24)
         try expectEqual(cluster.commit("g", 5), [3])
     }

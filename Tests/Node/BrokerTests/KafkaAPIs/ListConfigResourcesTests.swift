@@ -3,7 +3,7 @@ import Platform
 import TestSupport
 import Testing
 
-@Suite struct ListConfigResourcesTests {
+struct ListConfigResourcesTests {
     @Test func `the resources of the types asked for are listed once`() throws {
         let cluster = try NodeCluster(seed: 57)
         try cluster.createTopic("t", on: [[1]])

@@ -12,7 +12,7 @@ import Testing
 @testable import Partitions
 
 /// The metadata that clients get for a topic that was just created.
-@Suite struct NewTopicTests {
+struct NewTopicTests {
     @Test(arguments: 1...sized(1, full: 3) as ClosedRange<UInt64>)
     func `a node that does not lead yet is never named`(
         seed: UInt64
@@ -45,7 +45,7 @@ import Testing
             try cluster.makeTopics([name], on: replicas, through: asked)
             let reported = try cluster.metadata(of: [name], by: asked)
             expectEqual(reported.topics.flatMap(\.partitions).map(\.leaderId), [1, 2, 3])
-            #expect(reported.topics.flatMap(\.partitions).allSatisfy { $0.leaderEpoch > 0 })
+            expectTrue(reported.topics.flatMap(\.partitions).allSatisfy { $0.leaderEpoch > 0 })
         }
     }
 
@@ -65,7 +65,7 @@ import Testing
         var question = DescribeConfigsRequest()
         question.resources = [resource]
         let described = try cluster.ask(question, version: 0).results.flatMap(\.configs)
-        #expect(described.map(\.name) == ["retention.ms"] && described.allSatisfy(\.isDefault))
+        expectTrue(described.map(\.name) == ["retention.ms"] && described.allSatisfy(\.isDefault))
         var deletion = DeleteTopicsRequest()
         deletion.topicNames = ["t"]
         try expectEqual(cluster.ask(deletion, version: 0).responses.map(\.errorCode), [0])
@@ -79,7 +79,7 @@ import Testing
             try unwrap($0.node).admin.shards.map(\.manager)
         }
         let needTicks = managers.contains { $0.keepsTime }
-        #expect(needTicks)
+        expectTrue(needTicks)
         for name in names { try cluster.deleteTopic(name) }
         try cluster.eventually("nothing needs ticks", seconds: 5) {
             !managers.contains { $0.keepsTime }

@@ -9,7 +9,7 @@ import WriteAheadLog
 @testable import Broker
 
 /// Produces for partitions on other event loops than their connection's.
-@Suite struct ProduceHandOverTests {
+struct ProduceHandOverTests {
     private static let loops = 8
 
     private let cluster: NodeCluster

@@ -11,7 +11,7 @@ import Testing
 @testable import Broker
 
 /// Clients that reach one node of a cluster, and partitions that others lead.
-@Suite struct ProduceProxyTests {
+struct ProduceProxyTests {
     private static let topic = "topic"
 
     private static func cluster(seed: UInt64 = 1) throws -> NodeCluster {
@@ -165,7 +165,7 @@ import Testing
             try await client.send(bad)
             return try await client.receive() == nil
         }
-        #expect(isClosed)
+        expectTrue(isClosed)
         let wanted = [ByteSlice("good"), ByteSlice("second")]
         try expectEqual(cluster.content(of: Self.topic, 2, on: cluster.machine(3)), wanted)
     }

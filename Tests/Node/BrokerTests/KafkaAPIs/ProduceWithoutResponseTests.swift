@@ -14,7 +14,7 @@ import WriteAheadLog
 @testable import Partitions
 
 /// Producers that ask for no acknowledgement.
-@Suite struct ProduceWithoutResponseTests {
+struct ProduceWithoutResponseTests {
     private static let place = TopicPartition(topic: "flood", partition: 0)
 
     /// Sends one request after the other, as fast as they are taken.

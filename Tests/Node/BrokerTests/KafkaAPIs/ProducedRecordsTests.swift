@@ -14,7 +14,7 @@ import Testing
 @testable import Partitions
 
 /// What Produce and ListOffsets report about the records inside batches.
-@Suite struct ProducedRecordsTests {
+struct ProducedRecordsTests {
     private typealias Result = ProduceResponse.PartitionProduceResponse
     /// When simulations begin.
     private static let now: Int64 = 1_750_000_000_000
@@ -258,7 +258,7 @@ import Testing
         let id = try unwrap(cluster.machine(1).topic("t")).id
         request.topicData[0].topicId = id
         let response = try cluster.ask(request, version: 13).responses[0]
-        #expect(response.topicId == id && response.partitionResponses[0].baseOffset == 0)
+        expectTrue(response.topicId == id && response.partitionResponses[0].baseOffset == 0)
         try cluster.deleteTopic("t")
         try cluster.createTopic("t", on: [[1]])
         let stale = try cluster.ask(request, version: 13).responses[0]

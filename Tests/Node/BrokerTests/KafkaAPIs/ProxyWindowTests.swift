@@ -12,7 +12,7 @@ import Testing
 @testable import RecordAPIs
 
 /// What is under way to other nodes, and what waits.
-@Suite struct ProxyWindowTests {
+struct ProxyWindowTests {
     /// Calls whose responses the test triggers.
     private final class ScriptedCalls: NodeCalls, @unchecked Sendable {
         let livePeers: [NodeID: UInt64] = [:]
@@ -145,7 +145,7 @@ import Testing
             world.settle()
         }
         expectEqual(world.calls.order, ["2:1", "2:2", "3:other", "2:3", "2:4", "2:5", "2:6"])
-        #expect((passed + [other]).allSatisfy { Self.code($0) == ErrorCode.none })
+        expectTrue((passed + [other]).allSatisfy { Self.code($0) == ErrorCode.none })
     }
 
     @Test func `bytes are bounded too, and nobody small gets ahead`() throws {
@@ -184,7 +184,7 @@ import Testing
         world.settle()
         // It may have done what it was asked, and nothing else.
         expectEqual(Self.code(first), .requestTimedOut)
-        #expect(waiting.allSatisfy { Self.code($0) == .notLeaderOrFollower })
+        expectTrue(waiting.allSatisfy { Self.code($0) == .notLeaderOrFollower })
         expectEqual(world.calls.order, ["2:first"])
     }
 

@@ -17,7 +17,7 @@ import Testing
 @testable import Partitions
 
 /// What consumers and tools see of a partition's transactions; no coordinator takes part.
-@Suite struct ReadCommittedTests {
+struct ReadCommittedTests {
     @Test func `every replica serves up to the last stable offset, also from segments`() throws {
         let log = try Changelog(seed: 1, [:])
         try log.send(1, "a", "aborted")
@@ -75,7 +75,7 @@ import Testing
         let partitions = responses.compactMap { $0.responses.first?.partitions.first }
         expectEqual(partitions.map(\.lastStableOffset), [0, 2])
         expectEqual(partitions.map { $0.records?.isEmpty }, [true, false])
-        #expect(waited >= .milliseconds(300) && waited < .milliseconds(900))
+        expectTrue(waited >= .milliseconds(300) && waited < .milliseconds(900))
     }
 
     // KAFKA-5522
@@ -103,7 +103,7 @@ import Testing
         try expectEqual(offsets(isolation: 1), [1, 0, -1, 0, -1])
         try log.end(1, .commit)
         let ended = try offsets(isolation: 1)
-        #expect(ended[0] == 3 && ended[4] == 1)
+        expectTrue(ended[0] == 3 && ended[4] == 1)
     }
 
     @Test func `an open transaction is described, and its age is a metric`() throws {
@@ -128,10 +128,10 @@ import Testing
         }
         let labels = #"{topic="changelog",partition="0"} "#
         log.run(7_000)
-        #expect(try metrics().contains("oldest_transaction_age_seconds" + labels + "7"))
+        expectTrue(try metrics().contains("oldest_transaction_age_seconds" + labels + "7"))
         try log.end(1, .abort)
-        #expect(try !metrics().contains("oldest_transaction_age_seconds" + labels))
-        #expect(try metrics().contains("aborted_transactions" + labels + "1\n"))
+        expectTrue(try !metrics().contains("oldest_transaction_age_seconds" + labels))
+        expectTrue(try metrics().contains("aborted_transactions" + labels + "1\n"))
     }
 
     // KAFKA-19999

@@ -7,7 +7,7 @@ import Testing
 @testable import RecordAPIs
 
 /// Consumers that are sent to a follower near them, and come back from there.
-@Suite struct ReferralsTests {
+struct ReferralsTests {
     private var referrals = Referrals()
 
     private mutating func mayRefer(_ group: UInt64, at offset: Offset, now: MonotonicTime) -> Bool {
@@ -18,13 +18,13 @@ import Testing
         referrals.refer(1, at: 10, now: 0)
         expectEqual(mayRefer(1, at: 10, now: 5), false)
         expectEqual(mayRefer(1, at: 90, now: 6), false)
-        #expect(mayRefer(2, at: 10, now: 6))
-        #expect(mayRefer(1, at: 90, now: 5 + Referrals.stay))
+        expectTrue(mayRefer(2, at: 10, now: 6))
+        expectTrue(mayRefer(1, at: 90, now: 5 + Referrals.stay))
     }
 
     @Test mutating func `who got further there, or comes back late, is sent again`() {
         referrals.refer(1, at: 10, now: 0)
-        #expect(mayRefer(1, at: 11, now: 5))
-        #expect(mayRefer(1, at: 10, now: MonotonicTime(Referrals.memory)))
+        expectTrue(mayRefer(1, at: 11, now: 5))
+        expectTrue(mayRefer(1, at: 10, now: MonotonicTime(Referrals.memory)))
     }
 }

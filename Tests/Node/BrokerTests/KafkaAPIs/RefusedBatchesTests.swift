@@ -11,7 +11,7 @@ import Testing
 @testable import RecordAPIs
 
 /// What a batch gets that was in flight behind one that its producer will send again.
-@Suite struct RefusedBatchesTests {
+struct RefusedBatchesTests {
     private static let retry = ErrorCode.notEnoughReplicas.rawValue
 
     private static func request(_ sequence: Int32, to topic: String = "late") -> ProduceRequest {

@@ -17,7 +17,7 @@ import Testing
 @testable import NodeCore
 
 /// The APIs for ACLs, users and quotas, and the bootstrap user, on whole simulated nodes.
-@Suite struct SecurityAdminTests {
+struct SecurityAdminTests {
     private typealias QuotaEntry = AlterClientQuotasRequest.EntryData
 
     private static func acl(_ user: String, _ topic: String = "orders") -> AclBinding {
@@ -74,11 +74,11 @@ import Testing
                 of: machine
             )
             expectEqual(response.results.map(\.errorCode), [0, 0, 0, 0])
-            #expect(acls.allSatisfy(machine.image.acls.contains))
+            expectTrue(acls.allSatisfy(machine.image.acls.contains))
             let described = try describeAcls(cluster, on: NodeID(machine.id.rawValue % 3 + 1))
                 .resources
             expectEqual(described.map(\.resourceName).sorted(), ["orders", "other"])
-            #expect(described.allSatisfy { $0.acls.count == machine.id.rawValue })
+            expectTrue(described.allSatisfy { $0.acls.count == machine.id.rawValue })
         }
     }
 
@@ -130,7 +130,7 @@ import Testing
         )
         _ = try cluster.ask(CreateAclsRequest(of: (0..<100).map { Self.acl("w\($0)") }), version: 2)
         let broad = DeleteAclsRequest(ofPrincipals: Array(repeating: nil, count: 100))
-        #expect(
+        expectTrue(
             try cluster.ask(broad, version: 2).filterResults.allSatisfy { $0.errorCode == invalid }
         )
         expectEqual(cluster.machine(1).image.acls.count, 101)
@@ -200,7 +200,9 @@ import Testing
 
         var describe = DescribeUserScramCredentialsRequest()
         let all = try cluster.ask(describe, version: 0).results
-        #expect(all.map(\.user) == ["alice"] && all[0].credentialInfos.map(\.iterations) == [4_096])
+        expectTrue(
+            all.map(\.user) == ["alice"] && all[0].credentialInfos.map(\.iterations) == [4_096]
+        )
         describe.users = ["alice", "nobody", "alice"].map { name in
             var user = DescribeUserScramCredentialsRequest.UserName()
             user.name = name
@@ -254,7 +256,7 @@ import Testing
             )
         }
         _ = cluster.simulation.run(for: .seconds(2))
-        #expect(try cluster.metadataLog(on: leader(of: cluster)).start > 0)
+        expectTrue(try cluster.metadataLog(on: leader(of: cluster)).start > 0)
         let records = cluster.machine(1).image.securityRecords
         expectEqual(records.count, 12)
         cluster.machine(1).kill()
@@ -281,12 +283,12 @@ import Testing
         }
         for machine in cluster.machines { machine.start() }
         try cluster.eventually("all nodes are ready") {
-            #expect(cluster.up.allSatisfy { $0.image.users.isBootstrapUser("root") })
+            expectTrue(cluster.up.allSatisfy { $0.image.users.isBootstrapUser("root") })
             return cluster.up.count == 3
         }
         let stored = cluster.machine(1).image.users.credentials(of: "root")
-        #expect((1...3).contains { Self.root("of node \($0)").credentials == stored })
-        #expect(cluster.up.allSatisfy { $0.image.users.credentials(of: "root") == stored })
+        expectTrue((1...3).contains { Self.root("of node \($0)").credentials == stored })
+        expectTrue(cluster.up.allSatisfy { $0.image.users.credentials(of: "root") == stored })
     }
 
     @Test func `a restart neither resets the bootstrap user nor brings it back`() throws {
@@ -323,7 +325,7 @@ import Testing
         try upgrade(cluster.machine(1))
         let result = try cluster.ask(CreateAclsRequest(of: [Self.acl("a")]), version: 3).results[0]
         expectEqual(result.errorMessage?.contains("needs level 2"), true)
-        #expect(cluster.up.allSatisfy { $0.image.securityRecords.isEmpty })
+        expectTrue(cluster.up.allSatisfy { $0.image.securityRecords.isEmpty })
         for machine in cluster.machines.dropFirst() { try upgrade(machine) }
         try cluster.eventually("the user exists") {
             cluster.up.allSatisfy { $0.image.users.isBootstrapUser("root") }

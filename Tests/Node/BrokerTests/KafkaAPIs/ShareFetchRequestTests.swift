@@ -43,7 +43,7 @@ extension ShareAcknowledgeRequest {
 }
 
 /// The group `g` on the topic `jobs`, which has three records, on simulated nodes.
-@Suite struct ShareFetchRequestTests {
+struct ShareFetchRequestTests {
     private final class Member {
         let cluster: NodeCluster
         let client: TestClient
@@ -371,7 +371,7 @@ extension ShareAcknowledgeRequest {
         let isWoken = try cluster.perform { _ in
             try await Self.isWokenWhileRetiring(in: groupID, on: shard)
         }
-        #expect(!isWoken)
+        expectTrue(!isWoken)
     }
 
     @Test func `sessions are limited`() throws {

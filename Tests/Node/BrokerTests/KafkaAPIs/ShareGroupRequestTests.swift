@@ -14,7 +14,7 @@ import Testing
 @testable import NodeCore
 
 /// The coordinator of share groups together with the leaders of their partitions.
-@Suite struct ShareGroupRequestTests {
+struct ShareGroupRequestTests {
     /// The topic `t` has ten records in partition 0, and none in partition 1.
     private func start(nodes: Int32 = 1, level: FeatureLevel = .newest) throws -> NodeCluster {
         let cluster = try NodeCluster(Int(nodes), seed: 85) {

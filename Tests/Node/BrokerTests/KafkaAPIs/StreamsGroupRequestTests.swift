@@ -11,7 +11,7 @@ import Testing
 @testable import NodeCore
 
 /// Streams groups on one simulated node with the topic `t` of two partitions.
-@Suite struct StreamsGroupRequestTests {
+struct StreamsGroupRequestTests {
     private static let member: [AclBinding] = [
         .alice(may: .read, .group, "g"), .alice(may: .describe, .topic, "t"),
         .alice(may: .describe, .topic, "counts"),
@@ -78,7 +78,7 @@ import Testing
             (try? secured.ask(request, version: 0))?.activeTasks?.first?.partitions == [0, 1]
         }
         let created = try unwrap(cluster.machine(1).topic("counts"))
-        #expect(created.partitions.count == 2 && created.configs["cleanup.policy"] == "compact")
+        expectTrue(created.partitions.count == 2 && created.configs["cleanup.policy"] == "compact")
     }
 
     @Test func `why an internal topic cannot be created reaches the member`() throws {

@@ -9,7 +9,7 @@ import Testing
 @testable import KafkaAPIs
 
 /// Requests that create, delete, grow and move topics, with Kafka's responses, and their limits.
-@Suite struct TopicChangeTests {
+struct TopicChangeTests {
     private static let refused = ErrorCode.invalidRequest.rawValue
     private static let excessive = ErrorCode.policyViolation.rawValue
 
@@ -95,7 +95,7 @@ import Testing
         let made = try Self.create(["a", "b", "a"].map { Self.topic($0) }, in: cluster)
         expectEqual(made.map(\.name), ["a", "b"])
         expectEqual(made.map(\.errorCode), [Self.refused, 0])
-        #expect(made[1].errorMessage == nil && made[1].configs?.count == 35)
+        expectTrue(made[1].errorMessage == nil && made[1].configs?.count == 35)
         expectEqual(cluster.machine(1).image.sortedTopics.map(\.name), ["b"])
 
         let twice = try Self.grow([("b", 2), ("b", 3)], in: cluster)
@@ -160,7 +160,7 @@ import Testing
         )
         let expected: [ErrorCode] = [.none, .unknownTopicOrPartition, .unknownTopicId]
         expectEqual(results.map(\.errorCode), expected.map(\.rawValue))
-        #expect(results[0].name == "e" && results[0].errorMessage == nil)
+        expectTrue(results[0].name == "e" && results[0].errorMessage == nil)
         expectEqual(cluster.machine(1).image.sortedTopics.map(\.name), ["a", "b", "c", "d"])
     }
 
@@ -170,7 +170,7 @@ import Testing
         var request = Self.reassignment([(0, [1]), (1, [2, 3]), (2, [9]), (3, nil), (4, [1])])
         request.allowReplicationFactorChange = false
         let response = try cluster.ask(request, version: 1)
-        #expect(!response.allowReplicationFactorChange && response.errorMessage == nil)
+        expectTrue(!response.allowReplicationFactorChange && response.errorMessage == nil)
         let expected: [ErrorCode] = [
             .invalidReplicationFactor, .none, .invalidReplicaAssignment, .noReassignmentInProgress,
             .unknownTopicOrPartition,
@@ -204,7 +204,7 @@ import Testing
         try cluster.makeTopics(["t", "u"], on: [[1]])
         let names = ["t"] + (0..<MetadataChanges.maxItems).map { "n\($0)" }
         func check(_ outcomes: [(code: Int16, message: String?)], count: Int) {
-            #expect(outcomes.count == count && outcomes.allSatisfy { $0.code == Self.excessive })
+            expectTrue(outcomes.count == count && outcomes.allSatisfy { $0.code == Self.excessive })
             expectEqual(outcomes.compactMap(\.message).count, 1)
         }
         let made = try Self.create(names.map { Self.topic($0) }, validateOnly: true, in: cluster)

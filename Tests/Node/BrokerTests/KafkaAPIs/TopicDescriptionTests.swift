@@ -13,7 +13,7 @@ import Testing
 @testable import Operations
 
 /// Metadata, DescribeTopicPartitions, DescribeCluster and DescribeLogDirs, with Kafka's responses.
-@Suite struct TopicDescriptionTests {
+struct TopicDescriptionTests {
     private static func metadata(_ topics: [(String?, KafkaUUID)]) -> MetadataRequest {
         var request = MetadataRequest()
         request.allowAutoTopicCreation = false
@@ -53,7 +53,7 @@ import Testing
         let topics = try cluster.ask(Self.metadata([("t", .zero), (nil, id)]), version: version)
             .topics
         expectEqual(topics.map(\.name), ["t", ""])
-        #expect(topics.allSatisfy { $0.errorCode == ErrorCode.invalidRequest.rawValue })
+        expectTrue(topics.allSatisfy { $0.errorCode == ErrorCode.invalidRequest.rawValue })
     }
 
     @Test func `one request tries to create no more topics than the limit`() throws {
@@ -103,14 +103,14 @@ import Testing
         let new = try cluster.ask(request, version: 13).topics.flatMap(\.partitions)
         expectEqual(new.map(\.errorCode), [0, ErrorCode.leaderNotAvailable.rawValue])
         expectEqual(new.map(\.replicaNodes), [[1, 2, 3], [3]])
-        #expect(new[1].leaderId == -1 && new[1].leaderEpoch == epoch.rawValue)
+        expectTrue(new[1].leaderId == -1 && new[1].leaderEpoch == epoch.rawValue)
         let old = try cluster.ask(Self.version0(request), version: 0).topics.flatMap(\.partitions)
         expectEqual(old[0].errorCode, ErrorCode.replicaNotAvailable.rawValue)
         expectEqual(old[1].errorCode, ErrorCode.leaderNotAvailable.rawValue)
         expectEqual(old.map(\.replicaNodes), [[1, 2], []])
 
         let paged = try cluster.ask(Self.page(["t", "u"]), version: 0).topics.flatMap(\.partitions)
-        #expect(paged.map(\.errorCode) == [0, 0] && paged[1].leaderId == -1)
+        expectTrue(paged.map(\.errorCode) == [0, 0] && paged[1].leaderId == -1)
         expectEqual(paged.map(\.offlineReplicas), [[3], [3]])
 
         var describe = DescribeClusterRequest()
@@ -201,7 +201,7 @@ import Testing
             } while start != nil && pages.count < 10
             expectEqual(Array(pages.joined()), ["a0", "a1", "a2", "b0", "b1", "c0"])
             expectEqual(pages.count, (6 + size - 1) / size)
-            #expect(pages.allSatisfy { $0.count <= size })
+            expectTrue(pages.allSatisfy { $0.count <= size })
         }
     }
 
@@ -240,7 +240,7 @@ import Testing
         expectEqual(unflushed.errorCode, 0)
         expectEqual(unflushed.logDir, "/data")
         expectEqual(unflushed.totalBytes, 1 << 32)
-        #expect(unflushed.usableBytes > 0 && unflushed.usableBytes < unflushed.totalBytes)
+        expectTrue(unflushed.usableBytes > 0 && unflushed.usableBytes < unflushed.totalBytes)
         expectEqual(unflushed.topics.map(\.name), ["t"])
         expectEqual(unflushed.topics[0].partitions.map(\.partitionIndex), [0, 2])
         expectEqual(unflushed.topics[0].partitions.map(\.partitionSize), [0, 3 * bytes])
@@ -257,6 +257,6 @@ import Testing
         let some = try cluster.ask(request, version: 4, of: machine).results[0].topics
         expectEqual(some.map { $0.partitions.map(\.partitionIndex) }, [[2]])
         request.topics = []
-        #expect(try cluster.ask(request, version: 4, of: machine).results[0].topics.isEmpty)
+        expectTrue(try cluster.ask(request, version: 4, of: machine).results[0].topics.isEmpty)
     }
 }

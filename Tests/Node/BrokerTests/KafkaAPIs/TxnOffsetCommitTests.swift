@@ -12,7 +12,7 @@ import Testing
 @testable import NodeCore
 
 /// Offsets in transactions, through a whole node and in both protocols.
-@Suite struct TxnOffsetCommitTests {
+struct TxnOffsetCommitTests {
     private struct Found: Equatable {
         let offset: Int64
         var error = ErrorCode.none
@@ -96,7 +96,7 @@ import Testing
         var committed: Int64 = -1
         for (offset, commits) in [(5, false), (6, true), (7, false), (8, true)] as [(Int64, Bool)] {
             try expectEqual(commit(offset, by: producer), ErrorCode.none)
-            #expect(try fetch() == .unstable && fetch(all: true) == .unstable)
+            expectTrue(try fetch() == .unstable && fetch(all: true) == .unstable)
             try expectEqual(fetch(stable: false), Found(offset: committed))
             try producer.end(commits: commits)
             try producer.wait(for: commits ? "CompleteCommit" : "CompleteAbort")
@@ -120,12 +120,12 @@ import Testing
         machine.start()
         try machine.waitReady()
         try awaitCoordinator()
-        #expect(try fetch() == .unstable && fetch(stable: false) == Found(offset: 3))
+        expectTrue(try fetch() == .unstable && fetch(stable: false) == Found(offset: 3))
         try producer.end(commits: true)
         try producer.wait(for: "CompleteCommit")
         try expectEqual(fetch(), Found(offset: 9))
         for offset in Int64(1)...30 { try commitPlain(offset, partition: 1) }
-        #expect(try logStart() > 30 && fetch() == Found(offset: 9))
+        expectTrue(try logStart() > 30 && fetch() == Found(offset: 9))
     }
 
     @Test(arguments: [false, true])

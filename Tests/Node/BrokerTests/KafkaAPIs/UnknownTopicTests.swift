@@ -7,7 +7,7 @@ import TestSupport
 import Testing
 
 /// Topics that clients name and nobody has made.
-@Suite struct UnknownTopicTests {
+struct UnknownTopicTests {
     @Test func `nobody makes a topic of the metadata's name, and the metadata stays`() throws {
         let cluster = try NodeCluster(1, seed: 41)
         let machine = cluster.machine(1)
@@ -30,7 +30,7 @@ import Testing
         var request = CreateTopicsRequest()
         request.topics = [topic]
         try expectEqual(cluster.ask(request, version: 5).topics.map(\.errorCode), refusal)
-        #expect(machine.hasFiles(of: name))
+        expectTrue(machine.hasFiles(of: name))
         try restart()
         expectEqual(machine.topic("t")?.partitions.count, 2)
     }

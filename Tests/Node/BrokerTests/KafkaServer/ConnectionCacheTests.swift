@@ -8,7 +8,7 @@ import TestSupport
 import Testing
 
 /// What a connection remembers of the metadata never outlives it; all of alice's requests share one.
-@Suite struct ConnectionCacheTests {
+struct ConnectionCacheTests {
     private func produce(
         to topic: String,
         id: KafkaUUID? = nil,
@@ -33,7 +33,7 @@ import Testing
         // The same resource by another API, which needs another operation and is audited as itself.
         let fetched = try secured.ask(FetchRequest("a", 0, from: 0), version: 12)
         expectEqual(fetched.errors, [.topicAuthorizationFailed])
-        #expect(secured.events.contains(.refused(request: "fetch", .read, .topic, name: "a")))
+        expectTrue(secured.events.contains(.refused(request: "fetch", .read, .topic, name: "a")))
     }
 
     @Test func `a produce follows a topic that is deleted and made again`() throws {

@@ -403,7 +403,7 @@ private struct Silence: RequestHandler {
             try? await client.send(Self.commit(1))
             return try? await client.receive()
         }
-        #expect(response == .some(nil) || response == nil)
+        expectTrue(response == .some(nil) || response == nil)
         #expect(gate.arrived.isEmpty)
     }
 }

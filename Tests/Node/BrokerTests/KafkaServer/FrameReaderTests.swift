@@ -27,7 +27,7 @@ private final class PiecedSocket: Socket, @unchecked Sendable {
     }
 }
 
-@Suite struct FrameReaderTests {
+struct FrameReaderTests {
     private static let limit = 1 << 20
 
     private func frame(_ count: Int) -> [UInt8] {
@@ -76,7 +76,7 @@ private final class PiecedSocket: Socket, @unchecked Sendable {
 
     @Test func `an empty stream has no frames`() async {
         let (frames, failure) = await read([])
-        #expect(frames.isEmpty && failure == nil)
+        expectTrue(frames.isEmpty && failure == nil)
     }
 
     @Test func `a stream that ends within a frame is cut short`() async {

@@ -16,7 +16,7 @@ import Testing
 @testable import Operations
 
 /// Nodes with the listeners PLAINTEXT and OUTSIDE, whose clients must never be mixed up.
-@Suite struct ListenerTests {
+struct ListenerTests {
     private static func inside(_ id: NodeID) -> ListenerSettings {
         ListenerSettings(address: SocketAddress(host: "node\(id)", port: 9092))
     }

@@ -7,7 +7,7 @@ import Testing
 
 @testable import KafkaServer
 
-@Suite struct QuotaAccountTests {
+struct QuotaAccountTests {
     @Test func `credit never exceeds a second of the rate`() {
         var bucket = TokenBucket(rate: 100, now: 0)
         bucket.advance(to: MonotonicTime(.seconds(3_600)), rate: 100)

@@ -16,7 +16,7 @@ import WriteAheadLog
 @testable import Partitions
 
 /// Clients against their quotas, in simulated time.
-@Suite struct QuotaTests {
+struct QuotaTests {
     private static let rate = 20_000.0
     private static let seconds: Int64 = 20
     private static let value = ByteSlice([UInt8](repeating: 7, count: 2_000))
@@ -114,7 +114,7 @@ import WriteAheadLog
             #expect((1_000...1_200).contains(response.throttleTimeMs), "\(id)")
         }
         let text = try unwrap(rig.machine.node).metrics.prometheusText()
-        #expect(
+        expectTrue(
             text.contains("chronik_quota_throttle_seconds_count{quota=\"producer_byte_rate\"} 3\n")
         )
     }
@@ -135,7 +135,7 @@ import WriteAheadLog
             }
             return sizes
         }
-        #expect(sizes.count == 3 && sizes.allSatisfy { $0 > Self.value.count })
+        expectTrue(sizes.count == 3 && sizes.allSatisfy { $0 > Self.value.count })
     }
 
     @Test(arguments: [nil, 1e6])
@@ -166,7 +166,7 @@ import WriteAheadLog
             try await client.post(request, version: 9, as: "greedy")
             return (try? await client.receive()) != nil
         }
-        #expect(!isCompleted)
+        expectTrue(!isCompleted)
         try expectEqual(rig.records(), 1)
     }
 
@@ -183,7 +183,7 @@ import WriteAheadLog
             defer { budget.add(-(1 << 30)) }
             return (try? await client.receive()) != nil
         }
-        #expect(!isCompleted)
+        expectTrue(!isCompleted)
         try expectEqual(rig.records(), 1)
     }
 
@@ -194,7 +194,7 @@ import WriteAheadLog
         try expectEqual(rig.throttledConnections(), 1)
         let metrics = try unwrap(rig.machine.node).metrics
         _ = try rig.machine.stop()
-        #expect(metrics.prometheusText().contains("chronik_quota_throttled_connections 0\n"))
+        expectTrue(metrics.prometheusText().contains("chronik_quota_throttled_connections 0\n"))
     }
 
     @Test func `a proxied produce counts where it enters`() throws {

@@ -6,7 +6,7 @@ import TestSupport
 import Testing
 
 /// A request sees the effect of those before it on its connection, though all are sent at once.
-@Suite struct RequestOrderTests {
+struct RequestOrderTests {
     private static func metadata(of name: String) -> MetadataRequest {
         var topic = MetadataRequest.MetadataRequestTopic()
         topic.name = name

@@ -13,7 +13,7 @@ import WriteAheadLog
 @testable import Partitions
 
 /// Responses count against the node's memory, and clients that do not read them hurt nobody else.
-@Suite struct ResponseMemoryTests {
+struct ResponseMemoryTests {
     private static let value = ByteSlice([UInt8](repeating: 1, count: 500_000))
     private static let batches = 6
 
@@ -79,7 +79,7 @@ import WriteAheadLog
         let size = try cluster.perform { _ in
             try await client.response(to: FetchRequest.self, version: 11).sizes[0]
         }
-        #expect(size > 3_000_000 && budget.responses.bytes == 0 && closedCount == 0)
+        expectTrue(size > 3_000_000 && budget.responses.bytes == 0 && closedCount == 0)
         #expect(held - budget.heldBytes > 3_000_000)
     }
 
@@ -92,15 +92,15 @@ import WriteAheadLog
         let clients = try stall(60, with: waiting, times: requests)
         // Each of the two loops may pass the limit by a batch.
         #expect(peak(seconds: 1) <= budget.responses.limit + 2 * 510_000)
-        #expect(budget.responses.isFull && !budget.isExhausted)
+        expectTrue(budget.responses.isFull && !budget.isExhausted)
         let read = try cluster.perform { [address] loop in
             let client = try await TestClient.open(address, on: loop)
             _ = try await client.produce(Self.value, to: "t")
             return try await client.values(of: "t")?.count
         }
-        #expect(read == Self.batches + 1 && closedCount > 0)
+        expectTrue(read == Self.batches + 1 && closedCount > 0)
         #expect(peak(seconds: 10) <= budget.responses.limit + 2 * 510_000)
-        #expect(!budget.responses.isShort)
+        expectTrue(!budget.responses.isShort)
         try cluster.perform { _ in for client in clients { client.socket.close() } }
         try cluster.eventually("all memory is released") { budget.responses.bytes == 0 }
     }
@@ -148,7 +148,7 @@ import WriteAheadLog
         }
         // Ten seconds of reading: it was not taken for a stalled reader.
         #expect(total > 2_500_000)
-        #expect(total < 4_000_000 && closedCount == 1)
+        expectTrue(total < 4_000_000 && closedCount == 1)
     }
 
     @Test func `a consumer of many partitions is not closed while producers fill the memory`()
@@ -208,7 +208,7 @@ import WriteAheadLog
     }
 }
 
-@Suite struct WaitingRequestMemoryTests {
+struct WaitingRequestMemoryTests {
     @Test(arguments: [false, true])
     func `large requests that wait for a rebalance give their memory up`(isBehind: Bool) throws {
         let cluster = try NodeCluster(1, seed: 31)
@@ -240,14 +240,14 @@ import WriteAheadLog
         #expect(budget.heldBytes > 1 << 20)
         let others = (24 << 20) - 500_000
         budget.add(others)
-        #expect(budget.isExhausted)
+        expectTrue(budget.isExhausted)
         try cluster.eventually("the memory is free", seconds: 5) { !budget.isExhausted }
         let isClosed = try cluster.perform { _ in try await client.receive() == nil }
-        #expect(isClosed)
+        expectTrue(isClosed)
     }
 }
 
-@Suite struct RopeChunksTests {
+struct RopeChunksTests {
     private final class Owner {}
 
     @Test(arguments: [1, 2, 3, 7, 12, 13])
@@ -259,7 +259,7 @@ import WriteAheadLog
         expectEqual(bytes, [UInt8]("abcdefghijkl".utf8))
         let count: Int = (12 + size - 1) / size
         expectEqual(chunks.count, count)
-        #expect(chunks.dropLast().allSatisfy { $0.count == size })
+        expectTrue(chunks.dropLast().allSatisfy { $0.count == size })
     }
 
     @Test func `a file region is cut too, and counts as what a socket queues of it`() {

@@ -10,7 +10,7 @@ import Testing
 
 @testable import KafkaServer
 
-@Suite struct SaslLimitTests {
+struct SaslLimitTests {
     private static func prefix(_ length: UInt32) -> ByteRope {
         ByteRope(ByteSlice(withUnsafeBytes(of: length.bigEndian) { Array($0) }))
     }
@@ -28,7 +28,7 @@ import Testing
                     if let mechanism { _ = try await client.handshake(mechanism, version: version) }
                     let began = loop.clock.monotonicNanoseconds
                     try await client.socket.write(Self.prefix(length))
-                    #expect(await client.isClosed())
+                    expectTrue(await client.isClosed())
                     #expect(loop.clock.monotonicNanoseconds - began < .seconds(1), "\(length)")
                 }
             }
@@ -45,7 +45,7 @@ import Testing
             try cluster.connect { client, _ in
                 _ = try await client.handshake("PLAIN")
                 try await client.send(ByteSlice(header + rest))
-                #expect(await client.isClosed())
+                expectTrue(await client.isClosed())
             }
         }
         expectEqual(cluster.metric("login_timeouts_total"), 0)
@@ -58,9 +58,9 @@ import Testing
                 try await expectEqual(client.logIn(.plain, "alice", "wrong").errorCode, 58)
                 let began = loop.clock.monotonicNanoseconds
                 if sendsMore { try await client.socket.write(Self.prefix(100)) }
-                #expect(await client.isClosed())
+                expectTrue(await client.isClosed())
                 let waited = loop.clock.monotonicNanoseconds - began
-                #expect(waited < .seconds(3) && (waited < .seconds(1)) == sendsMore)
+                expectTrue(waited < .seconds(3) && (waited < .seconds(1)) == sendsMore)
             }
         }
         expectEqual(cluster.metric("login_timeouts_total"), 0)
@@ -102,8 +102,8 @@ import Testing
             }
             expectEqual(cluster.metric("login_timeouts_total"), 200)
             expectEqual(cluster.metric("logins_in_progress"), 0)
-            for one in slow { #expect(await one.isClosed()) }
-            #expect(await client.isServed(), "the deadline ends with the login")
+            for one in slow { expectTrue(await one.isClosed()) }
+            expectTrue(await client.isServed(), "the deadline ends with the login")
         }
     }
 
@@ -140,12 +140,12 @@ import Testing
             }
             var strangers: [TestClient] = []
             for _ in 0..<8 { strangers.append(try await stranger(sending: 1)) }
-            #expect(try await takesLargeToken(), "a length alone takes no memory")
+            expectTrue(try await takesLargeToken(), "a length alone takes no memory")
             for _ in 0..<4 { strangers.append(try await stranger(sending: size / 2 + 1)) }
-            #expect(try await !takesLargeToken())
+            expectTrue(try await !takesLargeToken())
             try await expectEqual(client.logIn(.plain, "alice", SaslCluster.password).errorCode, 0)
             for one in strangers { one.socket.close() }
-            #expect(try await takesLargeToken())
+            expectTrue(try await takesLargeToken())
         }
     }
 
@@ -160,7 +160,7 @@ import Testing
             }
             await loop.sleep(nanoseconds: .seconds(1))
             try await client.logIn(.scramSHA512, "alice", SaslCluster.password)
-            #expect(await client.isServed())
+            expectTrue(await client.isServed())
             expectEqual(cluster.logins("PLAIN", "authenticated"), 0)
             try await expectEqual(plain.value, 0)
         }

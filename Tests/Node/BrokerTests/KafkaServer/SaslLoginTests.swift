@@ -12,7 +12,7 @@ import Testing
 @testable import KafkaAPIs
 @testable import KafkaServer
 
-@Suite struct SaslLoginTests {
+struct SaslLoginTests {
     private static let failed = ErrorCode.saslAuthenticationFailed.rawValue
 
     @Test func `every mechanism logs in with every framing, as its user`() throws {
@@ -21,11 +21,11 @@ import Testing
             for version in [nil, 0, 1, 2] as [Int16?] {
                 try cluster.connect { client, _ in
                     let offered = try await client.call(ApiVersionsRequest(), version: 2).apiKeys
-                    #expect(offered.contains { $0.apiKey == APIKey.saslAuthenticate.rawValue })
+                    expectTrue(offered.contains { $0.apiKey == APIKey.saslAuthenticate.rawValue })
                     let secret = cluster.secret(for: mechanism)
                     let last = try await client.logIn(mechanism, "alice", secret, version: version)
                     expectEqual(last.errorCode, 0, "\(mechanism) \(last)")
-                    #expect(await client.isServed(), "\(mechanism)")
+                    expectTrue(await client.isServed(), "\(mechanism)")
                 }
                 let event = try unwrap(cluster.audit.events.last)
                 expectEqual(event.details, .login(mechanism: mechanism.rawValue))
@@ -57,7 +57,7 @@ import Testing
                 expectEqual(last.errorCode, Self.failed)
                 expectEqual(last.errorMessage, message)
                 #expect(loop.clock.monotonicNanoseconds - began >= .seconds(2))
-                #expect(await client.isClosed())
+                expectTrue(await client.isClosed())
             }
         }
         try cluster.connect { client, loop in
@@ -69,8 +69,8 @@ import Testing
         }
         expectEqual(cluster.logins(mechanism.rawValue, "failed"), 3)
         let events = cluster.audit.events
-        #expect(events.count == 3 && events.allSatisfy { $0.client.principal == .anonymous })
-        #expect(!"\(events)".contains("hunter2"))
+        expectTrue(events.count == 3 && events.allSatisfy { $0.client.principal == .anonymous })
+        expectTrue(!"\(events)".contains("hunter2"))
     }
 
     @Test func `the response to a mechanism that the listener lacks lists those it has`() throws {
@@ -80,7 +80,7 @@ import Testing
                 let response = try await client.handshake(name)
                 expectEqual(response.errorCode, ErrorCode.unsupportedSaslMechanism.rawValue)
                 expectEqual(response.mechanisms, ["SCRAM-SHA-512"])
-                #expect(await client.isClosed())
+                expectTrue(await client.isClosed())
             }
         }
         expectEqual(cluster.logins("other", "failed"), 4)
@@ -104,7 +104,7 @@ import Testing
                     let header = writer.finishContiguous().array
                     let began = loop.clock.monotonicNanoseconds
                     try await client.send(ByteSlice(header + [UInt8](repeating: 0, count: 64)))
-                    #expect(await client.isClosed(), "\(api) after \(steps) steps")
+                    expectTrue(await client.isClosed(), "\(api) after \(steps) steps")
                     #expect(loop.clock.monotonicNanoseconds - began < .seconds(1))
                 }
             }
@@ -153,7 +153,7 @@ import Testing
             let illegal = ErrorCode.illegalSaslState.rawValue
             try await expectEqual(client.handshake("PLAIN").errorCode, illegal)
             try await expectEqual(client.authenticate([1]).errorCode, illegal)
-            #expect(await client.isServed())
+            expectTrue(await client.isServed())
         }
         try SaslCluster().connect { client, _ in
             try await client.logIn(.plain, "alice", SaslCluster.password)
@@ -171,7 +171,9 @@ import Testing
                 try await client.logIn(.oauthBearer, "", "early")
             }
         }
-        #expect(cluster.logins("OAUTHBEARER", "unavailable") == 1 && cluster.audit.events.isEmpty)
+        expectTrue(
+            cluster.logins("OAUTHBEARER", "unavailable") == 1 && cluster.audit.events.isEmpty
+        )
     }
 
     @Test func `every node knows a new password, and gives an unknown user the same salt`() throws {

@@ -9,7 +9,7 @@ import TestSupport
 import Testing
 
 /// Session lifetimes and re-authentication (KIP-368).
-@Suite struct SaslSessionTests {
+struct SaslSessionTests {
     private static let password = SaslCluster.password
 
     // Scenario 51: KAFKA-9241.
@@ -20,9 +20,9 @@ import Testing
                 let last = try await client.logIn(.plain, "alice", Self.password, version: version)
                 expectEqual(last.sessionLifetimeMs, (version ?? 0 >= 1 ? 5_000 : 0))
                 await loop.sleep(nanoseconds: .seconds(4))
-                #expect(await client.isServed())
+                expectTrue(await client.isServed())
                 await loop.sleep(nanoseconds: .seconds(2))
-                #expect(await !client.isServed())
+                expectTrue(await !client.isServed())
             }
         }
         expectEqual(cluster.metric("expired_sessions_total"), 4)
@@ -42,9 +42,9 @@ import Testing
             let token = cluster.secret(for: .oauthBearer, lifetime: 3_000)
             let last = try await client.logIn(.oauthBearer, "", token)
             #expect((2_000...3_000).contains(last.sessionLifetimeMs))
-            #expect(await client.isServed())
+            expectTrue(await client.isServed())
             await loop.sleep(nanoseconds: .seconds(3))
-            #expect(await !client.isServed())
+            expectTrue(await !client.isServed())
         }
     }
 
@@ -57,7 +57,7 @@ import Testing
                     await loop.sleep(nanoseconds: .seconds(seconds))
                     let last = try await client.logIn(mechanism, "alice", secret, version: version)
                     expectEqual(last.errorCode, 0)
-                    #expect(await client.isServed())
+                    expectTrue(await client.isServed())
                 }
             }
             expectEqual(cluster.logins(mechanism.rawValue, "reauthenticated"), 3)
@@ -119,7 +119,7 @@ import Testing
             let last = try await client.logIn(mechanism, user, password)
             expectEqual(last.errorCode, ErrorCode.saslAuthenticationFailed.rawValue)
             expectEqual(last.errorMessage?.contains(message), true, "\(last)")
-            #expect(await client.isClosed())
+            expectTrue(await client.isClosed())
         }
     }
 
@@ -142,12 +142,12 @@ import Testing
             try cluster.nodes.alterSecurity([.credential(user: "alice", new)])
         }
         try setPassword(1)
-        try cluster.nodes.perform { _ in #expect(await client.isServed()) }
+        try cluster.nodes.perform { _ in expectTrue(await client.isServed()) }
         try cluster.nodes.alterSecurity(
             ScramMechanism.allCases.map { .removeCredential(user: "alice", $0) }
         )
         if isCreatedAgain { try setPassword(2) }
-        try cluster.nodes.perform { _ in #expect(await !client.isServed()) }
+        try cluster.nodes.perform { _ in expectTrue(await !client.isServed()) }
     }
 
     @Test func `renewals are a second apart, and nothing is served in the middle of one`() throws {
@@ -158,7 +158,7 @@ import Testing
             expectEqual(early.errorCode, ErrorCode.illegalSaslState.rawValue)
             await loop.sleep(nanoseconds: .seconds(1))
             try await expectEqual(client.handshake("PLAIN").errorCode, 0)
-            #expect(await !client.isServed())
+            expectTrue(await !client.isServed())
         }
     }
 }

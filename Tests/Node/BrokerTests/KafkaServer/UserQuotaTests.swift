@@ -5,7 +5,7 @@ import Security
 import TestSupport
 import Testing
 
-@Suite struct UserQuotaTests {
+struct UserQuotaTests {
     @Test func `a quota follows the user who logged in, and strangers use none`() throws {
         let cluster = try SaslCluster()
         // Several spellings of this name are one string to Swift, and it has escapes on the wire.
@@ -27,9 +27,9 @@ import Testing
                 return try await client.call(MetadataRequest(), version: 12).throttleTimeMs > 0
             }
         }
-        #expect(try isThrottled(name))
-        #expect(try !isThrottled("jos\u{e9}"))
-        #expect(try !isThrottled("bob"))
-        #expect(try isThrottled("ANONYMOUS"))
+        expectTrue(try isThrottled(name))
+        expectTrue(try !isThrottled("jos\u{e9}"))
+        expectTrue(try !isThrottled("bob"))
+        expectTrue(try isThrottled("ANONYMOUS"))
     }
 }

@@ -15,7 +15,7 @@ import Testing
 @testable import Partitions
 
 /// Repairs between replicas that compaction has cleaned to different points, and from bad peers.
-@Suite struct CleanedRepairTests {
+struct CleanedRepairTests {
     private static func marks(_ cleaned: Int64, _ dropped: Int64) -> CleaningMarks {
         CleaningMarks(cleanedThrough: Offset(cleaned), tombstonesDroppedBefore: Offset(dropped))
     }

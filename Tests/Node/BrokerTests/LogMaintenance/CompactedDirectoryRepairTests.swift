@@ -89,7 +89,7 @@ private struct CompactedNode {
 }
 
 /// `inspect` and `repair` on segments that compaction has rewritten.
-@Suite struct CompactedDirectoryRepairTests {
+struct CompactedDirectoryRepairTests {
     @Test(arguments: [".log", ".index", "/checkpoint"], [false, true])
     func `the node serves all that the plan did not name, and compacts again`(
         file: String,
@@ -106,7 +106,7 @@ private struct CompactedNode {
         }
         let plan = try node.repair()
         let left = node.records(allBut: plan.losses)
-        #expect(left == node.records || (file == ".log" && isDeleted))
+        expectTrue(left == node.records || (file == ".log" && isDeleted))
         expectEqual(plan.warnings.contains { $0.contains("deleted key") }, (file == ".log"))
         try node.log.expectEverywhere(left)
         try node.log.put("key11", "newest")

@@ -17,7 +17,7 @@ import Testing
 @testable import NodeCore
 @testable import Partitions
 
-@Suite struct CompactionTests {
+struct CompactionTests {
     @Test func `an idle topic is compacted, and loses its tombstones but for its last record`()
         throws
     {
@@ -146,8 +146,8 @@ import Testing
         try expectEqual(log.read(from: slow), ["key=old", "key", "last=1"])
         try expectEqual(log.read(from: log.cluster.machine(1)), ["key", "last=1"])
         let metrics = try unwrap(slow.node).metrics.prometheusText()
-        #expect(metrics.contains("chronik_cleaner_pending_partitions 1\n"))
-        #expect(!metrics.contains("chronik_cleaner_failures_total 0\n"))
+        expectTrue(metrics.contains("chronik_cleaner_pending_partitions 1\n"))
+        expectTrue(!metrics.contains("chronik_cleaner_failures_total 0\n"))
         slow.failRewrites(false)
         try log.expectEverywhere(["last=1"])
     }
@@ -226,10 +226,10 @@ import Testing
             try log.cluster.deleteTopic(Changelog.topic)
             log.run(2_000)
             for machine in log.cluster.up {
-                #expect(!machine.hasFiles(of: Changelog.topic))
+                expectTrue(!machine.hasFiles(of: Changelog.topic))
                 let metrics = try unwrap(machine.node).metrics.prometheusText()
-                #expect(metrics.contains("chronik_cleaner_pending_partitions 0\n"))
-                #expect(metrics.contains("chronik_cleaner_failures_total 0\n"))
+                expectTrue(metrics.contains("chronik_cleaner_pending_partitions 0\n"))
+                expectTrue(metrics.contains("chronik_cleaner_failures_total 0\n"))
             }
         }
     }

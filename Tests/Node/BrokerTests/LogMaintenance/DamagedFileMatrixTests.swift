@@ -9,7 +9,7 @@ import Testing
 @testable import WriteAheadLog
 
 /// Each kind of file in a data directory is flipped, cut and deleted while its node is down.
-@Suite struct DamagedFileMatrixTests {
+struct DamagedFileMatrixTests {
     enum Fault: CaseIterable, Sendable { case flipped, cut, deleted }
 
     enum Topic: String, CaseIterable, Sendable {
@@ -85,7 +85,7 @@ import Testing
         func expectUntouched(_ directory: String) {
             let isSame =
                 stored.files(in: directory) == damaged.filter { $0.key.hasPrefix(directory + "/") }
-            #expect(isSame, "files in \(directory) were changed")
+            expectTrue(isSame, "files in \(directory) were changed")
         }
         switch (target, fault) {
         case (.marker, _), (.bounds, _), (.partition(_, .index), _), (.partition(_, .timeIndex), _),
@@ -94,17 +94,17 @@ import Testing
             try stored.waitWhole()
         case (.partition(.user, _), _):
             try stored.restart()
-            #expect(try stored.served() < stored.values.count)
-            #expect(try !stored.isHealthy(stored.victim))
+            expectTrue(try stored.served() < stored.values.count)
+            expectTrue(try !stored.isHealthy(stored.victim))
             expectUntouched(Topic.user.directory)
         case (.partition(.offsets, _), _):
             try stored.restart()
             try expectEqual(stored.served(), stored.values.count)
-            #expect(try !stored.servesOffset() && !stored.isHealthy(stored.victim))
+            expectTrue(try !stored.servesOffset() && !stored.isHealthy(stored.victim))
             expectUntouched(Topic.offsets.directory)
         default:
             let refusal = #expect(throws: (any Error).self) { try stored.restart() }
-            #expect("\(try unwrap(refusal))".contains("`chronik-server repair`"))
+            expectTrue("\(try unwrap(refusal))".contains("`chronik-server repair`"))
             expectUntouched("/data/topics")
             if case .partition = target { return }
             expectUntouched("/data")

@@ -151,7 +151,7 @@ private final class StoppedNode {
             for (offset, value) in values.enumerated() {
                 let isLost = losses.contains { $0.covers(Offset(Int64(offset)), of: id) }
                 let isRight = served.removeValue(forKey: Int64(offset)) == (isLost ? nil : value)
-                #expect(isRight, "\(comment): offset \(offset) of \(id); lost: \(losses)")
+                expectTrue(isRight, "\(comment): offset \(offset) of \(id); lost: \(losses)")
             }
             #expect(served.isEmpty, comment)
         }
@@ -174,7 +174,7 @@ private final class StoppedNode {
     }
 }
 
-@Suite struct DirectoryRepairTests {
+struct DirectoryRepairTests {
     enum Fault: CaseIterable {
         case flip, cut, delete
     }
@@ -279,7 +279,7 @@ private final class StoppedNode {
         }
         let findings = try node.findings()
         expectEqual(findings.map(\.offsets), offsets.map { Offset($0)..<Offset($0 + 1) })
-        #expect(findings.allSatisfy { $0.severity == .damage && $0.path == path })
+        expectTrue(findings.allSatisfy { $0.severity == .damage && $0.path == path })
         let damaged = node.contents
         let losses = try node.repair()
         let id = directory == "t-0" ? Self.t0 : StoppedNode.t1
@@ -448,7 +448,7 @@ private final class StoppedNode {
                 refusals += 1
             }
             let again = try node.repair()
-            #expect(again == losses || again == [], "after \(changes) changes")
+            expectTrue(again == losses || again == [], "after \(changes) changes")
             expectEqual(live(), expected, "after \(changes) changes")
             if isCommitted || isDone { try node.expectServes(allBut: losses, "after \(changes)") }
             if isDone { break }
@@ -464,7 +464,7 @@ private final class StoppedNode {
         }
         let findings = try node.findings()
         expectEqual(findings.map(\.path).sorted(), strays)
-        #expect(findings.allSatisfy { $0.severity == .note })
+        expectTrue(findings.allSatisfy { $0.severity == .note })
     }
 
     @Test func `a running node and a member of a cluster are refused`() throws {
@@ -473,7 +473,7 @@ private final class StoppedNode {
         _ = try cluster.ask(ProduceRequest(ByteSlice([1]), to: "t", 0), version: 9)
         let (machine, disk) = (cluster.machine(1), cluster.machine(1).disk)
         let running = Report(repairing: "/data", files: disk, defaults: .init(), applyingAt: 0)
-        #expect(running.status == .failed && running.conclusion.contains("stop the node"))
+        expectTrue(running.status == .failed && running.conclusion.contains("stop the node"))
         try machine.stop()
         let process = SimulatedPlatform(cluster.simulation, host: "tool", files: disk)
         defer { process.end() }
@@ -482,7 +482,7 @@ private final class StoppedNode {
             try disk.removeTree(path)
             let before = disk.paths
             let report = Report(repairing: "/data", files: disk, defaults: .init(), applyingAt: 0)
-            #expect(report.status == .refused && disk.paths == before, "\(path)")
+            expectTrue(report.status == .refused && disk.paths == before, "\(path)")
         }
     }
 }

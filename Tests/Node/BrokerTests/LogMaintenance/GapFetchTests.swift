@@ -13,7 +13,7 @@ import Testing
 @testable import RecordAPIs
 
 /// Consumers that go on after the last record that they got, and cannot pass a gap batch alone.
-@Suite struct GapFetchTests {
+struct GapFetchTests {
     private static let long = String(repeating: ".", count: 900)
 
     private let cluster: TieredCluster
@@ -44,7 +44,10 @@ import Testing
             for maxBytes: Int32 in [1, 1 << 20] {
                 let part = try cluster.timedFetch(request(from: start, maxBytes: maxBytes)).parts[0]
                 let found = try part.batches().map(\.baseOffset.rawValue)
-                #expect(!found.isEmpty && expected.starts(with: found), "from \(start): \(found)")
+                expectTrue(
+                    !found.isEmpty && expected.starts(with: found),
+                    "from \(start): \(found)"
+                )
             }
         }
     }

@@ -12,7 +12,7 @@ import Testing
 @testable import Partitions
 
 /// Damage together with a second difficulty: what is readable somewhere stays so.
-@Suite struct LastCopyTests {
+struct LastCopyTests {
     @Test func `nothing expires while a replica cannot read the range for now`() throws {
         let cluster = try DamagedCluster(scrubMilliseconds: 2_000)
         try cluster.flush()
@@ -73,6 +73,6 @@ import Testing
         try stored.waitWhole()
         let kept = stored.files(in: "/data/quarantine").values
         let areKept = !segments.isEmpty && segments.allSatisfy { kept.contains($0) }
-        #expect(areKept)
+        expectTrue(areKept)
     }
 }

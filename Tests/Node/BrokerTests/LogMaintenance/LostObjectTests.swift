@@ -14,7 +14,7 @@ import Testing
 @testable import Operations
 @testable import Partitions
 
-@Suite struct `Backups that restore` {
+struct `Backups that restore` {
     private func request(
         _ cluster: TieredCluster,
         through node: NodeID = 1
@@ -104,9 +104,9 @@ import Testing
         let object = cluster.store.objects.removeValue(forKey: key)
         for node: NodeID in [1, 2, 3] {
             let outcome = "\(try request(cluster, through: node))"
-            #expect(outcome.contains("was written, but") && outcome.contains(key), "\(outcome)")
+            expectTrue(outcome.contains("was written, but") && outcome.contains(key), "\(outcome)")
         }
-        #expect(try health(cluster).contains("the bucket has lost offsets 0 to"))
+        expectTrue(try health(cluster).contains("the bucket has lost offsets 0 to"))
         cluster.store.objects[key] = object
         try take(cluster)
         cluster.run(seconds: 1)
@@ -142,7 +142,7 @@ import Testing
         cluster.store.condition = .slow(.milliseconds(400))
         let steps = try verify(point.id, in: cluster)
         cluster.store.condition = .healthy
-        #expect(steps.count > 1 && steps.map(\.byteCount).reduce(0, +) == point.byteCount)
+        expectTrue(steps.count > 1 && steps.map(\.byteCount).reduce(0, +) == point.byteCount)
         expectEqual(steps.flatMap(\.defects).flatMap(\.records).map(\.offsets.lowerBound), [0])
         try expectEqual(verify(take(cluster).id, in: cluster).flatMap(\.defects), [])
     }
@@ -176,7 +176,7 @@ import Testing
         try take(cluster)
         try #require(try cluster.alter("archive", ["remote.log.copy.disable": "true"]) == nil)
         cluster[3].kill()
-        #expect("\(try request(cluster))".contains("no recovery point was written: archive-0"))
+        expectTrue("\(try request(cluster))".contains("no recovery point was written: archive-0"))
     }
 
     @Test func `a partition with 131,072 extents goes on uploading`() throws {
@@ -199,6 +199,6 @@ import Testing
         }
         try cluster.produce(1)
         try cluster.waitUploaded()
-        #expect(try cluster.remote().extents.count == count + 1)
+        expectTrue(try cluster.remote().extents.count == count + 1)
     }
 }

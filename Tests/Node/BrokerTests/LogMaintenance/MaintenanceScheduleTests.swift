@@ -13,7 +13,7 @@ import Testing
 @testable import Broker
 
 /// Retention that cannot wait for its periodic check, and warnings of work that falls behind.
-@Suite struct MaintenanceScheduleTests {
+struct MaintenanceScheduleTests {
     private func makeLog(_ configs: [String: String] = [:], isStandalone: Bool) throws -> Changelog
     {
         let log = try Changelog(seed: 1, configs, isStandalone: isStandalone) {
@@ -85,7 +85,7 @@ import Testing
         try log.put("c", "1")
         try log.cluster.flush(machine)
         log.run(isFull ? 1_500 : 11_000)
-        #expect(try starts(log) != [2])
+        expectTrue(try starts(log) != [2])
     }
 
     @Test func `a backlog of compaction and a growing disk are reported until they end`() throws {

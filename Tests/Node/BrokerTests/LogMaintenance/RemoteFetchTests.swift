@@ -16,7 +16,7 @@ import Testing
 @testable import Partitions
 
 /// Clients read records that are only in the bucket.
-@Suite struct RemoteFetchTests {
+struct RemoteFetchTests {
     private static let topic = TieredCluster.topic
     private static let keepsLittle = ["local.retention.bytes": "2000"]
 
@@ -49,7 +49,7 @@ import Testing
         var request = FetchRequest(Self.topic, 0, from: 0)
         (request.minBytes, request.maxWaitMs) = (1, 30_000)
         let (parts, time) = try cluster.timedFetch(request)
-        #expect(parts[0].records?.isEmpty == false && parts[0].logStartOffset == 0)
+        expectTrue(parts[0].records?.isEmpty == false && parts[0].logStartOffset == 0)
         #expect(time < .milliseconds(200))
     }
 
@@ -67,12 +67,12 @@ import Testing
         let budget = try unwrap(cluster[1].node).admin.shards[0].memory.budget
 
         var (parts, time) = try cluster.timedFetch(mixed)
-        #expect(parts.map(\.errorCode) == [0, 0, 0] && time < .milliseconds(50))
+        expectTrue(parts.map(\.errorCode) == [0, 0, 0] && time < .milliseconds(50))
         expectEqual(parts.map { $0.records?.isEmpty }, [true, false, false])
         expectEqual(parts[0].highWatermark, 200)
 
         (parts, time) = try cluster.timedFetch(remote)
-        #expect(parts[0].errorCode == 0 && parts[0].records?.isEmpty == true)
+        expectTrue(parts[0].errorCode == 0 && parts[0].records?.isEmpty == true)
         #expect((.milliseconds(100) ..< .milliseconds(150)).contains(time))
 
         // The download goes on without a fetch.
@@ -187,7 +187,7 @@ import Testing
         cluster[1].removeObjectStore()
         try cluster.start([cluster[1]])
         let read = try cluster.consume(from: 0, on: 1)
-        #expect(read.error == .kafkaStorageError && read.values.isEmpty)
+        expectTrue(read.error == .kafkaStorageError && read.values.isEmpty)
         try expectEqual(cluster.listOffset(0).errorCode, ErrorCode.kafkaStorageError.rawValue)
         try expectEqual(cluster.consume(from: 200, on: 1).values.count, 1)
     }
@@ -204,7 +204,7 @@ import Testing
             expectEqual(read.error, .none)
             values += read.values.prefix(25)
         }
-        #expect(values.count > 250 && cluster.produced().starts(with: values))
+        expectTrue(values.count > 250 && cluster.produced().starts(with: values))
     }
 
     // MARK: Offsets
@@ -227,7 +227,7 @@ import Testing
             for time: Int64 in [0, 1_195, 1_500, 2_125, 2_190, 8_500, 9_001] {
                 let found = try cluster.listOffset(time)
                 let expected = times[start...].firstIndex { $0 >= time }
-                #expect(found.errorCode == 0 && found.offset == Int64(expected ?? -1), "\(time)")
+                expectTrue(found.errorCode == 0 && found.offset == Int64(expected ?? -1), "\(time)")
                 expectEqual(found.timestamp, expected.map { times[$0] } ?? -1)
             }
             let newest = try cluster.listOffset(-3)
@@ -251,7 +251,9 @@ import Testing
         cluster.store.condition = .slow(.seconds(1))
         let found = try cluster.listOffsets(0, partitions: 12, timeout: 4_500)
         expectEqual(found.map(\.errorCode), Array(repeating: 0, count: 12))
-        #expect(found.map(\.partitionIndex) == Array(0..<12) && found.allSatisfy { $0.offset == 0 })
+        expectTrue(
+            found.map(\.partitionIndex) == Array(0..<12) && found.allSatisfy { $0.offset == 0 }
+        )
     }
 
     @Test func `the special timestamps name the ends of the disk and of the bucket`() throws {

@@ -12,7 +12,7 @@ import Testing
 @testable import ObjectStorage
 
 /// Dead bytes leave objects that other partitions still use.
-@Suite struct RepackingTests {
+struct RepackingTests {
     /// Two topics that share objects: one interval's records of two partitions each.
     private func sharing(nodes: Int) throws -> (cluster: TieredCluster, shared: Set<String>) {
         let cluster = try TieredCluster(nodes) {
@@ -52,7 +52,7 @@ import Testing
     func `a deleted topic leaves the objects that it shares`(nodes: Int) throws {
         let (cluster, shared) = try sharing(nodes: nodes)
         cluster.run(seconds: 8)
-        #expect(
+        expectTrue(
             shared.allSatisfy { cluster.store.objects[$0] != nil } && holdsDeletedBytes(cluster)
         )
         let times = try cluster.remote("kept").extents.map(\.uploaded)
@@ -98,7 +98,7 @@ import Testing
         sparse.addNewest([names[1]: 40, names[199]: 1])
         sparse.addOldest(sized(names[..<199], 100))
         let rounds = (7..<11).map { sparse.chosen(in: $0) }
-        #expect(rounds.allSatisfy { $0.count == SparseObjects.maxPerRound })
+        expectTrue(rounds.allSatisfy { $0.count == SparseObjects.maxPerRound })
         expectEqual(Set(rounds.joined()), Set(names[2..<198]))
     }
 

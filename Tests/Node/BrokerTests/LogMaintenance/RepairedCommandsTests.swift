@@ -20,7 +20,7 @@ import Testing
 @testable import Partitions
 
 /// A repair moves the checkpoint past commands that only the WAL has.
-@Suite struct RepairedCommandsTests {
+struct RepairedCommandsTests {
     private static let id = TopicPartition(topic: "t", partition: 0)
 
     /// What the node has of the partition after the commands, a kill, and the repair of its directory.

@@ -13,7 +13,7 @@ import Testing
 @testable import NodeCore
 
 /// What a node finds and repairs by itself, without any client reading.
-@Suite struct ScrubberTests {
+struct ScrubberTests {
     enum Harm: CaseIterable {
         case flipped, cut, deleted
 
@@ -57,7 +57,7 @@ import Testing
         try cluster[1].disk.remove(path)
         try expectEqual(cluster.fetch(14, from: 1).first, cluster.values[14])
         try cluster.wait(1, for: \.indexesRebuilt, toReach: 1)
-        #expect(cluster[1].disk.exists(path))
+        expectTrue(cluster[1].disk.exists(path))
     }
 
     @Test(arguments: Harm.allCases, ["checkpoint", "partition.metadata"])
@@ -86,7 +86,7 @@ import Testing
         try cluster.flush()
         cluster.run(seconds: 120)
         expectEqual(cluster.counter(1, \.scrubbedBytes), 0)
-        #expect(!cluster[1].disk.exists("/data/" + ScrubCursor.fileName))
+        expectTrue(!cluster[1].disk.exists("/data/" + ScrubCursor.fileName))
     }
 
     @Test func `a pass keeps to the budget, and to its interval across a restart`() throws {

@@ -19,7 +19,7 @@ import Testing
 @testable import Partitions
 
 /// Whole nodes whose segments are damaged while they run.
-@Suite struct SegmentRepairTests {
+struct SegmentRepairTests {
     @Test(arguments: [7, 11, 15, 26, 90])
     func `a read finds a flipped bit, and only its batch is fetched from a peer`(byte: Int) throws {
         let cluster = try DamagedCluster()
@@ -121,7 +121,7 @@ import Testing
         try cluster.nodes.finalizeHiding()
         for machine in cluster.nodes.machines {
             try cluster.wait(machine.id, for: \.segmentsRepaired, toReach: 1)
-            #expect(try cluster.damage(machine.id).isEmpty)
+            expectTrue(try cluster.damage(machine.id).isEmpty)
         }
     }
 
@@ -156,7 +156,7 @@ import Testing
             try gone.waitReady()
             cluster.run(seconds: 2)
         }
-        #expect(!hasLed)
+        expectTrue(!hasLed)
         cluster[1].disk.failure = nil
         try cluster.wait(1, for: \.segmentsRepaired, toReach: 1)
         try cluster.nodes.eventually("the preferred replica leads") { cluster.leader == 1 }
@@ -246,7 +246,7 @@ import Testing
         cluster[2].disk.damage(segment.files.logPath) { $0[70] ^= 1 }
         try cluster.wait(2, for: \.segmentsRepaired, toReach: 1)
         try cluster.restart()
-        #expect(cluster[2].topic("orders") != nil && cluster.counter(2, \.damageFound) == 0)
+        expectTrue(cluster[2].topic("orders") != nil && cluster.counter(2, \.damageFound) == 0)
     }
 
     @Test func `damage ends when the device reads again`() throws {
@@ -259,7 +259,7 @@ import Testing
         try cluster.wait(1, for: \.damageFound, toReach: 1)
         cluster[1].disk.failure = nil
         cluster.run(seconds: 2)
-        #expect(try cluster.damage(1).isEmpty)
+        expectTrue(try cluster.damage(1).isEmpty)
         try expectEqual(cluster.served(by: 1), cluster.values)
     }
 
@@ -272,7 +272,7 @@ import Testing
         try cluster.nodes.eventually("another node leads") { cluster.leader > 1 }
         cluster.run(seconds: 5)
         try expectEqual(cluster.damage(1), [14..<15])
-        #expect(try cluster.segments(1).allSatisfy { $0.generation == 0 })
+        expectTrue(try cluster.segments(1).allSatisfy { $0.generation == 0 })
         try cluster.restart { for machine in cluster.nodes.machines { machine.support(.level2) } }
         try cluster.wait(1, for: \.segmentsRepaired, toReach: 1)
         try expectEqual(cluster.stored(1), cluster.values)

@@ -14,7 +14,7 @@ import Testing
 @testable import Partitions
 
 /// Compacted topics whose leaders upload.
-@Suite struct TieredCompactionTests {
+struct TieredCompactionTests {
     private static let topic = Changelog.topic
 
     private func start(

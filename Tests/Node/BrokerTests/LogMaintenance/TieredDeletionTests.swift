@@ -9,7 +9,7 @@ import Testing
 @testable import Partitions
 
 /// What may and may not delete the records that only the bucket has.
-@Suite struct TieredDeletionTests {
+struct TieredDeletionTests {
     private static let topic = TieredCluster.topic
 
     @Test func `a leader with outdated metadata deletes nothing by an old retention`() throws {

@@ -17,7 +17,7 @@ import Testing
 @testable import Partitions
 
 /// Tiered partitions on disks that are damaged or full.
-@Suite struct TieredDiskTests {
+struct TieredDiskTests {
     private static let topic = TieredCluster.topic
     private static let directory = "/data/topics/\(topic)-0"
 
@@ -127,9 +127,12 @@ import Testing
         let report = Self.onDisk(cluster) {
             Report(inspecting: "/data", files: $0, defaults: .init())
         }
-        #expect(report.text.contains("remote: \(Self.topic)-0: offsets 0 to 39,"), "\(report.text)")
+        expectTrue(
+            report.text.contains("remote: \(Self.topic)-0: offsets 0 to 39,"),
+            "\(report.text)"
+        )
         let plan = try Self.repair(cluster)
-        #expect(plan.losses.isEmpty && plan.steps.joined().contains("from the object store"))
+        expectTrue(plan.losses.isEmpty && plan.steps.joined().contains("from the object store"))
         let stored = try Self.onDisk(cluster) {
             try Checkpoint.read(from: PartitionDirectory(path: Self.directory, files: $0))
         }
@@ -143,7 +146,7 @@ import Testing
         cluster[1].disk.damage(Self.directory + "/checkpoint") { $0[20] ^= 1 }
         cluster[1].kill()
         let warnings = try Self.repair(cluster).warnings
-        #expect(warnings.contains { $0.contains("`chronik-server restore` brings them back") })
+        expectTrue(warnings.contains { $0.contains("`chronik-server restore` brings them back") })
     }
 
     // MARK: A full disk
@@ -184,7 +187,7 @@ import Testing
         Self.failSegmentWrites(on: cluster[1])
         try cluster.flush()
         for node in [2, 3] as [NodeID] { cluster[node].kill() }
-        #expect(cluster[1].disk.exists(path))
+        expectTrue(cluster[1].disk.exists(path))
         try cluster.wait("the expired records are deleted") {
             try !cluster[1].disk.exists(path)
                 && cluster.on(1) { $0.log.logStartOffset } >= Offset(40)

@@ -60,7 +60,7 @@ extension TieredCluster {
 }
 
 /// Leaders upload, and replicas keep what their limits say.
-@Suite struct UploadTests {
+struct UploadTests {
     private static let topic = TieredCluster.topic
     private static let small = ["local.retention.bytes": "4096"]
 
@@ -79,10 +79,12 @@ extension TieredCluster {
             let (start, bytes) = try cluster.on(machine.id) {
                 ($0.log.logStartOffset, $0.log.byteCount)
             }
-            #expect(start == .zero && bytes < 12_000)
+            expectTrue(start == .zero && bytes < 12_000)
         }
         let uploaded = try cluster.uploaded()
-        #expect(uploaded.count > 95 && uploaded == Array(cluster.produced().prefix(uploaded.count)))
+        expectTrue(
+            uploaded.count > 95 && uploaded == Array(cluster.produced().prefix(uploaded.count))
+        )
         try expectNil(cluster.requestUpload())
         try expectEqual(cluster.uploaded(), cluster.produced())
         for machine in cluster.nodes.up {
@@ -144,11 +146,11 @@ extension TieredCluster {
 
     @Test func `every loop may hold one object, and shares the further ones`() {
         let slots = UploadSlots(shared: 1, loops: 2)
-        #expect(slots.acquire(holding: 0) && slots.acquire(holding: 1))
-        #expect(slots.acquire(holding: 0) && !slots.acquire(holding: 1))
+        expectTrue(slots.acquire(holding: 0) && slots.acquire(holding: 1))
+        expectTrue(slots.acquire(holding: 0) && !slots.acquire(holding: 1))
         slots.release(holding: 2)
         slots.release(holding: 1)
-        #expect(slots.acquire(holding: 1) && !slots.acquire(holding: 2))
+        expectTrue(slots.acquire(holding: 1) && !slots.acquire(holding: 2))
     }
 
     // Redpanda #15003, KAFKA-16511
@@ -186,7 +188,7 @@ extension TieredCluster {
         try cluster.produce(30, bytes: 300)
         try cluster.waitUploaded()
         try cluster.waitStart(30)
-        #expect(try cluster.remote().extents.isEmpty)
+        expectTrue(try cluster.remote().extents.isEmpty)
         try cluster.produce(5)
         try cluster.waitUploaded()
         try expectEqual(cluster.uploaded(), Array(cluster.produced()[30...]))
@@ -235,7 +237,7 @@ extension TieredCluster {
         try cluster.createTopic(Self.topic, ["remote.copy.lag.ms": "20000"])
         try cluster.produce(40, bytes: 1_000)
         cluster.run(seconds: 15)
-        #expect(try cluster.remote().extents.isEmpty)
+        expectTrue(try cluster.remote().extents.isEmpty)
         try cluster.waitUploaded(seconds: 10)
         try cluster.produce(1)
         cluster.run(seconds: 5)
@@ -292,13 +294,13 @@ extension TieredCluster {
         let puts = cluster.store.requests.puts
         cluster.run(seconds: 10)
         #expect(cluster.store.requests.puts - puts < 60)
-        #expect(try cluster.on(1) { $0.log.localStartOffset } <= Offset(1))
+        expectTrue(try cluster.on(1) { $0.log.localStartOffset } <= Offset(1))
         guard case .store = try cluster.requestUpload() else {
             Issue.record("the request did not fail with the store's error")
             return
         }
         let metrics = UploadMetrics(in: try unwrap(cluster[1].node).metrics)
-        #expect(metrics.pendingBytes.current > 40_000 && metrics.failures.current > 0)
+        expectTrue(metrics.pendingBytes.current > 40_000 && metrics.failures.current > 0)
         cluster.store.condition = .healthy
         try cluster.waitUploaded()
         try expectEqual(cluster.uploaded(), cluster.produced())
@@ -320,7 +322,7 @@ extension TieredCluster {
         cluster.run(seconds: 4)
         try expectEqual(cluster.uploaded(), cluster.produced())
         let named = Set(try cluster.remote().extents.compactMap(\.content?.object.key))
-        #expect(named.isStrictSubset(of: cluster.dataObjects))
+        expectTrue(named.isStrictSubset(of: cluster.dataObjects))
         let metrics = UploadMetrics(in: try unwrap(cluster[1].node).metrics)
         #expect(metrics.failures.current > 0)
     }
@@ -359,7 +361,7 @@ extension TieredCluster {
         cluster.run(seconds: 45)
         try expectNil(cluster.requestUpload())
         try expectEqual(cluster.uploaded(), cluster.produced())
-        #expect(try !cluster.remote().extents.contains { $0.content?.object == name })
+        expectTrue(try !cluster.remote().extents.contains { $0.content?.object == name })
     }
 
     @Test func `tiering is switched on late, paused, ended and begun again`() throws {
@@ -370,7 +372,7 @@ extension TieredCluster {
         )
         try cluster.produce(30, bytes: 300)
         try cluster.flush()
-        #expect(try !cluster.remote().isTiered)
+        expectTrue(try !cluster.remote().isTiered)
         let on = Self.small.merging(["remote.storage.enable": "true"]) { $1 }
         try expectNil(cluster.alter(Self.topic, on))
         try cluster.waitUploaded()
@@ -390,7 +392,7 @@ extension TieredCluster {
         )
         let local = try cluster.on(cluster.leader()) { $0.log.localStartOffset }.rawValue
         #expect((1...30).contains(local))
-        #expect(try cluster.alter(Self.topic, ["remote.storage.enable": "false"]) != nil)
+        expectTrue(try cluster.alter(Self.topic, ["remote.storage.enable": "false"]) != nil)
         try expectNil(
             cluster.alter(
                 Self.topic,
@@ -398,7 +400,7 @@ extension TieredCluster {
             )
         )
         try cluster.waitStart(local)
-        #expect(try !cluster.remote().isTiered)
+        expectTrue(try !cluster.remote().isTiered)
         try expectNil(
             cluster.alter(Self.topic, on.merging(["remote.log.copy.disable": "false"]) { $1 })
         )
@@ -415,7 +417,7 @@ extension TieredCluster {
         try cluster.produce(3)
         try cluster.waitUploaded()
         _ = try cluster.leader("__consumer_offsets")
-        #expect(try cluster.on(1, "__consumer_offsets") { !$0.isUploading })
+        expectTrue(try cluster.on(1, "__consumer_offsets") { !$0.isUploading })
     }
 
     @Test func `a replaced node copies only what is not in the bucket`() throws {
@@ -433,7 +435,7 @@ extension TieredCluster {
         }
         try cluster.start([third])
         try cluster.nodes.waitPlaced(Self.topic, on: [1, 2, 3])
-        #expect(try cluster.on(1) { $0.log.byteCount } > 100_000)
+        expectTrue(try cluster.on(1) { $0.log.byteCount } > 100_000)
         try expectEqual(cluster.on(3) { $0.log.byteCount }, 0)
         try expectEqual(cluster.served(by: 3), cluster.produced())
     }

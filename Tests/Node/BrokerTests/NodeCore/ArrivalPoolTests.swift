@@ -4,15 +4,15 @@ import Testing
 
 @testable import NodeCore
 
-@Suite struct ArrivalPoolTests {
+struct ArrivalPoolTests {
     @Test func `at the limit everybody waits until memory is free`() async {
         let budget = MemoryBudget(limit: 4_000)
         budget.add(3_000)
-        #expect(budget.isExhausted)
+        expectTrue(budget.isExhausted)
         async let waited: Void = budget.waitForCapacity()
         budget.add(-1)
         await waited
-        #expect(!budget.isExhausted)
+        expectTrue(!budget.isExhausted)
     }
 
     @Test func `nobody waits for memory that cannot be given back`() async {
@@ -21,16 +21,16 @@ import Testing
         async let waited: Void = budget.waitForCapacity()
         budget.setStuck(true)
         await waited
-        #expect(!budget.isExhausted)
+        expectTrue(!budget.isExhausted)
         budget.setStuck(false)
-        #expect(budget.isExhausted)
+        expectTrue(budget.isExhausted)
     }
 
     @Test func `large requests do not take the memory of ordinary ones`() async {
         let budget = MemoryBudget(limit: 64 << 20)
         #expect(budget.pool(for: 1 << 20) === budget.pool(for: 2 << 20))
         #expect(budget.pool(for: 1 << 20) !== budget.pool(for: 8 << 20))
-        #expect(!budget.isExhausted)
+        expectTrue(!budget.isExhausted)
     }
 
     @Test func `blocks are allocated ahead within the limit, or for one request alone`() {
@@ -46,15 +46,15 @@ import Testing
     @Test func `in a full pool one request goes on`() async {
         let pool = ArrivalPool(limit: 1_000)
         let first = ArrivalPool.Arrival(length: 5_000)
-        #expect(await pool.received(999, of: first) > 0)
-        #expect(!first.isPrivileged)
-        #expect(await pool.received(3_000, of: first) > 0)
-        #expect(first.isPrivileged)
-        #expect(!pool.hasWaiting)
+        expectTrue(await pool.received(999, of: first) > 0)
+        expectTrue(!first.isPrivileged)
+        expectTrue(await pool.received(3_000, of: first) > 0)
+        expectTrue(first.isPrivileged)
+        expectTrue(!pool.hasWaiting)
         pool.end(first)
         let second = ArrivalPool.Arrival(length: 5_000)
         _ = await pool.received(10, of: second)
-        #expect(!second.isPrivileged)
+        expectTrue(!second.isPrivileged)
     }
 
     private final class Order: Sendable {
@@ -75,7 +75,7 @@ import Testing
                     pool.end(arrival)
                 }
             }
-            #expect(pool.hasWaiting)
+            expectTrue(pool.hasWaiting)
             pool.end(first)
         }
         expectEqual(order.places.withLock { $0 }, [1, 2, 0])

@@ -8,7 +8,7 @@ import Testing
 
 @testable import NodeCore
 
-@Suite struct AuditLogTests {
+struct AuditLogTests {
     private let simulation = Simulation(seed: 1)
     private let platform: SimulatedPlatform
     private let sink = RecordedAudit()
@@ -41,8 +41,8 @@ import Testing
             [AuditEvent(loud, .suppressed(.refused, count: 480))]
         )
         let text = metrics.prometheusText()
-        #expect(text.contains("chronik_audit_events_total{event=\"refused\"} 502\n"))
-        #expect(text.contains("chronik_audit_suppressed_events_total 480\n"))
+        expectTrue(text.contains("chronik_audit_events_total{event=\"refused\"} 502\n"))
+        expectTrue(text.contains("chronik_audit_suppressed_events_total 480\n"))
         refuse(loud)
         expectEqual(sink.events.count, AuditLog.linesPerWindow + 5)
     }
@@ -77,7 +77,7 @@ import Testing
     ])
     func `a client's text is one quoted ASCII value that reads back whole`(text: String) throws {
         let value = AuditLogger.value(String(wireBytes: text.utf8))
-        #expect(value.utf8.allSatisfy { (0x20..<0x7f).contains($0) })
+        expectTrue(value.utf8.allSatisfy { (0x20..<0x7f).contains($0) })
         let read = try JSONDecoder().decode([String].self, from: Data("[\(value)]".utf8))
         expectEqual(read.map { Array($0.utf8) }, [Array(text.utf8)])
     }

@@ -27,19 +27,19 @@ import Testing
     @Test func `a new directory gets an id of its own and keeps it`() throws {
         do {
             let made = try open()
-            #expect(made.isNew && made.directoryID == KafkaUUID(high: 0, low: 2))
+            expectTrue(made.isNew && made.directoryID == KafkaUUID(high: 0, low: 2))
         }
         let again = try open(ids: [])
-        #expect(!again.isNew && again.directoryID == KafkaUUID(high: 0, low: 2))
+        expectTrue(!again.isNew && again.directoryID == KafkaUUID(high: 0, low: 2))
         expectEqual(again.clusterID, "\(KafkaUUID(high: 0, low: 1))")
-        #expect(meta.contains("directory.id=\(KafkaUUID(high: 0, low: 2))\n"))
+        expectTrue(meta.contains("directory.id=\(KafkaUUID(high: 0, low: 2))\n"))
     }
 
     @Test func `a disk that was emptied comes back with another id`() throws {
         let first = try open().directoryID
         try files.removeTree("/data")
         let second = try open(ids: [1, 3])
-        #expect(second.isNew && second.directoryID != first)
+        expectTrue(second.isNew && second.directoryID != first)
     }
 
     @Test func `a directory from before there were ids gets one`() throws {
@@ -53,7 +53,7 @@ import Testing
         }
         do {
             let opened = try open(ids: [9])
-            #expect(!opened.isNew && opened.directoryID == KafkaUUID(high: 0, low: 9))
+            expectTrue(!opened.isNew && opened.directoryID == KafkaUUID(high: 0, low: 9))
         }
         try expectEqual(open(ids: []).directoryID, KafkaUUID(high: 0, low: 9))
     }
@@ -84,7 +84,7 @@ import Testing
                 found.hasChecksum = true
                 expectEqual(found, written)
             } catch {
-                #expect("\(error)".contains("replace the node"), "\(error)")
+                expectTrue("\(error)".contains("replace the node"), "\(error)")
             }
         }
     }
@@ -112,7 +112,7 @@ import Testing
     @Test func `directories that are disks of their own are no data`() throws {
         try files.createDirectory("/data/wal/lost+found")
         try files.createDirectory("/data/topics")
-        #expect(try open().isNew)
+        expectTrue(try open().isNew)
     }
 
     private func refusal() -> String? {

@@ -11,11 +11,11 @@ import Testing
 
     @Test func `what is added and taken is counted`() {
         budget.add(60)
-        #expect(budget.heldBytes == 60 && !budget.isExhausted)
+        expectTrue(budget.heldBytes == 60 && !budget.isExhausted)
         budget.add(40)
-        #expect(budget.isExhausted)
+        expectTrue(budget.isExhausted)
         budget.add(-1)
-        #expect(budget.heldBytes == 99 && !budget.isExhausted)
+        expectTrue(budget.heldBytes == 99 && !budget.isExhausted)
     }
 
     @Test func `with free memory nobody waits`() async {
@@ -40,7 +40,7 @@ import Testing
                 while begun.current < 10 { await loop.sleep(nanoseconds: 0) }
                 await loop.sleep(nanoseconds: 0)
                 budget.add(-40)
-                #expect(budget.isExhausted && passed.current == 0)
+                expectTrue(budget.isExhausted && passed.current == 0)
                 budget.add(-20)
             }
         }

@@ -6,7 +6,7 @@ import Testing
 @testable import ControlPlane
 @testable import NodeCore
 
-@Suite struct TrustedTimeTests {
+struct TrustedTimeTests {
     private static let (minute, hour, day): (Int64, Int64, Int64) = (60_000, 3_600_000, 86_400_000)
     private static let start: ClusterTime = 1_750_000_000_000
 
@@ -52,13 +52,13 @@ import Testing
         for _ in 0..<3 {
             try restart(after: 20 * Self.minute)
             run(for: 500 * Self.day)
-            #expect(trusted.hasJumped && trusted.time == now)
+            expectTrue(trusted.hasJumped && trusted.time == now)
         }
         var stopped = self
         try stopped.restart(error: 0)
-        #expect(stopped.trusted.isSettled && stopped.trusted.time == stopped.now)
+        expectTrue(stopped.trusted.isSettled && stopped.trusted.time == stopped.now)
         run(for: 1_000, error: 0)
-        #expect(trusted.isSettled && trusted.time == now)
+        expectTrue(trusted.isSettled && trusted.time == now)
         // What was stamped meanwhile seems older than it is only if the clock was behind.
         expectEqual((trusted.agesFrom == now), (jump < 0))
     }
@@ -66,14 +66,14 @@ import Testing
     @Test mutating func `a small jump ahead ages nothing by more than a tenth`() {
         run(for: 0, error: 30 * Self.minute)
         run(for: 10 * Self.minute)
-        #expect(trusted.isSettled && trusted.time == now + Self.minute)
+        expectTrue(trusted.isSettled && trusted.time == now + Self.minute)
         run(for: 5 * Self.hour)
         expectEqual(trusted.time, now + error)
     }
 
     @Test mutating func `small jumps add up`() {
         for step in 1...Int64(2) { run(for: 1_000, error: step * 40 * Self.minute) }
-        #expect(trusted.hasJumped)
+        expectTrue(trusted.hasJumped)
     }
 
     @Test(arguments: [(23 * hour, false), (3 * day, true), (400 * day, true)])
@@ -88,7 +88,7 @@ import Testing
         expectEqual(trusted.isSettled, !waits)
         expectEqual(trusted.time, now)
         run(for: 1)
-        #expect(trusted.isSettled)
+        expectTrue(trusted.isSettled)
         expectEqual((trusted.agesFrom == now), (downtime > 30 * Self.day))
     }
 
@@ -99,7 +99,7 @@ import Testing
         run(for: Self.minute)
         expectEqual(trusted.isSettled, (jump == 10 * Self.hour))
         run(for: 1_000, error: 0)
-        #expect(trusted.isSettled && trusted.time == now)
+        expectTrue(trusted.isSettled && trusted.time == now)
     }
 
     @Test mutating func `an acceptance counts once, and only for the time that it names`() {
@@ -107,13 +107,15 @@ import Testing
         let (right, wrong) = (wall, wall + error)
         let outcomes = [trusted.accept(right), trusted.hasJumped, trusted.accept(wrong)]
         expectEqual(outcomes, [false, true, true])
-        #expect(trusted.isSettled && trusted.time == now + error && trusted.agesFrom == now + error)
+        expectTrue(
+            trusted.isSettled && trusted.time == now + error && trusted.agesFrom == now + error
+        )
         // The operator was mistaken.
         run(for: 1_000, error: 0)
-        #expect(trusted.isSettled && trusted.time == now && trusted.agesFrom == now)
+        expectTrue(trusted.isSettled && trusted.time == now && trusted.agesFrom == now)
         run(for: 1_000, error: 400 * Self.day)
         _ = trusted.accept(wrong)
-        #expect(trusted.hasJumped)
+        expectTrue(trusted.hasJumped)
     }
 
     @Test func `stored data can make a node without a record wait, and never sets its time`() {

@@ -11,7 +11,7 @@ import Testing
 @testable import ControlPlane
 @testable import Operations
 
-@Suite struct `A login on the admin port` {
+struct `A login on the admin port` {
     @Test func `a wrong password is audited and refused late, whether or not its user exists`()
         throws
     {
@@ -50,9 +50,9 @@ import Testing
             let took = platform.clock.monotonicNanoseconds - began
             return (login, took >= NodeAdminAccess.failureDelayNanoseconds)
         }
-        #expect(try logIn("ada", "right") == (.accepted(Principal(user: "ada")), false))
-        #expect(try logIn("ada", "wrong") == (.rejected, true))
-        #expect(try logIn("eve", "right") == (.rejected, true))
+        expectTrue(try logIn("ada", "right") == (.accepted(Principal(user: "ada")), false))
+        expectTrue(try logIn("ada", "wrong") == (.rejected, true))
+        expectTrue(try logIn("eve", "right") == (.rejected, true))
         expectEqual(
             audit.events.map(\.details),
             [

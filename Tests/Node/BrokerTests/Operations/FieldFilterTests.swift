@@ -92,7 +92,7 @@ struct FieldFilterTests {
             ("key matches [", "13: the pattern is not"), ("value.a b = 1", "9: expected one of"),
         ]
         for (text, expected) in cases {
-            #expect(failure(text).contains("at character \(expected)"), "\(failure(text))")
+            expectTrue(failure(text).contains("at character \(expected)"), "\(failure(text))")
         }
     }
 
@@ -104,9 +104,9 @@ struct FieldFilterTests {
             Array(repeating: condition, count: count).joined(separator: " or ")
         }
         #expect(failure(nested(16)).isEmpty)
-        #expect(failure(nested(17)).contains("more than 16 levels"))
+        expectTrue(failure(nested(17)).contains("more than 16 levels"))
         #expect(failure(joined(32, "key = a")).isEmpty)
-        #expect(failure(joined(33, "key = a")).contains("more than 32 conditions"))
-        #expect(failure(joined(5, "key matches a")).contains("more than 4 patterns"))
+        expectTrue(failure(joined(33, "key = a")).contains("more than 32 conditions"))
+        expectTrue(failure(joined(5, "key matches a")).contains("more than 4 patterns"))
     }
 }

@@ -15,7 +15,7 @@ import Testing
 @testable import Partitions
 
 /// Every node's health shows a partition that cannot serve, with or without a replica of it.
-@Suite struct HealthTests {
+struct HealthTests {
     private static let leaderless = ClusterHealth.Issue.leaderless(topic: "t", partition: 0)
 
     private func health(_ cluster: NodeCluster, _ machine: Machine) -> ClusterHealth? {
@@ -51,7 +51,7 @@ import Testing
         let shown = ClusterHealth.Issue.condition(node: 3, kind: "odd", message: "m")
         conditions.set("a", to: NodeCondition(severity: .error, kind: "odd", message: "m"))
         try waitForAll(cluster, "it is an issue") { $0.issues == [shown] }
-        #expect(
+        expectTrue(
             node.metrics.prometheusText().contains(
                 #"chronik_node_conditions{kind="odd",severity="error"} 1"#
             )
@@ -97,7 +97,7 @@ import Testing
         try third.waitReady()
         _ = cluster.simulation.run(for: .seconds(5))
         for machine in cluster.machines {
-            #expect(try unwrap(health(cluster, machine)).issues.contains(Self.leaderless))
+            expectTrue(try unwrap(health(cluster, machine)).issues.contains(Self.leaderless))
             // Without reports, as among nodes of release 0.1.0.
             let admin = try unwrap(machine.node).admin
             let alone = try cluster.perform { _ in
@@ -161,14 +161,14 @@ import Testing
         let series =
             #"chronik_damaged_offsets{topic="t",partition="0",file="\#(file)","#
             + #"first_offset="0",last_offset="0"} 1"#
-        #expect(try metrics().contains(series))
-        #expect(try metrics().contains("\nchronik_damaged_segments 1\n"))
+        expectTrue(try metrics().contains(series))
+        expectTrue(try metrics().contains("\nchronik_damaged_segments 1\n"))
         let act = try cluster.deleteAndKeep("t")
         try waitForAll(cluster, "it is only a warning") { $0.isHealthy && $0.warnings.count == 1 }
-        #expect(try !metrics().contains("chronik_damaged_offsets{"))
+        expectTrue(try !metrics().contains("chronik_damaged_offsets{"))
         try cluster.write(undo: .purge(act: act))
         try waitForAll(cluster, "the warning ends") { $0.isHealthy && $0.warnings.isEmpty }
-        #expect(try metrics().contains("\nchronik_damaged_segments 0\n"))
+        expectTrue(try metrics().contains("\nchronik_damaged_segments 0\n"))
     }
 
     @Test func `a node reports its replicas only on request`() throws {

@@ -8,7 +8,7 @@ import Testing
 
 @testable import Operations
 
-@Suite struct HistoryTests {
+struct HistoryTests {
     private func interval(_ step: Int, milliseconds: Int64 = 5_000) -> SampleInterval {
         SampleInterval(time: WallTime(Int64(step) * 5_000), milliseconds: milliseconds, nodes: 3)
     }
@@ -29,9 +29,9 @@ import Testing
         for step in 1...500 { values.append(interval(step), all: [1: 7]) }
         let history = values.history { $0 == 1 }
         expectEqual(history.count, 180)
-        #expect(history.allSatisfy { $0.values == [7] })
+        expectTrue(history.allSatisfy { $0.values == [7] })
         expectEqual(values.bytes, 0)
-        #expect(!values.isShortened)
+        expectTrue(!values.isShortened)
     }
 
     @Test func `at the limit the oldest intervals go, and the history says so`() {
@@ -39,11 +39,11 @@ import Testing
         for step in 1...100 { values.append(interval(step), all: [1: step, 2: 7]) }
         let history = values.history { $0 == 1 }
         #expect(values.bytes <= 1_000)
-        #expect(values.isShortened)
+        expectTrue(values.isShortened)
         #expect(history.count < 100)
-        #expect(history.allSatisfy { $0.values == [Int($0.interval.time.rawValue / 5_000)] })
+        expectTrue(history.allSatisfy { $0.values == [Int($0.interval.time.rawValue / 5_000)] })
         for step in 101...300 { values.append(interval(step), all: [2: 7]) }
-        #expect(!values.isShortened)
+        expectTrue(!values.isShortened)
         expectEqual(values.latest, [2: 7])
     }
 
@@ -97,7 +97,7 @@ import Testing
         let figures = GroupFigures(isCoordinator: true, records: nil, lag: 4, ledPartitions: 2)
         let sent = NodeHistory<GroupFigures>(isLimited: true, samples: [(interval(1), figures)])
         let received = try NodeHistory<GroupFigures>(decoding: sent.encoded())
-        #expect(received.isLimited)
+        expectTrue(received.isLimited)
         expectEqual(received.samples.map { $0.figures }, [figures])
         expectEqual(received.samples.map { $0.interval }, [interval(1)])
         let truncated = ByteSlice(Array(sent.encoded().array.dropLast()))

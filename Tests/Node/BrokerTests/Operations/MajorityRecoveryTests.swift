@@ -14,7 +14,7 @@ import Testing
 @testable import Operations
 
 /// `recover` on simulated machines, and the nodes that start after it.
-@Suite struct MajorityRecoveryTests {
+struct MajorityRecoveryTests {
     private let first = ByteSlice("the first record")
 
     /// With one record in the topic `t`, on the nodes 1 to 3.

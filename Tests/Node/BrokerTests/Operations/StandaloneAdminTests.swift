@@ -28,14 +28,14 @@ import Testing
         }
         let partitions = await ask(node) { await $0.partitions() }
         expectEqual(partitions.map(\.topic), ["__chronik_metadata", "t", "t"])
-        #expect(partitions.allSatisfy { $0.leader == 1 && $0.leaderEpoch >= 1 })
-        #expect(partitions.allSatisfy { $0.replicas == [1] && $0.inSyncReplicas == [1] })
+        expectTrue(partitions.allSatisfy { $0.leader == 1 && $0.leaderEpoch >= 1 })
+        expectTrue(partitions.allSatisfy { $0.replicas == [1] && $0.inSyncReplicas == [1] })
         expectEqual(partitions.map(\.highWatermark)[1...], [0, 3])
         let members = await ask(node) { await $0.members() }
         expectEqual(members.clusterID, node.node.clusterID)
         expectEqual(members.metadataLeader, 1)
         expectEqual(members.members.map(\.kafkaAddress), ["\(node.node.address)"])
-        #expect(await ask(node) { await $0.health() }.isHealthy)
+        expectTrue(await ask(node) { await $0.health() }.isHealthy)
         await expectEqual(ask(node) { await $0.readiness() }, .ready)
         try await node.stop()
     }
@@ -93,11 +93,11 @@ import Testing
         expectEqual(found.map(\.leader), [1, 1, nil])
         await ask(second) { await $0.sampleMetrics() }
         let text = second.node.metrics.prometheusText()
-        #expect(text.contains("\nchronik_leaderless_partitions 1\n"))
+        expectTrue(text.contains("\nchronik_leaderless_partitions 1\n"))
         let activeGroups = ["chronik_raft_active_groups", "chronik_raft_awake_groups"].map { name in
             text.split(separator: "\n").first { $0.hasPrefix(name) }?.dropFirst(name.count)
         }
-        #expect(activeGroups[0] != nil && activeGroups[0] == activeGroups[1])
+        expectTrue(activeGroups[0] != nil && activeGroups[0] == activeGroups[1])
         try await second.stop()
     }
 }

@@ -11,7 +11,7 @@ import Testing
 @testable import Operations
 @testable import Partitions
 
-@Suite struct StatisticsTests {
+struct StatisticsTests {
     @Test func `each group id has a label of its own, which leads back to it`() {
         let ids: [[UInt8]] =
             [[0x67], [0x67, 0xff], [0x67, 0xfe], [0x1b, 0x0a], []]
@@ -61,7 +61,7 @@ import Testing
         let all = GroupPage(coordinatorPartitions: 2, groups: groups)
         let first = try GroupPage(decoding: all.page(after: nil).encoded())
         let second = all.page(after: first.groups.last?.summary.id)
-        #expect(!first.isLast && second.isLast)
+        expectTrue(!first.isLast && second.isLast)
         expectEqual(first.groups + second.groups, groups)
     }
 

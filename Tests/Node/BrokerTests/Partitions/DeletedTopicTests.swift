@@ -11,7 +11,7 @@ import Testing
 @testable import Partitions
 
 /// Topics that are deleted while something of them is not as it should be, with undo off.
-@Suite struct DeletedTopicTests {
+struct DeletedTopicTests {
     private static func produce(_ value: ByteSlice, in cluster: NodeCluster) throws {
         let response = try cluster.ask(ProduceRequest(value, to: "t", 0), version: 9)
         expectEqual(response.responses.flatMap(\.partitionResponses).map(\.errorCode), [0])
@@ -36,7 +36,7 @@ import Testing
         for value in values.dropLast() { try Self.produce(value, in: cluster) }
         let shard = try unwrap(machine.node).admin.shards[1]
         try cluster.perform { _ in await shard.flushAll() }
-        #expect(machine.hasFiles(of: "t"))
+        expectTrue(machine.hasFiles(of: "t"))
         try Self.produce(values[10], in: cluster)
         machine.kill()
         machine.start()
@@ -140,7 +140,7 @@ import Testing
         try machine.waitReady()
         // Long enough for what has no topic to be removed.
         _ = cluster.simulation.run(for: .seconds(5))
-        #expect(machine.hasFiles(of: "t"))
+        expectTrue(machine.hasFiles(of: "t"))
         try cluster.deleteTopic("t")
         try cluster.eventually("its files are gone", seconds: 10) { !machine.hasFiles(of: "t") }
     }

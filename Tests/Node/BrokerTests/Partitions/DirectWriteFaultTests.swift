@@ -12,7 +12,7 @@ import Testing
 @testable import Partitions
 
 /// Batches that are only in their segments, through restarts, changes of leader and faults of the disk.
-@Suite struct DirectWriteFaultTests {
+struct DirectWriteFaultTests {
     enum Ending: CaseIterable {
         case stop, kill, powerCut
     }
@@ -42,7 +42,9 @@ import Testing
             try cluster.waitForLeaders()
         }
         try cluster.expectAllStored()
-        for machine in cluster.nodes.machines { #expect(!machine.disk.exists("/data/quarantine")) }
+        for machine in cluster.nodes.machines {
+            expectTrue(!machine.disk.exists("/data/quarantine"))
+        }
     }
 
     /// The fourth large batch begins a segment, after a small one that is only in the WAL.
@@ -65,7 +67,7 @@ import Testing
         try cluster.produce(2)
         let found = try cluster.stored(on: machine).filter { $0 != outstanding }
         let isEqual = found == cluster.acknowledged[0]
-        #expect(isEqual)
+        expectTrue(isEqual)
     }
 
     @Test(arguments: [false, true])
@@ -99,7 +101,7 @@ import Testing
         #expect(cluster.count(\.writes, on: old) > 0)
         old.disk.cutPower()
         try cluster.restart(old)
-        #expect(try cluster.read(on: old) { $0.replica.storage.abstention == nil } != false)
+        expectTrue(try cluster.read(on: old) { $0.replica.storage.abstention == nil } != false)
         try cluster.expectAllStored()
     }
 
@@ -115,7 +117,7 @@ import Testing
             failing == operation && path.hasSuffix(".log") ? .inputOutput : nil
         }
         try cluster.produce()
-        #expect(cluster.isInWAL(cluster.acknowledged[0][2], on: machine))
+        expectTrue(cluster.isInWAL(cluster.acknowledged[0][2], on: machine))
         expectEqual(cluster.count(\.fallbacks, on: machine), 1)
         machine.disk.failure = nil
         cluster.run(seconds: 3)
@@ -138,7 +140,7 @@ import Testing
         machine.disk.capacity = machine.disk.usedBytes + 400 << 10
         try cluster.produce()
         expectEqual(cluster.count(\.writes, on: machine), 3)
-        #expect(cluster.isInWAL(try unwrap(cluster.acknowledged[0].last), on: machine))
+        expectTrue(cluster.isInWAL(try unwrap(cluster.acknowledged[0].last), on: machine))
         // The flush that follows at once finds no space, and must not trim the first three.
         cluster.run(seconds: 1)
         try expectEqual(cluster.attempt(), .kafkaStorageError)
@@ -214,7 +216,7 @@ import Testing
         cluster.run(seconds: 2)
         expectNil(cluster.leader())
         let isUnchanged = machine.disk.contents(path) == damaged
-        #expect(isUnchanged)
+        expectTrue(isUnchanged)
         try machine.stop()
         machine.disk.damage(path) { $0[7_000] ^= 1 }
         try cluster.restart(machine)

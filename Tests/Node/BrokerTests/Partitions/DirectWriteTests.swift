@@ -15,7 +15,7 @@ import WriteAheadLog
 @testable import Partitions
 
 /// Which batches bypass the WAL, and what that saves.
-@Suite struct DirectWriteTests {
+struct DirectWriteTests {
     @Test(arguments: [1, 3])
     func `with 256 KiB batches on 4 partitions each node writes a byte about once`(
         nodes: Int
@@ -57,8 +57,8 @@ import WriteAheadLog
             cluster.run(seconds: 1)
             let values = cluster.acknowledged[0]
             for machine in cluster.nodes.machines {
-                #expect(cluster.isInWAL(values[values.count - 2], on: machine))
-                #expect(!cluster.isInWAL(values[values.count - 1], on: machine))
+                expectTrue(cluster.isInWAL(values[values.count - 2], on: machine))
+                expectTrue(!cluster.isInWAL(values[values.count - 1], on: machine))
             }
         }
         try cluster.expectAllStored()
@@ -74,7 +74,7 @@ import WriteAheadLog
         cluster.run(seconds: 1)
         for machine in cluster.nodes.machines {
             expectEqual(cluster.count(\.writes, on: machine), 0)
-            #expect(cluster.acknowledged[0].allSatisfy { cluster.isInWAL($0, on: machine) })
+            expectTrue(cluster.acknowledged[0].allSatisfy { cluster.isInWAL($0, on: machine) })
         }
     }
 
@@ -118,7 +118,9 @@ import WriteAheadLog
         try cluster.produce(3)
         // After the first, the others do not even wait.
         expectEqual(cluster.count(\.fallbacks, on: machine), 1)
-        #expect(cluster.acknowledged[0].suffix(3).allSatisfy { cluster.isInWAL($0, on: machine) })
+        expectTrue(
+            cluster.acknowledged[0].suffix(3).allSatisfy { cluster.isInWAL($0, on: machine) }
+        )
         cluster.run(seconds: 31)
         try cluster.produce()
         expectEqual(cluster.count(\.writes, on: machine), 2)
@@ -148,7 +150,9 @@ import WriteAheadLog
         let start = clock.monotonicNanoseconds
         try cluster.produce()
         #expect(clock.monotonicNanoseconds - start < .milliseconds(300))
-        #expect(cluster.acknowledged[0].suffix(1).allSatisfy { cluster.isInWAL($0, on: machine) })
+        expectTrue(
+            cluster.acknowledged[0].suffix(1).allSatisfy { cluster.isInWAL($0, on: machine) }
+        )
         cluster.run(seconds: 4)
         try cluster.expectAllStored()
     }
@@ -179,11 +183,11 @@ import WriteAheadLog
         }
         try cluster.nodes.deleteTopic(DirectWriteCluster.topic)
         cluster.run(seconds: 10)
-        #expect(!machine.hasFiles(of: DirectWriteCluster.topic))
+        expectTrue(!machine.hasFiles(of: DirectWriteCluster.topic))
     }
 }
 
-@Suite struct DirectWritePolicyTests {
+struct DirectWritePolicyTests {
     private static func costs(microseconds: Int64, megabytesPerSecond: Int) -> DiskCosts {
         DiskCosts(
             syncNanoseconds: .microseconds(microseconds),
@@ -217,8 +221,8 @@ import WriteAheadLog
             policy.count(large, costs: costs, now: 0)
             expectEqual(policy.takes(large, costs: costs, now: 0), (count == 10))
         }
-        #expect(policy.takes(large, costs: costs, now: MonotonicTime(.seconds(4))))
-        #expect(!policy.takes(large, costs: costs, now: MonotonicTime(.seconds(5))))
+        expectTrue(policy.takes(large, costs: costs, now: MonotonicTime(.seconds(4))))
+        expectTrue(!policy.takes(large, costs: costs, now: MonotonicTime(.seconds(5))))
     }
 
     @Test func `a large batch is taken unless many partitions write directly`() {
@@ -226,14 +230,14 @@ import WriteAheadLog
         let large = EntryOffer(bytes: 192 << 10, largestEntryBytes: 192 << 10)
         let now = MonotonicTime(.seconds(100))
         var policy = DirectWritePolicy(DirectWriteLimits())
-        #expect(policy.limits.mayTake(large))
-        #expect(!policy.limits.mayTake(EntryOffer(bytes: 300_000, largestEntryBytes: 60_000)))
+        expectTrue(policy.limits.mayTake(large))
+        expectTrue(!policy.limits.mayTake(EntryOffer(bytes: 300_000, largestEntryBytes: 60_000)))
         for _ in 0..<8 { policy.countWrite(now: now, previous: nil) }
         for _ in 0..<100 { policy.countWrite(now: now + 1, previous: now) }
-        #expect(policy.takes(large, costs: slow, now: now + 1))
+        expectTrue(policy.takes(large, costs: slow, now: now + 1))
         policy.countWrite(now: now + 2, previous: now - 1)
-        #expect(!policy.takes(large, costs: slow, now: now + 2))
-        #expect(!policy.takes(large, costs: slow, now: now + .seconds(1)))
-        #expect(policy.takes(large, costs: slow, now: now + .seconds(2)))
+        expectTrue(!policy.takes(large, costs: slow, now: now + 2))
+        expectTrue(!policy.takes(large, costs: slow, now: now + .seconds(1)))
+        expectTrue(policy.takes(large, costs: slow, now: now + .seconds(2)))
     }
 }

@@ -7,7 +7,7 @@ import Testing
 
 @testable import Partitions
 
-@Suite struct FollowerCacheTests {
+struct FollowerCacheTests {
     @Test func `a follower keeps flushed batches only while consumers fetch from it`() throws {
         let cluster = try PartitionCluster()
         let leader = try cluster.leader()

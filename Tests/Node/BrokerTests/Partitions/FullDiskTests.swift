@@ -12,7 +12,7 @@ import Testing
 @testable import Partitions
 
 /// A node whose disk has no free space at all.
-@Suite struct FullDiskTests {
+struct FullDiskTests {
     private static func commit(in cluster: NodeCluster) throws -> Int16? {
         var partition = OffsetCommitRequest.OffsetCommitRequestPartition()
         partition.committedMetadata = String(repeating: "m", count: 4_000)

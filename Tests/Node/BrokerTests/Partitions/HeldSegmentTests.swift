@@ -14,7 +14,7 @@ import Testing
 @testable import Partitions
 
 /// A segment with batches beyond its checkpoint is released, also when the disk fails.
-@Suite struct HeldSegmentTests {
+struct HeldSegmentTests {
     /// Partition 0 has a megabyte in its only segment, and the others a small batch in memory.
     private static func makeCluster(partitions: Int) throws -> DirectWriteCluster {
         let cluster = try DirectWriteCluster(1, partitions: partitions) {

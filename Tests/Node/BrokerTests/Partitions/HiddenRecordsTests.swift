@@ -15,7 +15,7 @@ import Testing
 @testable import Undo
 
 /// DeleteRecords and a shortened retention hide records until their act is final.
-@Suite struct HiddenRecordsTests {
+struct HiddenRecordsTests {
     private static let topic = TieredCluster.topic
 
     /// Forty records of a kilobyte, in segments of about four.
@@ -49,7 +49,7 @@ import Testing
         cluster.run(seconds: 3)
         try cluster.dropCaches()
         try cluster.waitStarts(visible: 30, stored: 0)
-        #expect(try cluster.listed(-2) == 30 && cluster.listed(0) == 30)
+        expectTrue(try cluster.listed(-2) == 30 && cluster.listed(0) == 30)
         try expectEqual(cluster.fetchError(at: 29), ErrorCode.offsetOutOfRange.rawValue)
         try expectEqual(cluster.fetchError(at: 30), 0)
 
@@ -101,7 +101,7 @@ import Testing
     @Test func `the files of a final act go without a check of retention`() throws {
         let cluster = try start { $0.broker.options.retentionCheckMilliseconds = 3_600_000 }
         try cluster.nodes.truncate(Self.topic, before: -1, on: cluster[cluster.leader()])
-        #expect(try cluster.segmentFiles().allSatisfy { $0 >= 10 })
+        expectTrue(try cluster.segmentFiles().allSatisfy { $0 >= 10 })
         try cluster.nodes.finalizeHiding()
         try cluster.wait("the files are gone", seconds: 5) {
             try cluster.segmentFiles() == [0, 0, 0]
@@ -180,14 +180,14 @@ import Testing
             try cluster.nodes.perform { _ in await shard.status.isDiskFull }
         }
         try cluster.wait("node 3 drops them") { try cluster.segmentFiles()[2] < 5 }
-        #expect(try cluster.on(3) { KeptPartition($0.log).hasDroppedEarly })
+        expectTrue(try cluster.on(3) { KeptPartition($0.log).hasDroppedEarly })
         cluster[3].disk.failure = nil
         try cluster.wait("the health says so") {
             shard.localNode.conditions.all.contains { $0.kind == "undo_ended_early" }
         }
         try cluster.nodes.undoHiding(try unwrap(cluster.nodes.hidingActs().first))
         cluster.run(seconds: 5)
-        #expect(try cluster.on(3) { $0.startRefusal } != nil)
+        expectTrue(try cluster.on(3) { $0.startRefusal } != nil)
         cluster[1].kill()
         try cluster.wait("node 2 serves all") { try cluster.served(by: 2) == cluster.produced() }
     }

@@ -16,7 +16,7 @@ import Testing
 @testable import Raft
 
 /// Which replicas are said to be in sync: those that have what the leader has.
-@Suite struct InSyncTests {
+struct InSyncTests {
     private static let ids = [ReplicaID(1), ReplicaID(2), ReplicaID(3)]
     private static let peers = PeerView(livePeers: [ids[1], ids[2]], linked: [ids[1], ids[2]])
 
@@ -125,11 +125,11 @@ import Testing
         var watch = Self.watch()
         let behind = try Self.status(last: 200, match: 190)
         _ = watch.update(behind, linked: Self.peers, cameBack: { _ in nil }, at: 1)
-        #expect(!watch.hasSeenAll(through: LogIndex(200)))
+        expectTrue(!watch.hasSeenAll(through: LogIndex(200)))
         let level = try Self.status(last: 200, match: 200)
         _ = watch.update(level, linked: Self.peers, cameBack: { _ in nil }, at: 2)
-        #expect(watch.hasSeenAll(through: LogIndex(200)))
-        #expect(!watch.hasSeenAll(through: LogIndex(201)))
+        expectTrue(watch.hasSeenAll(through: LogIndex(200)))
+        expectTrue(!watch.hasSeenAll(through: LogIndex(201)))
     }
 
     @Test(arguments: 1...sized(2, full: 6) as ClosedRange<UInt64>)
@@ -203,7 +203,7 @@ import Testing
         var watch = Self.watch()
         let unresponsive = try Self.status(last: 200, match: 200, .probe)
         _ = watch.update(unresponsive, linked: Self.peers, cameBack: { _ in nil }, at: 1)
-        #expect(!watch.hasSeenAll(through: LogIndex(200)))
+        expectTrue(!watch.hasSeenAll(through: LogIndex(200)))
         let found = watch.update(
             unresponsive,
             linked: Self.peers,

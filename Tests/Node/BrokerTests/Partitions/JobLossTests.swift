@@ -12,7 +12,7 @@ import Testing
 @testable import Partitions
 @testable import ShareDelivery
 
-@Suite struct JobLossTests {
+struct JobLossTests {
     @Test func `the warning of an old loss does not return after a restart`() throws {
         let log = try Changelog(seed: 1, [:], isStandalone: true)
         let machine = log.cluster.machine(1)

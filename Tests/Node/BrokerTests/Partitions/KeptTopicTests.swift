@@ -20,7 +20,7 @@ import Testing
 @testable import Partitions
 
 /// A deleted topic's replicas run on unseen, and come back under its name or another.
-@Suite struct KeptTopicTests {
+struct KeptTopicTests {
     private func make(
         _ count: Int = 3,
         on replicas: [NodeID] = [1, 2, 3],
@@ -108,19 +108,19 @@ import Testing
         for name in ["t", MetadataImage.keptName(of: id)] {
             let read = try cluster.ask(FetchRequest(name, 0, from: 0), version: 11)
             expectEqual(read.responses[0].partitions[0].errorCode, unknown)
-            #expect(try produce("late", to: name, in: cluster) != .none)
+            expectTrue(try produce("late", to: name, in: cluster) != .none)
         }
         var all = MetadataRequest()
         all.topics = nil
-        #expect(try cluster.ask(all, version: 12).topics.isEmpty)
+        expectTrue(try cluster.ask(all, version: 12).topics.isEmpty)
         var directories = DescribeLogDirsRequest()
         directories.topics = nil
-        #expect(try cluster.ask(directories, version: 2).results.flatMap(\.topics).isEmpty)
+        expectTrue(try cluster.ask(directories, version: 2).results.flatMap(\.topics).isEmpty)
         let node = try unwrap(machine.node)
         try cluster.perform { _ in await node.admin.sampleMetrics() }
         let metrics = node.metrics.prometheusText()
-        #expect(!metrics.contains("topic=\"~") && metrics.contains("\nchronik_partitions 0\n"))
-        #expect(machine.hasFiles(of: "t"))
+        expectTrue(!metrics.contains("topic=\"~") && metrics.contains("\nchronik_partitions 0\n"))
+        expectTrue(machine.hasFiles(of: "t"))
     }
 
     @Test(arguments: [10_000, 5] as [Int64])
@@ -143,8 +143,8 @@ import Testing
         }
         let new = try unwrap(cluster.machine(3).topic("t"))
         for machine in cluster.machines {
-            #expect(machine.hasFiles(of: "t") && machine.hasFiles(of: "t~\(new.id)"))
-            #expect(!machine.disk.paths.contains { $0.contains("quarantine") })
+            expectTrue(machine.hasFiles(of: "t") && machine.hasFiles(of: "t~\(new.id)"))
+            expectTrue(!machine.disk.paths.contains { $0.contains("quarantine") })
         }
     }
 
@@ -162,7 +162,7 @@ import Testing
         let seen = try unwrap(cluster.up[0].partition("t")).leadership.epoch
         try cluster.deleteAndKeep("t")
         try cluster.bringBack(act, as: "t")
-        #expect(
+        expectTrue(
             try cluster.metadata(of: ["t"], by: cluster.up[0]).topics[0].partitions[0].leaderEpoch
                 > seen.rawValue
         )
@@ -183,7 +183,7 @@ import Testing
             (try? cluster.perform { _ in await admin.replaceNode(3) }) == .done
         }
         let health = try cluster.perform { _ in await admin.health() }
-        #expect(
+        expectTrue(
             "\(health.warnings)".contains("deleted topic") && !"\(health.issues)".contains("~")
         )
         third.start()
@@ -333,8 +333,10 @@ import Testing
         let restored = try TieredCluster.empty(1, objects: objects)
         let plan = try restored.prepare(restored[1])
         #expect(plan.point.topics.isEmpty)
-        #expect(plan.differences.contains { $0.detail.contains("deleted topic 'orders' (act 1)") })
+        expectTrue(
+            plan.differences.contains { $0.detail.contains("deleted topic 'orders' (act 1)") }
+        )
         try restored.restore()
-        #expect(restored[1].image.storedTopics.allSatisfy { $0.isInternal })
+        expectTrue(restored[1].image.storedTopics.allSatisfy { $0.isInternal })
     }
 }

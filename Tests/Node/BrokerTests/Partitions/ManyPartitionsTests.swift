@@ -12,7 +12,7 @@ import WriteAheadLog
 @testable import Partitions
 
 /// What a standalone node's disk has to do for a thousand written partitions.
-@Suite struct ManyPartitionsTests {
+struct ManyPartitionsTests {
     private static let count = 1_000
 
     /// Writes one record to each partition, in one request.

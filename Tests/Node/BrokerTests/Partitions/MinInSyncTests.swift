@@ -11,7 +11,7 @@ import Testing
 @testable import Partitions
 
 /// Topics whose batches more replicas must have than a majority.
-@Suite struct MinInSyncTests {
+struct MinInSyncTests {
     private static func cluster(
         _ least: String = "3",
         of count: Int = 3,

@@ -11,7 +11,7 @@ import Testing
 @testable import NodeCore
 
 /// Segments that no checkpoint names may be the only copy of their records.
-@Suite struct MissingCheckpointTests {
+struct MissingCheckpointTests {
     private static let directory = "/data/topics/t-0"
     private static let segment = directory + "/00000000000000000000.log"
     private static let value = ByteSlice([UInt8](repeating: 7, count: 100_000))
@@ -74,6 +74,6 @@ import Testing
         try restart(machine, renaming: "/checkpoint", to: "/aside")
         _ = cluster.simulation.run(for: .seconds(10))
         try expectEqual(cluster.content(of: "t", on: machine).count, 40)
-        #expect(!machine.disk.exists(Self.segment))
+        expectTrue(!machine.disk.exists(Self.segment))
     }
 }

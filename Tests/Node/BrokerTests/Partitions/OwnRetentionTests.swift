@@ -17,7 +17,7 @@ import Testing
 @testable import Partitions
 
 /// One node's settings delete only its own replicas' records.
-@Suite struct OwnRetentionTests {
+struct OwnRetentionTests {
     private static let untiered = ["remote.storage.enable": "false"]
 
     /// Node 1 leads five records.
@@ -92,8 +92,8 @@ import Testing
             await admin.transferLeadership(topic: TieredCluster.topic, partition: 0, to: 1)
         }
         cluster.run(seconds: 2)
-        #expect(try cluster.nodes.terms(of: TieredCluster.topic) != terms)
-        #expect(try cluster.leader() != 1 && fetch(0, in: cluster).errorCode == 0)
+        expectTrue(try cluster.nodes.terms(of: TieredCluster.topic) != terms)
+        expectTrue(try cluster.leader() != 1 && fetch(0, in: cluster).errorCode == 0)
     }
 
     @Test func `a trimmed leader never shows its start as the cluster's`() throws {
@@ -103,7 +103,7 @@ import Testing
         cluster[1].kill()
         cluster.run(seconds: 10)
         let retry = ErrorCode.notLeaderOrFollower.rawValue
-        #expect(try fetch(0, in: cluster).errorCode == retry && earliest(in: cluster) == retry)
+        expectTrue(try fetch(0, in: cluster).errorCode == retry && earliest(in: cluster) == retry)
         let end = try fetch(5, in: cluster)
         expectEqual(end.errorCode, 0)
         expectEqual(end.logStartOffset, 0)
@@ -145,7 +145,7 @@ import Testing
         cluster[1].kill()
         try cluster.restart(2)
         try cluster.produce(1)
-        #expect(try cluster.leader() == 3 && cluster.starts() == [5, 5])
+        expectTrue(try cluster.leader() == 3 && cluster.starts() == [5, 5])
     }
 
     @Test func `a cached partition is not trimmed, as one replica may have to refill the others`()
@@ -204,7 +204,7 @@ import Testing
         try cluster.alterBroker(1, "log.cleanup.policy", "compact")
         try cluster.restart(2, configs: ["log.cleanup.policy": "compact"])
         cluster.run(seconds: 2)
-        for node: NodeID in [1, 2] { #expect(try cluster.on(node) { !$0.isCompacted }) }
+        for node: NodeID in [1, 2] { expectTrue(try cluster.on(node) { !$0.isCompacted }) }
 
         try cluster.alterBroker(nil, "undo.retention.ms", "0")
         try cluster.alterBroker(nil, "log.cleanup.policy", "compact")
@@ -226,6 +226,6 @@ import Testing
         try cluster.wait("the records are hidden") {
             try cluster.on(1) { $0.log.visibleStartOffset } == Offset(5)
         }
-        #expect(try cluster.starts() == [0] && cluster.nodes.hidingActs().count == 1)
+        expectTrue(try cluster.starts() == [0] && cluster.nodes.hidingActs().count == 1)
     }
 }

@@ -11,7 +11,7 @@ import WriteAheadLog
 @testable import NodeCore
 @testable import Partitions
 
-@Suite struct PartitionRemovalTests {
+struct PartitionRemovalTests {
     private static func change(
         _ leader: PartitionNode,
         _ step: ConfigurationChange.Step,
@@ -41,7 +41,7 @@ import WriteAheadLog
         try Self.change(leader, .init(.removeReplica, gone.replicaID), in: cluster)
         cluster.run(5_000) { gone.membership?.contains(gone.replicaID) == false }
         try gone.retire()
-        #expect(!gone.disk.exists("/data/topics/orders-0"))
+        expectTrue(!gone.disk.exists("/data/topics/orders-0"))
         expectNil(gone.leaders.leader(of: PartitionCluster.group))
         for number in 10..<20 { try expectEqual(leader.produce(.of("\(number)")).error, .none) }
         try leader.flush()
@@ -119,13 +119,13 @@ import WriteAheadLog
         func hand(from old: PartitionNode, to new: PartitionNode) throws {
             try Self.change(old, .init(.addLearner, new.replicaID), in: cluster)
             let both = Membership(voters: [one.replicaID, two.replicaID])
-            #expect(cluster.run(10_000) { old.membership == both })
+            expectTrue(cluster.run(10_000) { old.membership == both })
             try Self.change(old, .init(.removeReplica, old.replicaID), in: cluster)
-            #expect(cluster.run(10_000) { new.epoch != nil })
-            #expect(cluster.run(10_000) { old.membership?.contains(old.replicaID) == false })
+            expectTrue(cluster.run(10_000) { new.epoch != nil })
+            expectTrue(cluster.run(10_000) { old.membership?.contains(old.replicaID) == false })
             try old.retire()
         }
-        #expect(cluster.run(10_000) { one.epoch != nil })
+        expectTrue(cluster.run(10_000) { one.epoch != nil })
         try hand(from: one, to: two)
         for number in 0..<10 { try expectEqual(two.produce(.of("\(number)")).error, .none) }
         one.beginning = .addedReplica(after: 0, index: 0)
@@ -144,10 +144,10 @@ import WriteAheadLog
         try two.beginPartition()
         try two.waitForPartition()
         try Self.change(one, .init(.addLearner, two.replicaID), in: cluster)
-        #expect(cluster.run(10_000) { one.membership?.voters.count == 2 })
+        expectTrue(cluster.run(10_000) { one.membership?.voters.count == 2 })
         for number in 20..<30 { try expectEqual(one.produce(.of("\(number)")).error, .none) }
-        #expect(cluster.run(10_000) { two.logEnd == 30 })
-        #expect(two.epoch == nil && one.epoch != nil)
+        expectTrue(cluster.run(10_000) { two.logEnd == 30 })
+        expectTrue(two.epoch == nil && one.epoch != nil)
         try expectEqual(two.content(), one.content())
     }
 
@@ -180,7 +180,7 @@ import WriteAheadLog
             leader.cutPower()
             try empty.start()
             cluster.run(20_000)
-            #expect(cluster.nodes.allSatisfy { !$0.isOn || $0.epoch == nil })
+            expectTrue(cluster.nodes.allSatisfy { !$0.isOn || $0.epoch == nil })
             try leader.start()
         } else {
             try empty.start()
@@ -273,7 +273,7 @@ import WriteAheadLog
             node.damage = { try $0.removeTree("/data/topics/orders-0") }
         }
         for node in cluster.nodes { try node.start() }
-        #expect(!cluster.run(60_000) { cluster.nodes.contains { $0.epoch != nil } })
+        expectTrue(!cluster.run(60_000) { cluster.nodes.contains { $0.epoch != nil } })
     }
 
     @Test func `a lost directory nobody has another of is an error that says so`() throws {
@@ -287,8 +287,8 @@ import WriteAheadLog
         only.cutPower()
         only.damage = { try $0.removeTree("/data/topics/orders-0") }
         let failure = #expect(throws: PartitionStartError.self) { try only.start() }
-        #expect("\(try unwrap(failure))".contains("no other replica has them"))
-        #expect(!only.isOn)
+        expectTrue("\(try unwrap(failure))".contains("no other replica has them"))
+        expectTrue(!only.isOn)
     }
 
     @Test(arguments: 0..<60)
@@ -308,7 +308,7 @@ import WriteAheadLog
         for node in all { node.cutPower() }
         for node in all { try node.start() }
         try cluster.settle()
-        for node in all { #expect(try node.logEnd == 5 && node.content() == all[0].content()) }
+        for node in all { expectTrue(try node.logEnd == 5 && node.content() == all[0].content()) }
     }
 
     @Test func `a replica without its log does not vote`() throws {
@@ -327,8 +327,8 @@ import WriteAheadLog
         expectEqual(forgetful.logEnd, 15)
         leader.cutPower()
         cluster.run(20_000)
-        #expect(cluster.nodes.allSatisfy { !$0.isOn || $0.epoch == nil })
+        expectTrue(cluster.nodes.allSatisfy { !$0.isOn || $0.epoch == nil })
         try leader.start()
-        #expect(try cluster.leader() !== forgetful)
+        expectTrue(try cluster.leader() !== forgetful)
     }
 }

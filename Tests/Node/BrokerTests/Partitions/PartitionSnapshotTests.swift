@@ -10,7 +10,7 @@ import Testing
 @testable import Partitions
 @testable import RaftRuntime
 
-@Suite struct PartitionSnapshotTests {
+struct PartitionSnapshotTests {
     /// Small segments, and all of them written; the first `old` records are of a year before.
     private static func fill(
         _ node: PartitionNode,
@@ -72,7 +72,7 @@ import Testing
         let (content, expected) = (try node.content(), try other.content())
         let place = zip(content, expected).enumerated().first { $1.0 != $1.1 }?.offset
         let isEqual = content == expected
-        #expect(
+        expectTrue(
             isEqual,
             "\(content.count) and \(expected.count) bytes, which differ from \(place ?? -1) on"
         )
@@ -141,7 +141,7 @@ import Testing
         giveBack()
         try cluster.settle()
         expectEqual(late.partition?.log.logStartOffset.rawValue, 55)
-        #expect(cluster.wire.snapshotBytes > 0 && cluster.wire.snapshotBytes < 10_000)
+        expectTrue(cluster.wire.snapshotBytes > 0 && cluster.wire.snapshotBytes < 10_000)
         try Self.expectSameLog(late, leader)
     }
 
@@ -170,7 +170,7 @@ import Testing
         try leader.flush()
         try late.start()
         try cluster.settle()
-        #expect(cluster.wire.snapshotBytes > 25 * 380 && cluster.wire.snapshotBytes < 60 * 380)
+        expectTrue(cluster.wire.snapshotBytes > 25 * 380 && cluster.wire.snapshotBytes < 60 * 380)
         try Self.expectSameLog(late, leader)
         try Self.fill(leader, 20, from: 105)
         try cluster.settle()
@@ -207,7 +207,7 @@ import Testing
             late.partition?.log.appliedRaftIndex == leader.partition?.log.appliedRaftIndex
         }
         // One piece: the header, and what came with it.
-        #expect(cluster.wire.snapshotBytes > 0 && cluster.wire.snapshotBytes <= 4 << 10)
+        expectTrue(cluster.wire.snapshotBytes > 0 && cluster.wire.snapshotBytes <= 4 << 10)
         try Self.expectSameLog(late, leader)
         expectEqual(late.partition?.log.appliedRaftIndex, leader.partition?.log.appliedRaftIndex)
     }
@@ -228,7 +228,7 @@ import Testing
         #expect(lost.value?.error != ErrorCode.none)
         cluster.wire.heal()
         try cluster.settle()
-        #expect(cluster.wire.snapshotBytes > 0 && cluster.wire.snapshotBytes < 85 * 380)
+        expectTrue(cluster.wire.snapshotBytes > 0 && cluster.wire.snapshotBytes < 85 * 380)
         #expect(lost.value?.error != ErrorCode.none)
         try Self.expectSameLog(old, leader)
     }
@@ -285,7 +285,7 @@ import Testing
         for _ in 0..<6 {
             try late.start()
             let end = late.logEnd
-            #expect(end >= 10 && end <= 90)
+            expectTrue(end >= 10 && end <= 90)
             cluster.run(Int64(50 + generator.below(900))) { late.logEnd == 90 }
             late.cutPower()
         }
@@ -351,7 +351,7 @@ import Testing
         cluster.wire.heal()
         cluster.run(20_000) { late.logEnd == 75 }
         late.disk.failure = nil
-        #expect(isReplaced && cluster.wire.snapshotBytes > 0)
+        expectTrue(isReplaced && cluster.wire.snapshotBytes > 0)
         expectEqual(late.logEnd, 75)
         expectEqual(late.partition?.replica.hasFailed, false)
         try late.flush()
@@ -372,13 +372,13 @@ import Testing
         }
         let limits = try unwrap(late.snapshotLimits)
         cluster.run(20_000)
-        #expect(limits.takeReceiving() && !limits.takeReceiving())
+        expectTrue(limits.takeReceiving() && !limits.takeReceiving())
         let group = PartitionCluster.group
         if isRetired { try late.retire() } else { try late.on { await $0.remove(group) } }
         late.disk.failure = nil
         cluster.run(5_000)
-        #expect(limits.takeReceiving())
-        #expect(!late.disk.exists("/data/topics/orders-0"))
+        expectTrue(limits.takeReceiving())
+        expectTrue(!late.disk.exists("/data/topics/orders-0"))
     }
 
     @Test func `retention does not take away what is being sent`() throws {
@@ -407,7 +407,7 @@ import Testing
         cluster.run(5_000) { late.partition?.log.logStartOffset.rawValue == 95 }
         try expectEqual(late.content(), leader.content())
         // All of it was sent, and once.
-        #expect(cluster.wire.snapshotBytes > 36_000 && cluster.wire.snapshotBytes < 50_000)
+        expectTrue(cluster.wire.snapshotBytes > 36_000 && cluster.wire.snapshotBytes < 50_000)
         // And once it is sent, it goes.
         cluster.run(5_000)
         let left = try leader.disk.list("/data/topics/orders-0").filter { $0.hasSuffix(".log") }

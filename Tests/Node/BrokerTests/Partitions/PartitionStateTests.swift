@@ -7,7 +7,7 @@ import Testing
 
 @testable import Partitions
 
-@Suite struct PartitionStateTests {
+struct PartitionStateTests {
     private func commandTag<State: PartitionState>(of _: State.Type) -> UInt8 { State.Command.tag }
 
     @Test func `no registered state has the tag of another, or of the partition's own`() {
@@ -18,12 +18,12 @@ import Testing
         expectEqual(Set(commands).count, commands.count)
         for entry in commands.map({ ByteSlice([$0]) }) {
             expectEqual(PartitionCommand(decoding: entry), .feature(entry))
-            #expect(!states.contains { $0.takes(entry) })
+            expectTrue(!states.contains { $0.takes(entry) })
         }
     }
 
     @Test func `the states keep the tags that releases have stored`() {
         let tags = RegisteredStates.all.map { "\($0.kind) \(commandTag(of: $0)) \($0.tag)" }
-        #expect(tags.starts(with: ["deliveryState 100 100", "link 120 120"]))
+        expectTrue(tags.starts(with: ["deliveryState 100 100", "link 120 120"]))
     }
 }

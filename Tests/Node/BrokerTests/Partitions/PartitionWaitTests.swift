@@ -12,7 +12,7 @@ import Testing
 @testable import Partitions
 
 /// Checks and what depends on them, while other work runs at every `await`.
-@Suite struct PartitionWaitTests {
+struct PartitionWaitTests {
     private let cluster: PartitionCluster
 
     init() throws {
@@ -39,7 +39,7 @@ import Testing
 
     @Test func `a proposal ends although its replica stops before the wait begins`() throws {
         let id = cluster.partition
-        #expect(try cluster.leader().on { await $0.proposeWhileStopping(id) } != nil)
+        expectTrue(try cluster.leader().on { await $0.proposeWhileStopping(id) } != nil)
     }
 }
 

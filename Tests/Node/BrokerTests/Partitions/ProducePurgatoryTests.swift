@@ -9,7 +9,7 @@ import Testing
 @testable import Partitions
 
 /// Produces between their append and their response.
-@Suite struct ProducePurgatoryTests {
+struct ProducePurgatoryTests {
     private final class Wait: ProduceWait {
         var done: (AppendResult) -> Void = { _ in }
 
@@ -44,7 +44,7 @@ import Testing
         purgatory.committed(below: 1)
         expectEqual(responses.all, ["0", "0"])
         purgatory.committed(below: 3)
-        #expect(responses.all == ["0", "0", "1", "2"] && purgatory.isEmpty)
+        expectTrue(responses.all == ["0", "0", "1", "2"] && purgatory.isEmpty)
     }
 
     @Test func `each produce waits for its own condition`() {
@@ -57,7 +57,7 @@ import Testing
         purgatory.committed(below: 3)
         expectEqual(responses.all, ["1", "2"])
         purgatory.replicated(through: LogIndex(13), committedBelow: 3)
-        #expect(responses.all == ["1", "2", "0"] && purgatory.awaitsReplicas)
+        expectTrue(responses.all == ["1", "2", "0"] && purgatory.awaitsReplicas)
     }
 
     @Test func `only produces past their deadline expire`() {
@@ -81,7 +81,7 @@ import Testing
         purgatory.committed(below: 2)
         expectEqual(responses.all, ["0", "1"])
         purgatory.failAll(with: .notLeaderOrFollower)
-        #expect(responses.all == ["0", "1", "2 failed"] && purgatory.isEmpty)
+        expectTrue(responses.all == ["0", "1", "2 failed"] && purgatory.isEmpty)
     }
 
     @Test(arguments: [(1, AppendPoint.written), (1, .committed), (3, .written)])

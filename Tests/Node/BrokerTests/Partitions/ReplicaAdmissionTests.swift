@@ -14,7 +14,7 @@ import Testing
 @testable import Partitions
 
 /// Node 3 is to receive a replica, on a disk of 20 MiB that other programs have nearly filled.
-@Suite struct ReplicaAdmissionTests {
+struct ReplicaAdmissionTests {
     private static let kind = "replica_does_not_fit"
 
     /// Node 1 leads 600 KB, which only a snapshot can send if they are flushed.
@@ -62,7 +62,7 @@ import Testing
         try cluster.produce()
         #expect(cluster[3].disk.writtenBytes - written < 300_000)
         let received = #"raft_transport_bytes_received_total{stream="snapshots"}"#
-        #expect(try unwrap(cluster[3].gauge(received)) < 200_000, "the sender does not back off")
+        expectTrue(try unwrap(cluster[3].gauge(received)) < 200_000, "the sender does not back off")
         expectEqual(cluster[3].gauge("chronik_replicas_awaiting_space"), 1)
         cluster[3].disk.volume = nil
         try cluster.nodes.waitPlaced("t", on: [1, 3])

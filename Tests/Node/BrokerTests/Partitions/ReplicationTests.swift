@@ -11,7 +11,7 @@ import Testing
 @testable import NodeCore
 @testable import Partitions
 
-@Suite struct ReplicationTests {
+struct ReplicationTests {
     @Test func `what the leader acknowledges, every replica has byte for byte`() throws {
         let cluster = try PartitionCluster()
         let leader = try cluster.leader()
@@ -64,7 +64,7 @@ import Testing
             if round == 1 { leader.kill() } else { leader.cutPower() }
             let next = try cluster.leader()
             #expect(next !== leader)
-            #expect(lost.allSatisfy { $0.value == nil || $0.value?.error == ErrorCode.none })
+            expectTrue(lost.allSatisfy { $0.value == nil || $0.value?.error == ErrorCode.none })
             try leader.start()
         }
         try cluster.settle()
@@ -216,7 +216,7 @@ import Testing
                     return log.logStartOffset == next && log.unflushedBytes == 0
                 }
             }
-            #expect(isGone)
+            expectTrue(isGone)
         }
         let id = cluster.partition
         for query in [.earliest, .latest] as [OffsetQuery] {
@@ -304,7 +304,7 @@ import Testing
         }
         expectEqual(code, .offsetOutOfRange)
         cluster.run(2_000)
-        #expect(try cluster.leader() === leader)
+        expectTrue(try cluster.leader() === leader)
     }
 
     @Test func `a replica that does not know a command stops there, and its node goes on`() throws {
@@ -318,7 +318,7 @@ import Testing
         }
         expectEqual(only.partition?.hasFailed, true)
         expectEqual(only.logEnd, 1)
-        #expect(try only.produce(.of("after")).error != .none)
+        expectTrue(try only.produce(.of("after")).error != .none)
     }
 
     @Test func `retention that comes during a flush is made up for after it`() throws {

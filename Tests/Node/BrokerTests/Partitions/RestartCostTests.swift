@@ -10,7 +10,7 @@ import WriteAheadLog
 @testable import NodeCore
 
 /// What a start after a crash asks of the disk.
-@Suite struct RestartCostTests {
+struct RestartCostTests {
     private static let values = (0..<120).map { ByteSlice("record \($0)") }
 
     /// Reads of the write-ahead log at a start, after records went to partitions in turn.
@@ -38,7 +38,7 @@ import WriteAheadLog
 
     @Test func `small records of many partitions are not read a second time`() throws {
         let cluster = try NodeCluster(1, seed: 61) { $0.wal.totalBytes = 8 << 20 }
-        #expect(try Self.readsAfterCrash(of: cluster, partitions: 30) < 15)
+        expectTrue(try Self.readsAfterCrash(of: cluster, partitions: 30) < 15)
     }
 
     @Test(arguments: [0, 4 << 10])
@@ -47,6 +47,6 @@ import WriteAheadLog
             $0.wal.totalBytes = 8 << 20
             $0.broker.recoveryBytes = freeSpace
         }
-        #expect(try Self.readsAfterCrash(of: cluster, partitions: 2) < 25)
+        expectTrue(try Self.readsAfterCrash(of: cluster, partitions: 2) < 25)
     }
 }

@@ -16,7 +16,7 @@ import Testing
 @testable import Partitions
 
 /// A follower that needs snapshots while the log goes on growing, in virtual time.
-@Suite struct ReturningFollowerTests {
+struct ReturningFollowerTests {
     private static let topic = "orders"
 
     /// Writes records of 20 kB to the partitions in turn, one per `interval` at most.

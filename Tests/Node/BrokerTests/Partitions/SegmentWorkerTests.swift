@@ -5,7 +5,7 @@ import Testing
 
 @testable import Partitions
 
-@Suite struct SegmentWorkerTests {
+struct SegmentWorkerTests {
     private final class Order: Sendable {
         let names = Mutex<[String]>([])
 

@@ -14,7 +14,7 @@ import WriteAheadLog
 @testable import Partitions
 
 /// A follower whose log is written as fast as the others', and whose segments are not.
-@Suite struct SlowSegmentsTests {
+struct SlowSegmentsTests {
     private static let limit = 4 << 20
     private static let batchBytes = 128 << 10
     private static let values = (0..<3 * limit / batchBytes).map {

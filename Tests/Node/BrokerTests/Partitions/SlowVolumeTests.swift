@@ -17,7 +17,7 @@ import WriteAheadLog
 @testable import Partitions
 
 /// Nodes on the model of a cloud volume, under the keyed load of Kafka's Java producer.
-@Suite struct SlowVolumeTests {
+struct SlowVolumeTests {
     private final class ResponseCounter: Sendable {
         let count = Atomic(0)
     }
@@ -128,7 +128,7 @@ import WriteAheadLog
             return cluster.count(\.rounds, on: cluster[1]) - before
         }
         try expectEqual(rounds(inFlight: 1, batchBytes: 200), 0)
-        #expect(try rounds(inFlight: 5, batchBytes: 2_000) > 0)
+        expectTrue(try rounds(inFlight: 5, batchBytes: 2_000) > 0)
         try expectEqual(rounds(inFlight: 1, batchBytes: 200), 0)
     }
 
@@ -154,7 +154,7 @@ import WriteAheadLog
     }
 }
 
-@Suite struct WriteRoundPolicyTests {
+struct WriteRoundPolicyTests {
     private typealias Candidate = WriteRoundPolicy.Candidate
 
     private static func backlog(milliseconds: Int64 = 40, at now: Int64) -> WALBacklog {
@@ -168,7 +168,7 @@ import WriteAheadLog
 
     private static func begun() -> WriteRoundSwitch {
         let rounds = WriteRoundSwitch(DirectWriteLimits().rounds)
-        #expect(rounds.update(backlog(at: 0), now: 0))
+        expectTrue(rounds.update(backlog(at: 0), now: 0))
         return rounds
     }
 
@@ -185,17 +185,17 @@ import WriteAheadLog
 
     @Test func `rounds begin only behind a long and recent backlog`() {
         let rounds = WriteRoundSwitch(DirectWriteLimits().rounds)
-        #expect(!rounds.update(Self.backlog(milliseconds: 5, at: 0), now: 0))
-        #expect(!rounds.update(Self.backlog(at: 0), now: MonotonicTime(.seconds(1))))
-        #expect(!rounds.mayBeOn(backlogNanoseconds: .milliseconds(5)))
-        #expect(Self.begun().mayBeOn(backlogNanoseconds: 0))
+        expectTrue(!rounds.update(Self.backlog(milliseconds: 5, at: 0), now: 0))
+        expectTrue(!rounds.update(Self.backlog(at: 0), now: MonotonicTime(.seconds(1))))
+        expectTrue(!rounds.mayBeOn(backlogNanoseconds: .milliseconds(5)))
+        expectTrue(Self.begun().mayBeOn(backlogNanoseconds: 0))
     }
 
     @Test func `while produces are paced, a slow backlog of few bytes begins rounds`() {
         let rounds = WriteRoundSwitch(DirectWriteLimits().rounds)
         let few = WALBacklog(bytes: 1, nanoseconds: .seconds(1), bytesPerSecond: 1, measuredAt: 0)
-        #expect(!rounds.update(few, now: 0))
-        #expect(rounds.update(few, pressure: .walNearLimit, now: 0))
+        expectTrue(!rounds.update(few, now: 0))
+        expectTrue(rounds.update(few, pressure: .walNearLimit, now: 0))
     }
 
     @Test(arguments: [
@@ -209,7 +209,7 @@ import WriteAheadLog
         for (index, count) in megabytes.enumerated() {
             let end = MonotonicTime(Int64.milliseconds(500) * Int64(index + 1))
             rounds.beginRound()
-            #expect(rounds.update(nil, now: end))
+            expectTrue(rounds.update(nil, now: end))
             rounds.endRound(bytes: count * 1_000_000, gatherTime: 0, writeTime: .milliseconds(500))
             expectEqual(rounds.update(nil, now: end), lasts || index < megabytes.count - 1)
         }
@@ -217,7 +217,7 @@ import WriteAheadLog
 
     /// The seconds for which rounds last at a steady rate, up to 100.
     private static func seconds(of rounds: WriteRoundSwitch, from: Int64, busy: Int64) -> Int64? {
-        #expect(rounds.update(backlog(at: .seconds(from)), now: MonotonicTime(.seconds(from))))
+        expectTrue(rounds.update(backlog(at: .seconds(from)), now: MonotonicTime(.seconds(from))))
         return (1...100).first { second in
             rounds.beginRound()
             rounds.endRound(bytes: 100_000_000, gatherTime: 100 - busy, writeTime: busy)
@@ -276,7 +276,7 @@ import WriteAheadLog
     }
 }
 
-@Suite struct CleanStartTests {
+struct CleanStartTests {
     @Test(arguments: [1, 3])
     func `a clean start opens no segment of an unused partition, and syncs no directory of one`(
         nodes: Int
@@ -298,6 +298,6 @@ import WriteAheadLog
         cluster.run(seconds: 5)
         expectEqual(touched, [])
         try cluster.expectAllStored()
-        #expect(touched.contains { $0.hasSuffix(".log") })
+        expectTrue(touched.contains { $0.hasSuffix(".log") })
     }
 }

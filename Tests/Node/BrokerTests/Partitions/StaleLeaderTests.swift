@@ -13,7 +13,7 @@ import Testing
 @testable import Partitions
 
 /// What a node says that led and does not know yet that another does.
-@Suite struct StaleLeaderTests {
+struct StaleLeaderTests {
     @Test func `who hands its leadership over sends nobody back to itself`() throws {
         let cluster = try NodeCluster(seed: 21)
         try cluster.createTopic("t", on: [[1, 2, 3]])
@@ -35,7 +35,7 @@ import Testing
         }
         let found = try unwrap(response.responses.first?.partitionResponses.first)
         expectEqual(found.errorCode, ErrorCode.notLeaderOrFollower.rawValue)
-        #expect(found.currentLeader.leaderId == -1 && response.nodeEndpoints.isEmpty)
+        expectTrue(found.currentLeader.leaderId == -1 && response.nodeEndpoints.isEmpty)
     }
 
     @Test func `one that is cut off does not name a log start that another may have moved`() throws
@@ -88,16 +88,16 @@ import Testing
     }
 }
 
-@Suite struct DiskFullStepDownTests {
+struct DiskFullStepDownTests {
     @Test func `a group is tried again later each time, and at once after space was freed`() {
         var stepDown = DiskFullStepDown()
         let tried = (0..<100).filter { stepDown.isDue(7, at: $0) }
         expectEqual(tried, [0, 10, 30, 70])
         let other = stepDown.isDue(8, at: 100)
-        #expect(other)
+        expectTrue(other)
         stepDown.end()
         let again = stepDown.isDue(7, at: 101)
-        #expect(again)
+        expectTrue(again)
     }
 
     /// Its WAL has free space in the existing files, so that it keeps up as a follower.

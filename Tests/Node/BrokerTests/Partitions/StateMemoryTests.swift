@@ -14,7 +14,7 @@ import Testing
 @testable import NodeCore
 @testable import Partitions
 
-@Suite struct StateMemoryTests {
+struct StateMemoryTests {
     /// With memory for 32 producers on the nodes in `small`; node 1 leads topic "t".
     private func makeCluster(
         _ count: Int = 3,
@@ -91,13 +91,13 @@ import Testing
         try expectEqual(produce(cluster, as: 9_039).errorCode, ErrorCode.notEnoughReplicas.rawValue)
         try expectEqual(produce(cluster, as: 9_039, to: "other").errorCode, 0)
         run(cluster, seconds: 3)
-        #expect(try warns(cluster))
+        expectTrue(try warns(cluster))
         for _ in 0..<4 {
             try expectEqual(produce(cluster, as: 9_000).baseOffset, 1)
             run(cluster, seconds: 4)
         }
         try expectEqual(producers(cluster), Array(repeating: [open.identity.id, 9_000], count: 3))
-        #expect(try !warns(cluster))
+        expectTrue(try !warns(cluster))
         try expectEqual(produce(cluster, as: 9_039).errorCode, 0)
         try expectEqual(produce(cluster, as: 9_001, sequence: 1).errorCode, 0)
         try open.end(commits: true)
@@ -114,7 +114,7 @@ import Testing
         try expectEqual(flood(cluster), 40)
         run(cluster, seconds: 23)
         let counts = try producers(cluster).map(\.count)
-        #expect(counts[0] == 40 && counts[1] == 40 && counts[2] < 32)
+        expectTrue(counts[0] == 40 && counts[1] == 40 && counts[2] < 32)
     }
 
     @Test(arguments: [FeatureLevel.level2, .newest])

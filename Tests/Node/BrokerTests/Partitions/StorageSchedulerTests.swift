@@ -8,7 +8,7 @@ import WriteAheadLog
 @testable import Partitions
 
 /// The order and the pace of background work, in simulated time.
-@Suite struct StorageSchedulerTests {
+struct StorageSchedulerTests {
     private final class Steps: Sendable {
         let done = Mutex<[(priority: StorageScheduler.Priority, time: Int64)]>([])
     }
@@ -83,9 +83,9 @@ import WriteAheadLog
         )
         scheduler.flush([], isPaced: true) { _ in }
         let later = platform.clock.monotonic + .seconds(1)
-        #expect(scheduler.isStalled(at: later) && !scheduler.areWritesStalled(at: later))
+        expectTrue(scheduler.isStalled(at: later) && !scheduler.areWritesStalled(at: later))
         worker.execute {}
-        #expect(scheduler.areWritesStalled(at: later))
+        expectTrue(scheduler.areWritesStalled(at: later))
     }
 
     @Test func `a repair goes before cleaning, and cleaning before scrubbing`() {

@@ -7,7 +7,7 @@ import Testing
 @testable import Partitions
 
 /// What one node has trimmed does not spread to the other replicas.
-@Suite struct TrimmedSnapshotTests {
+struct TrimmedSnapshotTests {
     @Test func `a lagging replica is not filled by a trimmed leader`() throws {
         let cluster = try TieredCluster(3)
         try cluster.waitForLevel4()
@@ -24,7 +24,7 @@ import Testing
         try cluster.restart(3)
         cluster.run(seconds: 25)
         try expectEqual(cluster.starts(), [5, 0])
-        #expect(try cluster.on(3) { $0.log.logEndOffset } < Offset(5))
+        expectTrue(try cluster.on(3) { $0.log.logEndOffset } < Offset(5))
 
         try cluster.restart(1)
         try cluster.wait("node 3 catches up") {

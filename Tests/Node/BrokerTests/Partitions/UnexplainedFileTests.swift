@@ -12,7 +12,7 @@ import Testing
 @testable import Partitions
 
 /// What a start cannot explain is kept: in place, or in the quarantine.
-@Suite struct UnexplainedFileTests {
+struct UnexplainedFileTests {
     private static let directory = StoredCluster.directory
     private static let entry = "/data/quarantine/0001"
 
@@ -36,12 +36,12 @@ import Testing
         let before = stored.files(in: Self.directory)
         try stored.restart()
         if nodes == 1 {
-            #expect(try stored.served() == 0 && !stored.isHealthy(machine))
+            expectTrue(try stored.served() == 0 && !stored.isHealthy(machine))
         } else {
             try stored.waitWhole()
         }
         let isKept = (nodes == 1 ? stored.files(in: Self.directory) : quarantined(stored)) == before
-        #expect(isKept)
+        expectTrue(isKept)
     }
 
     @Test(arguments: [true, false])
@@ -61,7 +61,7 @@ import Testing
         }
         try stored.restart()
         try stored.waitWhole()
-        #expect(failures >= 3 && quarantined(stored).isEmpty != lasts)
+        expectTrue(failures >= 3 && quarantined(stored).isEmpty != lasts)
         stored.victim.disk.failure = nil
     }
 
@@ -78,10 +78,10 @@ import Testing
         try stored.restart()
         try stored.waitWhole()
         let isKept = quarantined(stored) == before
-        #expect(isKept)
+        expectTrue(isKept)
         let bytes = before.values.reduce(0) { $0 + $1.count }
         let metrics = try unwrap(stored.victim.node).metrics.prometheusText()
-        #expect(metrics.contains("\nchronik_quarantine_bytes \(bytes)\n"))
+        expectTrue(metrics.contains("\nchronik_quarantine_bytes \(bytes)\n"))
     }
 
     @Test
@@ -119,7 +119,7 @@ import Testing
                 return found
             }
             expectEqual(isRefilledAndAbstains, [true])
-            #expect(
+            expectTrue(
                 victim.disk.paths.contains {
                     $0.hasPrefix(Self.entry) && $0.hasSuffix("/checkpoint")
                 }
@@ -149,7 +149,7 @@ import Testing
             "/data\($0.dropFirst(Self.entry.count))"
         }
         expectEqual(kept.sorted(), (strays + copy).sorted())
-        #expect(stored.victim.disk.exists(notes))
+        expectTrue(stored.victim.disk.exists(notes))
     }
 
     @Test func `an interrupted flush leaves nothing in the quarantine`() throws {
@@ -171,7 +171,7 @@ import Testing
         try #require(stored.files(in: Self.directory).count > before + 1)
         try stored.restart()
         try stored.waitWhole()
-        #expect(!machine.disk.exists("/data/quarantine"))
+        expectTrue(!machine.disk.exists("/data/quarantine"))
     }
 
     @Test(arguments: [2, 9, 20, 45, 70])
@@ -198,6 +198,6 @@ import Testing
         try stored.waitWhole()
         let kept = stored.files(in: "/data/quarantine").values
         let areKept = segments.allSatisfy { kept.contains($0) }
-        #expect(areKept)
+        expectTrue(areKept)
     }
 }

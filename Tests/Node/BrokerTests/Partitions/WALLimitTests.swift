@@ -13,7 +13,7 @@ import WriteAheadLog
 @testable import Partitions
 
 /// Produces to a standalone node whose segments are written more slowly than its WAL.
-@Suite struct WALLimitTests {
+struct WALLimitTests {
     private struct Response: Sendable {
         let error: Int16
         let offset: Int64
@@ -116,7 +116,7 @@ import WriteAheadLog
         let responses = try pipeline((0..<150).map { _ in Self.request() }, to: node)
         expectEqual(responses.count { $0.error != 0 }, 0)
         expectEqual(responses.map(\.offset), Array(0..<150))
-        #expect(try unwrap(responses.last).nanoseconds > .seconds(19))
+        expectTrue(try unwrap(responses.last).nanoseconds > .seconds(19))
     }
 
     @Test(arguments: sized([2], full: [2, 3, 4]) as [UInt64])
@@ -173,11 +173,11 @@ import WriteAheadLog
         responses += try send(requests, to: node)
         try expectEqual(gatedProduces(of: node), gated, "after the reclaim")
         expectEqual(responses.count { $0.error == 0 }, 1_350)
-        #expect(try unwrap(responses.map(\.nanoseconds).max()) < .milliseconds(300))
+        expectTrue(try unwrap(responses.map(\.nanoseconds).max()) < .milliseconds(300))
     }
 }
 
-@Suite struct ProducePacerTests {
+struct ProducePacerTests {
     @Test(arguments: [(800, 60, 90), (900, 60, 60), (1_000, 60, 30), (1_100, 60, 10), (800, 0, 40)])
     func `produces follow the flushes, and go on without them`(live: Int, flushed: Int, rate: Int) {
         let cost = ProducePacer.cost(

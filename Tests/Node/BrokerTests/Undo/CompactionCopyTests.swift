@@ -14,7 +14,7 @@ import Testing
 @testable import Undo
 
 /// Turning compaction on, and getting the records back as another topic.
-@Suite struct CompactionCopyTests {
+struct CompactionCopyTests {
     private static let before = "before"
 
     private func copy(in log: Changelog) throws -> MetadataImage.Topic {

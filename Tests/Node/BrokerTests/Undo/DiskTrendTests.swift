@@ -5,7 +5,7 @@ import Testing
 
 @testable import Undo
 
-@Suite struct DiskTrendTests {
+struct DiskTrendTests {
     /// The trend after each measurement of an hour, on a disk of a million bytes.
     private func trends(free: (_ second: Int) -> Int) -> [DiskTrend] {
         var trend = DiskTrend(retentionNanoseconds: .seconds(300))

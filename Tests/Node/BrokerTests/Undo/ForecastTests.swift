@@ -11,7 +11,7 @@ import Testing
 @testable import Undo
 
 /// What a plan forecasts while the last node's disk is low, and what then happens.
-@Suite struct ForecastTests {
+struct ForecastTests {
     private func start(_ count: Int) throws -> TieredCluster {
         let cluster = try TieredCluster(count)
         try cluster.wait("level 5") {

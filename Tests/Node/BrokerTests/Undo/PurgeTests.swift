@@ -20,7 +20,7 @@ import Testing
 @testable import Undo
 
 /// After a purge no file and no object holds the purged bytes, and all others are intact.
-@Suite struct PurgeTests {
+struct PurgeTests {
     private static let secret = "s3cr3t"
     private static let local = ["remote.storage.enable": "false"]
 
@@ -169,7 +169,7 @@ import Testing
             try cluster.nodes.deleteAndKeep("private"), try truncate("cut", before: 5, in: cluster),
         ]
         for act in acts {
-            #expect(try plan(act, in: cluster).warnings.contains { $0.contains("Node 2") })
+            expectTrue(try plan(act, in: cluster).warnings.contains { $0.contains("Node 2") })
             try expectEqual(purge(act, in: cluster, seconds: 10), .pending(["node 2 is down"]))
         }
         expectEqual(cluster.nodes.up.flatMap(files(withSecretOn:)), [])
@@ -225,13 +225,13 @@ import Testing
         )
         let act = try cluster.nodes.deleteAndKeep("private")
         let warnings = try plan(act, in: cluster).warnings
-        #expect([own, unnamed].allSatisfy { entry in warnings.contains { $0.contains(entry) } })
+        expectTrue([own, unnamed].allSatisfy { entry in warnings.contains { $0.contains(entry) } })
         guard case .pending(let awaited) = try purge(act, in: cluster, seconds: 5) else {
             Issue.record("the purge has ended beside \(unnamed)")
             return
         }
-        #expect(awaited.count == 1 && awaited[0].contains(unnamed))
-        #expect(!disk.exists(own) && disk.exists(unnamed))
+        expectTrue(awaited.count == 1 && awaited[0].contains(unnamed))
+        expectTrue(!disk.exists(own) && disk.exists(unnamed))
         try disk.removeTree(unnamed)
         try cluster.wait("the purge ends") { cluster[1].image.undo[act] == nil }
         expectEqual(files(withSecretOn: cluster[1]), [])
@@ -247,7 +247,9 @@ import Testing
         // The search lists this path, which fails for a file.
         try cluster[1].disk.replaceAtomically(entry + "/wal", with: ByteSlice("file"))
         let warnings = try plan(cluster.nodes.deleteAndKeep("private"), in: cluster).warnings
-        #expect(warnings.contains { $0.hasPrefix("The quarantine of node 1 cannot be searched") })
+        expectTrue(
+            warnings.contains { $0.hasPrefix("The quarantine of node 1 cannot be searched") }
+        )
     }
 
     // MARK: Without an act
@@ -308,7 +310,7 @@ import Testing
         let warning = try purgeRemains(of: "t", in: cluster)?.warnings.first
         expectEqual(warning?.hasSuffix("--search-bucket."), true)
         let mistyped = try purgeRemains(of: "tt", in: cluster)?.warnings ?? []
-        #expect(mistyped.contains { $0.hasSuffix("check its spelling.") })
+        expectTrue(mistyped.contains { $0.hasSuffix("check its spelling.") })
         expectEqual(files(withSecretOn: cluster[1]), [])
         expectEqual(objects(withSecretIn: cluster).isEmpty, false)
         try purgeRemains(of: "t", in: cluster, searchingBucket: true)
@@ -343,7 +345,7 @@ import Testing
         let holding = points(of: cluster).filter { !older.contains($0) }
 
         let act = try cluster.nodes.deleteAndKeep("private")
-        #expect(try plan(act, in: cluster).warnings.contains { $0.contains("up to 2 of") })
+        expectTrue(try plan(act, in: cluster).warnings.contains { $0.contains("up to 2 of") })
         try expectEqual(purge(act, in: cluster), .done)
         expectErased(cluster)
         #expect(points(of: cluster).starts(with: older))
@@ -395,7 +397,7 @@ import Testing
             try cluster.on(2, "t", 0) { $0.log.remote.end > .zero }
         }
         let act = try cluster.nodes.deleteAndKeep("t")
-        #expect(try plan(act, in: cluster).needs.contains { $0.operation == .alter })
+        expectTrue(try plan(act, in: cluster).needs.contains { $0.operation == .alter })
         try expectEqual(purge(act, in: cluster), .done)
         expectErased(cluster)
     }
@@ -408,10 +410,10 @@ import Testing
         try cluster.waitUploaded("tiered")
         cluster.store.condition = .down
         let act = try cluster.nodes.deleteAndKeep("tiered")
-        #expect(try purge(act, in: cluster, seconds: 20) != .done)
+        expectTrue(try purge(act, in: cluster, seconds: 20) != .done)
         let local = try cluster.nodes.deleteAndKeep("local")
         let warnings = try plan(local, in: cluster).warnings
-        #expect(warnings.contains { $0.contains("does not search the bucket") })
+        expectTrue(warnings.contains { $0.contains("does not search the bucket") })
         try expectEqual(purge(local, in: cluster), .done)
         cluster.store.condition = .healthy
         try cluster.wait("the purge ends", seconds: 120) { cluster[1].image.undo[act] == nil }

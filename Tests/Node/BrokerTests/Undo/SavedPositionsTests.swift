@@ -15,7 +15,7 @@ import Undo
 @testable import NodeCore
 
 /// The group `g` on the topic `t`, on three simulated nodes.
-@Suite struct SavedPositionsTests {
+struct SavedPositionsTests {
     private func start(change: (inout Node.Settings) -> Void = { _ in }) throws -> NodeCluster {
         let cluster = try NodeCluster(3, seed: 56) {
             $0.broker.options.offsetsPartitions = 2
@@ -39,8 +39,8 @@ import Undo
         let new = try cluster.coordinator()
         let undo = try unwrap(cluster.up.first { $0 !== new }?.node).undo
         let (acts, isComplete) = try cluster.perform { _ in await undo.list(of: .group("g")) }
-        #expect(isComplete && acts.map(\.kind) == [.resetOffsets, .deleteGroup])
-        #expect(acts.allSatisfy { $0.principal == "User:ANONYMOUS" })
+        expectTrue(isComplete && acts.map(\.kind) == [.resetOffsets, .deleteGroup])
+        expectTrue(acts.allSatisfy { $0.principal == "User:ANONYMOUS" })
         for (act, before) in zip(acts, [10, 90] as [Int64]).reversed() {
             try cluster.undo(.group("g"), act: act.id, through: undo)
             try expectEqual(cluster.committed(), before)
@@ -80,7 +80,7 @@ import Undo
                 if short.contains($0.broker.nodeID) { $0.groups.options.offsetsRetention = 1_500 }
             }
             let groups = ["a", "b", "c"]
-            #expect(try groups.map { try cluster.coordinator(of: $0).id }.contains(1))
+            expectTrue(try groups.map { try cluster.coordinator(of: $0).id }.contains(1))
             for group in groups { try cluster.commit(10, group: group) }
             _ = cluster.simulation.run(for: .seconds(4)) { false }
             for group in groups {

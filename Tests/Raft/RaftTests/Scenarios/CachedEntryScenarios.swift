@@ -4,7 +4,7 @@ import Testing
 @testable import Raft
 
 /// Elections among replicas that have lost entries which they acknowledged from memory.
-@Suite struct CachedEntryScenarios {
+struct CachedEntryScenarios {
     private static let notice = RaftPayload(copying: [7])
 
     /// Replica 1 has led, and all voters have acknowledged its entries through index 6.
@@ -38,7 +38,7 @@ import Testing
         for id in 1...max(1, voters / 2) { try restart(id, of: cluster, keeping: 2) }
         cluster.run(ticks: 300)
         expectEqual(notices(of: try unwrap(cluster.leader)), [])
-        #expect(!cluster.node(1).isAbstaining && cluster.terms(1) == cluster.terms(voters))
+        expectTrue(!cluster.node(1).isAbstaining && cluster.terms(1) == cluster.terms(voters))
         cluster.checkClients()
         expectEqual(cluster.invariants.violations, [])
     }
@@ -56,7 +56,7 @@ import Testing
         cluster.run(ticks: 200)
         expectEqual(cluster.leader?.id, cluster[longest].id)
         for id in 1...3 {
-            #expect(notices(of: cluster[id]) == [6] && !cluster.node(id).isAbstaining)
+            expectTrue(notices(of: cluster[id]) == [6] && !cluster.node(id).isAbstaining)
         }
     }
 
@@ -64,7 +64,7 @@ import Testing
         let cluster = try written(voters: 3)
         for id in 1...2 { try restart(id, of: cluster, keeping: 3) }
         cluster.run(ticks: 300)
-        #expect(cluster.leader?.id == cluster[3].id && notices(of: cluster[1]) == [7])
+        expectTrue(cluster.leader?.id == cluster[3].id && notices(of: cluster[1]) == [7])
     }
 
     @Test func `a replica that lost entries makes no majority with one that may lack them`() throws
@@ -80,7 +80,7 @@ import Testing
         let cluster = try written(voters: 1)
         try restart(1, of: cluster, keeping: 4)
         cluster.elect(1)
-        #expect(notices(of: cluster[1]) == [5] && !cluster.node(1).isAbstaining)
+        expectTrue(notices(of: cluster[1]) == [5] && !cluster.node(1).isAbstaining)
     }
 
     @Test func `of two voters the one that lost only cached entries announces the other's damage`()

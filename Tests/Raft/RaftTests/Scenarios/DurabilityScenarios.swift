@@ -4,7 +4,7 @@ import Testing
 @testable import Raft
 
 /// Scenarios 23–30: no vote or acknowledgement is sent before it is on disk.
-@Suite struct DurabilityScenarios {
+struct DurabilityScenarios {
     func plain(_ voters: Int) throws -> SimulatedCluster {
         try SimulatedCluster(voters: voters) { configuration in
             configuration.preVote = false
@@ -74,7 +74,7 @@ import Testing
         node.onPersisted(third.number)
         expectEqual(node.status.stableIndex, LogIndex(3))
         // Each acknowledgement went with its own write.
-        #expect(first.messages.isEmpty && second.messages.isEmpty && third.messages.isEmpty)
+        expectTrue(first.messages.isEmpty && second.messages.isEmpty && third.messages.isEmpty)
         expectEqual(third.persistedMessages.count, 1)
     }
 
@@ -118,7 +118,7 @@ import Testing
         let ready = try unwrap(cluster[1].writes.first)
         expectEqual(ready.hardState?.term, Term(3))
         expectEqual(ready.entries.map(\.term), [Term(3)])
-        #expect(ready.mustSync)
+        expectTrue(ready.mustSync)
         cluster.crash(1)
         try cluster.restart(1)
         expectEqual(cluster.node(1).term, Term(1))
@@ -167,13 +167,13 @@ import Testing
         cluster[2].disk.lose(from: LogIndex(3))
         try cluster[2].start(abstainUntil: LogIndex(3))
         cluster.invariants.forget(cluster[2])
-        #expect(cluster.node(2).isAbstaining)
+        expectTrue(cluster.node(2).isAbstaining)
         cluster.run(ticks: 100)
         expectNil(cluster.leader)
         try cluster.restart(1)
         cluster.run(ticks: 100)
         expectEqual(cluster.leader?.id, ReplicaID(1))
-        #expect(!cluster.node(2).isAbstaining)
+        expectTrue(!cluster.node(2).isAbstaining)
         expectEqual(cluster.terms(2), cluster.terms(1))
         cluster.checkClients()
         expectEqual(cluster.invariants.violations, [])
@@ -191,7 +191,7 @@ import Testing
         cluster.run(ticks: 5)
         expectEqual(cluster.node(1).role, .leader)
         expectEqual(cluster.terms(2), cluster.terms(1))
-        #expect(!cluster.node(2).isAbstaining)
+        expectTrue(!cluster.node(2).isAbstaining)
         expectEqual(cluster.invariants.violations, [])
     }
 
@@ -217,12 +217,12 @@ import Testing
         try cluster[2].start(abstainUntilTerm: fence)
         cluster.invariants.forget(cluster[2])
         cluster.run(ticks: 100)
-        #expect(cluster.leader == nil && cluster.node(2).isAbstaining)
+        expectTrue(cluster.leader == nil && cluster.node(2).isAbstaining)
         try cluster.restart(1)
         cluster.run(ticks: 200)
         expectEqual(cluster.leader?.id, ReplicaID(1))
         #expect(cluster.node(1).term >= fence)
-        #expect(!cluster.node(2).isAbstaining)
+        expectTrue(!cluster.node(2).isAbstaining)
         expectEqual(cluster.terms(2), cluster.terms(1))
         cluster.checkClients()
         expectEqual(cluster.invariants.violations, [])
@@ -233,12 +233,12 @@ import Testing
         try cluster[2].start(abstainUntilTerm: fence, votingFor: ReplicaID(1))
         cluster.invariants.forget(cluster[2])
         cluster.run(ticks: 100)
-        #expect(cluster.leader == nil && cluster.node(2).isAbstaining)
+        expectTrue(cluster.leader == nil && cluster.node(2).isAbstaining)
         cluster.isolate(3)
         try cluster.restart(1)
         cluster.run(ticks: 200)
         expectEqual(cluster.leader?.id, ReplicaID(1))
-        #expect(!cluster.node(2).isAbstaining)
+        expectTrue(!cluster.node(2).isAbstaining)
         expectEqual(cluster.terms(2), cluster.terms(1))
         cluster.checkClients()
         expectEqual(cluster.invariants.violations, [])
@@ -277,7 +277,7 @@ import Testing
         #expect(cluster.node(1).lastIndex > cluster.node(2).lastIndex)
         cluster.run(ticks: 200)
         expectEqual(cluster.leader?.id, ReplicaID(2))
-        #expect(!cluster.node(1).isAbstaining)
+        expectTrue(!cluster.node(1).isAbstaining)
         expectEqual(cluster.terms(1), cluster.terms(2))
         cluster.checkClients()
         expectEqual(cluster.invariants.violations, [])

@@ -4,7 +4,7 @@ import Testing
 @testable import Raft
 
 /// Scenarios 1–12: who may lead, and who may not be disturbed.
-@Suite struct ElectionScenarios {
+struct ElectionScenarios {
     /// The plain algorithm of the paper, without pre-vote and check-quorum.
     func plain(_ voters: Int, learners: Int = 0) throws -> SimulatedCluster {
         try SimulatedCluster(voters: voters, learners: learners) { configuration in

@@ -4,7 +4,7 @@ import Testing
 @testable import Raft
 
 /// Scenarios 36–38: groups that change.
-@Suite struct MembershipScenarios {
+struct MembershipScenarios {
     func change(
         _ steps: [(ConfigurationChange.Step.Kind, UInt64)],
         _ transition: ConfigurationChange.Transition = .automatic
@@ -21,7 +21,7 @@ import Testing
     ) throws {
         let cluster = try SimulatedCluster(voters: 3, spare: 2)
         cluster.elect(1)
-        #expect(
+        expectTrue(
             cluster.propose(
                 change([(.addVoter, 4), (.addVoter, 5), (.removeReplica, 1)], transition),
                 at: 1
@@ -29,11 +29,11 @@ import Testing
         )
         cluster.stabilize()
         if transition == .jointExplicit {
-            #expect(cluster.node(1).membership.isJoint)
-            #expect(!cluster.node(1).membership.autoLeave)
+            expectTrue(cluster.node(1).membership.isJoint)
+            expectTrue(!cluster.node(1).membership.autoLeave)
             expectEqual(cluster.node(1).role, .leader, "still a voter of the outgoing set")
-            #expect(!cluster.propose(change([(.addVoter, 1)]), at: 1))
-            #expect(cluster.propose(.leaveJoint, at: 1))
+            expectTrue(!cluster.propose(change([(.addVoter, 1)]), at: 1))
+            expectTrue(cluster.propose(.leaveJoint, at: 1))
             cluster.stabilize()
         }
         cluster.run(ticks: 60)
@@ -51,7 +51,7 @@ import Testing
             (.addVoter, 4), (.addVoter, 5), (.addVoter, 6), (.removeReplica, 2),
             (.removeReplica, 3),
         ]
-        #expect(cluster.propose(change(steps, .jointExplicit), at: 1))
+        expectTrue(cluster.propose(change(steps, .jointExplicit), at: 1))
         cluster.stabilize()
         let commit = cluster.node(1).commit
         // The new set has its majority, the old one has not.
@@ -86,7 +86,7 @@ import Testing
             if !cluster.network.isEmpty { cluster.deliver(at: 0) }
             if cluster.network.isEmpty { cluster.tick(1) }
         }
-        #expect(cluster.node(2).membership.isJoint)
+        expectTrue(cluster.node(2).membership.isJoint)
         cluster.crash(1)
         cluster.run(ticks: 100)
         let leader = try unwrap(cluster.leader)
@@ -98,13 +98,13 @@ import Testing
     @Test func `37 a second change is refused while one is pending`() throws {
         let cluster = try SimulatedCluster(voters: 3, spare: 2)
         cluster.elect(1)
-        #expect(cluster.propose(change([(.addLearner, 4)]), at: 1))
+        expectTrue(cluster.propose(change([(.addLearner, 4)]), at: 1))
         cluster.with(1) { node in
             let pending = RaftProposalError.changePending(through: node.lastIndex)
             #expect(throws: pending) { try node.propose(change([(.addLearner, 5)])) }
         }
         cluster.stabilize()
-        #expect(cluster.propose(change([(.addLearner, 5)]), at: 1))
+        expectTrue(cluster.propose(change([(.addLearner, 5)]), at: 1))
         cluster.stabilize()
         expectEqual(cluster.node(1).membership.learners, [ReplicaID(4), ReplicaID(5)])
         expectEqual(cluster.invariants.violations, [])
@@ -129,20 +129,20 @@ import Testing
             if !cluster.network.isEmpty { cluster.deliver(at: 0) }
         }
         expectEqual(cluster.node(2).role, .leader)
-        #expect(!cluster.propose(change([(.addLearner, 3)]), at: 2), "it has one in its log")
+        expectTrue(!cluster.propose(change([(.addLearner, 3)]), at: 2), "it has one in its log")
         cluster.stabilize()
         expectEqual(cluster.node(2).membership.learners, [ReplicaID(4)])
-        #expect(cluster.propose(change([(.removeReplica, 4)]), at: 2))
+        expectTrue(cluster.propose(change([(.removeReplica, 4)]), at: 2))
         expectEqual(cluster.invariants.violations, [])
     }
 
     @Test func `38 a leader commits its own removal and steps down`() throws {
         let cluster = try SimulatedCluster(voters: 3)
         cluster.elect(1)
-        #expect(cluster.propose(change([(.removeReplica, 1)]), at: 1))
+        expectTrue(cluster.propose(change([(.removeReplica, 1)]), at: 1))
         cluster.stabilize()
         expectEqual(cluster.node(1).role, .follower)
-        #expect(!cluster.node(1).membership.isVoter(ReplicaID(1)))
+        expectTrue(!cluster.node(1).membership.isVoter(ReplicaID(1)))
         expectNil(cluster.propose(1))
         cluster.run(ticks: 60)
         let leader = try unwrap(cluster.leader)

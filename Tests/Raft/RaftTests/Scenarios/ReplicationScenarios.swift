@@ -4,7 +4,7 @@ import Testing
 @testable import Raft
 
 /// Scenarios 13–22: logs become equal, and only what may be committed is.
-@Suite struct ReplicationScenarios {
+struct ReplicationScenarios {
     func plain(
         _ voters: Int,
         _ adjust: (inout RaftNode.Configuration) -> Void = { _ in }
@@ -73,7 +73,7 @@ import Testing
         expectEqual(cluster.node(1).role, .leader)
         let expected = logs[0] + [9]
         for id in 1...7 { expectEqual(cluster.terms(id), expected, "replica \(id)") }
-        #expect(rejections.values.allSatisfy { $0 == 1 }, "\(rejections)")
+        expectTrue(rejections.values.allSatisfy { $0 == 1 }, "\(rejections)")
         expectEqual(cluster.invariants.violations, [])
     }
 
@@ -108,8 +108,8 @@ import Testing
             cluster.deliver(at: 0)
         }
         expectEqual(cluster.node(1).role, .leader)
-        #expect([1, 2, 3].allSatisfy { cluster.terms($0).first == 2 })
-        #expect([1, 2].allSatisfy { cluster.node(1).status.peers[$0].match == LogIndex(2) })
+        expectTrue([1, 2, 3].allSatisfy { cluster.terms($0).first == 2 })
+        expectTrue([1, 2].allSatisfy { cluster.node(1).status.peers[$0].match == LogIndex(2) })
         expectEqual(
             cluster.node(1).commit,
             LogIndex(1),
@@ -134,7 +134,7 @@ import Testing
         cluster.run(ticks: 5)
         expectEqual(cluster.terms(1), cluster.terms(2))
         #expect(cluster.acknowledged[kept] != nil)
-        #expect(lost.allSatisfy { cluster.acknowledged[$0] == nil })
+        expectTrue(lost.allSatisfy { cluster.acknowledged[$0] == nil })
         cluster.checkClients()
         expectEqual(cluster.invariants.violations, [])
     }
@@ -229,7 +229,7 @@ import Testing
         }
         let unresponsive = cluster.node(1).status.peers[2]
         expectEqual(unresponsive.inflightMessages, 3)
-        #expect(unresponsive.isPaused)
+        expectTrue(unresponsive.isPaused)
         expectEqual(cluster.node(1).commit, LogIndex(12), "the others are not held up")
         cluster.heal()
         // The window was lost; a heartbeat response reveals that.

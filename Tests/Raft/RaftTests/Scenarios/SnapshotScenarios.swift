@@ -4,7 +4,7 @@ import Testing
 @testable import Raft
 
 /// Scenarios 31–35: the state instead of the log.
-@Suite struct SnapshotScenarios {
+struct SnapshotScenarios {
     func plain(
         _ voters: Int,
         _ adjust: (inout RaftNode.Configuration) -> Void = { _ in }
@@ -150,7 +150,7 @@ import Testing
             }
         }
         let pauses = zip(sent, sent.dropFirst()).map { $1 - $0 }
-        #expect(sent.count >= 5 && sent.count <= 12, "\(sent)")
+        expectTrue(sent.count >= 5 && sent.count <= 12, "\(sent)")
         expectEqual(pauses, pauses.sorted(), "\(pauses)")
         cluster.run(ticks: 300)
         expectEqual(cluster[3].machine, cluster[1].machine)
@@ -215,7 +215,7 @@ import Testing
             )
         }
         cluster.with(2) { try? $0.step(snapshot(at: 4, term: 2)) }
-        #expect(cluster[2].writes.allSatisfy { $0.snapshot == nil })
+        expectTrue(cluster[2].writes.allSatisfy { $0.snapshot == nil })
         expectEqual(cluster.node(2).membership, before.membership)
         expectEqual(cluster.node(2).lastIndex, before.lastIndex)
         expectEqual(cluster.invariants.violations, [])

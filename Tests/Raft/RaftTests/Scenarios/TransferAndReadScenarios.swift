@@ -4,7 +4,7 @@ import Testing
 @testable import Raft
 
 /// Scenarios 39 and 40: leadership handed over, and reads that are never stale.
-@Suite struct TransferAndReadScenarios {
+struct TransferAndReadScenarios {
     func transfer(_ cluster: SimulatedCluster, to id: UInt64, at leader: Int = 1) {
         cluster.with(leader) { node in
             #expect(throws: Never.self) { try node.transferLeadership(to: ReplicaID(id)) }

@@ -5,7 +5,7 @@ import Testing
 /// Scripts of our own, for checkouts that have no transcripts to compare with.
 ///
 /// The expected states are worked out from the rules of Raft, not recorded from a run.
-@Suite struct ScriptTests {
+struct ScriptTests {
     /// The replicas' states after each `raft-state` of a script whose directives end with `;`.
     private func states(_ directives: String, _ keys: [String]) throws -> [[String]] {
         let text = directives.split(separator: ";").map { $0.drop(while: \.isWhitespace) }

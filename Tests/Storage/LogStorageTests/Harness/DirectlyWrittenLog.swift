@@ -227,7 +227,7 @@ final class DirectlyWrittenLog {
         commit()
         log.requireCheckpoint()
         try flush()
-        #expect(!log.hasWrittenAhead)
+        expectTrue(!log.hasWrittenAhead)
         var found: [RecordBatch] = []
         try log.replay.forEachBatch { found.append($0) }
         try #require(found == batches.filter { $0.nextOffset > log.logStartOffset })
@@ -235,7 +235,7 @@ final class DirectlyWrittenLog {
         expectEqual(logFiles, log.segments.map(\.files.logPath).sorted())
         for segment in log.segments {
             let rest = disk.contents(segment.files.logPath).dropFirst(segment.size)
-            #expect(rest.allSatisfy { allowsPadding && $0 == 0 }, "\(segment.files.logPath)")
+            expectTrue(rest.allSatisfy { allowsPadding && $0 == 0 }, "\(segment.files.logPath)")
         }
     }
 
@@ -246,7 +246,7 @@ final class DirectlyWrittenLog {
                 var reader = try SegmentReader(segment, from: batch.baseOffset, epochs: log.epochs)
                 try expectEqual(reader.next(), batch)
             }
-            #expect(!segment.files.isIndexDamaged)
+            expectTrue(!segment.files.isIndexDamaged)
         }
     }
 }

@@ -162,7 +162,7 @@ final class LogHarness: @unchecked Sendable {
             isDone = true
         }
         machine.settle()
-        #expect(isDone)
+        expectTrue(isDone)
         return outcome
     }
 }
