@@ -394,7 +394,11 @@ func keepOnly(_ names: Set<String>) {
 }
 
 /// The modules that are optimized in every build, and whose clients may inline and specialize them.
-let alwaysOptimized = dataPath.union(["Simulator", "ReplicaPlanning"])
+///
+/// Those outside the data path save the tests more time than they take to compile.
+let alwaysOptimized = dataPath.union([
+    "Simulator", "ReplicaPlanning", "Arguments", "JSONParsing", "HTTP", "Security",
+])
 
 // Only the Makefile sets these variables, so a package that embeds the library meets no unsafe flags.
 switch Context.environment["CHRONIK_BUILD"] {
@@ -414,8 +418,8 @@ case "quick":
         var flags = [
             alwaysOptimized.contains(target.name) ? "-cross-module-optimization" : "-Onone"
         ]
-        // In these three, run-time checks of exclusive access cost a small produce 6 %.
-        if ["KafkaServer", "RecordAPIs", "Partitions"].contains(target.name) {
+        // Run-time checks of exclusive access in these cost a small produce 6 %, and a simulation 3 %.
+        if ["KafkaServer", "RecordAPIs", "Partitions", "Simulator"].contains(target.name) {
             flags.append("-enforce-exclusivity=unchecked")
         }
         var frontendFlags = [
