@@ -56,7 +56,7 @@ def eventually(condition, what, seconds=SECONDS):
         # A costly condition must leave processor time to the nodes that it waits for, and a
         # long wait must not cost in proportion to its length.
         now = time.monotonic()
-        pause.wait(min(0.005 + 4 * (now - asked), 0.1) + min((now - began) / 10, 0.2))
+        pause.wait(min(0.02 + 4 * (now - asked), 0.1) + min((now - began) / 10, 0.2))
 
 
 class NotServed(Exception):
@@ -142,17 +142,17 @@ class Node:
             file.seek(0 if whole else self.log_from)
             return file.read().decode(errors="replace")
 
-    def lives(self):
-        """Whether it answers; an error when it has ended."""
+    def passes(self, probe):
+        """Whether it answers the probe with success; an error when it has ended."""
         if not self.is_running:
             raise AssertionError(f"{self} ended with {self.process.returncode}:\n{self.log()}")
-        return self.ask("/livez")[0] == 200
+        return self.ask(probe)[0] == 200
+
+    def lives(self):
+        return self.passes("/livez")
 
     def wait_ready(self, seconds=SECONDS):
-        def ready():
-            return self.lives() and self.ask("/readyz")[0] == 200
-
-        eventually(ready, f"{self} is ready", seconds)
+        eventually(lambda: self.passes("/readyz"), f"{self} is ready", seconds)
         return self
 
     def signal(self, number):
