@@ -45,6 +45,8 @@ MIB = 1 << 20
 CAP = 1024 * MIB
 MEMORY = 256 * MIB
 READERS = 1000
+# Beside a request past a limit. Each asks for a megabyte, so these exceed RESPONSE_MEMORY too.
+OTHER_READERS = sized(250, full=READERS)
 CONNECTIONS = 1200
 GROUP_SIZE = 3
 # What follows from that memory.
@@ -108,7 +110,7 @@ class CappedBroker(Broker):
             self.stalled.pop().socket.close()
 
     def stall_readers(self):
-        for number in range(READERS):
+        for number in range(OTHER_READERS):
             # The newest records, which are in memory, or old ones from segments; some ask thrice.
             offset = number % 20 if number % 4 == 0 else self.end - 1 - number % 15
             request = fetch("large", offset, wait_ms=600_000, min_bytes=1)
@@ -338,7 +340,7 @@ def connections(broker):
         clients = [stack.enter_context(RawClient(broker)) for _ in range(CONNECTIONS + 1)]
         assert None in [client.ask(API_VERSIONS) for client in clients]
     deadline = time.monotonic() + 60
-    while broker.metric("chronik_connections") > READERS + 10:
+    while broker.metric("chronik_connections") > OTHER_READERS + 10:
         assert time.monotonic() < deadline, "closed connections keep their places"
         time.sleep(0.02)
 
@@ -521,7 +523,7 @@ LIGHT = [
         metadata_of_all_members,
     ],
 )
-def test_a_request_past_a_limit_beside_a_thousand_stalled_readers(request, go_past):
+def test_a_request_past_a_limit_beside_stalled_readers(request, go_past):
     capped = request.getfixturevalue("reused" if go_past in LIGHT else "capped")
     capped.stall_readers()
     go_past(capped)

@@ -97,11 +97,9 @@ struct SlowVolumeTests {
         }
     }
 
-    @Test(arguments: [(1, 1), (3, sized(4, full: 1))])
-    func `at the volume's limit each node writes a byte at most 1.4 times`(
-        nodes: Int,
-        scale: Int
-    ) throws {
+    @Test(arguments: [1, 3])
+    func `at the volume's limit each node writes a byte at most 1.4 times`(nodes: Int) throws {
+        let scale = sized(4, full: 1)
         let cluster = try makeCluster(nodes: nodes, scale: scale)
         // In the first half the volume becomes the limit, and the WAL fills its files with zeros.
         let machines = cluster.nodes.machines
