@@ -49,12 +49,13 @@ import Testing
     @Test func `work given by work runs in the same turn, before its end`() async {
         let loop = RealEventLoop(index: 7, clock: Machine.platform.clock)
         let seen = Box<[String]>([])
-        await withCheckedContinuation { continuation in
+        // The hook goes on appending, so only the loop may read `seen`.
+        let order: [String] = await withCheckedContinuation { continuation in
             loop.execute {
                 loop.atEndOfTurn {
                     guard !seen.value.isEmpty else { return }
                     seen.value.append("end")
-                    if seen.value.count == 4 { continuation.resume() }
+                    if seen.value.count == 4 { continuation.resume(returning: seen.value) }
                 }
                 loop.execute {
                     seen.value.append("first")
@@ -63,13 +64,14 @@ import Testing
                 }
             }
         }
-        expectEqual(seen.value.prefix(4), ["first", "second", "third", "end"])
+        expectEqual(order, ["first", "second", "third", "end"])
     }
 
     @Test func `hooks run in order, and what they give runs before the loop waits`() async {
         let loop = RealEventLoop(index: 8, clock: Machine.platform.clock)
         let seen = Box<[String]>([])
-        await withCheckedContinuation { continuation in
+        // The hooks go on appending, so only the loop may read `seen`.
+        let order: [String] = await withCheckedContinuation { continuation in
             loop.execute {
                 loop.atEndOfTurn { seen.value.append("one") }
                 loop.atEndOfTurn {
@@ -77,12 +79,12 @@ import Testing
                     guard seen.value.count == 2 else { return }
                     loop.execute {
                         seen.value.append("given")
-                        continuation.resume()
+                        continuation.resume(returning: seen.value)
                     }
                 }
             }
         }
-        expectEqual(seen.value.prefix(3), ["one", "two", "given"])
+        expectEqual(order, ["one", "two", "given"])
     }
 
     @Test func `a loop that never has nothing to do still looks at its timers`() async {
