@@ -8,21 +8,22 @@ import pytest
 
 import event_loops
 import record_batches
-from cluster import say
+from cluster import eventually, say
 from load import setting
 from sizes import sized
 from soak import growth
 from soak.checks import Finding, StreamCheck, TransactionCheck, check_table, stream_value
 from soak.jobs import QueueCheck
-from soak.loads import Load
+from soak.loads import Load, Stream
 from soak.mirror import compare_batches
 from soak.run import Soak
 from soak.schemas import RegistryCheck
-from tiering import file_bytes
+from tiering import as_options, file_bytes
 
 HOURS = float(os.environ.get("CHRONIK_SOAK_HOURS", 0))
 SECONDS = HOURS * 3600 or sized(4, full=10)
 MIB = growth.MIB
+OFFSETS = "__consumer_offsets"
 
 
 def test_the_soak_ends_without_a_finding_or_growth(
@@ -34,6 +35,33 @@ def test_the_soak_ends_without_a_finding_or_growth(
     cluster = cluster_factory(network=network_factory(seed=seed))
     say(event_loops.summary())
     assert Soak(cluster, cluster_factory(count=1), bucket, seed, SECONDS).run() == []
+
+
+def test_a_stream_goes_on_if_its_coordinator_moves_before_it_fetches_its_offsets(cluster_factory):
+    # The first consumer's leave may miss the coordinator, and its successor waits out the session.
+    timeouts = {"session.timeout.ms": "4s", "heartbeat.interval.ms": "1s"}
+    settings = [f"group.consumer.{bound}{name}={value}"
+                for name, value in timeouts.items() for bound in ("min.", "")]
+    options = as_options(["offsets.topic.num.partitions=1", *settings])
+    cluster = cluster_factory(options=options).start()
+    moves = []
+
+    class Moving(Stream):
+        def assigned(self, consumer, partitions):
+            super().assigned(consumer, partitions)
+            if not moves:
+                old = cluster.wait_leader(OFFSETS)
+                new = cluster.others(old)[0]
+                eventually(lambda: old.transfer(OFFSETS, 0, new)[0] == 200, "the coordinator moves")
+                moves.append(new)
+
+    stream = Moving(cluster, "events", "consumer", "none")
+    try:
+        eventually(lambda: stream.check() or stream.done, "the stream is read")
+        stream.finish()
+    finally:
+        stream.stop()
+    assert moves
 
 
 def stream_read_to(end):

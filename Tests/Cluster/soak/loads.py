@@ -19,7 +19,7 @@ from confluent_kafka import (
 from confluent_kafka.admin import AdminClient, NewTopic
 
 import record_batches
-from cluster import NotServed, eventually
+from cluster import NotServed, eventually, say
 from kafka_wire import NONE
 from soak.checks import (
     POOL,
@@ -30,6 +30,7 @@ from soak.checks import (
     require,
     stream_value,
 )
+from subscription import subscribe
 
 PARTITIONS = 3
 SECONDS = 180
@@ -116,7 +117,7 @@ class Load:
 
 
 def records(messages):
-    """Without the errors that a client retries by itself."""
+    """Without the errors, which are printed to explain a consumer that stalls after one."""
     for message in messages:
         error = message.error()
         if not error:
@@ -124,6 +125,14 @@ def records(messages):
         else:
             damaged = error.code() in (KafkaError._BAD_MSG, KafkaError._BAD_COMPRESSION)
             require(not (error.fatal() or damaged), f"a consumer got {error}")
+            say(f"a consumer got {error}")
+
+
+def is_abandoned_offset_fetch(message):
+    """After this error librdkafka reads nothing until a restart (confluentinc/librdkafka#5586)."""
+    error = message.error()
+    return (error and error.code() == KafkaError.NOT_COORDINATOR
+            and error.str().startswith("Failed to fetch committed offsets"))
 
 
 class Stream(Load):
@@ -135,13 +144,17 @@ class Stream(Load):
         self.lag, self.sent, self.committed_at = lag, 0, time.monotonic()
         self.checks = [StreamCheck(name, partition) for partition in range(PARTITIONS)]
         self.producer = self.make_producer(**{"compression.type": codec})
-        self.consumer = self.make_consumer(**{
-            "group.protocol": protocol, "queued.max.messages.kbytes": 256,
-            "max.partition.fetch.bytes": 128 << 10,
-        })
-        self.consumer.subscribe([name], on_assign=self.assigned)
+        self.protocol = protocol
+        self.join()
         self.repeat(self.write, self.writing, 0.1)
         self.repeat(self.read, self.reading, 0.05)
+
+    def join(self):
+        self.consumer = self.make_consumer(**{
+            "group.protocol": self.protocol, "queued.max.messages.kbytes": 256,
+            "max.partition.fetch.bytes": 128 << 10,
+        })
+        subscribe(self.consumer, [self.name], on_assign=self.assigned)
 
     def write(self):
         self.producer.poll(0)
@@ -165,10 +178,14 @@ class Stream(Load):
         count = min(500, behind - min(self.lag, self.done)) if self.lag else 500
         # A member that does not poll leaves its group.
         if count > 0 or time.monotonic() > self.committed_at + 10:
-            for message in records(self.consumer.consume(max(1, count), 0.05)):
+            messages = self.consumer.consume(max(1, count), 0.05)
+            for message in records(messages):
                 self.checks[message.partition()].consume(message.offset(), message.value())
             self.done = sum(check.read for check in self.checks)
-            if time.monotonic() > self.committed_at + 0.1:
+            if any(map(is_abandoned_offset_fetch, messages)):
+                self.consumer.close()
+                self.join()
+            elif time.monotonic() > self.committed_at + 0.1:
                 self.commit()
 
     def commit(self):

@@ -143,6 +143,9 @@ class Soak:
         self.source.start(*as_options(SOURCE_SETTINGS))
         self.wait_healthy()
         self.loads = start_loads(self.cluster, self.source, self.seed)
+        # The first fault must meet running clients, and records that it could lose.
+        for load in self.loads:
+            load.wait(lambda load=load: load.done, "begins")
         self.began = time.monotonic()
 
     def say(self, text):
