@@ -254,8 +254,8 @@ test-timing: setup-all-tests build ## bounds on wall-clock time, one test at a t
 	$(PYTEST_RELEASE) -m timing Tests/Clients
 	CHRONIK_CLUSTER_FAILOVERS=100 CHRONIK_CLUSTER_PARTITIONS=1000 $(PYTEST_RELEASE) -m timing Tests/Cluster
 
-test-upgrade: setup-all-tests build ## rolling upgrades from releases 0.1.0 to 0.4.0 under load
-	for commit in $(if $(CHRONIK_OLD_SERVER),given,8fc4309 8e1b929d b823777b 16d7bfb7); do \
+test-upgrade: setup-all-tests build ## rolling upgrades from releases 0.1.0 to 0.5.0 under load
+	for commit in $(if $(CHRONIK_OLD_SERVER),given,8fc4309 8e1b929d b823777b 16d7bfb7 2bc4d200); do \
 		old=$${CHRONIK_OLD_SERVER:-$$(scripts/build-release $$commit)} && \
 		CHRONIK_OLD_SERVER=$$old $(PYTEST_RELEASE) -m upgrade Tests/Cluster || exit 1; \
 	done

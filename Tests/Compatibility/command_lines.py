@@ -71,6 +71,12 @@ SAMPLES = {
     "PKCS12": ["PKCS12", "JKS", "PEM"],
     "PEM text": ["-----BEGIN"],
     "TLS_AES": ["TLS_AES_256_GCM_SHA384"],
+    "a random text": ["0123456789abcdef" * 4],
+    "a name such as": ["kafka"],
+    "Krb5LoginModule": [
+        "com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true keyTab=file"
+        " principal=kafka;"
+    ],
     "PlainLoginModule": [
         "org.apache.kafka.common.security.plain.PlainLoginModule required user_a=example;"
     ],

@@ -171,6 +171,7 @@ def record(target):
                     nodes.start()
                 for step in (leave_acts, hold_jobs, mirror, register, cache_writes):
                     step(nodes, name)
+            nodes.wait_for_leaders()
             overlap_commits(nodes)
             take_point(nodes.cluster)
             manifest = {

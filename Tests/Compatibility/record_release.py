@@ -12,10 +12,12 @@ import tempfile
 import command_lines
 import level3_interfaces
 import level4_interfaces
+import level5_interfaces
 import operated
 import record_data
 import record_level3
 import record_level4
+import record_level5
 import record_secured
 import served
 import swift_api
@@ -36,7 +38,8 @@ def record_interfaces(release):
         interfaces |= {name: observe(cluster) for name, observe in served.OBSERVERS.items()}
     with tempfile.TemporaryDirectory() as folder:
         interfaces |= operated.observe(pathlib.Path(folder))
-    for name, module in (("level3", level3_interfaces), ("level4", level4_interfaces)):
+    levels = {"level3": level3_interfaces, "level4": level4_interfaces, "level5": level5_interfaces}
+    for name, module in levels.items():
         with tempfile.TemporaryDirectory() as folder:
             interfaces |= module.observe(release / name, pathlib.Path(folder))
     target = release / "interfaces"
@@ -53,6 +56,7 @@ def main():
     record_secured.record(release / "secured")
     record_level3.record(release / "level3")
     record_level4.record(release / "level4")
+    record_level5.record(release / "level5")
     record_interfaces(release)
 
 

@@ -26,7 +26,7 @@ def declarations():
 
 
 def test_the_releases_are_recorded():
-    assert {"0.1.0", "0.2.0", "0.3.0", "0.4.0"} <= {release.name for release in RELEASES}
+    assert {"0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"} <= {release.name for release in RELEASES}
 
 
 def test_settings():

@@ -70,7 +70,7 @@ def assert_idempotent_producers_go_on(nodes, producers, end):
     assert all(new_producer_id(address) > newest for address in nodes.addresses)
 
 
-@each_directory(tour=FOLDER / "0.4.0/data/three-nodes.json")
+@each_directory(tour=FOLDER / "0.5.0/data/three-nodes.json")
 def test_it_opens_whole_also_after_a_crash_and_after_a_clean_stop(path, tmp_path):
     manifest = unpack(path, tmp_path)
     with running(tmp_path, manifest["nodes"]) as nodes:
