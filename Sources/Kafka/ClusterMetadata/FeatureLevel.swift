@@ -23,11 +23,13 @@ package struct FeatureLevel: RawRepresentable, Hashable, Comparable, Sendable {
     package static let level4 = FeatureLevel(known: 4)
     /// The formats that release 0.5.0 adds.
     package static let level5 = FeatureLevel(known: 5)
+    /// The formats that release 0.6.0 adds.
+    package static let level6 = FeatureLevel(known: 6)
 
     /// The highest level this release reads.
     ///
     /// Gate a format on the level that introduced it, not on this: it changes with releases.
-    package static let newest = level5
+    package static let newest = level6
 
     /// The feature's name in ApiVersions and UpdateFeatures.
     package static let featureName = "chronik.version"
