@@ -4,7 +4,7 @@ name: chronik
 
 x-node: &node
   # Built or loaded once, beforehand.
-  image: chronik:0.5.0
+  image: chronik:0.6.0
   pull_policy: never
   restart: unless-stopped
   stop_grace_period: 90s

@@ -91,7 +91,7 @@ spec:
             defaultMode: 0440
       containers:
         - name: rollout
-          image: chronik:0.5.0
+          image: chronik:0.6.0
           env:
             - {name: STATEFUL_SET, value: chronik}
             - {name: NODES_DOMAIN, value: chronik}
@@ -423,7 +423,7 @@ spec:
                   app.kubernetes.io/name: chronik
       containers:
         - name: chronik
-          image: chronik:0.5.0
+          image: chronik:0.6.0
           # The first three pods form the cluster, and further ones join it.
           command:
             - sh

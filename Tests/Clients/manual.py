@@ -44,11 +44,11 @@ NOT_RUN_COMMANDS = [
     "}",
     "await consumer.run({ eachMessage: async ({ message }) => console.log(`${message.value}`) });",
     # These need a container engine or Kubernetes.
-    "docker load -i dist/chronik-0.5.0-image-amd64.tar",
+    "docker load -i dist/chronik-0.6.0-image-amd64.tar",
     "docker run --rm -p 127.0.0.1:9092:9092 -p 127.0.0.1:9644:9644 -p 127.0.0.1:8081:8081"
-    " chronik:0.5.0 try",
+    " chronik:0.6.0 try",
     "docker run -p 127.0.0.1:9092:9092 -e CHRONIK_ADVERTISED_ADDR=127.0.0.1:9092"
-    " -v chronik:/var/lib/chronik chronik:0.5.0",
+    " -v chronik:/var/lib/chronik chronik:0.6.0",
     "docker compose -f deploy/compose.yaml up",
     "kubectl exec chronik-0 -- chronik cluster health --wait 2m",
     # Tests/Cluster/test_recovery.py runs these.

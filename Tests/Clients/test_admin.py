@@ -84,7 +84,7 @@ def test_the_node_is_the_only_member(broker):
     assert status == 200
     assert answer["node_id"] == answer["metadata_leader"] == 1
     assert re.fullmatch(r"[\w-]{22}", answer["cluster_id"])
-    assert answer["feature_level"] == 5
+    assert answer["feature_level"] == 6
     assert re.fullmatch(r"\d+\.\d+\.\d+", answer["members"][0].pop("version"))
     assert answer["members"] == [
         {
@@ -98,7 +98,7 @@ def test_the_node_is_the_only_member(broker):
             "voter": True,
             "alive": True,
             "draining": False,
-            "max_feature_level": 5,
+            "max_feature_level": 6,
             "listeners": [
                 {"name": "PLAINTEXT", "protocol": "PLAINTEXT", "address": broker.address}
             ],

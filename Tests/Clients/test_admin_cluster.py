@@ -211,7 +211,7 @@ def test_every_node_names_all_members_and_one_metadata_leader(cluster):
                 "voter": True,
                 "alive": True,
                 "draining": False,
-                "max_feature_level": 5,
+                "max_feature_level": 6,
                 "listeners": [
                     {"name": "PLAINTEXT", "protocol": "PLAINTEXT", "address": one.address}
                 ],

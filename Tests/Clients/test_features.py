@@ -19,18 +19,18 @@ def admin_of(broker):
 def test_a_new_node_is_at_the_newest_level(broker):
     with admin_of(broker) as admin:
         assert admin.describe_features() == {
-            FEATURE: {"supported": (1, 5), "finalized": (5, 5), "finalized_epoch": 4},
-            "group.version": {"supported": (0, 1), "finalized": (1, 1), "finalized_epoch": 4},
+            FEATURE: {"supported": (1, 6), "finalized": (6, 6), "finalized_epoch": 5},
+            "group.version": {"supported": (0, 1), "finalized": (1, 1), "finalized_epoch": 5},
             "metadata.version": {
                 "supported": (21, 29),
                 "finalized": (29, 29),
-                "finalized_epoch": 4,
+                "finalized_epoch": 5,
             },
-            "share.version": {"supported": (0, 2), "finalized": (2, 2), "finalized_epoch": 4},
-            "streams.version": {"supported": (0, 1), "finalized": (1, 1), "finalized_epoch": 4},
-            "transaction.version": {"supported": (0, 2), "finalized": (2, 2), "finalized_epoch": 4},
+            "share.version": {"supported": (0, 2), "finalized": (2, 2), "finalized_epoch": 5},
+            "streams.version": {"supported": (0, 1), "finalized": (1, 1), "finalized_epoch": 5},
+            "transaction.version": {"supported": (0, 2), "finalized": (2, 2), "finalized_epoch": 5},
         }
-        assert admin.update_features({FEATURE: 5}) == {FEATURE: "OK"}
+        assert admin.update_features({FEATURE: 6}) == {FEATURE: "OK"}
         with pytest.raises(InvalidUpdateVersionError):
             admin.update_features({FEATURE: ("UNSAFE_DOWNGRADE", 1)})
 
@@ -44,12 +44,12 @@ def test_the_level_is_held_back_until_the_setting_goes_and_never_after(tmp_path)
                 admin.update_features({FEATURE: 2})
         broker.options = ()
         with admin_of(broker.restart()) as admin:
-            assert admin.describe_features()[FEATURE]["finalized"] == (5, 5)
+            assert admin.describe_features()[FEATURE]["finalized"] == (6, 6)
         broker.options = HELD
         with pytest.raises(RuntimeError, match="the server did not start"):
             broker.restart()
         assert broker.stop() != 0
-        assert "feature level 5 is finalized, but node 1 supports only 1" in broker.log
+        assert "feature level 6 is finalized, but node 1 supports only 1" in broker.log
     finally:
         broker.stop()
 

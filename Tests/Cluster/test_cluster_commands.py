@@ -218,7 +218,7 @@ def test_upgrade_says_which_restart_would_interrupt_a_partition(shared, admin, t
     assert "done: no node supports a higher level" in printed
     report = ask(shared, "cluster upgrade --can-restart 2 --wait 1m", code=1)
     assert [(n["can_restart"], n["max_level"]) for n in report["nodes"]] == [
-        (True, 5), (False, 5), (True, 5)]
+        (True, 6), (False, 6), (True, 6)]
     assert report["nodes"][1]["reason"] == "every replica is needed for single-0"
     assert all(node["release"] for node in report["nodes"])
     create(shared, admin, "strict", [[1, 2, 3]], {"min.insync.replicas": "3"})

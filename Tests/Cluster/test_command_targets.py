@@ -10,7 +10,7 @@ from ports import free_address
 NAME = ["--set", "cluster.name=twin"]
 
 
-@pytest.mark.parametrize("level", [2, 5])
+@pytest.mark.parametrize("level", [2, 6])
 def test_two_clusters_of_one_name_are_told_apart(cluster_factory, level):
     options = [*NAME, "--set", f"feature.level.max={level}"]
     meant, other = (cluster_factory(options=options).start().node(1) for _ in range(2))

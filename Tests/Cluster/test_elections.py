@@ -49,5 +49,5 @@ def test_every_node_describes_the_quorum_and_shows_the_level(from_zero):
             quorum = admin.describe_metadata_quorum()["topics"][0]["partitions"][0]
         assert (quorum["error"], quorum["leader_id"]) == (None, leader.number)
         assert [voter["replica_id"] for voter in quorum["current_voters"]] == [0, 1, 2]
-        assert node.metric("chronik_feature_level") == 5
-        assert node.metric("chronik_feature_level_supported") == 5
+        assert node.metric("chronik_feature_level") == 6
+        assert node.metric("chronik_feature_level_supported") == 6

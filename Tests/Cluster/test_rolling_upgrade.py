@@ -25,7 +25,7 @@ pytestmark = pytest.mark.upgrade
 PARTITIONS = 3
 FEATURE = "chronik.version"
 LEVELS = {"0.1.0": 1, "0.2.0": 2, "0.3.0": 3, "0.4.0": 4, "0.5.0": 5}
-NEWEST = 5
+NEWEST = 6
 GROUP = "gr\u00fcppe"
 
 

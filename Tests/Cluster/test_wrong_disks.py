@@ -90,7 +90,7 @@ def test_clients_see_the_random_id_unless_the_cluster_is_named(cluster_factory):
     assert named.node(1).members()["cluster_uuid"] not in (None, uuid)
 
 
-@pytest.mark.parametrize("level", [2, 5])
+@pytest.mark.parametrize("level", [2, 6])
 def test_a_volume_of_an_earlier_cluster_harms_neither(cluster_factory, transport, level):
     cluster = cluster_factory(transport=transport, options=SMALL)
     for life in range(3):

@@ -19,7 +19,7 @@ package struct Program: Sendable {
     }
 
     /// The version of all programs of this release.
-    package static let release = "0.5.0"
+    package static let release = "0.6.0"
 
     private static let help = Flag("--help", short: "-h", "Print the help of a command.")
     private static let version = Flag("--version", short: "-V", "Print the version.")

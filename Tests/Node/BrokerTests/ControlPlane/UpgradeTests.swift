@@ -72,7 +72,7 @@ struct UpgradeTests {
             try Self.restart(machine, with: .initial)
         }
         expectEqual(
-            refusal?.description.hasPrefix("feature level 5 is finalized, but node 1"),
+            refusal?.description.hasPrefix("feature level 6 is finalized, but node 1"),
             true
         )
     }
@@ -91,7 +91,7 @@ struct UpgradeTests {
         }
         try Self.restart(cluster.machine(1), with: .newest)
         try cluster.eventually("every directory is marked") {
-            cluster.machines.allSatisfy { Self.properties(of: $0).contains("feature.level=5") }
+            cluster.machines.allSatisfy { Self.properties(of: $0).contains("feature.level=6") }
         }
         expectTrue(cluster.machines.allSatisfy { $0.image.featureLevel == .newest })
     }
@@ -166,7 +166,7 @@ struct UpgradeTests {
             return levels.map { Int64($0) } + [response.finalizedFeaturesEpoch]
         }
         for id: NodeID in [1, 2] { try Self.restart(cluster.machine(id), with: .newest) }
-        try expectEqual(shown(by: 1), [1, 5, 1, 0])
+        try expectEqual(shown(by: 1), [1, 6, 1, 0])
         try expectEqual(shown(by: 3), [1, 1, 1, 0])
         try expectEqual(Self.update(cluster, to: 1).errorCode, 0)
         let early = try Self.update(cluster, to: 2)
@@ -175,12 +175,12 @@ struct UpgradeTests {
         expectEqual(early.errorMessage?.contains("node 3 supports only level 1"), true)
         try Self.restart(cluster.machine(3), with: .newest)
         for version: Int16 in 0...2 {
-            let done = try Self.update(cluster, to: 5, version: version)
+            let done = try Self.update(cluster, to: 6, version: version)
             expectEqual(done.errorCode, 0)
             expectNil(done.errorMessage)
             expectEqual(done.results.map(\.feature), (version < 2 ? ["chronik.version"] : []))
         }
-        try expectEqual(shown(by: 1), [1, 5, 5, 4])
+        try expectEqual(shown(by: 1), [1, 6, 6, 5])
     }
 
     @Test func `UpdateFeatures refuses downgrades and what it does not know`() throws {
@@ -188,7 +188,7 @@ struct UpgradeTests {
         let refused = [
             try Self.update(cluster, to: 1), try Self.update(cluster, to: 1, type: 3),
             try Self.update(cluster, to: 0, type: 2), try Self.update(cluster, to: -1),
-            try Self.update(cluster, to: 6), try Self.update(cluster, to: 5, type: 0),
+            try Self.update(cluster, to: 7), try Self.update(cluster, to: 6, type: 0),
             try Self.update(cluster, to: 2, of: "metadata.version"),
             try Self.update(cluster, to: 2, of: String(repeating: "n", count: 32_767)),
         ]

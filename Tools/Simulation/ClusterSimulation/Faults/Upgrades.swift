@@ -21,7 +21,7 @@ final class Upgrades {
 
     /// The level of the release from which a run upgrades; consecutive seeds take turns.
     static func firstLevel(of plan: ClusterPlan) -> FeatureLevel {
-        let levels: [FeatureLevel] = [.level4, .initial, .level2, .level3]
+        let levels: [FeatureLevel] = [.level5, .initial, .level2, .level3, .level4]
         return levels[Int(plan.seed % UInt64(levels.count))]
     }
 
