@@ -1,4 +1,4 @@
-"""`chronik-server inspect` and `repair`, on the data directories that release 0.1.0 wrote."""
+"""`chronik-server inspect` and `repair`, on the data directories that releases wrote."""
 
 import json
 import shutil
@@ -10,7 +10,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, TopicPartiti
 import group_offsets
 import record_batches
 from broker import ENVIRONMENT, SERVER
-from releases import FOLDER
+from releases import FOLDER, RELEASES
 from stored_data import SECONDS, admin_client, content, produce, running
 
 DATA = FOLDER / "0.1.0/data"
@@ -82,6 +82,19 @@ def test_undamaged_directories_are_sound_and_stay_as_they_are(name, tmp_path):
         assert found["cluster_member"] == (name == "three-nodes")
         assert found["partitions"] > 1
     assert files(tmp_path) == before
+
+
+@pytest.mark.parametrize(
+    "archive", sorted(RELEASES[-1].glob("*/*nodes.tar.xz")), ids=lambda path: path.parent.name
+)
+def test_only_a_file_that_no_node_wrote_is_called_foreign(archive, tmp_path):
+    shutil.unpack_archive(archive, tmp_path)
+    directory = tmp_path / "node1/data"
+    (directory / "wal/notes").touch()
+    assert (directory / "wal/generation").exists()
+    lines = tool("inspect", directory).stdout.splitlines()
+    [foreign] = [line for line in lines if "not a file of the node" in line]
+    assert "wal/notes" in foreign
 
 
 @pytest.mark.parametrize("name", ["stopped", "killed"])

@@ -25,6 +25,9 @@ package final class DirectoryInspection {
         package init() {}
     }
 
+    /// The message of a finding about a file that no node writes.
+    package static let foreignFile = "not a file of the node"
+
     package private(set) var findings: [Finding] = []
     /// Whether other nodes share, or may share, the node's Raft groups.
     package private(set) var isClusterMember = false
@@ -262,18 +265,9 @@ package final class DirectoryInspection {
             let path = partitions[0].survey.directory.path
             all.append(Finding(.damage, path, "records of the metadata are missing"))
         }
-        let unexplained = "not a file of the node"
-        let own = [
-            DirectoryLayout.propertiesName, DirectoryLayout.lockName, DirectoryLayout.restoreName,
-            DirectoryLayout.repairJournalName, DirectoryLayout.scrubProgressName,
-            DirectoryLayout.clockName, ClusterDescription.fileName, "listener-stores", "node-tls",
-            "node-password", DirectoryLayout.replayCacheName, "wal", "topics",
-        ]
-        for name in try names(in: path) where !own.contains(name) {
-            all.append(Finding(.note, "\(path)/\(name)", unexplained))
-        }
-        for name in try names(in: wal.directory) where !WALSurvey.isOwnFile(name) {
-            all.append(Finding(.note, "\(wal.directory)/\(name)", unexplained))
+        let entries = try names(in: path) + names(in: wal.directory).map { "wal/" + $0 }
+        for entry in entries where !DirectoryLayout.isOwn(entry) {
+            all.append(Finding(.note, "\(path)/\(entry)", Self.foreignFile))
         }
         let hosted = Set(partitions.map { "\($0.id)" })
         for name in try names(in: path + "/topics")

@@ -77,7 +77,8 @@ package struct GenerationFile: Sendable {
     private let file: RecordFile
 
     package init(walDirectory: String, files: FileSystem) {
-        file = RecordFile(walDirectory + "/generation", slotBytes: 12 << 10, files: files)
+        let path = walDirectory + "/" + DirectoryLayout.generationName
+        file = RecordFile(path, slotBytes: 12 << 10, files: files)
     }
 
     var path: String { file.path }

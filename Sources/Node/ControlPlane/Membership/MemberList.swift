@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import NodeCore
 import Platform
 
 /// The nodes of a cluster and those it has removed, as of some committed metadata.
@@ -108,7 +109,7 @@ package enum MemberResponse: Sendable, Equatable, BinaryCodable {
 ///
 /// The file begins with a CRC-32C.
 package struct ClusterDescription: Sendable, Equatable, BinaryCodable {
-    package static let fileName = "members"
+    package static let fileName = DirectoryLayout.membersName
 
     package var clusterID: String
     package var defaultReplicationFactor: Int16

@@ -1,6 +1,7 @@
 import KafkaProtocol
 import LogStorage
 import Platform
+import WriteAheadLog
 
 /// The names and formats of a data directory that tools for a stopped node need.
 package enum DirectoryLayout {
@@ -20,6 +21,32 @@ package enum DirectoryLayout {
 
     /// Exists from `chronik-server restore` until the restore is done.
     package static let restoreName = "restore"
+
+    package static let membersName = "members"
+
+    /// Beside the files of the WAL, in a cluster.
+    package static let generationName = "generation"
+
+    /// Every name that a node writes into its data directory, and beside the files of its WAL.
+    ///
+    /// The literals belong to modules that cannot import this one.
+    private static let ownPaths: Set = [
+        lockName, propertiesName, repairJournalName, scrubProgressName, clockName, replayCacheName,
+        restoreName, membersName, "listener-stores", "node-tls", "node-password", "topics", "wal",
+        "wal/" + generationName,
+    ]
+
+    /// Whether a node or a repair writes this entry of the data directory or of `wal`.
+    ///
+    /// - Parameter path: Relative to the data directory.
+    package static func isOwn(_ path: String) -> Bool {
+        // A crash leaves the next version of a file beside it.
+        for suffix in [".tmp", StagedFiles.path(for: "")] where path.hasSuffix(suffix) {
+            return isOwn(String(path.dropLast(suffix.count)))
+        }
+        return ownPaths.contains(path)
+            || path.hasPrefix("wal/") && WALSurvey.isOwnFile(String(path.dropFirst("wal/".count)))
+    }
 
     package static var metadataPartition: TopicPartition { MetadataPartition.id }
     package static var metadataGroup: UInt64 { MetadataPartition.groupID }

@@ -467,6 +467,21 @@ struct DirectoryRepairTests {
         expectTrue(findings.allSatisfy { $0.severity == .note })
     }
 
+    @Test func `the files that a crash leaves half written are the node's own`() throws {
+        let node = try StoppedNode()
+        let names = [
+            "meta.properties.tmp", "meta.properties.repaired", "clock.tmp", "members.tmp",
+            "wal/generation.tmp", "wal/clean-shutdown.tmp", "notes.tmp", "generation",
+        ]
+        try node.run { disk in
+            for name in names { try disk.replaceAtomically("/data/" + name, with: ByteSlice([1])) }
+        }
+        try expectEqual(
+            node.findings().map(\.path).sorted(),
+            ["/data/generation", "/data/notes.tmp"]
+        )
+    }
+
     @Test func `a running node and a member of a cluster are refused`() throws {
         let cluster = try NodeCluster(seed: 82)
         try cluster.createTopic("t", on: [[1, 2, 3]])
