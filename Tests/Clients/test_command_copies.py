@@ -61,8 +61,6 @@ def test_json_is_produced_again_unchanged(broker, chronik, topic):
         ('{"value":"v","vaule":1}', "has the unknown member vaule"),
         ('{"value":"?","value_encoding":"base64"}', "has a value_encoding"),
         ('{"value":"v","timestamp":-2}', "has a timestamp"),
-        ('{"value":"v","timestamp":1740830400}', "has a timestamp that is refused"),
-        ('{"value":"v","timestamp":1740830400000000}', "has a timestamp that is refused"),
         ('{"value":"v","partition":4294967296}', "has a partition"),
         ('{"value":"v","headers":[{"value":"h"}]}', "has a header without a key"),
         ('{"value_decoded":1}', "names no schema"),
@@ -77,10 +75,16 @@ def test_a_wrong_line_ends_the_input(chronik, topic, line, message):
     assert chronik.run("consume", topic).stdout == '{"n":1.10}\n'
 
 
-def test_a_copy_keeps_a_time_that_looks_like_seconds(chronik, topic):
-    line = '{"offset":7,"timestamp":1740830400,"value":1}'
-    chronik.run("produce", topic, "-i", "json", input=line)
-    assert chronik.run("consume", topic, "-t", "%T").stdout == "1740830400"
+@pytest.mark.parametrize(("time", "unit"), [(1740830400, "seconds"), (17408304000000, "a finer")])
+def test_a_time_that_looks_like_another_unit_is_kept_with_one_warning(chronik, topic, time, unit):
+    limits = ["retention.ms=-1", f"message.timestamp.after.max.ms={2**63 - 1}"]
+    chronik.run("config", "set", "--topic", topic, *limits, "--yes")
+    times = [1740830400000, time, time]
+    lines = "".join(f'{{"timestamp":{each},"value":1}}\n' for each in times)
+    said = chronik.run("produce", topic, "-i", "json", input=lines).stderr
+    [warning] = [line for line in said.splitlines() if "warning" in line]
+    assert "line 2 keeps its timestamp" in warning and f"looks like {unit}" in warning
+    assert chronik.run("consume", topic, "-t", "%T\\n").stdout.split() == list(map(str, times))
 
 
 def test_cr_alone_ends_only_lines_of_json(chronik, topic):

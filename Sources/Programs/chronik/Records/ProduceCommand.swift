@@ -2,6 +2,7 @@ import Arguments
 import Bytes
 import Compression
 import KafkaClient
+import KafkaProtocol
 import Platform
 import SchemaRegistry
 
@@ -196,6 +197,7 @@ enum ProduceCommand: Command {
         let stream = StandardInput(context)
         var splitter = LineSplitter(isRaw: context.arguments[raw], isJSON: input.form == .json)
         var isLast = false
+        var hasWarnedOfTime = false
         while !isLast {
             let isWhole = input.form == .whole
             let chunk =
@@ -224,6 +226,13 @@ enum ProduceCommand: Command {
             } catch {
                 unreadable = error
             }
+            if !hasWarnedOfTime, let (index, doubt) = firstDoubtfulTime(in: drafts) {
+                hasWarnedOfTime = true
+                context.output.warn(
+                    "line \(linesDone + kept[index] + 1) keeps its timestamp, although \(doubt);"
+                        + " retention goes by it, so give milliseconds, or --ignore timestamp"
+                )
+            }
             // The lines before an invalid one are sent, however the input was cut into chunks.
             let (messages, unfit) = await encoder.encode(drafts)
             try await producer.send(messages)
@@ -235,6 +244,16 @@ enum ProduceCommand: Command {
                 exitCode: error.exitCode
             )
         }
+    }
+
+    /// Such a time may be meant, so it is no reason to refuse the record.
+    private static func firstDoubtfulTime(in drafts: [RecordDraft]) -> (Int, String)? {
+        for (index, draft) in drafts.enumerated() {
+            if let doubt = draft.message.timestamp.flatMap(EpochMilliseconds.refusal) {
+                return (index, doubt)
+            }
+        }
+        return nil
     }
 
     private static func record(

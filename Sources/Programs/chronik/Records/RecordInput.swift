@@ -100,7 +100,7 @@ struct RecordInput {
             draft.message.partition = try Self.number("partition", of: json, from: 0)
         }
         if !ignored.contains(.timestamp) {
-            draft.message.timestamp = try Self.timestamp(of: json)
+            draft.message.timestamp = try Self.number("timestamp", of: json, from: -1)
         }
         guard let list = json["headers"] else { return }
         guard let headers = list.arrayValue else { throw CommandError("has no list of headers") }
@@ -113,19 +113,6 @@ struct RecordInput {
             draft.message.headers.append((key, try Self.bytes(.value, of: header)))
         }
         draft.message.headers += common.message.headers
-    }
-
-    /// A line with an offset is the copy of a stored record, and keeps any time that it had.
-    private static func timestamp(of json: ExactJSON) throws(CommandError) -> Int64? {
-        let time: Int64? = try number("timestamp", of: json, from: -1)
-        guard json["offset"] == nil, let refusal = time.flatMap(EpochMilliseconds.refusal) else {
-            return time
-        }
-        throw CommandError(
-            "has a timestamp that is refused: \(refusal)",
-            remedy:
-                #"give milliseconds, or --ignore timestamp; a line with an "offset" keeps any time"#
-        )
     }
 
     /// Uses a part's bytes, unless they are missing or an option names a schema.
