@@ -8,6 +8,7 @@ enum ClockIssue: Equatable {
     case differsFromMajority(by: Int64)
     case jumped(by: Int64)
     case advancedWhileDown(by: Int64, wait: Int64)
+    case unreadableRecord(path: String)
 
     static let kind = "clock"
 
@@ -43,6 +44,10 @@ enum ClockIssue: Equatable {
         case .advancedWhileDown(let length, let wait):
             "\(clock) is \(Self.position(length)) the node's last use, so nothing expires by time"
                 + " for another \(Self.text(wait)); until then set it right or, \(accept)"
+        case .unreadableRecord(let path):
+            "the trusted time in \(path) is unreadable, and may record a jump of the clock, so"
+                + " nothing expires by time; check the disk and \(clock), and \(accept)"
+                + " or, below feature level 4, delete that file"
         }
     }
 

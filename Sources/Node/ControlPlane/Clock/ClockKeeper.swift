@@ -17,9 +17,12 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
     /// In milliseconds: how long the clocks may stay uncompared before the health check reports it.
     private static let comparisonTimeout: Int64 = 30_000
 
-    private enum State {
+    private enum State: Sendable {
         /// With the record of the last run, if there is one.
         case starting(TrustedTime?)
+        /// The record exists and cannot be read. It may hold a jump, so it is not overwritten until
+        /// a peer or the operator vouches for the clock; a restart then finds it unreadable again.
+        case unreadable
         case running(TrustedTime, at: Uptime)
         case stopped
     }
@@ -53,19 +56,9 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
             slotBytes: 4 << 10,
             files: dataDisk.files
         )
-        // An unreadable record counts as a missing one, which makes the node check its last use.
-        var reader = ByteReader((try? file.read()) ?? ByteSlice())
-        let stored = try? TrustedTime(from: &reader)
-        state = .starting(stored)
+        state = Self.read(file, dataDisk.files)
         comparedAt = loop.clock.uptime
-        if stored == nil, dataDisk.files.exists(file.path) {
-            localNode.log.warning(
-                "the stored trusted time is unreadable, so a past jump of the clock is forgotten;"
-                    + " check the system clock and the disk",
-                ["file": file.path]
-            )
-        }
-        guard var estimate = stored else { return }
+        guard case .starting(var estimate?) = state else { return }
         estimate.resume(at: loop.clock.wall)
         localNode.clusterClock.set(to: estimate, systemClock: .isUncompared)
     }
@@ -83,7 +76,10 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
     /// Call this once the partitions are started; on a standalone node it returns when the record
     /// is durable.
     package func start() async {
-        if case .starting(nil) = state { lastUse = await findLastUse() }
+        switch state {
+        case .starting(nil), .unreadable: lastUse = await findLastUse()
+        case .starting, .running, .stopped: break
+        }
         comparedAt = uptime
         if isStandalone { await check() }
         Task.immediate(executorPreference: loop) { [weak self, loop, isStandalone] in
@@ -110,6 +106,11 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
     /// - Returns: The time until the next check; `nil` once stopped.
     @discardableResult
     private func check() async -> Int64? {
+        if case .unreadable = state {
+            let found = await worker.run { [file, files = dataDisk.files] in Self.read(file, files)
+            }
+            if case .unreadable = state { state = found }
+        }
         var agreement: ClockAgreement?
         if let network {
             if isComparisonDue { agreement = await compare(in: network) }
@@ -118,6 +119,11 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
         }
         if case .stopped = state { return nil }
         if let agreement { take(agreement) }
+        if case .unreadable = state {
+            localNode.clusterClock.pause()
+            report(.unreadableRecord(path: file.path))
+            return Self.interval
+        }
         guard var trusted = current else {
             let isOverdue = uptime - comparedAt >= Self.comparisonTimeout
             if isOverdue { report(.noMajority) }
@@ -169,6 +175,11 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
         case .stopped: return
         case .starting(nil):
             trusted = agreement.model ?? TrustedTime(reference: reading, lastUse: lastUse)
+        case .unreadable:
+            let accepted = localNode.published.read { $0.acceptedClockTime }
+                .flatMap { TrustedTime(accepting: $0, reference: reading) }
+            guard let vouched = agreement.model ?? accepted else { return }
+            trusted = vouched
         case .starting(let stored?):
             trusted = stored
             trusted.resume(at: reading)
@@ -212,6 +223,14 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
     }
 
     // MARK: The record
+
+    /// The state in which the file lets a node start; this blocks.
+    private static func read(_ file: RecordFile, _ files: FileSystem) -> State {
+        guard files.exists(file.path) else { return .starting(nil) }
+        // An error of the disk and damage have the same remedy.
+        var reader = ByteReader((try? file.read()) ?? ByteSlice())
+        return (try? TrustedTime(from: &reader)).map { .starting($0) } ?? .unreadable
+    }
 
     private func isSaveDue(_ trusted: TrustedTime) -> Bool {
         guard let (last, at) = saved else { return true }

@@ -101,6 +101,9 @@ package final class ClusterClock: Sendable {
         case isUncompared
     }
 
+    /// Ends the start without a trusted time; nothing expires until one is set.
+    package func pause() { state.withLock { $0 = .paused } }
+
     package func set(to trusted: TrustedTime, systemClock: SystemClock) {
         let uptime = uptime
         firstAge.store(trusted.agesFrom.rawValue, ordering: .relaxed)

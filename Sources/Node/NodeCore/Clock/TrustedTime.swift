@@ -46,6 +46,16 @@ package struct TrustedTime: Sendable, Equatable {
         (step, wait) = (time - lastUse, Self.tolerance)
     }
 
+    /// Replaces a stored time that cannot be read; `nil` unless `stated`, the operator's time,
+    /// agrees with the reference.
+    ///
+    /// The lost time may have recorded a jump, so all ages count from now.
+    package init?(accepting stated: WallTime, reference: WallTime) {
+        guard abs(stated - reference) <= Self.tolerance else { return nil }
+        self.init(reference: reference)
+        (agesFrom, acceptance) = (time, stated)
+    }
+
     package var hasJumped: Bool { abs(referenceTime - time) > Self.tolerance }
     package var isSettled: Bool { !hasJumped && wait == 0 }
     private var isReferenceBehind: Bool { referenceTime < time - Self.tolerance }

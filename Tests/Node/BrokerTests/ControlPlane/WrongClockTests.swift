@@ -113,6 +113,39 @@ struct WrongClockTests {
         try cluster.wait("all expire", seconds: 70) { try cluster.starts() == [5, 5, 5] }
     }
 
+    @Test func `a jump is not forgotten with a damaged record, until the clock is accepted`() throws
+    {
+        let cluster = try makeCluster(1)
+        setClocks(of: cluster, to: 12 * 3_600_000)
+        cluster.run(seconds: 3)
+        cluster[1].disk.damage("/data/clock") { $0 = [UInt8](repeating: 7, count: $0.count) }
+        for _ in 0..<2 {
+            try cluster.restart(1, clockError: 12 * 3_600_000)
+            cluster.run(seconds: 10)
+            try expectEqual(cluster.starts(), [0])
+            expectEqual(cluster.nodesWithClockWarning, [1])
+        }
+        let time = cluster.nodes.simulation.clock.wallMilliseconds + 12 * 3_600_000
+        try cluster.alterBroker(nil, "clock.accepted.time", "\(time / 1_000)")
+        cluster.run(seconds: 45)
+        try expectEqual(cluster.starts(), [0])
+        expectEqual(cluster.nodesWithClockWarning, [])
+        try cluster.wait("the records expire", seconds: 30) { try cluster.starts() == [5] }
+    }
+
+    @Test(arguments: [false, true])
+    func `a node with a damaged record takes the time of its peers`(hasJumped: Bool) throws {
+        let cluster = try makeCluster(3)
+        let error: Int64 = hasJumped ? 12 * 3_600_000 : 0
+        setClocks(of: cluster, to: error)
+        cluster.run(seconds: 3)
+        cluster[1].disk.damage("/data/clock") { $0 = [UInt8](repeating: 7, count: $0.count) }
+        try cluster.restart(1, clockError: error)
+        cluster.run(seconds: 70)
+        try expectEqual(cluster.starts(), hasJumped ? [0, 0, 0] : [5, 5, 5])
+        expectEqual(cluster.nodesWithClockWarning, hasJumped ? [1, 2, 3] : [])
+    }
+
     @Test func `a trusted time that cannot be read or stored is reported, and stored later`()
         async throws
     {
@@ -128,6 +161,11 @@ struct WrongClockTests {
             try cluster.perform { _ in await keeper.start() }
             _ = cluster.simulation.run(for: .seconds(3))
             try #require(disk.contents("/data/clock") == old)
+            disk.failure = { operation, path in
+                operation == .write && path.hasPrefix("/data/clock") ? .inputOutput : nil
+            }
+            _ = cluster.simulation.run(for: .seconds(3))
+            try #require(disk.contents("/data/clock") == old)
             disk.failure = nil
             _ = cluster.simulation.run(for: .seconds(2))
             try #require(disk.contents("/data/clock") != old)
@@ -135,7 +173,7 @@ struct WrongClockTests {
         }
         let text = String(decoding: try unwrap(result).standardErrorContent, as: UTF8.self)
         let lines = text.split(separator: "\n")
-        expectEqual(lines.count { $0.contains("trusted time is unreadable") }, 1, "\(text)")
+        expectEqual(lines.count { $0.contains("/data/clock is unreadable") }, 1, "\(text)")
         expectEqual(lines.count { $0.contains("trusted time cannot be stored") }, 1, "\(text)")
     }
 
