@@ -2,11 +2,32 @@
 
 import json
 import math
+import re
 import time
 
 from alerts import Alert
 from cluster import SECONDS, eventually
 from links import Site
+
+
+def test_a_plan_does_not_show_unknown_transactions_as_none(cluster_factory):
+    source = Site(cluster_factory, count=1).start()
+    target = Site(cluster_factory, "default.replication.factor=1").start()
+    source.chronik.run("topic", "create", "orders", "-p", 3)
+    target.chronik.run("link", "create", "move", "--from", source.bootstrap)
+    target.chronik.run("link", "status", "move", "--wait", SECONDS)
+    plan = ["link", "failover", "move", "--dry-run"]
+
+    def counts():
+        done = target.chronik.run(*plan, "--format", "json", code=None)
+        steps = json.loads(done.stdout or "{}").get("steps", [])
+        return [(step["open_transactions"], step["unreported_partitions"]) for step in steps]
+
+    assert counts() == [(0, 0)]
+    target.cluster.wait_leader("orders", 0).kill()
+    eventually(lambda: counts() == [(0, 1)], "the plan counts the partition without a leader")
+    printed = target.chronik.run(*plan)
+    assert re.search(r"orders +3 +- +unknown +1", printed.stdout + printed.stderr)
 
 
 def test_a_mirror_is_not_described_as_caching_until_it_is_promoted(cluster_factory):

@@ -263,13 +263,18 @@ struct PromotionPlan {
             ("steps", .texts((isForced ? Self.forcedSteps : Self.plannedSteps) + Self.lastSteps)),
         ]
         let rows = topics.filter { audience.mayDescribe($0.topic.name) }.map { known in
-            // The released field cannot be null; a missing report shows as an unknown lag.
-            let open = known.partitions.map { reports.partitions[$0]?.openTransactions ?? 0 }
+            // The released field cannot be null, so it counts only the partitions that reported.
+            let open: [Int32] = known.partitions.compactMap {
+                reports.partitions[$0]?.openTransactions
+            }
+            let sum: Int64 = open.map { Int64($0) }.saturatedSum
+            let unreported: Int = known.partitions.count - open.count
             return JSONValue.object([
                 "name": .string(known.topic.name),
                 "partitions": .integer(known.topic.partitions.count),
                 "lag": .optional(status.lag(of: [known])),
-                "open_transactions": .integer(open.map(Int64.init).saturatedSum),
+                "open_transactions": .integer(sum),
+                "unreported_partitions": .integer(unreported),
             ])
         }
         return .object(

@@ -26,13 +26,18 @@ struct PromotionReview {
         warnings = try response.texts("warnings")
         topics = try response.list("topics").map { try $0.text("name") }
         let rows: [[Cell]] = try response.list("topics").map {
-            [
+            // A node of release 0.5.0 or earlier does not say.
+            let unreported = $0.json["unreported_partitions"]?.integerValue
+            let open = Cell.integer($0.json["open_transactions"]?.integerValue)
+            return [
                 .text(try $0.text("name")), .integer(try $0.integer("partitions")),
                 .integer($0.json["lag"]?.integerValue),
-                .integer($0.json["open_transactions"]?.integerValue),
+                (unreported ?? 0) > 0 ? Cell(text: "unknown", json: open.json) : open,
+                .integer(unreported),
             ]
         }
-        steps = Table(["topic", "partitions", "lag", "open_transactions"], rows: rows)
+        let columns = ["topic", "partitions", "lag", "open_transactions", "unreported_partitions"]
+        steps = Table(columns, rows: rows)
     }
 
     /// Why the promotion cannot begin; with `mayWait`, only for a reason that waiting cannot end.
