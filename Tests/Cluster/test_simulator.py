@@ -46,3 +46,16 @@ def test_a_long_run_is_the_same_twice_and_has_faults_more_than_once():
     )
     assert first == second
     assert int(first[0]) > 1 and int(first[1]) > 0
+
+
+def test_a_failed_run_ends_with_a_command_that_names_its_build():
+    def last_line(*arguments):
+        result = subprocess.run([SIM, *arguments], capture_output=True, text=True)
+        assert result.returncode == 1, result.stdout + result.stderr
+        return result.stdout.splitlines()[-1]
+
+    line = last_line("cluster", "--seed", "31", "--endless", "--seconds", "10", "--nodes", "1",
+                     "--faults", "blackouts", "--plant", "lying-sync")
+    command, _, build = line.partition("  # in the ")
+    assert build.startswith("release build" if "/.build/release/" in str(SIM) else "quick build")
+    assert last_line(*command.split()[1:]) == line

@@ -41,7 +41,7 @@ struct ClusterBatch {
         if let first = found.first?.seeds.first {
             var plan = settings.plan
             plan.seed = first
-            Output.write("\(plan.command)\n")
+            Output.write(RepeatCommand.line(plan.command))
         }
         return found.isEmpty
     }

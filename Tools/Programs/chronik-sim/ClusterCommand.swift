@@ -38,7 +38,7 @@ enum ClusterCommand {
             for line in outcome.lastEvents { Output.write("  \(line)\n") }
         }
         for violation in outcome.violations { Output.write("\(violation)\n") }
-        Output.write("\(settings.plan.command)\n")
+        Output.write(RepeatCommand.line(settings.plan.command))
         return false
     }
 

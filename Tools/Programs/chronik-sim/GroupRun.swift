@@ -29,12 +29,14 @@ enum GroupRun {
             broken.append(plan)
             if settings.isTallied { continue }
             for violation in outcome.violations { Output.write("\(violation)\n") }
-            Output.write("\(plan.command)\n")
+            Output.write(RepeatCommand.line(plan.command))
             if broken.count == 10 { break }
         }
         if settings.isTallied { return true }
         if seeds.count > 1 { Output.write(total.text(broken: broken.count)) }
-        if let last = broken.last, seeds.count > 1 { Output.write("\(last.command)\n") }
+        if let last = broken.last, seeds.count > 1 {
+            Output.write(RepeatCommand.line(last.command))
+        }
         return broken.isEmpty
     }
 
@@ -126,7 +128,7 @@ enum TrapReport {
     }
 
     static func announce(_ command: String) {
-        let text = "it stopped itself in this run:\n\(command)\n"
+        let text = "it stopped itself in this run:\n" + RepeatCommand.line(command)
         count = 0
         for byte in text.utf8.prefix(1_024) {
             buffer[count] = byte
