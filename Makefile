@@ -27,13 +27,15 @@ INTEGRATION := ^(Broker|ClusterSimulation|LogStorage|Mirroring|ObjectStorage|Raf
 FUZZ_TARGETS := requests batches groups log segments frames sasl tokens stores schemas registry
 FUZZ_SECONDS ?= 30
 MUTATIONS ?= 500
-SIMULATION_SEEDS ?= 2
-LINK_SEEDS ?= 1
-SWARM_SEEDS ?= 4
+# Any three consecutive seeds include both schedulings.
+SIMULATION_SEEDS ?= 16
+LINK_SEEDS ?= 4
+SWARM_SEEDS ?= 12
 PREFIX ?= /usr/local
 HOURS ?= 24
 
-# Fresh seeds derive from this number, so a commit plays the same ones on every machine.
+# Fresh seeds and the turns of full sizes derive from this number, so a commit runs the same tests
+# on every machine.
 COMMIT_SEED ?= $(shell scripts/commit-seed)
 export COMMIT_SEED
 
@@ -122,7 +124,7 @@ build-tests: setup ## the Swift tests of the quick build; TARGETS='RaftTests Lin
 	CHRONIK_TEST_TARGETS='$(TARGETS)' $(BUILD_QUICK) --product chronikPackageTests
 
 # The gates. Each prints the processor time of its stages, and runs the cheap ones first.
-# docs/internals/testing.md has their budgets.
+# docs/internals/testing.md says how long they may take.
 
 check: ## for each commit: lint, and the Swift tests
 	@scripts/stages setup setup-all-tests lint build-tests test-swift
@@ -174,7 +176,7 @@ test-swift: build-tests ## the Swift tests that match FILTER, as in FILTER=RaftT
 test-first-seeds: programs ## clusters under faults: seeds 1 to 5
 	.build/bin/chronik-sim cluster $(PLAY) 1-5
 
-test-simulation: programs ## clusters, links and swarms under faults: SIMULATION_SEEDS=2, LINK_SEEDS=1 and SWARM_SEEDS=4 from the commit
+test-simulation: programs ## clusters, links and swarms under faults: SIMULATION_SEEDS=16, LINK_SEEDS=4 and SWARM_SEEDS=12 from the commit
 	$(call play-seeds,.build/bin)
 
 test-simulation-long: build-sim ## the same, seeds 1 to 10 and a month, fully optimized; `make test-long` plays 5,000, 1,000 and 2,000
@@ -190,7 +192,7 @@ test-mutations: programs ## the seeds of each fuzz target, and MUTATIONS=500 ran
 	@for folder in Tests/Fuzz/*/seeds; do \
 		target=$$(basename $$(dirname $$folder) | tr A-Z a-z); input=.build/last-input-$$target; \
 		.build/bin/fuzz-$$target $(COMMIT_SEED) $(MUTATIONS) $$input $$folder/* || \
-			{ echo "replay it: scripts/fuzz $$target $$input"; exit 1; }; \
+			{ echo "COMMIT_SEED=$(COMMIT_SEED) found it; replay it: scripts/fuzz $$target $$input"; exit 1; }; \
 	done
 
 fuzz: setup ## libFuzzer and AddressSanitizer on every parser, FUZZ_SECONDS=30 each
@@ -207,7 +209,7 @@ test-clients: setup-all-tests programs ## real client libraries against the serv
 
 # At the small size, because each produce takes half a second.
 test-clients-bucket: setup-all-tests programs ## the same against three racks that replicate every batch through the bucket
-	TEST_SIZE= $(PYTEST) -p through_bucket -n $(TEST_JOBS) --dist loadfile Tests/Clients
+	TEST_SIZE=small $(PYTEST) -p through_bucket -n $(TEST_JOBS) --dist loadfile Tests/Clients
 
 test-compatibility: setup-tests programs ## the stored data and the interfaces of earlier releases
 	$(PYTEST_REST) -n $(TEST_JOBS) --dist loadfile Tests/Compatibility

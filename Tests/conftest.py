@@ -2,6 +2,7 @@
 
 import os
 import pathlib
+import shlex
 import shutil
 import subprocess
 import uuid
@@ -17,17 +18,23 @@ COMMIT_SEED = pathlib.Path(__file__).resolve().parents[1] / "scripts/commit-seed
 
 # Set before the workers start, which inherit it: they must all collect the same tests, and some
 # tests have their seed in their name.
-if "CHRONIK_SEED" not in os.environ:
-    os.environ["CHRONIK_SEED"] = (
-        os.environ.get("COMMIT_SEED") or subprocess.check_output([COMMIT_SEED], text=True).strip()
-    )
+if not os.environ.get("COMMIT_SEED"):
+    os.environ["COMMIT_SEED"] = subprocess.check_output([COMMIT_SEED], text=True).strip()
+os.environ.setdefault("CHRONIK_SEED", os.environ["COMMIT_SEED"])
 
 
 @pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_makereport():
+def pytest_runtest_makereport(item):
     report = (yield).get_result()
-    if report.failed and (summary := event_loops.summary()):
-        report.sections.append((f"event loops, CHRONIK_SEED={os.environ['CHRONIK_SEED']}", summary))
+    if not report.failed:
+        return
+    names = ("COMMIT_SEED", "CHRONIK_SEED", "TEST_SIZE", "CHRONIK_SERVER")
+    variables = " ".join(f"{name}={os.environ[name]}" for name in names if name in os.environ)
+    # A parallel run appends the test's group to its id.
+    test = shlex.quote(f"{item.nodeid.partition('::')[0]}::{item.name}")
+    report.sections.append(("repeat it with", f"{variables} .venv/bin/python -m pytest {test}"))
+    if summary := event_loops.summary():
+        report.sections.append(("event loops", summary))
 
 
 def loops_of(node):

@@ -16,7 +16,7 @@ extension ClusterSimulationTests {
         cut: Int,
         records: Bool
     ) {
-        var plan = ClusterPlan(seed: firstSeed, seconds: 2, faults: [])
+        var plan = ClusterPlan(seed: firstSeed(), seconds: 2, faults: [])
         plan.hasWriteCaching = true
         var hasLosses = false
         let outcome = ClusterRun.play(plan) { world, _ in

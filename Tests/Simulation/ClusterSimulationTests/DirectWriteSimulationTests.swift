@@ -15,7 +15,7 @@ extension ClusterSimulationTests {
     func `an interrupted direct write loses nothing`(scenario: InterruptedWrites.Scenario) throws {
         let faults = ClusterFaults.interruptedWrites
         let seed = try unwrap(
-            (firstSeed...200).first { (seed: UInt64) in
+            scriptedSeeds().first { (seed: UInt64) in
                 let world = ClusterWorld(ClusterPlan(seed: seed, faults: faults), narrate: nil)
                 return world.widePartitions.isEmpty && world.transactions == nil
                     && world.topics.allSatisfy { $0.keepsReplicas }

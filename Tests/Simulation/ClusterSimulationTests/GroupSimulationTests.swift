@@ -9,7 +9,7 @@ import Testing
 /// Scripted faults for the group whose members come and go; every run checks its owners.
 extension ClusterSimulationTests {
     @Test func `a group with members of both protocols survives the death of all nodes`() {
-        var plan = ClusterPlan(seed: firstSeed, faults: .kills)
+        var plan = ClusterPlan(seed: firstSeed(), faults: .kills)
         plan.groupProtocols = .alternating
         let outcome = ClusterRun.play(plan) { world, _ in
             world.expect("both protocols have owners", within: 120) {

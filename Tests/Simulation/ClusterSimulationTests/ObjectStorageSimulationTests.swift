@@ -9,7 +9,7 @@ extension ClusterSimulationTests {
     @Test(arguments: [(nodes: 3, isRunning: true), (nodes: 1, isRunning: false)])
     func `a cluster is restored amid transactions, and goes on`(nodes: Int, isRunning: Bool) throws
     {
-        let plans = (firstSeed...200).lazy.map {
+        let plans = scriptedSeeds().lazy.map {
             ClusterPlan(seed: $0, seconds: 3, faults: [.restores, .flakyStore])
         }
         let plan = try unwrap(

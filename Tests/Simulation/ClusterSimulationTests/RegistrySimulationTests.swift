@@ -13,7 +13,7 @@ import Testing
 
 extension ClusterSimulationTests {
     @Test func `the registry and a streams group go on although every leader is killed`() {
-        var plan = ClusterPlan(seed: firstSeed, faults: .kills)
+        var plan = ClusterPlan(seed: firstSeed(), faults: .kills)
         (plan.hasRegistry, plan.hasStreamsGroup) = (true, true)
         let outcome = ClusterRun.play(plan) { world, _ in
             world.record(.fault("a script of kills"))
@@ -30,7 +30,7 @@ extension ClusterSimulationTests {
     }
 
     @Test func `reads and small registrations go on while large comparisons stand still`() {
-        var plan = ClusterPlan(seed: firstSeed, faults: [])
+        var plan = ClusterPlan(seed: firstSeed(), faults: [])
         plan.hasRegistry = true
         let outcome = ClusterRun.play(plan) { world, _ in
             world.record(.fault("a script that holds up large comparisons"))

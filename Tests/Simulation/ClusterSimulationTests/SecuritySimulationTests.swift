@@ -6,7 +6,7 @@ import Testing
 extension ClusterSimulationTests {
     /// KAFKA-13649: the run's checks see the users and ACLs with which the node begins to serve.
     @Test func `a node that missed changes of the ACLs has them when it serves again`() {
-        var plan = ClusterPlan(seed: firstSeed, faults: .kills)
+        var plan = ClusterPlan(seed: firstSeed(), faults: .kills)
         plan.isSecured = true
         let outcome = ClusterRun.play(plan) { world, _ in
             world.expect("a user is refused") { world.counts.refusals > 0 }

@@ -8,7 +8,7 @@ import Testing
 
 extension ClusterSimulationTests {
     @Test func `share groups settle every record although every leader is killed`() {
-        var plan = ClusterPlan(seed: firstSeed, faults: .kills)
+        var plan = ClusterPlan(seed: firstSeed(), faults: .kills)
         plan.hasShareGroups = true
         let outcome = ClusterRun.play(plan) { world, _ in
             world.record(.fault("a script of kills"))

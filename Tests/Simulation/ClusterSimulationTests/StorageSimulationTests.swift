@@ -13,7 +13,7 @@ extension ClusterSimulationTests {
     private func seed(_ faults: ClusterFaults, where fits: (ClusterWorld) -> Bool) throws -> UInt64
     {
         try unwrap(
-            (firstSeed...200).first {
+            scriptedSeeds().first {
                 fits(ClusterWorld(ClusterPlan(seed: $0, faults: faults), narrate: nil))
             }
         )

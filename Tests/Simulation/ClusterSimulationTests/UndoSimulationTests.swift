@@ -8,7 +8,7 @@ import Testing
 
 extension ClusterSimulationTests {
     @Test func `acts are undone beside a node with wrong settings and a wrong clock`() {
-        var plan = ClusterPlan(seed: firstSeed, seconds: 4, faults: .wrongNode)
+        var plan = ClusterPlan(seed: firstSeed(), seconds: 4, faults: .wrongNode)
         plan.hasUndo = true
         let outcome = ClusterRun.play(plan)
         expectEqual(outcome.violations, [], "\(outcome.lastEvents.joined(separator: "\n"))")

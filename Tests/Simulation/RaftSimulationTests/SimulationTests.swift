@@ -17,8 +17,7 @@ struct SimulationTests {
     }
 
     @Test func `fresh seeds break no invariant`() {
-        let commit = ProcessInfo.processInfo.environment["COMMIT_SEED"].flatMap { UInt64($0) } ?? 0
-        let first = (1 << 32) + 40 * commit
+        let first = (1 << 32) + 40 * Rotation.current.seed
         for seed in first..<(first + sized(10, full: 40)) {
             expectEqual(violations(SimulationPlan(seed: seed)), [])
         }

@@ -17,9 +17,7 @@ extension Simulations {
             let cuts = environment["CHRONIK_POWER_CUTS"].flatMap { Int($0) } ?? sized(25, full: 200)
             let worlds = max(1, cuts / cutsPerWorld)
             // Half of them are the same each time, half follow from the commit.
-            var fresh = SeededGenerator(
-                seed: environment["COMMIT_SEED"].flatMap { UInt64($0) } ?? 0
-            )
+            var fresh = SeededGenerator(seed: Rotation.current.seed)
             let known = (1...UInt64((worlds + 1) / 2)).map { $0 }
             let unknown = (0..<worlds / 2).map { (_: Int) -> UInt64 in fresh.next() >> 32 }
             return known + unknown

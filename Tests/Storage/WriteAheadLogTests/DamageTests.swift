@@ -30,9 +30,6 @@ struct DamageTests {
         var refused = 0
     }
 
-    private static let commitSeed =
-        ProcessInfo.processInfo.environment["COMMIT_SEED"].flatMap { UInt64($0) } ?? 0
-
     private static var cases: Int {
         ProcessInfo.processInfo.environment["CHRONIK_DAMAGE_CASES"].flatMap(Int.init)
             ?? sized(1_200, full: 5_000)
@@ -40,7 +37,7 @@ struct DamageTests {
 
     @Test func `a damaged log is cut, refused or served intact`() throws {
         var outcomes = Outcomes()
-        var fresh = SeededGenerator(seed: Self.commitSeed)
+        var fresh = SeededGenerator(seed: Rotation.current.seed)
         // The third seed cuts a file within the part that its last batch added.
         let seeds = [1, 2, 11_084_002_630_381_538_654, fresh.next()]
         for seed in seeds {
@@ -62,7 +59,7 @@ struct DamageTests {
         throws
     {
         var (passed, refused, plain) = (0, 0, 0)
-        var fresh = SeededGenerator(seed: Self.commitSeed)
+        var fresh = SeededGenerator(seed: Rotation.current.seed)
         let seeds = [3, 4, fresh.next()]
         for seed in seeds {
             var generator = SeededGenerator(seed: seed)

@@ -42,9 +42,11 @@ struct DamagedFileMatrixTests {
         }
 
         /// At the small size the targets take turns, so each topic and the WAL still meet each fault.
+        /// Three consecutive seeds of commits play the whole matrix.
         var faults: [Fault] {
             let turn = Self.all.prefix { $0 != self }.count
-            let fault = Fault.allCases[(turn + turn / 6) % Fault.allCases.count]
+            let third = Int(Rotation.current.seed % 3)
+            let fault = Fault.allCases[(turn + turn / 6 + third) % Fault.allCases.count]
             return sized([fault], full: Fault.allCases)
         }
     }
