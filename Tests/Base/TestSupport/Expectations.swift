@@ -16,7 +16,7 @@ package func expectEqual<Value: Equatable>(
     #expect(actual == expected, comment(), sourceLocation: location(file, line))
 }
 
-/// Like `#expect(condition)`, for conditions of which the macro would show no useful values.
+/// Like `#expect(condition)`; a failure shows the source of the call instead of values.
 package func expectTrue(
     _ condition: Bool,
     _ comment: @autoclosure () -> Comment? = .none,
@@ -24,7 +24,36 @@ package func expectTrue(
     line: Int = #line
 ) {
     if condition { return }
-    #expect(condition, comment(), sourceLocation: location(file, line))
+    let parts = [sourceOfStatement(in: "\(file)", at: line), comment()?.rawValue]
+    let text = parts.compactMap { $0 }.joined(separator: "\n")
+    #expect(condition, Comment(rawValue: text), sourceLocation: location(file, line))
+}
+
+/// Like `#expect(text.contains(part))`, and shows both texts.
+package func expectContains(
+    _ text: some StringProtocol,
+    _ part: String,
+    _ comment: @autoclosure () -> Comment? = .none,
+    file: StaticString = #filePath,
+    line: Int = #line
+) {
+    let text = String(text)
+    if text.contains(part) { return }
+    #expect(text.contains(part), comment(), sourceLocation: location(file, line))
+}
+
+/// Like `#expect(elements.contains(element))`, and shows all of them.
+@_disfavoredOverload
+package func expectContains<Element: Equatable>(
+    _ elements: some Sequence<Element>,
+    _ element: Element,
+    _ comment: @autoclosure () -> Comment? = .none,
+    file: StaticString = #filePath,
+    line: Int = #line
+) {
+    let elements = Array(elements)
+    if elements.contains(element) { return }
+    #expect(elements.contains(element), comment(), sourceLocation: location(file, line))
 }
 
 /// Like `#expect(value == nil)`.
