@@ -21,8 +21,9 @@ EVENT_TIME = 1_700_000_000_000
 class Level5Nodes(Level4Nodes):
     def __init__(self, folder):
         super().__init__(folder)
-        # Nothing here waits for retention, and the producers must stay.
+        # The producers must stay; after a longer downtime than a day, expiry is paused.
         self.cluster.options.remove("--producer-id-expiration-ms=2s")
+        self.cluster.options.append("--producer-id-expiration-ms=7d")
         # The tokens must outlive the record.
         self.cluster.options += [
             f"--delegation-token-secret-key={KEY}",
