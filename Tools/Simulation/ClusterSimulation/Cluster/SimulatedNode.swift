@@ -75,6 +75,7 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
         didSet { platform?.wallOffsetMilliseconds += clockError - oldValue }
     }
     private var pastClock = ClockError()
+    private var imageAtEnd = MetadataImage()
     /// Receives a description of each event of the node.
     var narrate: (String) -> Void = { _ in }
 
@@ -246,7 +247,7 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
 
     private func end(_ how: String, isClean: Bool = false) {
         onEnd?(isClean)
-        pastClock = worstClock
+        (pastClock, imageAtEnd) = (worstClock, newestImage)
         platform?.end()
         (node, platform) = (nil, nil)
         state = isWiped ? .lost : .down
@@ -271,6 +272,8 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
 
     /// This node's view of the cluster's metadata.
     var image: MetadataImage { node?.admin.image ?? MetadataImage() }
+    /// The same, or its last view while it is down or starting.
+    var newestImage: MetadataImage { node?.admin.image ?? imageAtEnd }
 }
 
 /// The configuration of a run's nodes, drawn from its seed.

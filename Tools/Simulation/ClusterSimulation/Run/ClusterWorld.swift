@@ -529,14 +529,19 @@ final class ClusterWorld: @unchecked Sendable {
     /// A node may start with metadata that still names a topic whose files it has removed.
     func damageFound(by node: SimulatedNode, _ mark: CoverageMark, group: UInt64) {
         if damagedNodes.contains(node.id) || isDeleted(group: group) { return }
-        report(.wrongResponse, "node \(node.id) reached \(mark.rawValue), and no fault damaged it")
+        report(
+            .wrongResponse,
+            "node \(node.id) reached \(mark.rawValue) in group \(group), and no fault damaged it"
+        )
     }
 
-    /// An undo that replaces a topic deletes it too, which only the metadata shows.
+    /// Only the metadata shows that an undo has replaced a topic, or that a kept copy has expired.
     private func isDeleted(group: UInt64) -> Bool {
         guard group != MetadataPartition.groupID else { return false }
         return deletedGroups.contains(group)
-            || nodes.contains { group < $0.image.nextGroupID && $0.image.groups[group] == nil }
+            || nodes.map(\.newestImage).contains {
+                group < $0.nextGroupID && $0.groups[group] == nil
+            }
     }
 
     func jobsDropped(by node: SimulatedNode, of group: UInt64) {
