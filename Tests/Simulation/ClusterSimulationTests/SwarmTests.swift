@@ -1,3 +1,4 @@
+import ClusterMetadata
 import KafkaProtocol
 import KafkaWire
 import TestSupport
@@ -57,6 +58,26 @@ struct SwarmTests {
         #expect(ledger.firstMissing(in: [:], at: 0) != nil)
         ledger.excuse { _ in true }
         expectNil(ledger.firstMissing(in: [:], at: 0) ?? ledger.firstUndelivered(at: 0))
+    }
+
+    @Test func `every topic key and group key has a simulated change, or a reason to have none`() {
+        expectEqual(KeyChange.ofTopics.keys.sorted(), ConfigurationKey.all.map(\.name).sorted())
+        expectEqual(
+            KeyChange.ofGroups.keys.sorted(),
+            GroupConfigurationKey.all.map(\.definition.name)
+        )
+        let definitions = ConfigurationKey.all + GroupConfigurationKey.all.map(\.definition)
+        for key in definitions {
+            switch KeyChange.ofTopics[key.name] ?? KeyChange.ofGroups[key.name] {
+            case .value(let value, _, _):
+                let stored = try? key.validated(value, at: .newest)
+                expectEqual(stored, value)
+                let current = SwarmPlan.queueConfigs.first { $0.name == key.name }?.value
+                expectTrue(value != current ?? key.defaultValue, "\(key.name) does not change")
+            case .never(let reason): expectTrue(!reason.isEmpty, "\(key.name) has no reason")
+            case .by, nil: break
+            }
+        }
     }
 
     @Test func `a weekly sawtooth is level, and steady growth or an unknown figure is not`() {

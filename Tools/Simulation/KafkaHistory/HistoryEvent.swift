@@ -164,6 +164,7 @@ package struct HistoryViolation: Sendable, Hashable, CustomStringConvertible {
         case inputSkipped = "input skipped"
         // The rules of a swarm run.
         case guaranteeBroken = "guarantee broken"
+        case replicaIncomplete = "replica incomplete"
         case unsafeMove = "unsafe move"
         case unboundedGrowth = "unbounded growth"
         case recordInClear = "record in the clear"

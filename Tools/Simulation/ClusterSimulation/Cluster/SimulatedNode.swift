@@ -307,6 +307,8 @@ struct ClusterShape {
     var balancer: BalancerPlan?
     var bucketReplication: BucketReplicationPlan?
     var hasRegistry = false
+    /// Further settings of every node.
+    var brokerConfigs: [String: String] = [:]
     /// How many waiting jobs of a share group stay in memory; `nil` for the default.
     var shareWaitingRecords: Int?
     /// `undo.retention.ms`; `nil` for the default, which outlasts the run.
@@ -456,6 +458,7 @@ struct ClusterShape {
         settings.rack = bucketReplication?.rack(of: id) ?? balancer?.racks[Int(id) - 1]
         if let bucketReplication { settings.bucketReplication = bucketReplication.settings }
         settings.broker.brokerConfigs.merge(balancer?.brokerConfigs ?? [:]) { $1 }
+        settings.broker.brokerConfigs.merge(brokerConfigs) { $1 }
         if let interval = linkSyncMilliseconds {
             settings.links.options.syncIntervalMilliseconds = interval
         }

@@ -105,7 +105,7 @@ struct StreamsHeartbeats: HeartbeatMessages {
         return topology
     }
 
-    private static func lists(of tasks: Set<TopicPartition>) -> [Request.TaskIds] {
+    static func lists(of tasks: Set<TopicPartition>) -> [Request.TaskIds] {
         ConsumerProtocolCoding.byTopic(tasks).map {
             var list = Request.TaskIds()
             (list.subtopologyId, list.partitions) = $0
@@ -113,7 +113,7 @@ struct StreamsHeartbeats: HeartbeatMessages {
         }
     }
 
-    private static func tasks(
+    static func tasks(
         in lists: [StreamsGroupHeartbeatResponse.TaskIds]
     ) -> Set<TopicPartition> {
         Set(

@@ -89,8 +89,7 @@ struct SwarmAudit {
     }
 
     private func readDeadLetters() async throws(Abandoned) {
-        guard site.plan.has(.queue) else { return }
-        for id in try await read([SwarmPlan.deadLetters]).keys {
+        for id in try await read(site.plan.deadLetterTopics).keys {
             swarm.ledger.deliver(id, to: SwarmPlan.shareGroup)
             swarm.copied.insert(id)
         }
@@ -123,19 +122,19 @@ struct SwarmAudit {
                 fetched.next > next
             else { return "\(partition) cannot be read from \(next) to \(end)" }
             for record in fetched.records { found[record.id] = record.offset }
-            for job in fetched.deletedJobs {
-                noteLetter(ofDeletedJobAt: job.offset, in: job.partition)
+            for job in fetched.jobsWithoutCopy {
+                noteLetter(ofJobAt: job.offset, in: job.partition)
             }
             (next, position) = (fetched.next, fetched.position ?? position)
         }
         return position >= end ? nil : "a reader of \(partition) stays at \(position) of \(end)"
     }
 
-    /// A job that is rejected while a deletion hides it gets a letter without its content.
-    private func noteLetter(ofDeletedJobAt offset: Int64, in partition: TopicPartition) {
-        guard site.plan.has(.deleteRecords) else { return }
+    /// A letter without the job's content counts only if the operator has turned copies off.
+    private func noteLetter(ofJobAt offset: Int64, in partition: TopicPartition) {
+        guard swarm.changedKeys.contains(SwarmPlan.copiesLettersKey) else { return }
         let jobs = swarm.ledger.entries.values.filter {
-            $0.partition == partition && $0.offset == offset && SwarmWorker.rejects($0.id)
+            $0.partition == partition && $0.offset == offset
         }
         for job in jobs { swarm.ledger.deliver(job.id, to: SwarmPlan.shareGroup) }
     }

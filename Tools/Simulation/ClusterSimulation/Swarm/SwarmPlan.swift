@@ -13,6 +13,9 @@ package enum SwarmFeature: String, Sendable, CaseIterable {
     case optOut = "opt-out"
     case quietDays = "quiet-days"
     case consumerProtocol = "consumer-protocol"
+    case streamsProtocol = "streams-protocol"
+    /// Each round changes some keys of topics and groups, and takes the changes back.
+    case reconfigure
     /// A deleted topic is created again at once, as running producers cause.
     case autoCreation = "auto-creation"
     case deleteTopic = "delete-topic"
@@ -22,18 +25,21 @@ package enum SwarmFeature: String, Sendable, CaseIterable {
     case resetOffsets = "reset-offsets"
     case deleteOffsets = "delete-offsets"
     case deleteGroup = "delete-group"
+    case endTiering = "end-tiering"
 
     static let acts: [Self] = [
         .deleteTopic, .deleteRecords, .shortenRetention, .enableCompaction, .resetOffsets,
-        .deleteOffsets, .deleteGroup,
+        .deleteOffsets, .deleteGroup, .endTiering,
     ]
 
     /// One in so many seeds draws it.
     fileprivate var rarity: Int {
         switch self {
-        case .deleteTopic, .deleteRecords, .shortenRetention, .tiering: 3
+        case .deleteTopic, .deleteRecords, .shortenRetention, .tiering, .streamsProtocol: 3
         case .link, .restore, .balancer, .bucketReplication: 4
-        case .enableCompaction, .resetOffsets, .deleteOffsets, .deleteGroup, .moves, .optOut: 6
+        case .enableCompaction, .resetOffsets, .deleteOffsets, .deleteGroup, .moves, .optOut,
+            .endTiering:
+            6
         default: 2
         }
     }
@@ -87,9 +93,15 @@ struct SwarmPlan {
     static let orders = "orders"
     static let changelog = "changelog"
     static let deadLetters = "dlq.orders"
+    static let otherDeadLetters = "dlq.other"
     static let classicGroup = "billing"
     static let consumerGroup = "shipping"
+    static let streamsGroup = "reports"
     static let shareGroup = "workers"
+    static let copiesLettersKey = "errors.deadletterqueue.copy.record.enable"
+    static let isolationKey = "share.isolation.level"
+    /// Of every group, in milliseconds.
+    static let sessionTimeout: Int32 = 3_000
     static let hour = Int64.seconds(3_600)
     static let day = 24 * hour
 
@@ -99,6 +111,8 @@ struct SwarmPlan {
     private let orderPartitions: Int32
     private let features: Set<SwarmFeature>
     private let hasSmallSegments: Bool
+    /// Otherwise a tiered topic stays whole on the disks, and the bucket only serves backups.
+    private let limitsLocalRetention: Bool
 
     init(_ run: ClusterPlan) {
         self.run = run
@@ -106,7 +120,7 @@ struct SwarmPlan {
         var generator = simulation.makeGenerator()
         let drawn = SwarmFeature.allCases.filter { generator.chance(1, in: $0.rarity) }
         var features = Set(run.swarm?.features ?? drawn).union(run.swarm?.forced ?? [])
-        if features.contains(.restore) { features.insert(.tiering) }
+        if !features.isDisjoint(with: [.restore, .endTiering]) { features.insert(.tiering) }
         // Otherwise a month's bucket has only recovery points, whose list of deleted topics reaches
         // its limit much later.
         if features.contains(.bucketReplication), run.swarm?.days != nil {
@@ -118,6 +132,7 @@ struct SwarmPlan {
         faults = run.faults?.intersection(.ofSwarm) ?? ClusterFaults(some)
         orderPartitions = Int32(1 + generator.below(2))
         hasSmallSegments = generator.chance(2, in: 3) && run.swarm?.days == nil
+        limitsLocalRetention = generator.chance(1, in: 2)
     }
 
     func has(_ feature: SwarmFeature) -> Bool { features.contains(feature) }
@@ -127,7 +142,18 @@ struct SwarmPlan {
 
     var groups: [String] {
         [Self.classicGroup] + (has(.consumerProtocol) ? [Self.consumerGroup] : [])
+            + (has(.streamsProtocol) ? [Self.streamsGroup] : [])
             + (has(.queue) ? [Self.shareGroup] : [])
+    }
+
+    var deadLetterTopics: [String] {
+        guard has(.queue) else { return [] }
+        return [Self.deadLetters] + (has(.reconfigure) ? [Self.otherDeadLetters] : [])
+    }
+
+    static func group(configuredBy key: String) -> String {
+        key.hasPrefix("consumer.")
+            ? consumerGroup : key.hasPrefix("streams.") ? streamsGroup : shareGroup
     }
 
     func partitions(of topic: String) -> [TopicPartition] {
@@ -141,9 +167,10 @@ struct SwarmPlan {
         if hasSmallSegments { configs.append(("internal.segment.bytes", "2048")) }
         if has(.caching) { configs.append(("write.caching", "true")) }
         if has(.tiering) {
-            configs += [("remote.storage.enable", "true"), ("local.retention.bytes", "1")]
+            configs.append(("remote.storage.enable", "true"))
+            if limitsLocalRetention { configs.append(("local.retention.bytes", "1")) }
         }
-        guard topic != Self.deadLetters else {
+        guard !deadLetterTopics.contains(topic) else {
             // Quiet days must not remove a letter before the audit has read it.
             let retention: [Config] = days == nil ? [("retention.ms", "-1")] : []
             return configs + retention + [("errors.deadletterqueue.group.enable", "true")]
@@ -156,11 +183,19 @@ struct SwarmPlan {
     }
 
     static let queueConfigs: [Config] = [
-        ("share.auto.offset.reset", "earliest"), ("share.isolation.level", "read_committed"),
+        ("share.auto.offset.reset", "earliest"), (isolationKey, "read_committed"),
         ("share.record.lock.duration.ms", "2000"), ("share.session.timeout.ms", "3000"),
         ("share.heartbeat.interval.ms", "500"), ("share.assignment.interval.ms", "0"),
         ("errors.deadletterqueue.topic.name", deadLetters),
-        ("errors.deadletterqueue.copy.record.enable", "true"),
+        (copiesLettersKey, "true"),
+    ]
+
+    /// Bounds within which the consumer group can get timers of its own.
+    private static let brokerConfigs = [
+        "group.consumer.min.session.timeout.ms": "1000",
+        "group.consumer.session.timeout.ms": "\(sessionTimeout)",
+        "group.consumer.min.heartbeat.interval.ms": "100",
+        "group.consumer.heartbeat.interval.ms": "500",
     ]
 
     /// `number` is 1 for the primary, and 2 for its standby.
@@ -183,7 +218,10 @@ struct SwarmPlan {
         }
         (shape.site, shape.incarnation) = (number == 1 ? "east" : "west", number)
         (shape.keepsLittle, shape.undoRetention, shape.codec) = ([false], nil, nil)
-        (shape.hasRegistry, shape.groupSessionMilliseconds) = (has(.schemas), 3_000)
+        (shape.hasRegistry, shape.groupSessionMilliseconds) = (
+            has(.schemas), Int64(Self.sessionTimeout)
+        )
+        shape.brokerConfigs = Self.brokerConfigs
         shape.offsetsPartitions = min(2, shape.offsetsPartitions)
         shape.scrubIntervalMilliseconds = BrokerOptions().scrubIntervalMilliseconds
         shape.linkSyncMilliseconds = 500

@@ -55,8 +55,8 @@ final class SwarmScript: @unchecked Sendable {
         try await site.balancer?.setUp()
         for topic in plan.topics { try await site.create(topic) }
         try await SwarmSchemas(site: site).evolve()
+        for topic in plan.deadLetterTopics { try await site.create(topic) }
         if plan.has(.queue) {
-            try await site.create(SwarmPlan.deadLetters)
             let (group, configs) = (SwarmPlan.shareGroup, SwarmPlan.queueConfigs)
             try await site.eventually {
                 await site.configure(.group, group, configs.map { ($0, $1) }) ? nil : "no queue"
@@ -81,6 +81,7 @@ final class SwarmScript: @unchecked Sendable {
         try await applications.producer.stall()
         try await SwarmAudit(of: site).checkStored()
         try await SwarmAudit(of: site).checkDelivered()
+        try await LocalRetentionAudit(of: site).check()
         try await site.bucketReplication?.checkAtRest()
     }
 
@@ -101,6 +102,8 @@ final class SwarmScript: @unchecked Sendable {
             try await passQuietly([site.choose([2, 8, 8]) * Self.day])
         }
         beginFaults(faults)
+        if plan.has(.reconfigure) { site.reconfigurations = Reconfiguration.draw(at: site) }
+        for change in site.reconfigurations { try await change.make(at: site) }
         await work(upTo: 2_000)
         await site.bucketReplication?.switchBriefly()
         if plan.has(.moves) { await site.moveReplica() }
@@ -114,6 +117,12 @@ final class SwarmScript: @unchecked Sendable {
                 reader.isStalled = false
             }
             try await standby?.link()
+            if plan.has(.endTiering), mistake.hidesRecords, site.chance(oneIn: 2) {
+                // What the first mistake keeps must outlast a second one.
+                let second = try await SwarmMistake(.endTiering, at: site, beside: applications)
+                await work(upTo: 1_500)
+                try await second.undo()
+            }
             await work(upTo: site.choose([30, 2_000, 2_000]))
             if plan.days != nil { try await skip(Self.hour) }
             if isQuiet, site.chance(oneIn: 4) {
@@ -128,6 +137,7 @@ final class SwarmScript: @unchecked Sendable {
         } else if faults == .ofSwarm {
             try await site.balancer?.loseNode()
         }
+        while let change = site.reconfigurations.popLast() { try await change.takeBack(at: site) }
         try await awaitRecovery()
         site.restoreDisks()
         try await site.bucketReplication?.switchBack()

@@ -21,6 +21,8 @@ final class Swarm: @unchecked Sendable {
     var schemas: [Int: String] = [:]
     /// The records that a dead letter or a restored copy repeats, beyond the reach of a purge.
     var copied: Set<Int> = []
+    /// The keys that a ``Reconfiguration`` has changed so far.
+    var changedKeys: Set<String> = []
 
     init(_ plan: SwarmPlan) { (self.plan, ledger) = (plan, SwarmLedger(groups: plan.groups)) }
 }
@@ -39,6 +41,8 @@ final class SwarmSite: @unchecked Sendable {
     private(set) var injectors: [FaultInjector]
     /// Whether every replica has been in sync since the last faults.
     private(set) var hasRecovered = false
+    /// The changes of this round.
+    var reconfigurations: [Reconfiguration] = []
     /// The ranges of cached records whose loss the health has named.
     private var losses: [TopicPartition: Set<Range<Int64>>] = [:]
 
@@ -99,9 +103,24 @@ final class SwarmSite: @unchecked Sendable {
     func create(_ name: String) async throws(Abandoned) -> UndoRequests.Topic {
         try await obtain("creating \(name)") {
             let count = plan.partitions(of: name).count
-            let configs = plan.configs(of: name) + (bucketReplication?.configs ?? [])
-            await requests.create(name, partitions: count, configs: configs)
+            await requests.create(name, partitions: count, configs: configs(of: name))
             return await topic(name)
+        }
+    }
+
+    /// The settings that a topic is created with.
+    func configs(of topic: String) -> [SwarmPlan.Config] {
+        plan.configs(of: topic) + (bucketReplication?.configs ?? [])
+    }
+
+    /// The swarm's local limits keep nothing that is uploaded.
+    func limitsLocalRetention(of topic: String) -> Bool {
+        var values = Dictionary(configs(of: topic).map { ($0.name, $0.value) }) { $1 }
+        for change in reconfigurations.filter({ $0.name == topic }).flatMap(\.changes) {
+            values[change.key] = change.value
+        }
+        return ["local.retention.bytes", "local.retention.ms"].contains {
+            values[$0] ?? "-2" != "-2"
         }
     }
 
@@ -273,6 +292,10 @@ extension CoverageMark {
     static let guaranteeChecked = Self("guarantee-checked")
     static let topicReplaced = Self("topic-replaced")
     static let consumerReset = Self("consumer-out-of-range")
+    static let consumerHung = Self("consumer-hung")
+    static let removedMemberCommitted = Self("removed-member-committed")
+    static let heldJobsRejected = Self("held-jobs-rejected")
+    static let fillingNamed = Self("filling-named")
     static let missingAccepted = Self("missing-accepted")
     static let lossAccepted = Self("promotion-loss-accepted")
 
@@ -280,6 +303,7 @@ extension CoverageMark {
         SwarmFeature.allCases.map(\.mark) + balancerMarks + [
             lossNamed, actUndone, topicReplaced, consumerReset, missingAccepted, lossAccepted,
             guaranteeChecked, mirrorUndoFollowed, mirrorPassedLoss, mirrorCopiedAnew,
-            mirrorSourceReturned, ledInRack, fallbackNamed,
+            mirrorSourceReturned, ledInRack, fallbackNamed, consumerHung, removedMemberCommitted,
+            heldJobsRejected, fillingNamed,
         ]
 }

@@ -13,7 +13,7 @@ final class SwarmClient: @unchecked Sendable {
         /// The committed records.
         var records: [(id: Int, offset: Int64)] = []
         /// The jobs of the dead letters that have only the broker's headers.
-        var deletedJobs: [(partition: TopicPartition, offset: Int64)] = []
+        var jobsWithoutCopy: [(partition: TopicPartition, offset: Int64)] = []
         /// Where the next fetch begins.
         var next: Int64
         /// librdkafka's position, which only records and markers advance.
@@ -118,10 +118,11 @@ final class SwarmClient: @unchecked Sendable {
             for record in records where record.offset.rawValue >= offset {
                 fetched.position = record.offset.rawValue + 1
                 guard !batch.isControl else { continue }
-                if let id = id(of: record) {
+                let isLetter = site.plan.deadLetterTopics.contains(partition.topic)
+                if let id = isLetter ? id(ofJob: record) : id(of: record) {
                     fetched.records.append((id, record.offset.rawValue))
                 } else if let job = record.deadLetterSource {
-                    fetched.deletedJobs.append(job)
+                    fetched.jobsWithoutCopy.append(job)
                 }
             }
         }
@@ -146,11 +147,17 @@ final class SwarmClient: @unchecked Sendable {
     }
 
     /// The id of a record that was delivered as committed.
-    func id(of record: Record) -> Int? {
+    private func id(of record: Record) -> Int? {
         let id = Self.id(of: record)
         if let id, let entry = site.swarm.ledger.entries[id], entry.state == .aborted {
             site.world.report(.abortedRead, "\(requests.client.name) got \(entry)")
         }
         return id
+    }
+
+    /// The queue gets aborted records too once the operator has changed its isolation level.
+    func id(ofJob record: Record) -> Int? {
+        site.swarm.changedKeys.contains(SwarmPlan.isolationKey)
+            ? Self.id(of: record) : id(of: record)
     }
 }

@@ -102,6 +102,38 @@ struct ConfigurationChange: SwarmAct {
     }
 }
 
+/// Ends tiering, which deletes the records that local retention does not keep.
+struct TieringEnd: SwarmAct {
+    private static let ending = TieringPlan.ending
+
+    let site: SwarmSite
+    let limitsLocalRetention: Bool
+
+    var subject: ActSummary.Subject { .topic(SwarmPlan.orders) }
+    var planned: PlannedAct {
+        .configure(topic: SwarmPlan.orders, Self.ending.map { .init($0.name, .set($0.value)) })
+    }
+
+    func perform() async -> Bool {
+        await site.configure(.topic, SwarmPlan.orders, Self.ending.map { ($0, $1) })
+    }
+
+    func covers(_ entry: SwarmLedger.Entry) -> Bool {
+        limitsLocalRetention && entry.partition.topic == SwarmPlan.orders
+    }
+
+    /// Turns tiering on again, unless the undo has done so.
+    func conclude(isUndone: Bool) async throws(Abandoned) {
+        guard !isUndone else { return }
+        let changes: [ConfigChange] = [(Self.ending[0].name, "true"), (Self.ending[1].name, nil)]
+        try await site.eventually {
+            await site.configure(.topic, SwarmPlan.orders, changes) ? nil : "tiering stays off"
+        }
+        // A deletion that a leader has already decided on may still be applied.
+        await site.client.loop.sleep(nanoseconds: .milliseconds(500))
+    }
+}
+
 /// Moves or deletes the offsets of a stopped group, or deletes the group.
 struct GroupChange: SwarmAct {
     let site: SwarmSite

@@ -23,12 +23,16 @@ final class SwarmMistake: @unchecked Sendable {
     private let earlier: Set<String>
     /// The wall time until which the plan said that it can be undone.
     private let guaranteedUntil: Int64?
+    /// Whether the plan said that anything is deleted; otherwise it excuses nothing.
+    private let namesLoss: Bool
     private let plannedAt: Int64
     /// The first record that was sent after the plan.
     private let firstLaterID: Int
     /// What the plans of the undo said cannot return.
     private var missing: [Difference] = []
     private var undone: Set<String> = []
+
+    var hidesRecords: Bool { kind == .deleteRecords || kind == .shortenRetention }
 
     private var copyName: String { "\(SwarmPlan.orders)-copy-\(firstLaterID)" }
 
@@ -50,6 +54,7 @@ final class SwarmMistake: @unchecked Sendable {
         }
         site.world.narrate("plan: \(forecast.sentence)")
         (guaranteedUntil, plannedAt) = (forecast.until?.rawValue, site.now)
+        namesLoss = forecast.worst != nil
         firstLaterID = site.swarm.ledger.nextID
         site.world.narrate("the operator makes the mistake \(kind.rawValue) on \(act.subject)")
         if await !act.perform() {
@@ -84,6 +89,9 @@ final class SwarmMistake: @unchecked Sendable {
             return ConfigurationChange(site: site, config: config)
         case .enableCompaction:
             return ConfigurationChange(site: site, config: ("cleanup.policy", "compact"))
+        case .endTiering:
+            let isLimited = site.limitsLocalRetention(of: SwarmPlan.orders)
+            return TieringEnd(site: site, limitsLocalRetention: isLimited)
         default:
             let reader = site.choose(applications.readers + applications.readers.suffix(1))
             try await reader.stop()
@@ -99,6 +107,7 @@ final class SwarmMistake: @unchecked Sendable {
     }
 
     private func excuse() {
+        guard namesLoss else { return }
         let group = (act as? GroupChange)?.group
         site.world.narrate("the loss by \(kind.rawValue) is excused")
         site.swarm.ledger.excuse(for: group, where: act.covers)
