@@ -96,7 +96,7 @@ package enum MembershipStep: Sendable, Equatable {
     /// leave; it is a joint change if it has several steps.
     case change(addLearners: [NodeID], addVoters: [NodeID], remove: [NodeID])
     /// These replicas have not caught up yet: they are learners, or so many that the group would
-    /// have no majority without the replicas being removed.
+    /// have no majority without the replicas being removed, or they may lack records of those.
     case awaitCatchUp([NodeID])
     /// The leader is being removed, so it first transfers leadership to the first of these that can
     /// lead.
@@ -107,12 +107,13 @@ package enum MembershipStep: Sendable, Equatable {
     /// The next step; `nil` if there is nothing to do or a change is in progress.
     ///
     /// `caughtUp` are the members whose logs are near the leader's end; `leader` is the calling
-    /// broker.
+    /// broker. `needed` returns those of the given leaving voters that must stay for now.
     package static func next(
         for assignment: ReplicaAssignment,
         members: GroupMembers,
         caughtUp: [NodeID],
-        leader: NodeID
+        leader: NodeID,
+        needed: ([NodeID]) -> [NodeID] = { _ in [] }
     ) -> MembershipStep? {
         guard members.outgoing.isEmpty else { return nil }
         if let election = assignment.election, election.isPending {
@@ -129,13 +130,19 @@ package enum MembershipStep: Sendable, Equatable {
         let missing = target.filter { !members.contains($0) && !stale.contains($0) }
         if !missing.isEmpty { return .change(addLearners: missing, addVoters: [], remove: []) }
         let behind = stale + members.learners.filter { !caughtUp.contains($0) }
+        let refilled = members.learners.filter { !assignment.adding.contains($0) }
         if !behind.isEmpty {
             // A move may wait long for disk space, and must not keep a refilled replica from voting.
-            let refilled = members.learners.filter { !assignment.adding.contains($0) }
             return !refilled.isEmpty && behind.allSatisfy(assignment.adding.contains)
                 ? .change(addLearners: [], addVoters: refilled, remove: []) : .awaitCatchUp(behind)
         }
         let leaving = members.voters.filter { !target.contains($0) }
+        if case let staying = needed(leaving), !staying.isEmpty {
+            // Learners that replace a lost replica vote at once; those of a move wait as learners.
+            let promoted = staying.count < leaving.count ? members.learners : refilled
+            return promoted.isEmpty
+                ? .awaitCatchUp(target) : .change(addLearners: [], addVoters: promoted, remove: [])
+        }
         guard leaving.contains(leader) else {
             guard !members.learners.isEmpty || !leaving.isEmpty else {
                 return assignment.isMoving ? .report : nil

@@ -35,6 +35,21 @@ struct LoadReport: Sendable, Equatable, BinaryCodable {
 
     var disk: DiskCapacity? { DiskCapacity(total: totalBytes, free: freeBytes) }
 
+    /// Counts the bytes that filling replicas are yet to copy, by Raft group, as if they had them.
+    ///
+    /// A replica does not copy what would not leave the disk its headroom.
+    mutating func addMissing(_ missing: [UInt64: Int64]) {
+        let headroom = DiskCapacity.headroom(of: totalBytes)
+        for index in replicas.indices {
+            guard let bytes = missing[replicas[index].group], bytes <= freeBytes - headroom else {
+                continue
+            }
+            let whole = replicas[index].bytes + bytes
+            replicas[index].bytes = min(whole, ReplicaLayout.Partition.maxAmount)
+            freeBytes -= bytes
+        }
+    }
+
     static let layout = Layout(Self.init, \.totalBytes, \.freeBytes, \.replicas)
 }
 
@@ -69,20 +84,27 @@ struct LoadCollector: NodeCallHandler {
     private func ownReport() async -> ByteSlice? {
         // Before the disk: bytes that arrive in between then count twice, and never not at all.
         var replicas: [LoadReport.Replica] = []
-        for shard in cluster.shards { replicas += await self.replicas(on: shard) }
+        var missing: [UInt64: Int64] = [:]
+        for shard in cluster.shards { replicas += await self.replicas(on: shard, &missing) }
         let (files, directory) = (cluster.dataDisk.files, cluster.dataDisk.dataDirectory)
-        return await disk.run(timeout: Self.timeout) { [replicas] in
+        return await disk.run(timeout: Self.timeout) { [replicas, missing] in
             let space = DiskSpace.ofSegments(under: directory, in: files)
-            return LoadReport(
+            var report = LoadReport(
                 totalBytes: Int64(space.total),
                 freeBytes: Int64(space.free),
                 replicas: replicas.sorted { $0.group < $1.group }
-            ).encoded()
+            )
+            report.addMissing(missing)
+            return report.encoded()
         }
     }
 
-    private func replicas(on shard: isolated PartitionShard) -> [LoadReport.Replica] {
+    private func replicas(
+        on shard: isolated PartitionShard,
+        _ missing: inout [UInt64: Int64]
+    ) -> [LoadReport.Replica] {
         shard.partitions.map { group, partition in
+            missing[group] = partition.missingRecords?.byteCount.map { Int64($0) }
             let traffic = partition.traffic.current
             return LoadReport.Replica(
                 group: group,

@@ -74,6 +74,7 @@ struct ControlLayer: Sendable {
         boot.calls.register(network.generations)
         boot.calls.register(clock)
         boot.calls.register(ReplicaStartService(shards: shards))
+        boot.calls.register(ReplicaFillService(shards: shards))
         boot.calls.register(SurvivingReplicaService(shards: shards))
     }
 

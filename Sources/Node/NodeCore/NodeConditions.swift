@@ -24,7 +24,7 @@ package struct NodeCondition: Sendable, Equatable {
 /// The conditions that hold on this node now.
 package final class NodeConditions: Sendable {
     private let byKey = Mutex<[String: NodeCondition]>([:])
-    private let sources = Mutex<[@Sendable () -> NodeCondition?]>([])
+    private let sources = Mutex<[@Sendable () -> [NodeCondition]]>([])
 
     package init() {}
 
@@ -35,12 +35,17 @@ package final class NodeConditions: Sendable {
 
     /// Adds a condition that is evaluated for each report, such as one that ends with time.
     package func sample(_ source: @escaping @Sendable () -> NodeCondition?) {
+        sampleAll { source().map { [$0] } ?? [] }
+    }
+
+    /// Adds a list of conditions that is evaluated for each report.
+    package func sampleAll(_ source: @escaping @Sendable () -> [NodeCondition]) {
         sources.withLock { $0.append(source) }
     }
 
     /// In the order of their keys, and then the sampled ones.
     package var all: [NodeCondition] {
-        let sampled = sources.withLock { $0 }.compactMap { $0() }
+        let sampled = sources.withLock { $0 }.flatMap { $0() }
         return byKey.withLock { $0.sorted { $0.key < $1.key }.map(\.value) } + sampled
     }
 }

@@ -20,7 +20,7 @@ package protocol PartitionObserver: AnyObject, Sendable {
     func retentionIsDue(in partition: Partition)
     /// Local retention is about to be applied; it deletes by age only if `expires` is true.
     func retentionDue(for partition: Partition, now: ClusterTime, expires: Bool)
-    /// `log.hidden` may have changed.
+    /// `log.hidden` may have changed, and with it ``Partition/missingRecords``.
     func hidingChanged(in partition: Partition)
     /// ``PartitionRules/cachesWrites`` has changed; this may precede ``started(_:isReopened:)``.
     func cachingChanged(in partition: Partition, to isOn: Bool)

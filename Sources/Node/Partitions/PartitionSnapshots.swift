@@ -104,7 +104,9 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
             raftIndex: metadata.index.rawValue,
             membership: MembershipCoding.encoded(metadata.membership),
             configuration: stateMachine.log.configuration,
-            own: keepsPrefix ? stateMachine.log.prefix : .none
+            own: keepsPrefix ? stateMachine.log.prefix : .none,
+            // A move has to wait for all records anyway, and a snapshot obeys its throttle.
+            maySkipUploaded: priority != .move
         )
     }
 
@@ -133,6 +135,11 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
                     // The kept prefix may not match the snapshot, so request the next snapshot
                     // whole.
                     if error is LogDamage { stateMachine.wantsWholeSnapshots = true }
+                    // Without its old segments, a tiered replica needs only what the bucket lacks.
+                    if isForLackOfSpace(error), priority != .move, stateMachine.log.remote.isTiered
+                    {
+                        stateMachine.wantsWholeSnapshots = true
+                    }
                     reportRefusal(error)
                 }
                 completion(result.map { _ in })
@@ -152,6 +159,10 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
         claim.freedBytes = max(0, oldBytes - kept)
         try context.admission.claim(claim)
         return true
+    }
+
+    private func isForLackOfSpace(_ error: any Error) -> Bool {
+        error is SpaceClaims.Shortage || (error as? FileError)?.reason == .noSpace
     }
 
     private func reportRefusal(_ error: any Error) {

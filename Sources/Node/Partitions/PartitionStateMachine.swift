@@ -29,13 +29,14 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
     let states: [any PartitionState.Type]
     /// Set by a feature's command, a restore or a snapshot, until the partition has asked for rules.
     var haveFeaturesChanged = false
-    /// Set by a ``HidingCommand`` or a snapshot, until the observers are notified.
+    /// Set by a ``HidingCommand``, a snapshot, a restore or the end of tiering, until the observers
+    /// are notified.
     var hasHidingChanged = false
     /// Set only for an internal topic.
     weak var replicatedLog: ReplicatedLog?
 
-    /// Set when the kept log prefix did not match a snapshot, so that the next snapshot is
-    /// transferred whole.
+    /// Set when the kept log prefix did not match a snapshot, or left no space for it, so that the
+    /// next snapshot keeps none.
     var wantsWholeSnapshots = false
     /// Whether a leader with ``TrimmedRecords`` may send snapshots; ``TrimmedLeaders`` decides.
     var sharesTrimmedLog = false
@@ -114,11 +115,14 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
         case .endTiering(let logStart):
             CoverageMark.tieringEnded.hit()
             log.endTiering(logStart: logStart, raftIndex: index)
+            hasHidingChanged = true
         case .restore(let manifest):
             log.restore(manifest, raftIndex: index)
             log.sections.restoreEpoch = CheckpointSections.restoreInProgress
             reopenFeatures()
-        case .restored(let epoch): log.sections.restoreEpoch = epoch
+        case .restored(let epoch):
+            log.sections.restoreEpoch = epoch
+            hasHidingChanged = true
         case nil: preconditionFailure("entry \(index) is neither a batch nor a known command")
         }
         log.advance(raftIndex: index, term: epoch)

@@ -37,7 +37,7 @@ extension Checkpoint {
         epochs.truncate(before: logStartOffset)
     }
 
-    /// The log's last checkpoint, without the segments that the receiver can read in the bucket.
+    /// The log's last checkpoint, with all its segments: only the receiver knows which it needs.
     init(forSnapshotOf log: PartitionLog) {
         guard log.remote.isTiered, !log.staysWhole, !log.checkpoint.segments.isEmpty else {
             self = log.checkpoint
@@ -45,10 +45,10 @@ extension Checkpoint {
         }
         // Use the current remote log, which may cover many more segments than the stored one.
         self.init(afterRemovalsOf: log)
-        let uploaded = segments.firstPosition { $0.nextOffset > log.remote.end }
-        if uploaded > 0 { CoverageMark.snapshotSkipsRemote.hit() }
-        segments.removeFirst(uploaded)
         #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .tieredReplicaEmptied {
+            segments.removeFirst(segments.firstPosition { $0.nextOffset > log.remote.end })
+        }
         if PlantedMistake.inForce == .snapshotOmitsRemote { remote = RemoteLog() }
         #endif
     }

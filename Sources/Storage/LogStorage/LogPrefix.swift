@@ -46,7 +46,8 @@ package struct LogPrefix: Sendable {
         guard let first = kept.first, let last = kept.last,
             fitsCompaction(of: other, upTo: last.nextOffset),
             let start = other.segments.first?.baseOffset, last.nextOffset >= start,
-            first.baseOffset <= max(other.logStartOffset, start)
+            // A log that is still filling may begin anywhere in the bucket.
+            first.baseOffset <= max(other.logStartOffset, start, other.remote.end)
         else { return [] }
         return kept
     }

@@ -35,11 +35,11 @@ extension PartitionLog {
             let offsets = offset..<(end ?? logEndOffset)
             return .bytes(tail.read(offsets, maxBytes: maxBytes, minOneBatch: minOneBatch))
         }
-        // If the offset is only in the bucket, the first local batch must not be returned in its
+        // If the offset is not on this disk, the first local batch must not be returned in its
         // place.
-        guard offset >= localStartOffset || !remote.isTiered,
-            let segment = manifest.segment(reaching: offset)
-        else { return .offsetOutOfRange }
+        guard offset >= localStartOffset, let segment = manifest.segment(reaching: offset) else {
+            return .offsetOutOfRange
+        }
         CoverageMark.coldRead.hit()
         return .cold(
             ColdRead(

@@ -35,6 +35,8 @@ struct LogRetention {
     var unflushedSince: ClusterTime?
     var segmentGrowth = LastGrowth()
     private var logGrowth = LastGrowth()
+    /// Where local retention has last cut a tiered log, under which limits, and when.
+    private var localCut: (end: Offset, limits: LogConfiguration.LocalRetention, time: ClusterTime)?
     /// See ``PartitionLog/holdRetention(_:)``.
     fileprivate var hold: (Offset) -> Offset = { _ in Offset(.max) }
 
@@ -63,6 +65,11 @@ struct LogRetention {
                 sealsNewest: seals
             )
         }
+        if drop > 0, case let end = log.segments[drop - 1].nextOffset,
+            end > Self.neededFrom(in: log), let local = Self.localRetention(of: log)
+        {
+            localCut = (end, local, now)
+        }
         let isOverLimit = limits.retentionBytes >= 0 && log.byteCount > limits.retentionBytes
         let isFull = isOverLimit && log.unflushedBytes >= limits.segmentBytes
         return Decision(
@@ -71,6 +78,18 @@ struct LogRetention {
             flushes: isOld || isFull,
             sealsNewest: seals
         )
+    }
+
+    /// The offset below which these local limits have dropped the segments; zero if none is known.
+    ///
+    /// Extents date their records less exactly than segments, so a replica could otherwise download
+    /// and drop the same records again and again.
+    func droppedBefore(under limits: LogConfiguration.LocalRetention, now: ClusterTime) -> Offset {
+        func isRaised(_ old: Int64, to new: Int64) -> Bool { old >= 0 && (new < 0 || new > old) }
+        guard let cut = localCut, cut.time <= now, !isRaised(cut.limits.bytes, to: limits.bytes),
+            !isRaised(cut.limits.milliseconds, to: limits.milliseconds)
+        else { return .zero }
+        return cut.end
     }
 
     /// The log start that `retention.*` gives a tiered log.
@@ -201,12 +220,16 @@ struct LogRetention {
         _ limits: LogConfiguration,
         now: ClusterTime
     ) -> Offset {
-        if dropped < log.segments.count { return log.segments[dropped].baseOffset }
+        // Records that neither this disk nor the bucket has expire only with those that follow.
+        let keepsMissing = dropped == 0 && log.localStartOffset > max(first, log.remote.end)
+        if dropped < log.segments.count {
+            return keepsMissing ? first : log.segments[dropped].baseOffset
+        }
         let newest = log.tail.batchOfMaxTimestamp(from: max(log.flushedOffset, first))
         let written = logGrowth.observe(log.logEndOffset, at: now)
         guard let newest,
             Retention.isTooOld(newest.maxTimestamp, lastWritten: written, limits, now: now)
-        else { return log.flushedOffset }
+        else { return keepsMissing ? first : log.flushedOffset }
         return log.logEndOffset
     }
 }
@@ -221,7 +244,7 @@ extension PartitionLog {
     /// Below this offset every record is in the bucket or deleted.
     package var uploadedEndOffset: Offset { max(remote.end, logStartOffset) }
 
-    /// Below this offset records are only in the bucket.
+    /// Below this offset records are only in the bucket, or on other replicas.
     package var localStartOffset: Offset {
         max(logStartOffset, segments.first?.baseOffset ?? flushedOffset)
     }

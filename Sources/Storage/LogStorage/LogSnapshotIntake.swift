@@ -5,7 +5,8 @@ import Platform
 /// Receives a ``LogSnapshot``, checks it, and writes it next to the log that it will replace.
 ///
 /// Segments that the log already has are kept as hard links, and only the batches after them are
-/// requested (``next``).
+/// requested (``next``). A log that keeps none may skip the segments that the bucket has; they are
+/// then its ``MissingRecords``.
 ///
 /// | a crash | leaves |
 /// |---|---|
@@ -47,6 +48,7 @@ package final class LogSnapshotIntake: @unchecked Sendable {
     private let configuration: LogConfiguration
     private let files: FileSystem
     private let own: LogPrefix
+    private let maySkipUploaded: Bool
     private var stage = Stage.header
     /// The position in the content of the next needed byte: after the bytes that have arrived, or
     /// that are kept.
@@ -64,7 +66,8 @@ package final class LogSnapshotIntake: @unchecked Sendable {
         raftIndex: UInt64,
         membership: ByteSlice,
         configuration: LogConfiguration,
-        own: LogPrefix = .none
+        own: LogPrefix = .none,
+        maySkipUploaded: Bool = false
     ) {
         precondition(raftIndex > 0, "a snapshot of nothing")
         self.directory = directory
@@ -72,6 +75,7 @@ package final class LogSnapshotIntake: @unchecked Sendable {
         self.membership = membership
         self.configuration = configuration
         self.own = own
+        self.maySkipUploaded = maySkipUploaded
         files = directory.files
         home = directory.place.segments(ofSnapshot: raftIndex)
     }
@@ -147,7 +151,11 @@ package final class LogSnapshotIntake: @unchecked Sendable {
             writer: SegmentWriter(in: home, configuration: configuration, created: 0)
         )
         let segments = checkpoint.segments
-        let index = segments.firstIndex { $0.nextOffset > transfer.firstWanted } ?? segments.count
+        var index = segments.firstIndex { $0.nextOffset > transfer.firstWanted } ?? segments.count
+        if transfer.kept.isEmpty, skipsUploaded(of: checkpoint) {
+            index = segments.firstPosition { $0.nextOffset > checkpoint.remote.end }
+            if index > 0 { CoverageMark.snapshotSkipsRemote.hit() }
+        }
         if index < segments.count, segments[index].baseOffset < transfer.firstWanted {
             skip(to: transfer.layout.indexes[index].lowerBound)
             stage = .index(transfer, segment: index, entry: nil)
@@ -155,6 +163,12 @@ package final class LogSnapshotIntake: @unchecked Sendable {
             try beginSegment(index, of: transfer)
         }
         return true
+    }
+
+    /// A compaction state describes all of the sender's segments, and the cleaner needs them.
+    private func skipsUploaded(of checkpoint: Checkpoint) -> Bool {
+        maySkipUploaded && checkpoint.remote.isTiered && !configuration.isCompacted
+            && checkpoint.sections[.compaction] == nil
     }
 
     /// Creates the new log's directory, with hard links to the kept segments.

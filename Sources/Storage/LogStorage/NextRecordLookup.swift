@@ -120,6 +120,10 @@ extension PartitionLog {
             lookup.fallback = .at(extent.maxTimestamp)
             return lookup
         }
+        if start < localStartOffset, localStartOffset > remote.end {
+            lookup.fallback = .unknown
+            return lookup
+        }
         if start < tail.firstOffset ?? logEndOffset {
             lookup.segments = segments.filter { $0.nextOffset > start && $0.size > 0 }
         }

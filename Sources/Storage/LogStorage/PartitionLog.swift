@@ -182,11 +182,16 @@ package final class PartitionLog: @unchecked Sendable {
         remoteChanged()
     }
 
-    /// Applies a committed command that ends tiering; the log then starts at the later of the
-    /// leader's and this replica's local start.
+    /// Applies a committed command that ends tiering; records that this replica lacks from
+    /// `logStart` on stay ``MissingRecords``.
     package func endTiering(logStart: Offset, raftIndex: UInt64) {
         remote.endTiering(raftIndex: raftIndex)
-        deleteRecords(before: remote.isTiered ? logStart : max(logStart, localStartOffset))
+        deleteRecords(before: logStart)
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .tieredReplicaEmptied, !remote.isTiered {
+            deleteRecords(before: localStartOffset)
+        }
+        #endif
         needsCheckpoint = true
     }
 

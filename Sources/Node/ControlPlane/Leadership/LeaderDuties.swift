@@ -42,6 +42,7 @@ actor LeaderDuties: LoopActor {
     private let manager: RaftReplicaManager
     private let inSync: InSyncTable
     private let published: PublishedImage
+    private let removals: RemovalGate
     private let report: @Sendable (Findings) -> Void
     private var led: [UInt64: Led] = [:]
     /// Groups whose members are to change.
@@ -66,6 +67,7 @@ actor LeaderDuties: LoopActor {
         loop = shard.loop
         manager = shard.manager
         inSync = shard.inSync
+        removals = RemovalGate(shard: shard)
         self.nodeID = nodeID
         self.published = published
         self.report = report
@@ -181,6 +183,7 @@ actor LeaderDuties: LoopActor {
             examine(groupID, status, &findings)
         }
         begun = []
+        removals.keep(only: moving)
         if !findings.leaderships.isEmpty || !findings.members.isEmpty { report(findings) }
         guard !led.isEmpty, !mayRest else { return }
         schedule(after: moving.isEmpty ? allDue - now : min(Self.soon, allDue - now))
@@ -233,12 +236,21 @@ actor LeaderDuties: LoopActor {
             return
         }
         let members = GroupMembers(status.membership)
+        let caughtUp = caughtUp(groupID, status)
         let step = MembershipStep.next(
             for: assignment,
             members: members,
-            caughtUp: caughtUp(groupID, status),
+            caughtUp: caughtUp,
             leader: nodeID
-        )
+        ) { leaving in
+            removals.needed(
+                among: leaving.filter {
+                    $0 == nodeID || manager.peers.isLinked(ReplicaID(node: $0))
+                },
+                by: assignment.target.filter(caughtUp.contains),
+                of: groupID
+            )
+        }
         switch step {
         case nil:
             if !assignment.isMoving && members.outgoing.isEmpty { moving.remove(groupID) }

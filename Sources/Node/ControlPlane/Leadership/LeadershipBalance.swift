@@ -173,6 +173,7 @@ actor LeadershipBalance: LoopActor {
         let index = Placement.loop(of: wanted.groupID, of: duties.count)
         let shard = moves.cluster.shards[index]
         if await shard.isMoreDamaged(wanted.to, of: wanted.partition) { return false }
+        if await shard.isLessFilled(wanted.to, of: wanted.partition) { return false }
         return await duties[index].transfer(wanted.groupID, to: wanted.to)
     }
 }

@@ -105,6 +105,9 @@ package struct LeadershipMoves: NodeCallHandler {
         if await shard.isMoreDamaged(node, of: id) {
             return .targetUnavailable(reason: "node \(node) has damaged segments of the partition")
         }
+        if await shard.isLessFilled(node, of: id) {
+            return .targetUnavailable(reason: "node \(node) is still filling its replica")
+        }
         return await Self.handOver(id, to: node, on: shard)
     }
 

@@ -28,7 +28,6 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
     private let rewriter: ExtentRewriter?
     private let progress = CleanerProgressTable()
     private let planner: CompactionPlanner
-    private let downloader: PrefixDownloader?
     private let limiter: LogLimiter
     /// `nil` before the start and after the stop.
     private var timer: LoopTimer?
@@ -54,7 +53,6 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
         localNode = shard.localNode
         memory = shard.memory
         limiter = LogLimiter(every: .seconds(60), clock: shard.loop.clock)
-        downloader = PrefixDownloader(of: shard, in: maintenance)
         planner = CompactionPlanner(
             localNode: shard.localNode,
             manager: shard.manager,
@@ -146,7 +144,6 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
         let due = partitions.compactMap { progress.backlog(of: $0, at: now) }
         backlog.update(due, of: loop.index, in: localNode.conditions, log: localNode.log)
         enqueue(partitions.filter { !$0.hasFailed && $0.log.needsPass })
-        downloader?.enqueue(partitions, for: self)
         rewriter?.clean(partitions)
         guard !isPlanning, !partitions.isEmpty else { return }
         isPlanning = true
@@ -182,7 +179,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
     }
 
     /// Returns the host for work on a partition's segments; `nil` if no such work may run now.
-    func host(for partition: Partition) -> (some CleaningHost)? {
+    private func host(for partition: Partition) -> (some CleaningHost)? {
         guard let shard, mayClean(partition) else { return Host?.none }
         return Host(cleaner: self, shard: shard, partition: partition)
     }

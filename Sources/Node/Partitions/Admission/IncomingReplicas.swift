@@ -1,11 +1,13 @@
 import ClusterMetadata
 import KafkaProtocol
+import LogStorage
 import NodeCore
 import Platform
 import Synchronization
 
 /// The disk space that a node's incoming replicas claim, and the report of those that lack it.
 package final class IncomingReplicas: Sendable {
+    package let filling: FillingReplicas
     let claims = Mutex(SpaceClaims())
     /// By Raft group, the message that says why a replica waits.
     private let waiting = Mutex<[UInt64: String]>([:])
@@ -15,9 +17,11 @@ package final class IncomingReplicas: Sendable {
     init(log: Logger, clock: any Clock) {
         self.log = log
         lasting = LastingCondition(clock: clock)
+        filling = FillingReplicas(log: log, clock: clock)
     }
 
     package func report(to conditions: NodeConditions, _ metrics: MetricsRegistry) {
+        filling.report(to: conditions, metrics)
         conditions.sample { [self] in condition }
         metrics.sampled(
             "chronik_replicas_awaiting_space",
@@ -36,6 +40,25 @@ package final class IncomingReplicas: Sendable {
                 message: count + first.value
             )
         }
+    }
+
+    /// Why the disk cannot take a replica's ``MissingRecords``; `nil` if they fit.
+    ///
+    /// Records that the bucket can serve leave as much free as a move does.
+    package func shortage(
+        toFill partition: Partition,
+        with bytes: Int,
+        in space: DiskSpace
+    )
+        -> String?
+    {
+        let isUrgent = partition.log.staysWhole || !partition.log.remote.isTiered
+        var claim = SpaceClaims.Claim(
+            groupID: partition.groupID,
+            priority: isUrgent ? .refill : .move
+        )
+        claim.bytes = max(0, bytes)
+        return claims.withLock { $0.shortage(for: claim, in: space) }?.description
     }
 
     func waits(_ partition: Partition, because cause: String, canCancel: Bool) {

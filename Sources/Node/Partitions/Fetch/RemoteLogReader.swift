@@ -8,7 +8,7 @@ import Platform
 extension PartitionLog {
     /// Whether the record at an offset is in the log, but not on this node's disk.
     func isOnlyRemote(_ offset: Offset) -> Bool {
-        remote.isTiered && offset >= logStartOffset && offset < localStartOffset
+        offset >= logStartOffset && offset < localStartOffset
     }
 }
 
@@ -105,6 +105,10 @@ package struct RemoteLogReader: Sendable {
     package func cannotRead(_ partition: Partition, _ error: ObjectStoreError) -> ErrorCode {
         CoverageMark.remoteReadFailed.hit()
         guard !partition.isRemoved else { return .notLeaderOrFollower }
+        let code: ErrorCode =
+            partition.leaderEpoch == nil ? .notLeaderOrFollower : .kafkaStorageError
+        // After tiering has ended the store is not to blame; the health names the replica as filling.
+        guard partition.log.remote.isTiered else { return code }
         if error.reason != .notFound || error == storage?.reader.failure {
             report(error, reading: partition)
         } else if partition.leaderEpoch != nil {
@@ -112,7 +116,7 @@ package struct RemoteLogReader: Sendable {
                 if await partition.confirmsLead() { report(error, reading: partition) }
             }
         }
-        return partition.leaderEpoch == nil ? .notLeaderOrFollower : .kafkaStorageError
+        return code
     }
 
     private func report(_ error: ObjectStoreError, reading partition: Partition) {

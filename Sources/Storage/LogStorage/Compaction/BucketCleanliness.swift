@@ -64,9 +64,6 @@ extension PartitionLog {
         return aborted
     }
 
-    /// Whether some of the log's records are only in the bucket.
-    package var lacksPrefix: Bool { remote.isTiered && localStartOffset > logStartOffset }
-
     /// The sections of a log that is restored from the current extents, and has no segments yet.
     ///
     /// `nil` once compaction has passed `stableEnd`, because a value may have been superseded by a
