@@ -218,11 +218,12 @@ def test_a_standalone_node_becomes_a_cluster(clusters, history, topic):
 
     new, _ = clusters.restore(3, settings=settings)
     assert {len(state.replicas) for state in new.node(1).metadata().partitions.values()} == {3}
-    # The nodes serve the end of the log without having downloaded what is before it.
+    # Each of the nine replicas downloads only its local retention, in whole extents.
     records.connect(new)
     start = records.ends
     records.write(MIB).verify(new, start=start)
-    assert sum(node.metric("chronik_object_store_read_bytes_total") for node in new.nodes) < MIB
+    downloaded = sum(node.metric("chronik_object_store_read_bytes_total") for node in new.nodes)
+    assert downloaded < 9 * 2 * LOCAL_BYTES
 
     new.wait_leader(topic, 0).kill()
     records.write(MIB).verify(new)

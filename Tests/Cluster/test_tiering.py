@@ -16,7 +16,6 @@ from tiering import (
     segment_bytes,
     take_point,
     tiered,
-    wait_until_only_remote,
 )
 
 pytestmark = pytest.mark.object_storage
@@ -121,11 +120,13 @@ def test_three_nodes_take_32_times_their_local_retention_while_leaders_are_kille
                "the topic's segments are deleted")
 
 
-def test_a_replaced_node_copies_only_what_is_not_in_the_bucket(clusters, history, topic):
+def test_a_replaced_node_fills_its_replica_from_its_peers_while_the_store_is_down(
+    clusters, s3_proxy, history, topic
+):
     wal_bytes = sized(4, full=16) * MIB
     settings = {"wal.total.bytes": wal_bytes, "wal.file.bytes": wal_bytes // 8}
-    cluster = clusters.start(3, settings=settings)
-    # The other nodes keep everything locally, so they could send it all.
+    cluster = clusters.start(3, s3_proxy, settings)
+    # Without a local retention, every disk keeps everything.
     create_topic(cluster, history, topic, config={"remote.storage.enable": "true"})
     records = NumberedRecords(cluster, topic, 1).write(2 * wal_bytes)
     take_point(cluster)
@@ -134,10 +135,15 @@ def test_a_replaced_node_copies_only_what_is_not_in_the_bucket(clusters, history
     lost.wipe()
     eventually(lambda: asked.ask("/admin/cluster/replace-node/1", "POST")[0] == 200,
                "the lost disk is given up")
-    lost.start().wait_ready()
+    with s3_proxy.down():
+        lost.start().wait_ready()
+        # The write-ahead logs hold at most half of the records, so the node is sent a snapshot,
+        # of which it skips the uploaded segments.
+        eventually(lambda: lost.metric("chronik_replica_filled_bytes_total") >= wal_bytes // 2
+                   and lost.metric("chronik_replicas_filling") == 0, "the replica fills", SECONDS)
+        lost.kill()
+        lost.start().wait_ready()
+        assert local_start(lost, topic, 0) == 0
+        check_remote_read(lost, records, 0, 0)
     cluster.wait_healthy()
-    # The write-ahead logs hold at most half of the records, so the node was sent a snapshot.
-    wait_until_only_remote([lost], topic, 0, records.ends[0] // 4)
-    assert local_start(asked, topic, 0) == 0
-    check_remote_read(lost, records, 0, 0)
     records.write(MIB).verify(cluster)

@@ -582,6 +582,27 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: 'chronik_replicas_filling{job="chronik", instance="a"}'
+        values: 2x60
+      - series: 'chronik_replica_filled_bytes_total{job="chronik", instance="a"}'
+        values: 0x60
+      - series: 'chronik_replicas_filling{job="chronik", instance="b"}'
+        values: 1x60
+      - series: 'chronik_replica_filled_bytes_total{job="chronik", instance="b"}'
+        values: 0+1000x60
+    alert_rule_test:
+      - {alertname: ChronikReplicaFillingStalled, eval_time: 9m}
+      - alertname: ChronikReplicaFillingStalled
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, instance: a}
+            exp_annotations:
+              summary: "Node a copies nothing to 2 filling replicas."
+              remedy: "Run chronik cluster health, which says what the copy waits for."
+              runbook: "chronik runbook ChronikReplicaFillingStalled"
+
+  - interval: 1m
+    input_series:
       - series: 'chronik_cleaner_backlog_seconds{job="chronik", instance="a"}'
         values: 1860+60x60
       - series: 'chronik_cleaner_backlog_seconds{job="chronik", instance="b"}'

@@ -56,6 +56,7 @@ package struct ShardMaintenance: Sendable {
         features.readGate = cleaner
         features.add(cleaner)
         features.add(repairs)
+        features.add(ReplicaFiller(shard: shard, in: environment))
         features.add(RemoteRetention(loop: shard.loop, configurations: environment.configurations))
         features.add(HiddenRetention(shard: shard, configurations: environment.configurations))
         features.add(EarlyRetention(shard: shard, configurations: environment.configurations))

@@ -27,6 +27,8 @@ package enum NodeOperation: UInt8, Sendable {
     case replaceEmptyDisk = 91
     /// The node's clock; only to a process that supports feature level 4.
     case clock = 190
+    /// How much of its log a replica has on its disk; releases up to 0.5.0 refuse it.
+    case replicaFill = 192
 
     // MARK: Since feature level 2
 

@@ -113,5 +113,7 @@ extension PlantedMistake {
     package static let pointNotUploaded = Self()
     /// Retention drops the segments whose records are hidden.
     package static let keptRecordsDropped = Self()
+    /// A snapshot leaves out the uploaded segments, and the replica never fetches them.
+    package static let tieredReplicaEmptied = Self()
 }
 #endif

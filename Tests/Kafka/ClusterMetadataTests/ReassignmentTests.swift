@@ -251,6 +251,19 @@ struct ReassignmentTests {
         )
     }
 
+    @Test func `a replica with needed records stays, and only a lost one's successor votes`() {
+        let move = ReplicaAssignment(replicas: [1, 4, 5, 2, 3], adding: [4, 5], removing: [2, 3])
+        func step(needed: [NodeID]) -> MembershipStep? {
+            let members = GroupMembers(voters: [1, 2, 3], learners: [4, 5])
+            return .next(for: move, members: members, caughtUp: [1, 2, 4, 5], leader: 1) { _ in
+                needed
+            }
+        }
+        expectEqual(step(needed: [2, 3]), .awaitCatchUp([1, 4, 5]))
+        expectEqual(step(needed: [2]), .change(addLearners: [], addVoters: [4, 5], remove: []))
+        expectEqual(step(needed: []), .change(addLearners: [], addVoters: [4, 5], remove: [2, 3]))
+    }
+
     @Test func `nobody leaves while the others are no majority`() {
         let fewer = ReplicaAssignment(replicas: [1, 2, 3], removing: [3])
         let all = GroupMembers(voters: [1, 2, 3])

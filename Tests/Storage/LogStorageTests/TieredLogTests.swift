@@ -61,6 +61,37 @@ struct TieredLogTests {
         func retain(now: ClusterTime = 50_000) throws {
             if log.applyRetention(now: now) { try fixture.flush() }
         }
+
+        func missing() -> Range<Int64>? {
+            log.missingRecords(now: 50_000).map {
+                $0.offsets.lowerBound.rawValue..<$0.offsets.upperBound.rawValue
+            }
+        }
+
+        /// Returns the bytes that it has asked for.
+        @discardableResult
+        func install(snapshotOf leader: Tiered, maySkipUploaded: Bool = true) throws -> Int {
+            let snapshot = leader.log.snapshot()
+            let intake = LogSnapshotIntake(
+                directory: fixture.claimed,
+                raftIndex: snapshot.raftIndex,
+                membership: ByteSlice(),
+                configuration: log.configuration,
+                own: log.prefix,
+                maySkipUploaded: maySkipUploaded
+            )
+            var received = 0
+            while intake.next < snapshot.byteCount {
+                let count = Int(min(30, snapshot.byteCount - intake.next))
+                try intake.write(try snapshot.read(at: intake.next, count: count))
+                received += count
+            }
+            log.beginReplacing()
+            log.finishReplacing(with: try intake.install())
+            try snapshot.release()
+            try fixture.reopen()
+            return received
+        }
     }
 
     @Test func `only segments that are wholly uploaded go, and the start stays`() throws {
@@ -218,35 +249,95 @@ struct TieredLogTests {
     }
 
     @Test(arguments: [(Int64(32), false, Int64(30)), (40, false, 40), (40, true, 0)])
-    func `a snapshot has only the segments that the bucket lacks`(
+    func `an empty replica skips the segments of a snapshot that the bucket has`(
         uploaded: Int64,
         isCompacted: Bool,
         localStart: Int64
     ) throws {
-        let leader = try Tiered()
-        leader.log.configuration.isCompacted = isCompacted
+        let (leader, follower) = (try Tiered(), try Tiered(count: 0))
+        for tiered in [leader, follower] { tiered.log.configuration.isCompacted = isCompacted }
         try leader.upload(0..<uploaded)
         if isCompacted { try leader.fixture.flush() }
-        let follower = try Tiered(count: 7)
-        let snapshot = leader.log.snapshot()
-        let intake = LogSnapshotIntake(
-            directory: follower.fixture.claimed,
-            raftIndex: snapshot.raftIndex,
-            membership: ByteSlice(),
-            configuration: follower.fixture.configuration,
-            own: follower.log.prefix
-        )
-        while intake.next < snapshot.byteCount {
-            let count = min(300, snapshot.byteCount - intake.next)
-            try intake.write(try snapshot.read(at: intake.next, count: Int(count)))
-        }
-        follower.log.beginReplacing()
-        follower.log.finishReplacing(with: try intake.install())
-        try snapshot.release()
-        try follower.fixture.reopen()
+        try follower.install(snapshotOf: leader)
         expectEqual(follower.log.remote, leader.log.remote)
         expectEqual(follower.log.logStartOffset, .zero)
         expectEqual(follower.log.localStartOffset, Offset(localStart))
         expectEqual(follower.log.byteCount, Int(40 - localStart) * Self.batchBytes)
+        expectEqual(follower.missing(), localStart > 0 ? 0..<localStart : nil)
+    }
+
+    @Test func `a replica keeps its segments, and takes all that follow them`() throws {
+        let (leader, follower) = (try Tiered(), try Tiered(count: 17))
+        try leader.uploadAll()
+        let received = try follower.install(snapshotOf: leader)
+        expectEqual(follower.log.localStartOffset, .zero)
+        expectEqual(follower.log.byteCount, 40 * Self.batchBytes)
+        let whole = try Tiered(count: 0).install(snapshotOf: leader, maySkipUploaded: false)
+        expectTrue(received <= whole - 15 * Self.batchBytes)
+    }
+
+    @Test func `a replica that is still filling keeps its segments too`() throws {
+        let (leader, follower) = (try Tiered(), try Tiered(count: 0))
+        try leader.upload(0..<32)
+        try follower.install(snapshotOf: leader)
+        leader.fixture.append(count: 10)
+        try leader.fixture.flush()
+        try leader.upload(32..<50)
+        try follower.install(snapshotOf: leader)
+        expectEqual(follower.missing(), 0..<30)
+    }
+
+    // MARK: Missing records
+
+    @Test(arguments: [(0, nil), (4, 36), (9, 28), (400, 0)] as [(Int, Int64?)])
+    func `a limit on bytes asks for the newest extents that reach it`(
+        batches: Int,
+        first: Int64?
+    ) throws {
+        let (leader, follower) = (try Tiered(), try Tiered(count: 0))
+        try leader.uploadAll()
+        try follower.install(snapshotOf: leader)
+        let bytes = Int64(batches * Self.batchBytes)
+        follower.log.configuration.localRetention = .init(bytes: bytes, milliseconds: -1)
+        expectEqual(follower.missing(), first.map { $0..<40 })
+    }
+
+    @Test(arguments: [(5_000, nil), (20_500, 28), (60_000, 0)] as [(Int64, Int64?)])
+    func `a limit on age asks for the extents from the first with a young record on`(
+        milliseconds: Int64,
+        first: Int64?
+    ) throws {
+        let (leader, follower) = (try Tiered(), try Tiered(count: 0))
+        try leader.uploadAll()
+        try follower.install(snapshotOf: leader)
+        follower.log.configuration.localRetention = .init(bytes: -1, milliseconds: milliseconds)
+        expectEqual(follower.missing(), first.map { $0..<40 })
+    }
+
+    @Test func `what local retention has dropped is missing only once a limit is raised`() throws {
+        let tiered = try Tiered(localMilliseconds: 20_500)
+        try tiered.upload(0..<40)
+        try tiered.retain()
+        expectEqual(tiered.log.localStartOffset, Offset(25))
+        expectNil(tiered.missing())
+        tiered.log.configuration.localRetention?.milliseconds = -1
+        expectEqual(tiered.missing(), 0..<25)
+    }
+
+    @Test(arguments: [Int64(32), 40])
+    func `neither the end of tiering nor retention moves the start over missing records`(
+        uploaded: Int64
+    ) throws {
+        let (leader, follower) = (try Tiered(), try Tiered(count: 0))
+        try leader.upload(0..<uploaded)
+        try follower.install(snapshotOf: leader)
+        let localStart = follower.log.localStartOffset.rawValue
+        follower.log.endTiering(logStart: Offset(4), raftIndex: 20_000)
+        try follower.retain()
+        let start = follower.log.visibleStart(retainingBytes: -1, milliseconds: -1, now: 50_000)
+        expectEqual([start, follower.log.logStartOffset], [Offset(4), Offset(4)])
+        expectEqual(follower.missing(), 4..<localStart)
+        let result = follower.log.read(from: Offset(4), maxBytes: 1_000, minOneBatch: true)
+        if case .cold = result { Issue.record("a later batch is read in its place") }
     }
 }

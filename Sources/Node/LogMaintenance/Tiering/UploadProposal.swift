@@ -25,7 +25,9 @@ extension RemoteExtent {
             return false
         }
         // The command moves the start of every replica.
-        guard partition.startRefusal == nil else { return false }
+        guard partition.startRefusal == nil, log.remote.isTiered || !log.lacksPrefix else {
+            return false
+        }
         // Records that only this replica has dropped because of its full disk are still kept for an
         // act.
         let hasDropped = log.hidden.droppedBefore >= log.logStartOffset

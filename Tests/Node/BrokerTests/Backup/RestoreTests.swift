@@ -199,9 +199,9 @@ struct RestoreTests {
         }
     }
 
-    @Test func `a restore downloads no record`() throws {
+    @Test func `a restore downloads no record that local retention would drop`() throws {
         let old = try TieredCluster.takingPoints(1)
-        try old.createTopic()
+        try old.createTopic(TieredCluster.topic, ["local.retention.bytes": "0"])
         try old.produce(100, bytes: 4_000)
         try old.nextPoint()
         try old.destroy()
@@ -209,6 +209,18 @@ struct RestoreTests {
         try old.restore()
         #expect(old.store.requests.bytesRead < 40_000)
         try expectEqual(old.on(1) { $0.log.logEndOffset }, Offset(100))
+    }
+
+    @Test func `restored replicas fill their local retention`() throws {
+        let old = try TieredCluster.takingPoints(1)
+        try old.createTopic()
+        try old.produce(20, bytes: 4_000)
+        try old.nextPoint()
+        try old.destroy()
+        try old.restore()
+        try old.wait("the replica is whole") { try old.on(1) { !$0.log.lacksPrefix } }
+        old.store.condition = .down
+        try expectEqual(old.served(by: 1), old.produced())
     }
 
     @Test func `an older point can be chosen, and the command writes nothing to the store`() throws

@@ -391,7 +391,7 @@ struct UploadTests {
             .notUploading(.init(topic: Self.topic, partition: 0))
         )
         let local = try cluster.on(cluster.leader()) { $0.log.localStartOffset }.rawValue
-        #expect((1...30).contains(local))
+        expectEqual(local, 0, "the raised local retention brings the uploaded records back")
         expectTrue(try cluster.alter(Self.topic, ["remote.storage.enable": "false"]) != nil)
         try expectNil(
             cluster.alter(
@@ -399,8 +399,8 @@ struct UploadTests {
                 ["remote.storage.enable": "false", "remote.log.delete.on.disable": "true"]
             )
         )
+        try cluster.wait("tiering ends") { try !cluster.remote().isTiered }
         try cluster.waitStart(local)
-        expectTrue(try !cluster.remote().isTiered)
         try expectNil(
             cluster.alter(Self.topic, on.merging(["remote.log.copy.disable": "false"]) { $1 })
         )
@@ -420,10 +420,10 @@ struct UploadTests {
         expectTrue(try cluster.on(1, "__consumer_offsets") { !$0.isUploading })
     }
 
-    @Test func `a replaced node copies only what is not in the bucket`() throws {
+    @Test func `a replaced node's snapshot skips what is in the bucket`() throws {
         let cluster = try TieredCluster()
         try cluster.createTopic()
-        try cluster.produce(100, bytes: 1_000)
+        try cluster.produce(100, bytes: 10_000)
         try cluster.flush()
         try cluster.waitUploaded()
         let third = cluster[3]
@@ -435,8 +435,9 @@ struct UploadTests {
         }
         try cluster.start([third])
         try cluster.nodes.waitPlaced(Self.topic, on: [1, 2, 3])
-        expectTrue(try cluster.on(1) { $0.log.byteCount } > 100_000)
-        try expectEqual(cluster.on(3) { $0.log.byteCount }, 0)
+        expectTrue(try cluster.on(1) { $0.log.byteCount } > 1_000_000)
+        try cluster.wait("it has filled") { try cluster.on(3) { !$0.log.lacksPrefix } }
+        expectTrue(try unwrap(third.gauge("chronik_replica_filled_bytes_total")) > 1_000_000)
         try expectEqual(cluster.served(by: 3), cluster.produced())
     }
 }

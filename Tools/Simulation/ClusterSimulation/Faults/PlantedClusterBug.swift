@@ -94,6 +94,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case uploadNotAwaited = "upload-not-awaited"
     case localDroppedBeforeUpload = "local-dropped-before-upload"
     case snapshotOmitsRemote = "snapshot-omits-remote"
+    case tieredReplicaEmptied = "tiered-replica-emptied"
     case remoteReadNotChecked = "remote-read-not-checked"
     case extentEndIgnored = "extent-end-ignored"
     case cleanedBeforeUpload = "cleaned-before-upload"
@@ -277,6 +278,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .uploadNotAwaited: .uploadNotAwaited
         case .localDroppedBeforeUpload: .localDroppedBeforeUpload
         case .snapshotOmitsRemote: .snapshotOmitsRemote
+        case .tieredReplicaEmptied: .tieredReplicaEmptied
         case .remoteReadNotChecked: .remoteReadNotChecked
         case .extentEndIgnored: .extentEndIgnored
         case .cleanedBeforeUpload: .cleanedBeforeUpload

@@ -339,6 +339,16 @@ groups:
           remedy: "Free space or enlarge its disk, or run chronik cluster reassign --cancel."
           runbook: "chronik runbook ChronikReplicaDoesNotFit"
 
+      - alert: ChronikReplicaFillingStalled
+        expr: chronik_replicas_filling > 0 and increase(chronik_replica_filled_bytes_total[10m]) == 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.instance }} copies nothing to {{ $value }} filling replicas."
+          remedy: "Run chronik cluster health, which says what the copy waits for."
+          runbook: "chronik runbook ChronikReplicaFillingStalled"
+
       - alert: ChronikCompactionBacklog
         expr: chronik_cleaner_backlog_seconds > 1800
         for: 15m
