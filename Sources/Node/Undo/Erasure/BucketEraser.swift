@@ -41,7 +41,6 @@ actor BucketEraser: LoopActor {
         let description: String
     }
 
-    private static let log = Logger("undo")
     private static let objectsPerCall = 8_192
     /// Each further point would push an older one out, so later attempts use the regular ones.
     private static let maxFailuresWithPoints = 3
@@ -68,22 +67,15 @@ actor BucketEraser: LoopActor {
     }
 
     /// The acts whose records may be in the bucket; the others count as erased from now on.
-    func tieredActs(among acts: [UndoAct]) async -> [UndoAct] {
+    ///
+    /// - Throws: If the store fails: only its recovery points show that a topic was never tiered.
+    func tieredActs(among acts: [UndoAct]) async throws(ObjectStoreError) -> [UndoAct] {
         let known = Set(pass?.acts.map(\.id) ?? [])
         let others = acts.filter { !$0.wasTiered && !known.contains($0.id) }
         guard !others.isEmpty else { return acts }
         // A partition without a leader could not report its objects.
-        var roots: [RecoveryPoint] = []
-        do throws(ObjectStoreError) {
-            if let failure = bucket.failure { throw failure }
-            roots = try await bucket.intactPoints()
-        } catch {
-            // A store that fails must not hold up the purge of every untiered topic.
-            Self.log.warning(
-                "a purge leaves out the bucket, which fails; its topics are not known to be tiered",
-                ["acts": others.map { "\($0.id)" }.joined(separator: ","), "error": "\(error)"]
-            )
-        }
+        if let failure = bucket.failure { throw failure }
+        let roots = try await bucket.intactPoints()
         erased.formUnion(others.filter { !roots.haveRecords(of: $0.holdingTopicID) }.map(\.id))
         return acts.filter { !erased.contains($0.id) }
     }
@@ -221,7 +213,9 @@ actor BucketEraser: LoopActor {
             let tiered = acts.filter {
                 isTiered || $0.wasTiered || roots.haveRecords(of: $0.holdingTopicID)
             }
-            guard !tiered.isEmpty else { return [] }
+            guard !tiered.isEmpty else {
+                return bucket.failure.map { [Self.waitsForStore($0)] } ?? []
+            }
             let older = try await SuspectObjects.points(
                 roots,
                 olderThan: Set(tiered.map(PurgedTopic.init)),
@@ -238,9 +232,7 @@ actor BucketEraser: LoopActor {
                         + " `chronik backup take-over`."
                 )
             }
-            if let failure = bucket.failure, !isTiered, !tiered.allSatisfy(\.wasTiered) {
-                sentences.append(Self.leavesOutBucket(failure))
-            }
+            if let failure = bucket.failure { sentences.append(Self.waitsForStore(failure)) }
             return sentences
         } catch {
             var sentences: [String] = []
@@ -249,16 +241,13 @@ actor BucketEraser: LoopActor {
                     "It deletes recovery points, which cannot be counted now: \(error)"
                 )
             }
-            if !isTiered, !acts.allSatisfy(\.wasTiered) {
-                sentences.append(Self.leavesOutBucket(error))
-            }
-            return sentences
+            return sentences + [Self.waitsForStore(error)]
         }
     }
 
-    private static func leavesOutBucket(_ failure: ObjectStoreError) -> String {
-        "While the object store fails, it does not search the bucket for a topic that is not known"
-            + " to be tiered; if this one ever was, wait until the store works: \(failure)"
+    private static func waitsForStore(_ failure: ObjectStoreError) -> String {
+        "It erases the disks now, and ends only once the object store works again and the bucket has"
+            + " been searched: \(failure)"
     }
 }
 

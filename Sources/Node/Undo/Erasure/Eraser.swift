@@ -120,10 +120,15 @@ package struct Eraser: NodeCallHandler {
         let due = ids.filter { remarks.byAct[$0] == nil && !erased.contains($0) }
             .compactMap { cluster.image.undo[$0] }
         if let bucket {
-            let tiered = await bucket.tieredActs(among: due)
-            guard !tiered.isEmpty else { return remarks }
-            let awaited = await bucket.erase(tiered) { await evacuateEverywhere($0) }
-            remarks.add([awaited], for: tiered.map(\.id))
+            do {
+                let tiered = try await bucket.tieredActs(among: due)
+                guard !tiered.isEmpty else { return remarks }
+                let awaited = await bucket.erase(tiered) { await evacuateEverywhere($0) }
+                remarks.add([awaited], for: tiered.map(\.id))
+            } catch {
+                let awaited = "the disks are erased, but the bucket cannot be searched: \(error)"
+                remarks.add([awaited], for: due.map(\.id))
+            }
         } else if image.bucketClaim != nil {
             remarks.add(
                 ["node \(cluster.nodeID) leads the metadata; set its object.store.url"],

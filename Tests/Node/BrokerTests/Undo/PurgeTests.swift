@@ -402,7 +402,7 @@ struct PurgeTests {
         expectErased(cluster)
     }
 
-    @Test func `a store that is down holds up only the purge of a tiered topic`() throws {
+    @Test func `while the store is down, a purge erases the disks and does not end`() throws {
         let cluster = try cluster(1)
         try cluster.createTopic("tiered")
         try cluster.createTopic("local", Self.local)
@@ -413,10 +413,25 @@ struct PurgeTests {
         expectTrue(try purge(act, in: cluster, seconds: 20) != .done)
         let local = try cluster.nodes.deleteAndKeep("local")
         let warnings = try plan(local, in: cluster).warnings
-        expectTrue(warnings.contains { $0.contains("does not search the bucket") })
-        try expectEqual(purge(local, in: cluster), .done)
+        expectTrue(warnings.contains { $0.contains("only once the object store works again") })
+        expectTrue(try purge(local, in: cluster, seconds: 20) != .done)
+        expectEqual(files(withSecretOn: cluster[1]), [])
         cluster.store.condition = .healthy
-        try cluster.wait("the purge ends", seconds: 120) { cluster[1].image.undo[act] == nil }
+        try cluster.wait("the purges end", seconds: 120) { cluster[1].image.undo.all.isEmpty }
+        expectErased(cluster)
+    }
+
+    @Test func `an object that is shared with a topic whose tiering has ended is erased`() throws {
+        let cluster = try cluster(1)
+        for topic in ["ended", "private"] { try cluster.createTopic(topic) }
+        try send(["public"], to: "ended", in: cluster)
+        try send([Self.secret], to: "private", in: cluster)
+        for topic in ["ended", "private"] { try cluster.waitUploaded(topic) }
+        let shared = try cluster.remote("ended").extents.compactMap(\.content?.object.key)
+        expectEqual(objects(withSecretIn: cluster), shared)
+        let ending = ["remote.storage.enable": "false", "remote.log.delete.on.disable": "true"]
+        try expectNil(cluster.alter("ended", ending))
+        try expectEqual(purge(cluster.nodes.deleteAndKeep("private"), in: cluster), .done)
         expectErased(cluster)
     }
 }
