@@ -49,6 +49,7 @@ struct RestoreDifferences {
                 remedy: "a point from before the act has its records"
             )
         }
+        found += hiddenRecords
         guard !missingObjects.isEmpty else { return found }
         let detail =
             "the store lacks \(missingObjects.count) of the point's objects, so fetches of their"
@@ -56,6 +57,26 @@ struct RestoreDifferences {
             + missingObjects.prefix(Self.namedObjects).joined(separator: ", ")
             + (missingObjects.count > Self.namedObjects ? ", ..." : "")
         return found + [Difference(.records, Difference.wholeKind, .loses, .decision, detail)]
+    }
+
+    /// A point has a log from the start that clients saw, and a restored cluster has no acts.
+    private var hiddenRecords: [Difference] {
+        cluster.image.allTopics.compactMap { topic in
+            let acts = cluster.image.undo.acts(of: topic.id).filter {
+                $0.movesStart && !$0.isPurging
+            }
+            guard let first = acts.first?.id else { return nil }
+            let which =
+                acts.count == 1 ? "act \(first)" : "\(acts.count) acts, from act \(first) on"
+            return Difference(
+                .records,
+                topic.name,
+                .loses,
+                .decision,
+                "the deleted records of \(topic.name) that are kept for undo (\(which)) are not restored",
+                remedy: "a point from before act \(first) has them, if the topic was tiered"
+            )
+        }
     }
 
     /// The groups that had yet to process records which are not restored.
