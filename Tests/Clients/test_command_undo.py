@@ -135,6 +135,37 @@ def test_deleted_records_and_shortened_retention_print_their_undo(chronik):
     assert "becomes 7 days, was unlimited. About 0 records would go. It can be undone" in plan
 
 
+def test_the_end_of_tiering_is_planned_by_the_node_and_undone(start, tmp_path):
+    node = start(f"object.store.url=file://{tmp_path}/bucket", "object.store.upload.interval.ms=50",
+                 "log.local.retention.bytes=1")
+    chronik = Chronik(CHRONIK_BROKERS=node.address)
+    chronik.run("topic", "create", "cold", "-c", "remote.storage.enable=true")
+    for letter in "abc":
+        chronik.run("produce", "cold", input=f"{letter}\n")
+        chronik.run("backup", "create")
+    ending = ["config", "set", "--topic", "cold", "remote.storage.enable=false",
+              "remote.log.delete.on.disable=true"]
+    assert "--yes" in chronik.run(*ending, code=1).stderr
+    done = chronik.run(*ending, "--yes")
+    assert "can delete records. About 2 records would go. It can be undone for 1 day." in done.stderr
+    wait_for(lambda: read(chronik, "cold") == "c\n")
+    assert [act["kind"] for act in chronik.json("undo", "list")] == ["end_tiering"]
+    undo(chronik, done)
+    assert read(chronik, "cold") == "a\nb\nc\n"
+
+
+def test_a_size_limit_is_counted_and_without_the_node_s_plan_nothing_is_known(node, chronik):
+    fill(chronik, "sized")
+    words = ["config", "set", "--topic", "sized", "retention.bytes=1"]
+    plan = chronik.json(*words, "--dry-run")
+    assert "About 3 records would go. It can be undone" in plan["plan"]
+    assert [one["id"] for one in plan["differences"]] == ["records:sized"]
+    # The Kafka port is no admin port.
+    plan = chronik.run(*words, "--admin", node.address, code=1).stderr
+    assert "Whether it deletes records, and how many, is not known." in plan and "--yes" in plan
+    assert "can be undone" not in plan
+
+
 def test_a_deletion_names_the_groups_that_have_not_read_its_records(chronik):
     fill(chronik, "unread")
     for group, offset in [("behind", 1), ("level", 2), ("done", 3)]:

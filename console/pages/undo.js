@@ -65,7 +65,10 @@ const openPurge = (act, done) => openChange({
 const columns = (done) => [
     { title: "Act", cell: (act) => [name(subjectName(act)), muted(` #${act.id}`)] },
     { title: "Kind", cell: (act) => format.words(act.kind) },
-    { title: "By", cell: (act) => (act.principal ? name(act.principal) : muted(format.UNKNOWN)) },
+    {
+        title: "By",
+        cell: (act) => (act.principals.length ? name(act.principals.join(", ")) : muted(format.UNKNOWN)),
+    },
     { title: "When", cell: (act) => format.dateTime(act.time_ms) },
     {
         title: "Kept", kind: "number",

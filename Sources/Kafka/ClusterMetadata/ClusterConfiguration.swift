@@ -21,6 +21,7 @@ extension MetadataImage {
         configuration.restrict(to: clusterConfiguration(of: topic, staticBroker: staticBroker))
         configuration.mirror = links.configuration(of: topic.id)
         configuration.undo = undoConfiguration(of: topic)
+        configuration.tieringEnd = tieringEnd(of: topic)
         return configuration
     }
 

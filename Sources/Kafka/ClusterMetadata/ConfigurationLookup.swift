@@ -128,7 +128,8 @@ package struct ConfigurationLookup {
 
     private func staticValue(of brokerKey: String, default builtIn: String) -> String? {
         let own = staticBroker[brokerKey]
-        guard let clusterRetention, let key = RetentionDefault(brokerKey: brokerKey) else {
+        guard let clusterRetention, let key = RetentionDefault(brokerKey: brokerKey), !key.isLocal
+        else {
             return own
         }
         let agreed = clusterRetention[key]

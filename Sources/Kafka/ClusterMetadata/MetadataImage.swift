@@ -250,6 +250,7 @@ package struct MetadataImage: Sendable {
             undo.end(id, ending)
         case .remains(let remains): undo.remains[remains.topicID] = remains
         case .endedEarly(let act, let ending): undo.noteEarlyEnd(of: act, ending)
+        case .joined(let id, let principal): undo.add(principal: principal, to: id)
         case .nextID(let id): undo.raiseNextID(to: id)
         case .deferredMarker(let id, let marker): undo.add(marker, to: id)
         case .positions(let id, let state): undo.set(state, of: id)

@@ -10,6 +10,8 @@ package enum RetentionDefault: UInt8, CaseIterable, Sendable {
     case minCompactionLag = 5
     case undo = 6
     case offsets = 7
+    case localMilliseconds = 8
+    case localBytes = 9
 
     init?(brokerKey: String) {
         guard let key = Self.allCases.first(where: { $0.brokerKey == brokerKey }) else {
@@ -28,11 +30,18 @@ package enum RetentionDefault: UInt8, CaseIterable, Sendable {
         case .minCompactionLag: "log.cleaner.min.compaction.lag.ms"
         case .undo: "undo.retention.ms"
         case .offsets: "offsets.retention.minutes"
+        case .localMilliseconds: "log.local.retention.ms"
+        case .localBytes: "log.local.retention.bytes"
         }
     }
 
     /// The feature level from which the cluster keeps a value.
-    package var level: FeatureLevel { self == .undo || self == .offsets ? .level4 : .level3 }
+    package var level: FeatureLevel {
+        isLocal ? .level6 : self == .undo || self == .offsets ? .level4 : .level3
+    }
+
+    /// Whether each node applies its own value to its disk; only the end of tiering uses the cluster's.
+    package var isLocal: Bool { self == .localMilliseconds || self == .localBytes }
 
     /// The value of a node that does not set it.
     package var builtIn: String {
@@ -44,6 +53,8 @@ package enum RetentionDefault: UInt8, CaseIterable, Sendable {
         case .minCompactionLag: TopicConfigurationKey.known("min.compaction.lag.ms").defaultValue
         case .undo: "86400000"
         case .offsets: "10080"
+        case .localMilliseconds: TopicConfigurationKey.known("local.retention.ms").defaultValue
+        case .localBytes: TopicConfigurationKey.known("local.retention.bytes").defaultValue
         }
     }
 

@@ -6,7 +6,7 @@ package struct TopicTiering: Sendable, Equatable {
         /// Nothing is uploaded; existing objects stay readable until retention deletes them.
         case notUploading
         case uploading
-        /// The log is trimmed to its local records, and its objects are collected.
+        /// The log is trimmed to what local retention keeps, and its objects are then collected.
         case deletingRemote
     }
 

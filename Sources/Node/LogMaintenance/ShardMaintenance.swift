@@ -58,6 +58,7 @@ package struct ShardMaintenance: Sendable {
         features.add(repairs)
         features.add(ReplicaFiller(shard: shard, in: environment))
         features.add(RemoteRetention(loop: shard.loop, configurations: environment.configurations))
+        features.add(EndOfTiering(shard: shard, configurations: environment.configurations))
         features.add(HiddenRetention(shard: shard, configurations: environment.configurations))
         features.add(EarlyRetention(shard: shard, configurations: environment.configurations))
         cleaner.start()

@@ -139,4 +139,9 @@ package enum NodeOperation: UInt8, Sendable {
     case diskUsage = 251
     /// Where a follower's appends are in the bucket, and their key.
     case replicationObject = 245
+
+    // MARK: Since feature level 6
+
+    /// The records that a planned configuration would delete from the partitions that the node leads.
+    case plannedLoss = 130
 }

@@ -12,6 +12,7 @@ package struct ActSummary: Sendable, Equatable {
         case deleteRecords = "delete_records"
         case followSource = "follow_source"
         case shortenRetention = "shorten_retention"
+        case endTiering = "end_tiering"
         case enableCompaction = "enable_compaction"
         case resetOffsets = "reset_offsets"
         case deleteOffsets = "delete_offsets"
@@ -39,6 +40,8 @@ package struct ActSummary: Sendable, Equatable {
     package var subject: Subject
     /// `nil` if no client asked for it: a link did, or the nodes' settings.
     package var principal: String?
+    /// ``principal``, and the others whose deletions were merged into the act.
+    package var principals: [String]
     package var time: ClusterTime
     package var expiry: ClusterTime
     package var state: State
@@ -54,7 +57,7 @@ package struct ActSummary: Sendable, Equatable {
     /// The permissions that the act required, and that a purge of it requires.
     package var destroying: [(operation: AclOperation, resource: AclResource)] {
         switch kind {
-        case .shortenRetention, .enableCompaction:
+        case .shortenRetention, .endTiering, .enableCompaction:
             [(.alterConfigs, subject.resource), (.delete, subject.resource)]
         default: [(.delete, subject.resource)]
         }
@@ -74,7 +77,7 @@ extension ActSummary {
             case .topicDeletion: .deleteTopic
             case .recordDeletion: .deleteRecords
             case .mirrorStart: .followSource
-            case .retention: .shortenRetention
+            case .retention: act.endsTiering ? .endTiering : .shortenRetention
             case .compaction: .enableCompaction
             }
         let state: State =
@@ -88,6 +91,7 @@ extension ActSummary {
             kind: kind,
             subject: .topic(image.name(of: act)),
             principal: act.principal,
+            principals: image.undo.principals(of: act),
             time: act.time,
             expiry: image.expiry(of: act),
             state: state
@@ -100,6 +104,7 @@ extension ActSummary {
             kind: act.kind,
             subject: .group(act.group),
             principal: act.principal,
+            principals: act.principal.map { [$0] } ?? [],
             time: act.time,
             expiry: min(act.time, ClusterTime(.max / 2)) + image.undoRetention,
             state: .kept,

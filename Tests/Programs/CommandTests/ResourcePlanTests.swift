@@ -59,14 +59,6 @@ struct OffsetPlanTests {
         expectNil([Int64?]([1, nil]).total)
         expectNil([Int64?]([1, .max]).total)
     }
-
-    @Test func `only keys that can delete records ask first`() {
-        let risky = [
-            "retention.ms", "log.retention.bytes", "cleanup.policy", "remote.storage.enable",
-        ]
-        expectTrue(risky.allSatisfy(ConfigUpdate.canDeleteRecords))
-        #expect(!["max.message.bytes", "root"].contains(where: ConfigUpdate.canDeleteRecords))
-    }
 }
 
 struct AclSelectionTests {

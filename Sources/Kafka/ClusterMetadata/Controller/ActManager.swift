@@ -4,7 +4,6 @@ import Platform
 
 /// Records an ``UndoAct`` for each change that deletes data, and makes acts final.
 enum ActManager {
-    private static let retentionKeys = ["cleanup.policy", "retention.bytes", "retention.ms"]
     /// The parts of one request reach their leaders within this many milliseconds.
     private static let requestSpan: Int64 = 5_000
     /// Beyond this many, a topic's record deletions are merged: Kafka Streams deletes continually.
@@ -27,6 +26,13 @@ enum ActManager {
             lastTime: draft.origin.time
         )
         draft.add([.undo(.act(act))])
+        // A partition has room for only so many acts. It must never drop one that is still listed.
+        let hiding = draft.image.undo.acts(of: topic.id).filter {
+            $0.movesStart && $0.state == .kept
+        }
+        if let excess = hiding.dropLast(UndoState.maxActsPerTopic).last {
+            finalize(excess, .actLimit, in: &draft)
+        }
     }
 
     // MARK: Topics and records
@@ -65,6 +71,11 @@ enum ActManager {
         }
         act.lastTime = max(act.lastTime, draft.origin.time)
         draft.add([.undo(.act(act))])
+        if let principal = draft.origin.principal,
+            !draft.image.undo.principals(of: act).contains(principal)
+        {
+            draft.add([.undo(.joined(act: act.id, principal: principal))])
+        }
         return act.id
     }
 
@@ -75,34 +86,35 @@ enum ActManager {
         in draft: MetadataDraft
     ) -> UndoAct? {
         let acts = draft.image.undo.acts(of: topicID).filter(\.movesStart)
-        guard let last = acts.last, last.state == .kept, last.principal == draft.origin.principal
-        else { return nil }
+        guard let last = acts.last, last.state == .kept else { return nil }
         let age = draft.origin.time.rawValue &- last.time.rawValue
         let isInSpan = age < draft.image.undoRetention / mergedSpans
-        let isMerged = acts.count >= unmergedDeletions && isInSpan
+        let isMerged = acts.count >= unmergedDeletions && isInSpan && mayJoin(last, in: draft)
+        let mayBeSameRequest = age < requestSpan && last.principal == draft.origin.principal
         switch last.kind {
-        case .mirrorStart where isMirror: return isMerged || age < requestSpan ? last : nil
+        case .mirrorStart where isMirror: return isMerged || mayBeSameRequest ? last : nil
         case .recordDeletion(let nodes) where !isMirror:
-            return isMerged || age < requestSpan && !nodes.contains(node) ? last : nil
+            return isMerged || mayBeSameRequest && !nodes.contains(node) ? last : nil
         default: return nil
         }
     }
 
-    // MARK: Configurations
-
-    /// A change of a topic's configuration that deletes records.
-    struct Reduction {
-        let old: MetadataImage.Topic
-        let new: MetadataImage.Topic
-        let lowersRetention: Bool
-        let beginsCompaction: Bool
+    /// Whether the act names the principal of this decision, or can name it too.
+    private static func mayJoin(_ act: UndoAct, in draft: MetadataDraft) -> Bool {
+        guard let principal = draft.origin.principal else { return act.principal == nil }
+        let known = draft.image.undo.principals(of: act)
+        return known.contains(principal)
+            || draft.image.featureLevel >= .level6 && known.count < UndoState.maxPrincipalsPerAct
     }
 
-    /// Adds an act for each topic whose retention the draft lowers, or whose compaction it enables.
+    // MARK: Configurations
+
+    /// Adds the acts for each ``Reduction`` that the draft makes.
     static func recordReducedRetention(since before: MetadataImage, in draft: inout MetadataDraft) {
         guard draft.image.undoRetention > 0, before.featureLevel >= .level4 else { return }
-        for reduction in reductions(by: draft.records, from: before, to: draft.image) {
-            guard draft.image.reasonToKeepNothing(of: reduction.new) != nil else {
+        for reduction in Reduction.all(by: draft.records, from: before, to: draft.image)
+        where reduction.movesStart || reduction.beginsCompaction {
+            guard reduction.reasonToKeepNothing(in: draft.image) != nil else {
                 record(reduction, since: before, in: &draft)
                 continue
             }
@@ -114,65 +126,36 @@ enum ActManager {
         }
     }
 
-    static func reductions(
-        by records: [MetadataRecord],
-        from before: MetadataImage,
-        to after: MetadataImage
-    ) -> [Reduction] {
-        var ids: [KafkaUUID] = []
-        var concernsAll = false
-        for record in records {
-            switch record {
-            case .topicConfig(let id, let key, _) where retentionKeys.contains(key):
-                if !ids.contains(id), before.topic(id) != nil { ids.append(id) }
-            case .brokerConfig, .entityConfig(.broker, _, _), .policy, .removeBroker:
-                concernsAll = true
-            default: break
-            }
-        }
-        if concernsAll, values([:], in: before) != values([:], in: after) {
-            ids = before.storedTopics.filter { !$0.isInternal }.map(\.id)
-        }
-        func isLower(_ limit: Int64, than earlier: Int64) -> Bool {
-            limit >= 0 && (earlier < 0 || limit < earlier)
-        }
-        return ids.compactMap { id in
-            guard let old = before.storedTopic(id), let new = after.storedTopic(id) else {
-                return nil
-            }
-            let was = before.clusterConfiguration(of: old)
-            let now = after.clusterConfiguration(of: new)
-            let found = Reduction(
-                old: old,
-                new: new,
-                lowersRetention: isLower(now.retentionMilliseconds, than: was.retentionMilliseconds)
-                    || isLower(now.retentionBytes, than: was.retentionBytes),
-                beginsCompaction: was.compaction == nil && now.compaction != nil
-            )
-            return found.lowersRetention || found.beginsCompaction ? found : nil
-        }
-    }
-
-    private static func values(_ configs: [String: String], in image: MetadataImage) -> [String] {
-        let lookup = image.clusterLookup(configs)
-        return retentionKeys.map { lookup.value(of: .known($0)) }
-    }
-
     private static func record(
         _ reduction: Reduction,
         since before: MetadataImage,
         in draft: inout MetadataDraft
     ) {
         let (old, new, id) = (reduction.old, reduction.new, reduction.new.id)
-        let all = zip(retentionKeys, values(old.configs, in: before)).map {
-            UndoAct.PreviousValue(key: $0, value: $1, wasSet: old.configs[$0] != nil)
+        let was = before.clusterLookup(old.configs)
+        let now = draft.image.clusterLookup(new.configs)
+        func previous(_ key: String, in lookup: ConfigurationLookup) -> UndoAct.PreviousValue {
+            .init(key: key, value: lookup.value(of: .known(key)), wasSet: old.configs[key] != nil)
         }
-        let changed = zip(all, values(new.configs, in: draft.image)).filter { $0.value != $1 }.map(
-            \.0
-        )
-        if reduction.lowersRetention {
-            let previous = changed.filter { !reduction.beginsCompaction || $0.isLimit }
-            add(.retention(previous: previous), on: new, in: &draft)
+        let all = DeletingKeys.retention.map { previous($0, in: was) }
+        let endsTiering = reduction.tieringEnd != nil && before.featureLevel >= .level6
+        if reduction.lowersRetention || endsTiering {
+            var saved = all.filter {
+                $0.value != now.value(of: .known($0.key))
+                    && (!reduction.beginsCompaction || $0.isLimit)
+            }
+            if endsTiering {
+                // The nodes' own settings may be what had tiered the topic.
+                let own = before.clusterLookup(
+                    old.configs,
+                    staticBroker: draft.settings.brokerConfigs
+                )
+                // The local limits are always saved, and so mark the act as an end of tiering.
+                saved += DeletingKeys.tiering.filter {
+                    old.configs[$0] != new.configs[$0] || DeletingKeys.localRetention.contains($0)
+                }.map { previous($0, in: own) }
+            }
+            add(.retention(previous: saved), on: new, in: &draft)
         }
         guard reduction.beginsCompaction else { return }
         let copy = KafkaUUID(high: id.high, low: id.low &+ UInt64(draft.image.undo.nextID))

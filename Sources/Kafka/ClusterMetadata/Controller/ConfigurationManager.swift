@@ -37,6 +37,7 @@ package enum ConfigurationManager {
             records.append(.topicConfig(topicID: topic.id, key: key, value: value))
         }
         try validator.checkTopic(name, from: topic.configs, to: configs)
+        try draft.image.checkTieringEnd(of: topic, by: configs)
         if !validateOnly { draft.add(records) }
     }
 

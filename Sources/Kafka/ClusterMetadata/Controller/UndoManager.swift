@@ -108,8 +108,11 @@ enum UndoManager {
     ) -> [MetadataRecord] {
         let defaults = image.clusterLookup([:])
         return image.values(restoredBy: act).map { previous in
+            // A default that was pinned as the topic's own value could end its tiering again.
             let isDefault =
-                !previous.wasSet && defaults.value(of: .known(previous.key)) == previous.value
+                !previous.wasSet
+                && (DeletingKeys.tieringSwitches.contains(previous.key)
+                    || defaults.value(of: .known(previous.key)) == previous.value)
             let value = isDefault ? nil : previous.value
             return .topicConfig(topicID: act.topicID, key: previous.key, value: value)
         }
@@ -164,8 +167,13 @@ enum UndoManager {
 extension MetadataImage {
     /// The previous values that an undo sets again; it never lowers a limit that was raised since.
     package func values(restoredBy act: UndoAct) -> [UndoAct.PreviousValue] {
-        let lookup = clusterLookup(storedTopic(act.topicID)?.configs ?? [:])
+        let configs = storedTopic(act.topicID)?.configs ?? [:]
+        let lookup = clusterLookup(configs)
         return act.previousValues.filter { previous in
+            // Only a topic's own values end its tiering.
+            if DeletingKeys.tieringSwitches.contains(previous.key) {
+                return configs[previous.key] != (previous.wasSet ? previous.value : nil)
+            }
             let current = lookup.value(of: .known(previous.key))
             guard previous.isLimit else { return current != previous.value }
             return !RetentionDefault.bytes.keepsAll(with: current, as: previous.value)

@@ -17,6 +17,10 @@ package struct ActTrial: Sendable {
     /// The metadata after the command.
     package let image: MetadataImage
     package private(set) var deletions: [Deletion] = []
+    /// The changes of configurations among the ``deletions``.
+    package private(set) var reductions: [Reduction] = []
+    /// The share groups whose unsettled jobs retention would wait for less long.
+    package private(set) var shortenedQueues: [String] = []
     /// The earlier acts that the command would end before their time.
     package private(set) var displaced: [Int64] = []
 
@@ -54,18 +58,30 @@ package struct ActTrial: Sendable {
             // If the topics cannot be created again at all, no act yields to them.
             try? ActManager.freePartitions(count, in: &recreated)
         case .undo(.deleteRecords(let id, _, _)): topics = before.topic(id).map { [$0] } ?? []
+        case .alterEntityConfigs(.group(let id), _, _):
+            func hold(in image: MetadataImage) -> Int64 {
+                image.shareGroupConfiguration(id, staticBroker: [:]).retentionExtensionMs
+            }
+            if hold(in: after) < hold(in: before) { shortenedQueues = [id] }
+            topics = []
         default:
-            topics = ActManager.reductions(by: decision.records, from: before, to: after)
-                .map(\.new).filter { !$0.isKept }
+            reductions = Reduction.all(by: decision.records, from: before, to: after)
+                .filter { !$0.new.isKept }
+            topics = reductions.map(\.new)
         }
-        deletions = topics.map { topic in
+        deletions = topics.enumerated().map { index, topic in
             var deletion = Deletion(topic: topic.name, acts: made[topic.id] ?? [])
             deletion.yieldsToCreation = deletion.acts.contains {
                 recreated.image.undo[$0.id] == nil
             }
-            deletion.whyFinal =
-                deletion.acts.contains { after.undo[$0.id] == nil }
-                ? UndoEnding.actLimit.earlyCause : after.reasonToKeepNothing(of: topic)
+            if deletion.acts.contains(where: { after.undo[$0.id] == nil }) {
+                deletion.whyFinal = UndoEnding.actLimit.earlyCause
+            } else if deletion.acts.isEmpty {
+                deletion.whyFinal = after.reasonToKeepNothing(of: topic)
+            }
+            if deletion.whyFinal == nil, !reductions.isEmpty {
+                deletion.whyFinal = reductions[index].reasonToPromiseNothing(at: after.featureLevel)
+            }
             return deletion
         }
     }

@@ -12,6 +12,7 @@ package struct UndoAct: Sendable, Equatable {
         case recordDeletion(nodes: [NodeID])
         /// A mirror has followed a jump of its source's log start.
         case mirrorStart
+        /// Retention was shortened, or tiering ended, or both; see ``UndoAct/endsTiering``.
         case retention(previous: [PreviousValue])
         /// `copy` is a kept topic that takes the records before they are compacted. If the limit of
         /// partitions did not allow it, it does not exist, and compaction waits until the act is final.
@@ -33,7 +34,9 @@ package struct UndoAct: Sendable, Equatable {
         /// False if the value was a default.
         package let wasSet: Bool
 
-        var isLimit: Bool { key.hasPrefix("retention.") }
+        var isLimit: Bool {
+            key.hasPrefix("retention.") || DeletingKeys.localRetention.contains(key)
+        }
     }
 
     /// Increases from 1, and is never reused.
@@ -43,6 +46,8 @@ package struct UndoAct: Sendable, Equatable {
     /// The topic's name at the time.
     package let topic: String
     /// `nil` if a link or the nodes' settings caused the act, rather than a client.
+    ///
+    /// ``UndoState/principals(of:)`` also has those whose deletions were merged into it.
     package let principal: String?
     package let time: ClusterTime
     /// The time of the last request that was merged into the act; the undo period starts here.
@@ -57,6 +62,17 @@ package struct UndoAct: Sendable, Equatable {
         case .recordDeletion, .mirrorStart, .retention: true
         case .topicDeletion, .compaction: false
         }
+    }
+
+    /// Whether it keeps a remote log that the end of tiering deletes; from feature level 6 on.
+    package var endsTiering: Bool {
+        previousValues.contains { DeletingKeys.localRetention.contains($0.key) }
+    }
+
+    /// Whether the topic's `retention.*` only hides records while the act is kept.
+    package var shortensRetention: Bool {
+        guard case .retention(let previous) = kind else { return false }
+        return !endsTiering || previous.contains { DeletingKeys.retention.contains($0.key) }
     }
 
     /// The topic that exists only for this act.
@@ -99,7 +115,7 @@ package enum UndoEnding: UInt8, Sendable, BinaryCodable {
         case .undone, .purged, .expired: nil
         case .freeSpace: "a disk is low on free space"
         case .partitionLimit: "the cluster is at its limit of partitions"
-        case .actLimit: "the cluster is at its limit of acts"
+        case .actLimit: "the cluster or the topic is at its limit of acts"
         case .optedOut: "the topic has \(UndoState.enableKey)=false"
         }
     }
@@ -121,6 +137,8 @@ package enum UndoRecord: Sendable, Equatable {
     case remains(TopicRemains)
     /// Occurs only in snapshots, from ``FeatureLevel/level5`` on.
     case endedEarly(UndoAct, UndoEnding)
+    /// Another principal's deletion was merged into the act; needs ``FeatureLevel/level6``.
+    case joined(act: Int64, principal: String)
 }
 
 /// It needs ``FeatureLevel/level4``.

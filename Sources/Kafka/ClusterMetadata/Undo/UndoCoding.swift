@@ -24,6 +24,9 @@ extension UndoRecord: BinaryCodable {
         Case(31, Self.endedEarly) {
             if case .endedEarly(let act, let ending) = $0 { (act, ending) } else { nil }
         },
+        Case(40, Self.joined) {
+            if case .joined(let id, let principal) = $0 { (id, principal) } else { nil }
+        },
     ])
 }
 

@@ -5,6 +5,12 @@ import Platform
 package struct UndoState: Sendable {
     /// Beyond this number of kept acts, some become final.
     package static let maxActs = 10_000
+    /// Beyond this number of kept acts that move one topic's log start, the oldest becomes final.
+    ///
+    /// It is below the number that a partition can hide records for.
+    package static let maxActsPerTopic = 1_000
+    /// The deletion of a further principal begins another act.
+    package static let maxPrincipalsPerAct = 256
     package static let retentionKey = ConfigurationKey(
         RetentionDefault.undo.brokerKey,
         .long(0...Int64.max / 4),
@@ -23,6 +29,7 @@ package struct UndoState: Sendable {
     private var reservedNames: [String: Int64] = [:]
     private var markers = PersistentMap<Int64, [DeferredMarker]>()
     private var positions = PersistentMap<Int64, ActPositions>()
+    private var joined = PersistentMap<Int64, [String]>()
     package private(set) var nextID: Int64 = 1
     /// The last acts that ended, oldest first, for the log; a snapshot has none.
     package private(set) var recentlyEnded: [(act: UndoAct, ending: UndoEnding)] = []
@@ -57,6 +64,11 @@ package struct UndoState: Sendable {
     package func deferredMarkers(of id: Int64) -> [DeferredMarker] { markers[id] ?? [] }
 
     package func positions(of id: Int64) -> ActPositions { positions[id] ?? .saved }
+
+    /// Everybody whose request is part of the act, in the order of their first.
+    package func principals(of act: UndoAct) -> [String] {
+        (act.principal.map { [$0] } ?? []) + (joined[act.id] ?? [])
+    }
 
     /// Whether the act's data may be dropped; an outdated image errs only towards keeping it.
     package func isFinal(_ id: Int64) -> Bool { id < nextID && self[id]?.isPurging ?? true }
@@ -119,6 +131,7 @@ package struct UndoState: Sendable {
             + all.flatMap { act -> [UndoRecord] in
                 var records: [UndoRecord] = [.act(act)]
                 if let state = positions[act.id] { records.append(.positions(act: act.id, state)) }
+                records += (joined[act.id] ?? []).map { .joined(act: act.id, principal: $0) }
                 return records
                     + deferredMarkers(of: act.id).map { .deferredMarker(act: act.id, $0) }
             }
@@ -126,6 +139,10 @@ package struct UndoState: Sendable {
 
     mutating func add(_ marker: DeferredMarker, to id: Int64) {
         if topics[id] != nil { markers[id] = deferredMarkers(of: id) + [marker] }
+    }
+
+    mutating func add(principal: String, to id: Int64) {
+        if topics[id] != nil { joined[id] = (joined[id] ?? []) + [principal] }
     }
 
     mutating func set(_ state: ActPositions, of id: Int64) {
@@ -147,6 +164,7 @@ package struct UndoState: Sendable {
         guard let act = remove(id) else { return }
         markers.remove(id)
         positions.remove(id)
+        joined.remove(id)
         if recentlyEnded.count == Self.rememberedEndings { recentlyEnded.removeFirst() }
         recentlyEnded.append((act, ending))
         if ending.earlyCause != nil { noteEarlyEnd(of: act, ending) }
@@ -244,7 +262,7 @@ extension MetadataImage {
             // An undo has restored its values already.
             guard act.state == .kept else { continue }
             for previous in act.previousValues { configs[previous.key] = previous.value }
-            guard case .retention = act.kind else { continue }
+            guard act.shortensRetention else { continue }
             let earlier = clusterLookup(configs).effective
             let current = clusterConfiguration(of: topic)
             let later =

@@ -14,7 +14,9 @@ struct ProtectionReport {
         let unprotected = settings.unmet + unenforcedAcls(in: image) + missingReplicas(in: image)
         return Protection.allCases.compactMap { difference(in: $0, image) }
             + otherExemptions(than: image.policies.cluster)
-            + RetentionDefault.allCases.compactMap { difference(in: $0, image) }
+            + RetentionDefault.allCases.filter { !$0.isLocal }.compactMap {
+                difference(in: $0, image)
+            }
             + unprotected.map {
                 NodeCondition(severity: .warning, kind: "unprotected", message: $0)
             }

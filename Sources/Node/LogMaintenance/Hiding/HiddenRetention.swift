@@ -7,11 +7,12 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// Moves the visible start of one loop's partitions by a shortened retention, and ends hiding.
+/// Moves the visible start of one loop's partitions by their configurations, and ends hiding.
 ///
 /// | who | when | does |
 /// |---|---|---|
 /// | the leader | retention is checked during an act that shortened it | hides by the cluster's limits |
+/// | the leader | an act has ended tiering | hides what local retention does not keep |
 /// | the leader | an act is final | proposes to delete what it hides |
 /// | each replica | its disk stays full | drops what acts keep: no command may get committed |
 ///
@@ -45,7 +46,10 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
 
     func started(_ partition: Partition, isReopened: Bool) { follow(partition) }
 
-    func configurationChanged(of partition: Partition) { follow(partition) }
+    func configurationChanged(of partition: Partition) {
+        follow(partition)
+        hideRemoteRecords(of: partition)
+    }
 
     func hidingChanged(in partition: Partition) {
         partition.dropDeletedSegments()
@@ -60,6 +64,7 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
     }
 
     func retentionDue(for partition: Partition, now: ClusterTime, expires: Bool) {
+        hideRemoteRecords(of: partition)
         let configuration = partition.configuration
         guard configuration.undo.retention != nil, configuration.hasOwnRetention else { return }
         // Records dropped here are still recorded for the act, so that an undo reports them as
@@ -68,6 +73,30 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
         if staysFull {
             drop(in: partition, before: configuration.start(of: partition.log, now: now, expires))
         }
+        hide(in: partition, from: beforeDrop, under: \.shortensRetention) { image, topic in
+            image.clusterConfiguration(of: topic).start(of: partition.log, now: now, expires)
+        }
+    }
+
+    /// A mirror's visible start follows its source's, so its records stay visible until they go.
+    private func hideRemoteRecords(of partition: Partition) {
+        guard partition.configuration.hasOwnRetention, !partition.configuration.undo.acts.isEmpty,
+            let start = partition.startAfterTiering, start > partition.log.visibleStartOffset
+        else { return }
+        hide(in: partition, under: \.endsTiering) { image, topic in
+            image.tieringEnd(of: topic).flatMap {
+                partition.log.startAfterTiering(bytes: $0.bytes, milliseconds: $0.milliseconds)
+            } ?? .zero
+        }
+    }
+
+    /// On the leader, hides the records below `start` under the latest kept act that `isCause`.
+    private func hide(
+        in partition: Partition,
+        from earlierStart: Offset? = nil,
+        under isCause: @escaping @Sendable (UndoAct) -> Bool,
+        below start: @escaping @Sendable (MetadataImage, MetadataImage.Topic) -> Offset
+    ) {
         guard let epoch = partition.leaderEpoch, let acts = shard?.localNode.deletionActs else {
             return
         }
@@ -76,11 +105,11 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
         Task(executorPreference: loop) { [configurations] in
             guard let image = await configurations.image(), partition.leaderEpoch == epoch,
                 let topic = image.storedTopic(partition.topicID),
-                let act = image.undo.acts(of: topic.id).last(where: \.shortensRetention)
+                let act = image.undo.acts(of: topic.id)
+                    .last(where: { $0.state == .kept && isCause($0) })
             else { return }
-            let first = beforeDrop ?? partition.log.visibleStartOffset
-            let limits = image.clusterConfiguration(of: topic)
-            let due = limits.start(of: partition.log, now: now, expires)
+            let first = earlierStart ?? partition.log.visibleStartOffset
+            let due = start(image, topic)
             guard due > first,
                 await acts.savePositions(
                     in: topic.id,
@@ -91,7 +120,7 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
                 partition.leaderEpoch == epoch
             else { return }
             // A queue may have begun to hold records meanwhile.
-            let end = min(due, limits.start(of: partition.log, now: now, expires))
+            let end = min(due, start(image, topic))
             guard end > first else { return }
             CoverageMark.retentionHidden.hit()
             let command = PartitionCommand.hiding(.hide(act: act.id, offsets: first..<end))
@@ -173,11 +202,5 @@ extension EffectiveTopicConfiguration {
             milliseconds: expires ? retentionMilliseconds : -1,
             now: now
         )
-    }
-}
-
-extension UndoAct {
-    fileprivate var shortensRetention: Bool {
-        if case .retention = kind { state == .kept } else { false }
     }
 }

@@ -39,10 +39,17 @@ package actor CurrentConfigurations: LoopActor {
         return await read.value
     }
 
-    /// `nil` if the topic is gone for good, or the metadata leader cannot be asked.
-    func configuration(ofTopic id: KafkaUUID) async -> EffectiveTopicConfiguration? {
-        guard let image = await image(), let topic = image.storedTopic(id) else { return nil }
-        return configuration(of: topic, in: image)
+    /// The topic's acts that are not final.
+    ///
+    /// - Returns: `nil` if `used` is not its configuration, or the metadata leader cannot be asked.
+    func acts(
+        ofTopic id: KafkaUUID,
+        ifCurrent used: EffectiveTopicConfiguration
+    ) async -> [UndoAct]? {
+        guard let image = await image(), let topic = image.storedTopic(id),
+            configuration(of: topic, in: image) == used
+        else { return nil }
+        return image.undo.acts(of: id).filter { !$0.isPurging }
     }
 
     nonisolated func configuration(

@@ -43,10 +43,9 @@ extension RemoteExtent {
 
     /// Whether the partition's leader may put extents into the bucket.
     ///
-    /// `remote.log.copy.disable` must not keep the purged records of another topic there.
+    /// A log that has stopped uploading, or whose end of tiering can still be undone, must not keep the
+    /// purged records of another topic there.
     static func isWritable(by partition: Partition, evacuating: Bool) -> Bool {
-        let keepsObjects =
-            partition.log.remote.isTiered && partition.configuration.tiering.mode != .deletingRemote
-        return partition.isUploading || evacuating && keepsObjects
+        partition.isUploading || evacuating && partition.log.remote.isTiered
     }
 }

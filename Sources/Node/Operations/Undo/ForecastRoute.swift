@@ -1,5 +1,6 @@
 import Admin
 import ClusterMetadata
+import KafkaClient
 import KafkaProtocol
 import NodeCore
 import Platform
@@ -12,6 +13,7 @@ extension PlannedAct {
         case deleteRecords = "delete_records"
         case configureTopic = "configure_topic"
         case configureBrokers = "configure_brokers"
+        case configureGroup = "configure_group"
         case changeGroups = "change_groups"
     }
 
@@ -22,13 +24,14 @@ extension PlannedAct {
             $0.stringValue.flatMap { $0.utf8.count <= Int16.max ? $0.asWireString : nil }
         }
         let edits = try ConfigurationEdit.all(in: parameters).map(\.alteration)
-        for name in names where change != .configureBrokers {
-            try rights.require(.describe, on: change == .changeGroups ? .group(name) : .topic(name))
+        let isOfGroups = change == .changeGroups || change == .configureGroup
+        for name in names where change != .configureBrokers && change != .configureGroup {
+            try rights.require(.describe, on: isOfGroups ? .group(name) : .topic(name))
         }
         // Whether a value deletes something reveals the present one.
         if change == .configureBrokers { try rights.require(.describeConfigs, on: .cluster) }
-        for name in names where change == .configureTopic {
-            try rights.require(.describeConfigs, on: .topic(name))
+        for name in names where change == .configureTopic || change == .configureGroup {
+            try rights.require(.describeConfigs, on: isOfGroups ? .group(name) : .topic(name))
         }
         let node = names.first.flatMap { Int32($0) }.map(NodeID.init(_:))
         switch (change, names.count) {
@@ -36,11 +39,12 @@ extension PlannedAct {
         case (.changeGroups, 1...): self = .changeGroups(names)
         case (.deleteRecords, 1): self = .deleteRecords(topic: names[0])
         case (.configureTopic, 1): self = .configure(topic: names[0], edits)
+        case (.configureGroup, 1): self = .configureGroup(names[0], edits)
         case (.configureBrokers, node == nil ? 0 : 1): self = .configureBrokers(node, edits)
         default:
             throw ConsoleError(
                 400,
-                "names does not fit \(change.rawValue); expected the topics or groups, one topic, or"
+                "names does not fit \(change.rawValue); expected the topics or groups, one of them, or"
                     + " at most one node id"
             )
         }
@@ -63,9 +67,20 @@ extension UndoForecast {
             case .unknown: "unknown"
             case .final: "final"
             }
+        let visible = offsets.filter { rights.may(.describe, on: .topic($0.partition.topic)) }
+        let partitions = visible.map { id, offsets -> JSONValue in
+            .object([
+                "topic": .string(id.topic), "partition": .integer(id.partition),
+                "start": .integer(offsets.lowerBound.rawValue),
+                "end": .integer(offsets.upperBound.rawValue),
+            ])
+        }
         return .object([
             "outcome": .string(outcome), "until_ms": .optional(until?.rawValue),
             "sentence": .string(sentence { rights.may(.describe, on: $0.resource) }),
+            "deletes": deletes.map { .bool($0) } ?? .null,
+            "loss": .string(loss.sentences.joined(separator: " ")),
+            "partitions": .array(partitions),
         ])
     }
 }

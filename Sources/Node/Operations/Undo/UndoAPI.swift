@@ -129,6 +129,7 @@ extension ActSummary {
             "id": .string(id), "kind": .string(kind.rawValue),
             "topic": .wire(isTopic ? resource.name : nil),
             "group": .wire(isTopic ? nil : resource.name), "principal": .wire(principal),
+            "principals": .array(principals.map { .wire($0) }),
             "time_ms": .integer(time.rawValue), "expires_ms": .integer(expiry.rawValue),
             "state": .string(state.rawValue), "records": .optional(records),
             "bytes": .optional(bytes), "positions": .optional(positions),

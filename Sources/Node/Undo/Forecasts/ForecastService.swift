@@ -14,6 +14,7 @@ package struct ForecastService: Sendable {
 
     private let cluster: ClusterState
     private let survey: CapacitySurvey
+    private let losses: LossSurvey
 
     package init(
         cluster: ClusterState,
@@ -23,7 +24,9 @@ package struct ForecastService: Sendable {
     ) {
         self.cluster = cluster
         survey = CapacitySurvey(cluster: cluster, groups: groups, worker: worker)
+        losses = LossSurvey(cluster: cluster)
         calls.register(survey)
+        calls.register(losses)
     }
 
     /// Changes nothing; what cannot be found out is reported as unknown.
@@ -62,6 +65,8 @@ package struct ForecastService: Sendable {
             request = .alterEntityConfigs(.broker(node), changes, validateOnly: false)
         case .configureBrokers(nil, let changes):
             request = .alterBrokerConfigs(changes, validateOnly: false)
+        case .configureGroup(let id, let changes):
+            request = .alterEntityConfigs(.group(id), changes, validateOnly: false)
         case .changeGroups(let ids):
             forecast.retention = image.undoRetention
             forecast.outcomes = zip(ids, await outcomes(of: ids, in: image)).map {
@@ -72,9 +77,18 @@ package struct ForecastService: Sendable {
         let settings = await cluster.metadata.controllerSettings
         let trial = try ActTrial(request, on: image, settings: settings, at: forecast.time)
         (forecast.retention, forecast.displaced) = (trial.image.undoRetention, trial.displaced)
+        // Both surveys may wait for a node, and the admin port has a deadline.
+        let counted = trial.reductions.filter { $0.movesStart || $0.beginsCompaction }
+        let splits = Task(executorPreference: cluster.loop) { await losses.ask(about: counted) }
         forecast.outcomes = zip(trial.deletions, await outcomes(of: trial)).map {
             (.topic($0.topic), $1)
         }
+        for id in trial.shortenedQueues {
+            forecast.outcomes.append(
+                (.group(id), .final("jobs that retention removes do not return"))
+            )
+        }
+        forecast.count(counted, by: await splits.value)
     }
 
     private func outcomes(of trial: ActTrial) async -> [Outcome] {

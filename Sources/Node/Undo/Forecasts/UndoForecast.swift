@@ -13,11 +13,12 @@ package enum PlannedAct: Sendable {
     case configure(topic: String, [MetadataCommand.ConfigAlteration])
     /// The values of one broker, or the defaults of all.
     case configureBrokers(NodeID?, [MetadataCommand.ConfigAlteration])
+    case configureGroup(String, [MetadataCommand.ConfigAlteration])
     /// Resets or deletes offsets, or deletes the groups.
     case changeGroups([String])
 }
 
-/// Whether a ``PlannedAct`` could be undone, and for how long.
+/// Whether a ``PlannedAct`` deletes something, whether it could be undone, and for how long.
 package struct UndoForecast: Sendable {
     /// Each text is the reason, as a clause; the cases are ordered from best to worst.
     package enum Outcome: Sendable, Hashable, Comparable {
@@ -31,6 +32,10 @@ package struct UndoForecast: Sendable {
     package var outcomes: [(subject: ActSummary.Subject, outcome: Outcome)] = []
     /// The earlier acts that the change would end before their time.
     package var displaced: [Int64] = []
+    /// How many records a new configuration would delete; empty for other changes.
+    package var loss = RecordLoss()
+    /// The offsets that it would delete or compact, in the partitions whose leaders have responded.
+    package var offsets: [(partition: TopicPartition, offsets: Range<Offset>)] = []
     /// Why not even the subjects are known.
     var failure: String?
     let time: ClusterTime
@@ -39,6 +44,9 @@ package struct UndoForecast: Sendable {
 
     /// `nil` if the change makes no act, and deletes nothing for the whole cluster.
     package var worst: Outcome? { failure.map { .unknown($0) } ?? outcomes.map(\.outcome).max() }
+
+    /// Whether the change deletes data, or ends acts that keep some; `nil` if that is unknown.
+    package var deletes: Bool? { failure == nil ? !outcomes.isEmpty || !displaced.isEmpty : nil }
 
     /// `nil` unless all that the change deletes would be kept.
     package var until: ClusterTime? { worst == .kept ? time + retention : nil }
@@ -63,6 +71,26 @@ package struct UndoForecast: Sendable {
             sentences.append("It makes \(counted(displaced.count, "earlier act")) final early.")
         }
         return sentences.joined(separator: " ")
+    }
+
+    /// Counts what the reductions take from their partitions, by the leaders' responses.
+    mutating func count(_ reductions: [Reduction], by splits: [UInt64: LossSurvey.Split]) {
+        func bounds(_ offsets: Range<Offset>) -> OffsetBounds {
+            OffsetBounds(start: offsets.lowerBound.rawValue, end: offsets.upperBound.rawValue)
+        }
+        for reduction in reductions {
+            for partition in reduction.new.partitions {
+                guard let split = splits[partition.groupID] else {
+                    loss.add(nil)
+                    continue
+                }
+                if reduction.movesStart { loss.add(bounds(split.deleted)) }
+                if reduction.beginsCompaction { loss.add(compacted: bounds(split.remaining)) }
+                let last = reduction.beginsCompaction ? split.remaining : split.deleted
+                let id = TopicPartition(topic: reduction.new.name, partition: partition.index)
+                offsets.append((id, split.deleted.lowerBound..<last.upperBound))
+            }
+        }
     }
 
     private func text(of outcome: Outcome, for names: String) -> String {

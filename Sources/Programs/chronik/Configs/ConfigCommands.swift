@@ -113,18 +113,6 @@ enum ConfigUpdate {
     static let details =
         "Keys of retention, cleanup, tiering, write caching and the replication path can lose records, so they ask first."
 
-    static func canDeleteRecords(_ key: String) -> Bool {
-        key.split(separator: ".").contains { ["retention", "cleanup", "remote"].contains($0) }
-    }
-
-    /// Whether a limit of retention is known not to fall; -1 is no limit, and -2 defers to another key.
-    static func keepsAsMuch(_ key: String, from old: String?, to new: String?) -> Bool {
-        guard key.split(separator: ".").contains("retention"),
-            let old = old.flatMap({ Int64($0) }), let new = new.flatMap({ Int64($0) })
-        else { return false }
-        return new == -1 || old >= 0 && new >= old
-    }
-
     private static func pathWarning(
         for changes: [ConfigChange],
         to resource: ConfigResource,
@@ -153,12 +141,7 @@ enum ConfigUpdate {
                 rows: changes.map { [.text($0.key), .name(old[$0.key] ?? nil), new($0)] }
             )
         }
-        let isRisky = changes.contains { canDeleteRecords($0.key) }
-        let canDelete = changes.contains {
-            let new = resource.value(after: $0, in: entries)
-            return canDeleteRecords($0.key)
-                && !keepsAsMuch($0.key, from: old[$0.key] ?? nil, to: new)
-        }
+        let isRisky = changes.contains { DeletingKeys.needsConfirmation($0.key) }
         var undo: UndoHint?
         let client = BatchClient(context, cluster)
         let caching = await CachingRisk(after: changes, to: resource, entries, client)
@@ -173,7 +156,7 @@ enum ConfigUpdate {
                 " " + $0
             }
             let plan = Plan(
-                "Change \(resource)" + (canDelete ? "; this can delete records." : ".")
+                "Change \(resource)" + (effect.deletes ? "; this can delete records." : ".")
                     + effect.text + warnings.joined(),
                 steps: table {
                     guard let value = $0.value else { return Cell(text: "(default)", json: .null) }

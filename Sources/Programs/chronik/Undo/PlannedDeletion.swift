@@ -8,6 +8,7 @@ enum PlannedDeletion {
     case topicConfiguration(String, [ConfigChange])
     /// Of one broker, or the defaults of all.
     case brokerConfiguration(Int32?, [ConfigChange])
+    case groupConfiguration(String, [ConfigChange])
     case offsets(groups: [String])
 
     /// Empty if it may concern every topic.
@@ -16,7 +17,15 @@ enum PlannedDeletion {
         case .topics(let names): names.map { .topic($0) }
         case .records(let name), .topicConfiguration(let name, _): [.topic(name)]
         case .brokerConfiguration: []
+        case .groupConfiguration(let id, _): [.group(id)]
         case .offsets(let groups): groups.map { .group($0) }
+        }
+    }
+
+    var isConfiguration: Bool {
+        switch self {
+        case .topicConfiguration, .brokerConfiguration, .groupConfiguration: true
+        case .topics, .records, .offsets: false
         }
     }
 
@@ -36,6 +45,7 @@ enum PlannedDeletion {
         case .topicConfiguration(let name, let edits): body("configure_topic", [name], edits)
         case .brokerConfiguration(let node, let edits):
             body("configure_brokers", node.map { ["\($0)"] } ?? [], edits)
+        case .groupConfiguration(let id, let edits): body("configure_group", [id], edits)
         case .offsets(let groups): body("change_groups", groups)
         }
     }

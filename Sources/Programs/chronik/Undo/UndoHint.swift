@@ -22,6 +22,8 @@ struct UndoHint {
     private var state = State.off
     /// The text that a plan appends to its summary.
     private(set) var sentence = " This cannot be undone."
+    /// The node's plan; `nil` if it cannot be had.
+    private(set) var forecast: JSONValue?
 
     /// Needs a connected command.
     init(for planned: PlannedDeletion, _ context: CommandContext) async {
@@ -32,7 +34,13 @@ struct UndoHint {
             let before = try await Self.list(subjects, admin)
             if before.retention > 0 { state = .on(admin, before: before) }
             let forecast = try await admin.post("admin/undo/forecast", body: planned.request)
+            // An earlier release overlooks the end of tiering, and promises its undo.
+            guard !planned.isConfiguration || forecast.json["deletes"] != nil else {
+                sentence = Self.unknown("the node's release does not say")
+                return
+            }
             let text = try forecast.text("sentence")
+            self.forecast = forecast.json
             sentence = text.isEmpty ? "" : " " + text
         } catch is UndoListing.Unsupported {
             return

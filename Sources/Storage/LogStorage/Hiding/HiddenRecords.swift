@@ -40,6 +40,8 @@ package struct HiddenRecords: Sendable, Equatable {
 
     /// Beyond this many entries the oldest becomes final, and beyond this many revealed acts the
     /// oldest is forgotten.
+    ///
+    /// The metadata keeps fewer acts of one topic, so that entry's act is final already.
     package static let maxActs = 1_024
 
     /// The last Raft entry that changed this value.

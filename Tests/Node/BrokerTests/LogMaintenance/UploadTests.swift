@@ -399,13 +399,14 @@ struct UploadTests {
                 ["remote.storage.enable": "false", "remote.log.delete.on.disable": "true"]
             )
         )
-        try cluster.wait("tiering ends") { try !cluster.remote().isTiered }
-        try cluster.waitStart(local)
+        // It has no local retention any more, so nothing is deleted.
+        cluster.run(seconds: 3)
+        try expectEqual(cluster.served(by: cluster.leader()), cluster.produced())
         try expectNil(
             cluster.alter(Self.topic, on.merging(["remote.log.copy.disable": "false"]) { $1 })
         )
         try cluster.waitUploaded()
-        try expectEqual(cluster.uploaded(), Array(cluster.produced()[Int(local)...]))
+        try expectEqual(cluster.uploaded(), cluster.produced())
     }
 
     @Test func `the broker-wide default tiers user topics only`() throws {

@@ -11,16 +11,6 @@ import Platform
 import Security
 import Undo
 
-extension ConfigurationEdit {
-    /// Whether the key decides which records are kept, and a change of it cannot be undone.
-    fileprivate var deletesForGood: Bool {
-        !RetentionChange.keys.contains(name)
-            && ["retention.", "compaction.", "remote."].contains {
-                name.utf8.firstRange(of: $0.utf8) != nil
-            }
-    }
-}
-
 struct TopicCreation: ConsoleChange {
     private let request: CreateTopicsRequest
     let plan: ChangePlan
@@ -124,10 +114,6 @@ struct TopicReconfiguration: ConsoleChange {
             resource: "topic:\(topic.name)",
             summary: "Configure \(topic.name): \(update.description).",
             details: steps,
-            warnings: edits.filter(\.deletesForGood).map {
-                "\($0.name) decides which records are kept. Those that the new value does not keep "
-                    + "are deleted, and changing it back does not restore them."
-            },
             basis: "\(topic.id) \(steps)"
         )
         let replicas = topic.partitions.map(\.replicas.count).min()
@@ -140,30 +126,15 @@ struct TopicReconfiguration: ConsoleChange {
         if let warning = ReplicationPath.warning(from: old[path], to: new[path]) {
             plan.warnings.append(warning)
         }
-        if try parameters.flag("dry_run"), let change = RetentionChange(from: old, applying: new) {
-            let loss = await Self.loss(of: topic, under: change, client)
+        if try parameters.flag("dry_run") {
             let planned = PlannedAct.configure(topic: topic.name, edits.map(\.alteration))
-            let forecast = await client.undoSentence(for: planned)
-            plan.warnings.append((loss.sentences + [forecast]).joined(separator: " "))
+            let forecast = await client.sources.undo.forecasts.forecast(for: planned)
+            if forecast.deletes != false {
+                let sentences = forecast.loss.sentences + [forecast.sentence]
+                plan.warnings.append(sentences.joined(separator: " "))
+            }
         }
         (self.plan, undoSubject) = (plan, .topic(topic.name))
-    }
-
-    private static func loss(
-        of topic: MetadataImage.Topic,
-        under change: RetentionChange,
-        _ client: ConsoleClient
-    ) async -> RecordLoss {
-        let indexes = topic.partitions.map(\.index)
-        let time = change.cutoff(now: client.cluster.localNode.clusterClock.now.rawValue)
-        let bounds = await client.bounds(of: indexes, in: topic, time: time)
-        let statistics =
-            change.maxBytes == nil ? [:] : await client.statistics.partitions(of: [topic.name])
-        return indexes.reduce(into: RecordLoss()) { loss, index in
-            let leader = statistics[TopicPartition(topic: topic.name, partition: index)]?.leader
-            let bytes = leader.map { max($0.localBytes, $0.remoteBytes &+ $0.pendingBytes) }
-            loss.add(try? bounds[index]?.get(), bytes: bytes, under: change)
-        }
     }
 
     func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {

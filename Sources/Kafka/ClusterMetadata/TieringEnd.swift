@@ -1,0 +1,64 @@
+import Bytes
+import KafkaProtocol
+
+/// How much of a partition is kept; -1 means no limit.
+package struct RetentionLimits: Sendable, Equatable, BinaryCodable {
+    package static let unlimited = Self(bytes: -1, milliseconds: -1)
+
+    package let bytes: Int64
+    package let milliseconds: Int64
+
+    /// Every negative value becomes -1.
+    package init(bytes: Int64, milliseconds: Int64) {
+        (self.bytes, self.milliseconds) = (max(-1, bytes), max(-1, milliseconds))
+    }
+
+    /// These limits where they are lower than `earlier`, and no limit otherwise.
+    func lowered(from earlier: Self) -> Self {
+        func lower(_ limit: Int64, _ other: Int64) -> Int64 {
+            other < 0 || limit < other ? limit : -1
+        }
+        return Self(
+            bytes: lower(bytes, earlier.bytes),
+            milliseconds: lower(milliseconds, earlier.milliseconds)
+        )
+    }
+
+    package static let layout = Layout(Self.init(bytes:milliseconds:), \.bytes, \.milliseconds)
+}
+
+extension MetadataImage {
+    /// What the end of a topic's tiering keeps of its remote log; `nil` unless the topic asks for it.
+    ///
+    /// That is the local retention by the cluster's settings, so it is the same on every node. A
+    /// local limit of -2 is none: `retention.*` applies by itself, and has acts of its own.
+    package func tieringEnd(of topic: Topic) -> RetentionLimits? {
+        guard TopicTiering.deletesRemote(topic.configs) else { return nil }
+        let lookup = clusterLookup(topic.configs)
+        let configuration = lookup.effective
+        guard configuration.tiering.mode == .deletingRemote else { return nil }
+        // Neither kind of topic has a local retention.
+        guard configuration.compaction == nil,
+            lookup.value(of: .known("remote.log.copy.disable")) != "true"
+        else { return .unlimited }
+        func limit(_ key: String) -> Int64 { Int64(lookup.value(of: .known(key))) ?? -1 }
+        return RetentionLimits(
+            bytes: limit("local.retention.bytes"),
+            milliseconds: limit("local.retention.ms")
+        )
+    }
+
+    /// Throws if new values would end a topic's tiering, and that could break an earlier act.
+    func checkTieringEnd(of topic: Topic, by configs: [String: String]) throws(MetadataError) {
+        guard featureLevel < .level6, TopicTiering.deletesRemote(configs),
+            !TopicTiering.deletesRemote(topic.configs),
+            let act = undo.acts(of: topic.id).last(where: { !$0.isPurging })
+        else { return }
+        throw .init(
+            .invalidConfig,
+            "below feature level 6, ending the tiering of '\(topic.name)' would delete records that"
+                + " act \(act.id) keeps for an undo. Upgrade every node, wait until the topic's acts"
+                + " are final, or undo or purge them; see chronik undo list"
+        )
+    }
+}

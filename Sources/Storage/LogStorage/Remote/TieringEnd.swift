@@ -1,0 +1,31 @@
+import KafkaProtocol
+import Platform
+
+extension PartitionLog {
+    /// The log start that the end of tiering gives: the first extent that these local limits keep.
+    ///
+    /// It depends only on the replicated remote log, and not on this replica's segments. The limits
+    /// count back from the last upload, so the result stays the same however long the end takes, and
+    /// whichever replica leads. An extent that they keep in part stays whole. -1 means no limit.
+    ///
+    /// - Returns: `nil` if the log is not tiered.
+    package func startAfterTiering(bytes: Int64, milliseconds: Int64) -> Offset? {
+        guard let start = remote.start, let last = remote.extents.last else { return remote.start }
+        var limits = configuration
+        limits.retentionMilliseconds = milliseconds
+        var left = remote.byteCount
+        for extent in remote.extents.dropLast() {
+            left -= extent.byteCount
+            let isTooOld = Retention.isTooOld(
+                extent.maxTimestamp,
+                lastWritten: extent.uploaded,
+                limits,
+                now: last.uploaded
+            )
+            guard isTooOld || bytes >= 0 && left >= bytes else {
+                return max(start, extent.offsets.lowerBound)
+            }
+        }
+        return max(start, last.offsets.lowerBound)
+    }
+}

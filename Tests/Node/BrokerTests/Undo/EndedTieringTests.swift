@@ -1,0 +1,151 @@
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import LogStorage
+import Platform
+import Simulator
+import TestSupport
+import Testing
+
+@testable import Backup
+@testable import Broker
+@testable import NodeCore
+@testable import Partitions
+@testable import Undo
+
+/// What the end of tiering hides, deletes and brings back on whole nodes.
+struct EndedTieringTests {
+    private static let topic = TieredCluster.topic
+    private static let ending = [
+        "remote.storage.enable": "false", "remote.log.delete.on.disable": "true",
+    ]
+
+    /// A topic of 100 records; with `localBytes`, no disk has the first half of them.
+    private func fill(
+        _ cluster: TieredCluster,
+        at level: FeatureLevel = .level6,
+        localBytes: String? = "8000"
+    ) throws {
+        try cluster.wait("level \(level)") {
+            cluster.nodes.up.allSatisfy { $0.image.featureLevel == level }
+        }
+        try cluster.createTopic(Self.topic, localBytes.map { ["local.retention.bytes": $0] } ?? [:])
+        for _ in 0..<5 {
+            try cluster.produce(20, bytes: 300)
+            try cluster.flush()
+        }
+        try cluster.waitUploaded()
+        guard localBytes != nil else { return }
+        try cluster.wait("the disks drop uploaded segments") {
+            try offsets(in: cluster) { $0.localStartOffset }.allSatisfy { $0 > 50 }
+        }
+    }
+
+    /// The distinct values among the replicas.
+    private func offsets(
+        in cluster: TieredCluster,
+        _ read: @escaping @Sendable (PartitionLog) -> Offset
+    ) throws -> Set<Offset> {
+        Set(try cluster.nodes.up.map { try cluster.on($0.id) { read($0.log) } })
+    }
+
+    /// The plan, from a node that does not lead the partition if there is one.
+    private func plan(in cluster: TieredCluster) throws -> UndoForecast {
+        let forecasts = try unwrap(cluster.nodes.up.last?.node).forecasts
+        let changes = Self.ending.map { MetadataCommand.ConfigAlteration($0, .set($1)) }
+        return try cluster.nodes.perform { _ in
+            await forecasts.forecast(for: .configure(topic: Self.topic, changes))
+        }
+    }
+
+    /// Ends tiering, and returns the start that its plan has named once clients see it.
+    private func end(in cluster: TieredCluster) throws -> Offset {
+        let start = try unwrap(plan(in: cluster).offsets.first).offsets.upperBound
+        try expectNil(cluster.alter(Self.topic, Self.ending))
+        try cluster.wait("clients see the planned start \(start)") {
+            try offsets(in: cluster) { $0.visibleStartOffset } == [start]
+        }
+        return start
+    }
+
+    @Test(arguments: [1, 3])
+    func `all records return, also after a collection and a restart`(nodes: Int) throws {
+        let cluster = try TieredCluster.takingPoints(nodes, kept: 1)
+        try fill(cluster)
+        try expectEqual(plan(in: cluster).worst, .kept)
+        let start = try end(in: cluster)
+        // 8,000 bytes are 22 records, and an upload has at most 20.
+        #expect((58...78).contains(start.rawValue))
+        for _ in 0..<3 { try cluster.nextPoint() }
+        try cluster.dropCaches()
+        try cluster.nodes.undoHiding(unwrap(cluster.nodes.hidingActs().last))
+        try expectEqual(cluster.served(by: cluster.leader()), cluster.produced())
+        try cluster.produce(3)
+        try cluster.waitUploaded()
+    }
+
+    @Test func `an earlier deletion is still undone, and the end of tiering with it`() throws {
+        let cluster = try TieredCluster(1)
+        try fill(cluster)
+        try expectEqual(cluster.nodes.truncate(Self.topic, before: 30).map(\.errorCode), [0])
+        _ = try end(in: cluster)
+        cluster.run(seconds: 5)
+        try cluster.nodes.undoHiding(unwrap(cluster.nodes.hidingActs().first))
+        try expectEqual(cluster.served(by: 1), cluster.produced())
+    }
+
+    @Test func `once it is final, every replica starts where the plan said, and stays there`()
+        throws
+    {
+        let cluster = try TieredCluster()
+        try fill(cluster)
+        let start = try end(in: cluster)
+        try cluster.produce(40, bytes: 300)
+        try cluster.nodes.finalizeHiding()
+        try cluster.flush()
+        cluster.run(seconds: 5)
+        try expectEqual(offsets(in: cluster) { $0.logStartOffset }, [start])
+    }
+
+    @Test func `a topic without local retention loses nothing, and leaves the bucket when final`()
+        throws
+    {
+        let cluster = try TieredCluster()
+        try fill(cluster, localBytes: nil)
+        try expectEqual(end(in: cluster), 0)
+        cluster.run(seconds: 5)
+        try expectTrue(cluster.remote().isTiered)
+        try cluster.nodes.finalizeHiding()
+        try cluster.wait("the remote log is forgotten") { try !cluster.remote().isTiered }
+        try expectEqual(cluster.served(by: cluster.leader()), cluster.produced())
+    }
+
+    @Test func `below level 6 the plan promises nothing, and the records go at once`() throws {
+        let cluster = try TieredCluster(1) { $0.broker.maxFeatureLevel = .level5 }
+        try fill(cluster, at: .level5)
+        try expectEqual(
+            plan(in: cluster).worst,
+            .final("the end of tiering can be undone only from feature level 6 on")
+        )
+        let start = try end(in: cluster)
+        try expectEqual(offsets(in: cluster) { $0.logStartOffset }, [start])
+        try expectEqual(cluster.nodes.hidingActs(), [])
+    }
+
+    @Test func `a restore names the deleted records whose undo it drops`() throws {
+        let cluster = try TieredCluster.takingPoints(1)
+        try fill(cluster)
+        try expectEqual(cluster.nodes.truncate(Self.topic, before: 30).map(\.errorCode), [0])
+        for _ in 0..<2 { try cluster.nextPoint() }
+        let restored = try TieredCluster.empty(1, objects: cluster.store.objects)
+        let lost = try restored.prepare(restored[1]).differences.filter { $0.name == Self.topic }
+        expectEqual(
+            lost.map(\.detail),
+            ["the deleted records of orders that are kept for undo (act 1) are not restored"]
+        )
+    }
+
+    @Test func `a partition has room for every act that the metadata keeps`() {
+        #expect(UndoState.maxActsPerTopic < HiddenRecords.maxActs)
+    }
+}
