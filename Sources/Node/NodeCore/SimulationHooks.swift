@@ -143,5 +143,7 @@ extension PlantedMistake {
     package static let wrongClockExpires = Self()
     /// A topic is compacted beyond the progress of the copy that keeps its records.
     package static let compactionBeforeCopy = Self()
+    /// The end of tiering deletes the remote log at once, at the leader's local start, whatever acts keep.
+    package static let tieringEndsAtOnce = Self()
 }
 #endif

@@ -41,19 +41,21 @@ enum UndoList: Command {
         let listing = try await UndoListing(of: subject, from: AdminClient(context))
         let columns = [
             "id", "kind", "topic", "group", "principal", "time", "expires", "records", "size",
-            "positions", "state",
+            "positions", "state", "also_by",
         ]
         let rows = listing.acts.map { act -> [Cell] in
             func number(_ name: String) -> Int64? { act.json[name]?.integerValue }
             let texts = ["kind", "topic", "group", "principal"].map {
                 Cell.text(act.json[$0]?.stringValue)
             }
+            let others = (act.json["principals"]?.arrayValue ?? []).compactMap(\.stringValue)
+                .filter { $0 != act.json["principal"]?.stringValue }
             // The figure counts offsets, and some may hold no record.
             let records = number("records").map { Cell(text: "<=\($0)", json: .integer($0)) }
             return [.text(act.id)] + texts + [
                 .time(milliseconds: number("time_ms")), .time(milliseconds: number("expires_ms")),
                 records ?? .none, .size(number("bytes")), .integer(number("positions")),
-                .text(act.state),
+                .text(act.state), .list(others.map { .text($0) }),
             ]
         }
         context.output.print(Table(columns, rows: rows))

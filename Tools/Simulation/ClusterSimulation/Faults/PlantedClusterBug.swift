@@ -169,6 +169,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case membersKeepPositions = "members-keep-positions"
     case holdEndsWithGroup = "hold-ends-with-group"
     case smallActsYield = "small-acts-yield"
+    case tieringEndsAtOnce = "tiering-ends-at-once"
     case sourceUndoNotFollowed = "source-undo-not-followed"
     case cachedLossStopsMirror = "cached-loss-stops-mirror"
     case cachedOnlyInMemory = "cached-only-in-memory"
@@ -357,6 +358,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .movesIgnoreRacks: .movesIgnoreRacks
         case .healingDropsReplica: .healingDropsReplica
         case .healsAtOnce: .healsAtOnce
+        case .tieringEndsAtOnce: .tieringEndsAtOnce
         case .sourceUndoNotFollowed: .sourceUndoNotFollowed
         case .cachedLossStopsMirror: .cachedLossStopsMirror
         case .cachedOnlyInMemory: .cachedOnlyInMemory
