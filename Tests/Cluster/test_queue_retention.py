@@ -16,7 +16,7 @@ import share_groups
 from cluster import SECONDS, eventually
 from command import Chronik
 from links import Site, values
-from share_groups import RELEASE, acknowledge, receive, share_consumer, work
+from share_groups import REJECT, RELEASE, acknowledge, receive, share_consumer, work
 from tiering import KIB, MIB, destroy, take_point, tiered, wait_until_only_remote
 
 MINUTE, HOUR = 60_000, 3_600_000
@@ -199,6 +199,58 @@ def test_the_bound_without_letters_and_an_explicit_deletion_are_counted(cluster_
     queues.wait_expired("abandoned", len(JOBS))
     queues.wait_expired("deleted", 5)
     assert queues.take("deleted", len(JOBS) - 5) == JOBS[5:]
+
+
+def test_jobs_that_fail_while_they_are_hidden_wait_for_the_end_of_the_act(cluster_factory):
+    site, queues = start(cluster_factory, count=3)
+    chronik = queues.chronik
+    cases = {
+        "rejected": (REJECT, {}),
+        "exhausted": (RELEASE, {"share.delivery.count.limit": 2}),
+        "purged": (REJECT, {}),
+        "discarded": (REJECT, None),
+    }
+
+    def figures(name):
+        group = chronik.json("group", "describe", name)
+        return group["owed_letters"], group["discarded"]
+
+    for name, (outcome, config) in cases.items():
+        if config is not None:
+            queues.create_topic(f"dlq.{name}", share_groups.DEAD_LETTER_TOPIC)
+            config = config | {
+                "errors.deadletterqueue.topic.name": f"dlq.{name}",
+                "errors.deadletterqueue.copy.record.enable": "true",
+            }
+        queues.create(name, SHORT, config or {"share.delivery.time.header": "due"})
+        # The last attempt is made alone, so one job reaches the delivery limit.
+        queues.add(name, JOBS[:1] if outcome == RELEASE else JOBS)
+        with share_consumer(site.bootstrap, name, name) as worker:
+            if outcome == RELEASE:
+                work(worker, 1, lambda _: RELEASE)
+            held = receive(worker)
+            chronik.run("topic", "truncate", name, "--all", "--yes")
+            assert acknowledge(worker, held, lambda _: outcome) == []
+            # A later job fails as usual, which shows that the writer has passed the hidden ones.
+            queues.add(name, [b"later"])
+            work(worker, 1, lambda _: REJECT)
+        cases[name] = [job.value() for job in held]
+        waiting = (len(held), int(config is None))
+        eventually(lambda: figures(name) == waiting, f"only the later job of {name} is settled")
+
+    old = site.cluster.wait_leader("rejected")
+    old.kill()
+    site.cluster.wait_leader("rejected", among=site.cluster.others(old))
+    old.start().wait_ready()
+    for name in "rejected", "exhausted", "discarded":
+        chronik.run("undo", "topic", name, "--yes")
+    chronik.run("undo", "purge", "--topic", "purged", "--yes")
+    for name, held in cases.items():
+        settled = (0, len(held) + 1 if name == "discarded" else 0)
+        eventually(lambda: figures(name) == settled, f"the jobs of {name} are settled")
+    for name in "rejected", "exhausted":
+        assert values(site.read(f"dlq.{name}")) == [b"later", *cases[name]]
+    assert values(site.read("dlq.purged")) == [b"later"] + [None] * len(cases["purged"])
 
 
 def test_below_feature_level_4_overdue_jobs_wait_for_their_letters(cluster_factory):

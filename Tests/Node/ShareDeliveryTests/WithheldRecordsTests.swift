@@ -32,6 +32,36 @@ struct WithheldRecordsTests {
         expectEqual(delivery.deliveries.prefix(3), [2, 2, 1])
     }
 
+    @Test(arguments: [true, false])
+    func `a hidden job whose letter is owed blocks its key only after an undo`(
+        failsFirst: Bool
+    ) throws {
+        var rig = QueueRig { $0.ordersByKey = true }
+        rig.append(keys: ["k", "k"])
+        expectEqual(rig.fetch().offsets, [0])
+        if failsFirst { try rig.acknowledge(0..<1, .reject) }
+        rig.queue.withhold(before: 1, rig.progress)
+        if !failsFirst { try rig.acknowledge(0..<1, .reject) }
+        expectEqual(rig.fetch().offsets, [1])
+        expectEqual(rig.progress.archivingCount, 1)
+        rig.failOver()
+        expectEqual(rig.fetch().offsets, [])
+    }
+
+    @Test func `hidden jobs whose letters are owed do not stop a group that is short of memory`()
+        throws
+    {
+        var rig = QueueRig()
+        rig.append(count: 2)
+        _ = rig.fetch()
+        try rig.acknowledge(0..<2, .reject)
+        rig.append(count: 1)
+        rig.queue.limits.mayGrowState = false
+        expectEqual(rig.fetch().offsets, [])
+        rig.queue.withhold(before: 2, rig.progress)
+        expectEqual(rig.fetch().offsets, [2])
+    }
+
     @Test func `withheld records expire as the log drops them`() throws {
         var rig = try makeRig()
         for start: Offset in [6, 20] {

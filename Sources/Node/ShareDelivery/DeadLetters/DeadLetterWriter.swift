@@ -13,6 +13,9 @@ import Platform
 ///
 /// It works from the committed state, and settles a record only after its letter is committed. So a
 /// letter may be written twice, and is never left out.
+///
+/// A hidden record is not settled: its letter would be empty, and an undo would bring back a record
+/// that no group gets. It waits until its act is final or undone.
 final class DeadLetterWriter: @unchecked Sendable {
     // Unchecked: confined to the partition's loop.
     private static let rangesPerRound = 4_096
@@ -65,13 +68,29 @@ final class DeadLetterWriter: @unchecked Sendable {
     }
 
     private func owed() -> [ShareUpdate] {
-        owner.progress?.archiving(from: 0, limit: Self.rangesPerRound) ?? []
+        guard let progress = owner.progress, progress.archivingCount > 0 else { return [] }
+        let hidden = hiddenOffsets
+        let gone = progress.ranges.archiving(in: 0..<hidden.lowerBound, limit: Self.rangesPerRound)
+        guard gone.isEmpty else { return gone }
+        return progress.archiving(from: hidden.upperBound, limit: Self.rangesPerRound)
+    }
+
+    /// The log no longer has the records below these, and shows those above.
+    private var hiddenOffsets: Range<Offset> {
+        let log = owner.partition.log
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .hiddenJobSettled {
+            return log.visibleStartOffset..<log.visibleStartOffset
+        }
+        #endif
+        return log.logStartOffset..<log.visibleStartOffset
     }
 
     private func run() async {
         while case let ranges = owed(), !ranges.isEmpty {
             do {
-                try await commit(try await archive(ranges))
+                let settled = try await archive(ranges)
+                if !settled.isEmpty { try await commit(settled) }
                 state = .writing
             } catch {
                 CoverageMark.deadLettersRetried.hit()
@@ -89,7 +108,7 @@ final class DeadLetterWriter: @unchecked Sendable {
         state = .idle
     }
 
-    /// - Returns: The updates that settle the first of the records.
+    /// - Returns: The updates that settle the first of the records; none if it is hidden by now.
     private func archive(_ owed: [ShareUpdate]) async throws(ShareError) -> [ShareUpdate] {
         guard let sink = context.deadLetters else { throw ShareError(.notLeaderOrFollower) }
         var configuration = context.configurations[owner.group]
@@ -101,7 +120,8 @@ final class DeadLetterWriter: @unchecked Sendable {
             configuration = context.configurations.resolve(owner.group, in: image)
         }
         guard let topic = configuration.deadLetterTopic else {
-            return owed.map {
+            let hidden = hiddenOffsets
+            return owed.prefix { !$0.offsets.overlaps(hidden) }.map {
                 guard case .archiving(_, .expired) = $0.outcome else {
                     return ShareUpdate($0.offsets, .discarded)
                 }
@@ -184,7 +204,8 @@ final class DeadLetterWriter: @unchecked Sendable {
         _ format: DeadLetter.Format
     ) async throws(ShareError) -> [DeadLetterBatch] {
         let first = ranges[0].offsets.lowerBound
-        var (end, batches) = (owner.partition.log.visibleStartOffset, [DataBatch]())
+        guard !hiddenOffsets.contains(first) else { return [] }
+        var (end, batches) = (hiddenOffsets.lowerBound, [DataBatch]())
         if first >= end {
             let excerpt = try await context.read(
                 owner.partition,

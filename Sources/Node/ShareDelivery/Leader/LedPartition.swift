@@ -64,7 +64,10 @@ final class LedPartition {
     /// Frees idle groups, and starts those that owe dead letters or may have waiting records, which
     /// are written and counted without a member.
     func maintain() {
-        for group in active { group.freeIfIdle() }
+        for group in active {
+            group.freeIfIdle()
+            group.resumeDeadLetters()
+        }
         removeRetired()
         let groups = partition.log.shares.groups
         let owing = groups.filter {

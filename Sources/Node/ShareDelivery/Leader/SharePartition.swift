@@ -198,6 +198,9 @@ final class SharePartition: @unchecked Sendable {
         proceed()
     }
 
+    /// Starts on the letters that have waited for an act to become final or to be undone.
+    func resumeDeadLetters() { deadLetters.start() }
+
     /// Frees state that has not been used for a while; a cached batch may keep a larger buffer
     /// alive.
     ///

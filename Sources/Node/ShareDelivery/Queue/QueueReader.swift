@@ -39,6 +39,8 @@ struct QueueReader {
     private var keys = DeferredKeys()
     /// Records below it are archived instead of delivered.
     private(set) var overdueBefore: Offset = 0
+    /// The log does not show the records below it.
+    private var visibleStart: Offset = 0
     /// The sources take turns, so that none starves another.
     private var turn = 0
 
@@ -96,8 +98,9 @@ struct QueueReader {
 
     /// Whether the cursor stands still because passing waiting records would add to a full state.
     func isStalled(_ progress: ShareProgress, _ limits: QueueLimits) -> Bool {
-        !limits.mayGrowState && (!deferred.isEmpty || progress.archivingCount > 0)
-            && cursor >= progress.frontier
+        guard !limits.mayGrowState, cursor >= progress.frontier else { return false }
+        // The letters of hidden records may wait for a day.
+        return !deferred.isEmpty || !progress.archiving(from: visibleStart, limit: 1).isEmpty
     }
 
     /// - Returns: Whether the spans covered settled offsets from `offset` on, and no longer do.
@@ -406,6 +409,7 @@ struct QueueReader {
     /// The log no longer shows the records below `start`.
     mutating func pass(to start: Offset, _ progress: ShareProgress, ordersByKey: Bool) {
         cursor = max(cursor, start)
+        visibleStart = max(visibleStart, start)
         deferred.remove(0..<progress.start)
         // One of them may have been the first of its key.
         if ordersByKey, deferred.start < start { review() }

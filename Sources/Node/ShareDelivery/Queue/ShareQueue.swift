@@ -150,10 +150,15 @@ struct ShareQueue {
     }
 
     /// Skips the records that the log hides, as ``expire(before:_:)`` would, but commits nothing.
+    ///
+    /// One whose dead letter is owed gives up its key, since that letter waits for the end of the act.
     mutating func withhold(before start: Offset, _ progress: ShareProgress) {
         guard start > visibleStart else { return }
         visibleStart = start
-        for index in window.indices(of: 0..<start) where window[index].isIdle { remove(index) }
+        for index in window.indices(of: 0..<start)
+        where window[index].isIdle || window[index].phase == .archiving && isHidden(index) {
+            remove(index)
+        }
         window.tidy()
         reader.pass(to: start, progress, ordersByKey: configuration.ordersByKey)
     }
@@ -357,6 +362,7 @@ struct ShareQueue {
             for index in indices where !window[index].isGone {
                 switch update.outcome {
                 case .released(_, let due): released(index, until: due, now: now.clusterTime)
+                case .archiving where isHidden(index): remove(index)
                 // Below feature level 4 the window bounds the committed ranges.
                 case .archiving where window[index].key != .unordered || !limits.defers:
                     window.set(index, to: .archiving)
@@ -395,6 +401,10 @@ struct ShareQueue {
     private mutating func propose(_ outcome: ShareUpdate.Outcome, for index: Int) {
         window.set(index, to: .committing)
         updates.add(window[index].offset..<window[index].offset + 1, outcome)
+    }
+
+    private func isHidden(_ index: Int) -> Bool {
+        window[index].offset >= logStart && window[index].offset < visibleStart
     }
 
     private func isLocked(_ index: Int, by owner: UInt32) -> Bool {
