@@ -5,6 +5,7 @@ import time
 import pytest
 from confluent_kafka import Consumer, Producer
 
+import raw_requests as raw
 import share_groups
 from broker import Broker
 from command import Chronik
@@ -148,6 +149,42 @@ def test_positions_can_be_kept_and_a_group_without_members_is_named(node, chroni
         assert f"{text} group 'alone'" in plan
         [row] = chronik.json("group", "describe", "alone")["offsets"]
         assert row["committed"] == position
+
+
+def test_an_undo_that_rewinds_many_groups_keeps_the_list_short(node, chronik):
+    groups = [f"many-{number:03}" for number in range(300)]
+
+    def commit(offset):
+        position = raw.pack("iq", 0, offset) + raw.string("")
+        with raw.RawClient(node) as client:
+            for group in groups:
+                # OffsetCommit of version 2, without a generation, a member or a retention.
+                head = raw.string(group) + raw.pack("i", -1) + raw.string("") + raw.pack("q", -1)
+                response = client.ask(raw.frame(8, 2, head + raw.of_topic("many", [position])))
+                assert response.endswith(b"\0\0")
+
+    def rewound(*flags):
+        acts = chronik.json("undo", "list", *flags)
+        return [act for act in acts if act["principal"] == "undo:topic" and act["group"] in groups]
+
+    def position(group):
+        [row] = chronik.json("group", "describe", group)["offsets"]
+        return row["committed"]
+
+    chronik.run("topic", "create", "many")
+    produce(node, "many", "abc")
+    seek(chronik, groups[0], "many", 1)
+    commit(1)
+    chronik.run("topic", "truncate", "many", "--before-offset", 2, "--yes")
+    commit(3)
+    chronik.run("undo", "topic", "many", "--yes")
+    assert (len(rewound()), len(rewound("--all"))) == (100, len(groups))
+    assert "--all lists" in chronik.run("undo", "list").stderr
+    omitted = min(set(groups) - {act["group"] for act in rewound()})
+    [act] = rewound("--group", omitted)
+    assert position(omitted) == position(groups[-1]) == 1
+    chronik.run("undo", "group", omitted, "--act", act["id"], "--yes")
+    assert position(omitted) == 3
 
 
 def test_a_queue_keeps_its_jobs_until_the_act_is_final(node, chronik):

@@ -17,7 +17,7 @@ package enum UndoRoute: String, CaseIterable, Sendable {
     var parameterNames: [String] {
         let change = ["topic", "group", "act", "dry_run", "plan_id"]
         return switch self {
-        case .list: ["topic", "group", "brief", "search", "skip", "limit"]
+        case .list: ["topic", "group", "brief", "limit_rewinds", "search", "skip", "limit"]
         case .restore: change + ["as", "accept_missing", "replace", "keep_positions"]
         case .purge: change + ["search_bucket"]
         case .forecast: ["change", "names", "configuration"]

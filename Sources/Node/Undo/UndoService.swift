@@ -33,22 +33,51 @@ package struct UndoService: Sendable {
             let (acts, isComplete) = await parts.positions.acts(of: id)
             return (acts.map { ActSummary($0, in: cluster.image) }, isComplete)
         }
+        let ofTopics = await topicActs(of: subject, withSizes: withSizes)
+        guard subject == nil else { return ofTopics }
+        let ofGroups = await parts.positions.acts(of: nil)
+        return (merge(ofTopics.acts, ofGroups.acts), ofTopics.isComplete && ofGroups.isComplete)
+    }
+
+    /// With `limitsRewinds`, the list of all acts has only the latest of those by which undos have
+    /// rewound groups.
+    package func list(
+        of subject: ActSummary.Subject?,
+        withSizes: Bool,
+        limitsRewinds: Bool
+    ) async -> (acts: [ActSummary], isComplete: Bool, omitsRewinds: Bool) {
+        guard limitsRewinds, subject == nil else {
+            let (acts, isComplete) = await list(of: subject, withSizes: withSizes)
+            return (acts, isComplete, false)
+        }
+        let ofTopics = await topicActs(of: nil, withSizes: withSizes)
+        let (ofGroups, isComplete, omitsRewinds) = await parts.positions.shortList()
+        return (merge(ofTopics.acts, ofGroups), ofTopics.isComplete && isComplete, omitsRewinds)
+    }
+
+    private func topicActs(
+        of subject: ActSummary.Subject?,
+        withSizes: Bool
+    ) async -> (acts: [ActSummary], isComplete: Bool) {
         let current = try? await cluster.metadata.linearizableImage()
         let image = current ?? cluster.image
         let acts = image.undo.all.filter { subject == nil || subject == .topic(image.name(of: $0)) }
         let topics = (withSizes ? acts : []).compactMap { image.storedTopic($0.holdingTopicID) }
         let sizes = await parts.records.describe(topics.distinct(by: \.id))
-        var summaries = acts.map { act in
+        let summaries = acts.map { act in
             var summary = ActSummary(act, in: image)
             summary.isTiered = parts.eraser.isTiered(act)
             if !act.isPurging { summary.measure(act, in: sizes[act.holdingTopicID]) }
             return summary
         }
-        guard subject == nil else { return (summaries, current != nil) }
-        let ofGroups = await parts.positions.acts(of: nil)
-        summaries += ofGroups.acts.map { ActSummary($0, in: image) }
-        let sorted = summaries.enumerated().sorted { ($0.1.time, $0.0) < ($1.1.time, $1.0) }
-        return (sorted.map(\.element), current != nil && ofGroups.isComplete)
+        return (summaries, current != nil)
+    }
+
+    private func merge(_ ofTopics: [ActSummary], _ ofGroups: [GroupAct]) -> [ActSummary] {
+        let image = cluster.image
+        let summaries = ofTopics + ofGroups.map { ActSummary($0, in: image) }
+        return summaries.enumerated().sorted { ($0.1.time, $0.0) < ($1.1.time, $1.0) }
+            .map(\.element)
     }
 
     /// Without its size, and by this node's metadata, which has the changes that were made through it.
@@ -172,7 +201,7 @@ package struct UndoService: Sendable {
     ) async throws(MetadataError) -> GroupAct {
         let (acts, isComplete) = await parts.positions.acts(of: group)
         // A topic's undo must not come between an operator's mistake and its undo.
-        if id == nil, let act = acts.last(where: { $0.principal != GroupRewind.principal }) {
+        if id == nil, let act = acts.last(where: { !$0.isRewind }) {
             return act
         }
         if let act = acts.last(where: { id == nil || $0.id == id }) { return act }

@@ -77,7 +77,9 @@ enum RemoteSeeds {
         )
         return RecoveryPart(
             partitions: [.init(topicID: .zero, index: 0, manifest: manifest)],
-            groups: [.init(id: "group", partition: 3, offsets: [offset])],
+            groups: [
+                .init(id: "group", partition: 3, offsets: [offset], fence: ByteSlice("fence"))
+            ],
             live: [ObjectName(incarnation: 1, writer: 2, sequence: 4)]
         )
     }

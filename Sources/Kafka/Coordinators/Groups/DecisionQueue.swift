@@ -19,30 +19,11 @@ final class DecisionQueue {
 
     private let writes: GroupContext.Writes
     private var writing: Set<String> = []
-    /// The groups whose write in flight removes all members.
-    private var fenced: Set<String> = []
-    /// The consumer groups whose removed classic members may still commit without their ids.
-    private var emptied: [String: (epoch: GroupEpoch, until: Uptime)] = [:]
     private var waiting: [String: ArraySlice<(caller: Caller?, decision: Decision)>] = [:]
 
     init(_ writes: GroupContext.Writes) { self.writes = writes }
 
     func isWriting(_ group: String) -> Bool { writing.contains(group) }
-
-    /// Refuses the members' commits, which wait in no queue, until the write in flight has ended.
-    func fenceMembers(of group: String) { if isWriting(group) { fenced.insert(group) } }
-
-    /// Refuses commits without a member id while the group has this epoch, for a session timeout.
-    func expectRemovedMembers(of group: String, epoch: GroupEpoch, now: Uptime) {
-        emptied = emptied.filter { $1.until > now }
-        emptied[group] = (epoch, now + ClassicGroup.removalNoticeTime)
-    }
-
-    func fences(_ committer: Committer, groupEpoch: GroupEpoch?, now: Uptime) -> Bool {
-        guard committer.epoch < 0 else { return fenced.contains(committer.group) }
-        guard let (epoch, until) = emptied[committer.group] else { return false }
-        return epoch == groupEpoch && now < until && !committer.isAnonymousProducer
-    }
 
     /// Makes the decision now, or once the earlier ones on the group are committed.
     func submit(
@@ -67,7 +48,6 @@ final class DecisionQueue {
         precondition(wasIdle, "a second sequential write of one group")
         writes.add(records, kind: .sequential, to: &effects) { [unowned self] code, effects, now in
             writing.remove(group)
-            fenced.remove(group)
             // Only these two errors make the clients of a group try again.
             let isKnown = code == .none || code == .notCoordinator
             completion(isKnown ? code : .coordinatorNotAvailable, &effects, now)

@@ -77,7 +77,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
             case .offset(let id, _, _, let offset): offset == nil ? id : nil
             case .group(let id, _), .consumer(let id, _), .share(let id, _), .streams(let id, _): id
             case .kept(let change): change.group
-            case .act, .overtaken, .unknown, nil: nil
+            case .act, .overtaken, .removedMember, .unknown, nil: nil
             }
         history.acts.noteReplay(of: origin.offset)
         if let observed { offsets.activity?.noteChange(of: observed) }
@@ -94,6 +94,8 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         case .act(let id, let number, let act): history.replay(act, number: number, of: id)
         case .kept(let change): history.kept.replay(change)
         case .overtaken(let change): history.overtaken.replay(change)
+        case .removedMember(let group, let id, let member):
+            history.fences.replay(member, id: id, of: group)
         case .unknown, nil: unknownRecords += 1
         }
     }
@@ -159,6 +161,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         classicGroups.lead(now: now, &effects)
         for groups in reconciled { groups.lead(now: now, &effects) }
         shareGroups.lead(epoch: epoch, now: now, &effects)
+        history.fences.lead(now: now)
         // Topics may have been deleted while nobody led.
         let kept = history.kept.keepAll()
         if !kept.isEmpty { context.write(kept, &effects) }
@@ -189,6 +192,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         classic.expire(now: now, &effects)
         for groups in reconciled { groups.expire(now: now, &effects) }
         shareGroups.expire(now: now, &effects)
+        history.fences.expire(now: now, &effects)
         return effects
     }
 
@@ -366,19 +370,10 @@ package final class GroupCoordinatorShard: CoordinatorShard {
 
     // MARK: Offsets
 
-    /// Why a member may not fetch offsets; classic groups do not check that.
-    package func checkFetch(group: String, member: String, epoch: GroupEpoch) -> ErrorCode? {
-        reconciledGroup(group)?.checkFetch(member: member, epoch: epoch)
-    }
-
     /// Why the committer may not commit to its group.
-    func checkCommit(of committer: Committer, now: Uptime) -> ErrorCode? {
+    private func checkCommit(of committer: Committer, now: Uptime) -> ErrorCode? {
         guard shareGroups[committer.group] == nil else { return .groupIdNotFound }
-        let group = reconciledGroup(committer.group)
-        if context.decisions.fences(committer, groupEpoch: group?.epoch, now: now) {
-            return .unknownMemberId
-        }
-        if let group { return group.checkCommit(of: committer) }
+        if let group = reconciledGroup(committer.group) { return group.checkCommit(of: committer) }
         if let group = classicGroups[committer.group] {
             return classic.checkCommit(of: committer, in: group, now: now)
         }
@@ -429,7 +424,8 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         return offsets.commit(
             request,
             as: kind,
-            failure: checkCommit(of: committer, now: now),
+            failure: checkCommit(of: committer, now: now)
+                ?? (history.fences.refuses(committer) ? .unknownMemberId : nil),
             topicIDs: topicIDs,
             refused: refused,
             by: kind == .timed && committer.epoch < 0 ? requester : nil,

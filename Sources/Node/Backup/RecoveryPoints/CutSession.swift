@@ -221,7 +221,12 @@ package actor CutSession: LoopActor {
                         metadata: $0.offset.metadata
                     )
                 }
-                return RecoveryPart.Group(id: id, partition: partition, offsets: offsets)
+                return RecoveryPart.Group(
+                    id: id,
+                    partition: partition,
+                    offsets: offsets,
+                    fence: snapshot.fences[id]?.encoded
+                )
             }
     }
 }

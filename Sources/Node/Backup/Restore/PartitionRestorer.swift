@@ -146,7 +146,11 @@ package final class PartitionRestorer: LeadershipGate {
         if PlantedMistake.inForce == .offsetsNotRestored { return }
         #endif
         let now = localNode.clusterClock.now
-        let records = cluster.offsetRecords(of: writer.partition.id.partition, now: now)
+        let records = cluster.offsetRecords(
+            of: writer.partition.id.partition,
+            at: localNode.published.current.featureLevel,
+            now: now
+        )
         for batch in records.batches(timestamp: now, maxBytes: Self.offsetBatchBytes) {
             try await writer.commit([batch])
             CoverageMark.offsetsRestored.hit()

@@ -45,11 +45,12 @@ struct SavedCluster: Sendable {
                     if let topics = group.shareTopics {
                         _ = try SavedShareGroup(id: group.id, encodedTopics: topics)
                     }
+                    if let fence = group.fence { _ = try SavedFence(decoding: fence) }
                 } catch {
                     throw source.error(
                         .damaged,
                         reference.name.key,
-                        "a share group cannot be read (\(error)); restore with the release that wrote it"
+                        "a group cannot be read (\(error)); restore with the release that wrote it"
                     )
                 }
             }
@@ -126,10 +127,17 @@ struct SavedCluster: Sendable {
     }
 
     /// A partition of `__consumer_offsets`: share groups, and offsets within their restored logs.
-    func offsetRecords(of partition: Int32, now: ClusterTime) -> [CoordinatorRecord] {
+    ///
+    /// Members that a rewind has removed may reach the new cluster, so their fences come along.
+    func offsetRecords(
+        of partition: Int32,
+        at level: FeatureLevel,
+        now: ClusterTime
+    ) -> [CoordinatorRecord] {
         (groups[partition] ?? []).flatMap { group in
             guard let topics = group.shareTopics else {
                 return group.offsets.compactMap { record(of: $0, group: group.id, now: now) }
+                    + (level >= .level6 ? fenceRecords(of: group) : [])
             }
             guard let share = try? SavedShareGroup(id: group.id, encodedTopics: topics) else {
                 preconditionFailure(
@@ -138,6 +146,14 @@ struct SavedCluster: Sendable {
             }
             return share.records(in: image)
         }
+    }
+
+    private func fenceRecords(of group: RecoveryPart.Group) -> [CoordinatorRecord] {
+        guard let bytes = group.fence else { return [] }
+        guard let fence = try? SavedFence(decoding: bytes) else {
+            preconditionFailure("the fence of \(group.id) was not checked when its point was read")
+        }
+        return fence.records(of: group.id)
     }
 
     private func record(

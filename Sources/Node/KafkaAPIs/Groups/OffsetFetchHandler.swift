@@ -26,6 +26,7 @@ struct OffsetFetchHandler: RequestHandler {
     /// The client that asks for a group's offsets.
     private struct Reader: Sendable {
         let group: String
+        let client: GroupClient
         var memberID: String?
         var memberEpoch: GroupEpoch = -1
         let requiresStable: Bool
@@ -71,6 +72,11 @@ struct OffsetFetchHandler: RequestHandler {
         _ context: RequestContext
     ) async throws(ConnectionEnd) -> OffsetFetchResponse? {
         let version = context.apiVersion
+        let client = GroupClient(
+            clientID: context.clientID,
+            host: "/" + context.client.host,
+            version: version
+        )
         var response = OffsetFetchResponse()
         guard version >= 8 else {
             let topics = request.topics?.map { topic in
@@ -79,7 +85,11 @@ struct OffsetFetchHandler: RequestHandler {
                 entry.partitionIndexes = topic.partitionIndexes
                 return entry
             }
-            let reader = Reader(group: request.groupId, requiresStable: request.requireStable)
+            let reader = Reader(
+                group: request.groupId,
+                client: client,
+                requiresStable: request.requireStable
+            )
             let group = await fetch(for: reader, topics, version: version, context.access)
             response.errorCode = group.errorCode
             response.topics = group.topics.map(Self.singleGroupForm)
@@ -92,6 +102,7 @@ struct OffsetFetchHandler: RequestHandler {
             let topics = wantsAll ? nil : entries.flatMap { $0.topics ?? [] }
             let reader = Reader(
                 group: entries[0].groupId,
+                client: client,
                 memberID: entries[0].memberId,
                 memberEpoch: GroupEpoch(entries[0].memberEpoch),
                 requiresStable: request.requireStable,
@@ -238,10 +249,14 @@ struct OffsetFetchHandler: RequestHandler {
         _ requested: [TopicOffsets]?
     ) async throws(Refusal) -> [TopicOffsets] {
         let group = reader.group
+        let sender = OffsetReader(
+            group: group,
+            memberID: reader.memberID ?? "",
+            epoch: reader.memberEpoch,
+            client: reader.client
+        )
         // The client may have sent a commit right before, and not waited for the response.
-        _ = await groups.request(key: group) { coordinator, token, _ in
-            coordinator.awaitCommits(of: group, token: token)
-        }
+        _ = await groups.request(key: group) { sender.begin(in: $0, token: $1, now: $2) }
         // Another node may coordinate the group by now, and have later commits.
         guard await groups.confirmsLead(key: group),
             let result = await groups.read(key: group, { Self.read($0, reader, requested) })

@@ -19,11 +19,13 @@ enum PositionRequest: Sendable, BinaryCodable {
     case planRewind(RewindScope)
     case rewind(RewindScope)
     case keptJobs(group: String)
+    /// The acts of all groups, with only the latest rewinds; it needs feature level 6.
+    case shortList
 
     /// The later requests have a call of their own, whose responses have more fields.
     var call: NodeCall<Self, [PositionResponse]> {
         switch self {
-        case .list, .plan, .undo, .purge, .groups, .restore: PositionServer.call
+        case .list, .shortList, .plan, .undo, .purge, .groups, .restore: PositionServer.call
         case .save, .planRewind, .rewind, .keptJobs: PositionServer.rewindCall
         }
     }
@@ -39,7 +41,7 @@ enum PositionRequest: Sendable, BinaryCodable {
         case .list(let group): group
         case .plan(let group, _), .undo(let group, _, _), .purge(let group, _): group
         case .keptJobs(let group): group
-        case .groups, .restore, .save, .planRewind, .rewind: nil
+        case .shortList, .groups, .restore, .save, .planRewind, .rewind: nil
         }
     }
 
@@ -71,6 +73,7 @@ enum PositionRequest: Sendable, BinaryCodable {
         Case(11, Self.keptJobs, as: Layout<String>.longText) {
             if case .keptJobs(let group) = $0 { group } else { nil }
         },
+        Case(12, .constant(.shortList)) { if case .shortList = $0 { true } else { false } },
     ]).ignoringTrailingBytes
 }
 

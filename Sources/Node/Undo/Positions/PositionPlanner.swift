@@ -86,6 +86,12 @@ struct PositionPlanner {
         if case let rest = changed.count - listed.count, rest > 0 {
             plan.details.append("It also rewinds \(counted(rest, "group")), not listed here.")
         }
+        if image.featureLevel < .level6, changed.contains(where: { $0.members > 0 }) {
+            plan.details.append(
+                "Below feature level 6, a member could overwrite the rewind if its coordinator"
+                    + " restarts or moves before it has joined again. To be safe, stop it first."
+            )
+        }
         if case let late = groups.filter(\.isLateShareGroup).map(\.group), !late.isEmpty {
             plan.lack(
                 .deliveryState,

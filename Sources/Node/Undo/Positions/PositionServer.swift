@@ -32,6 +32,10 @@ struct PositionServer: NodeCallHandler {
     private static let noticeTimeout = Int64.seconds(6)
     /// The size limit for the acts in one response, which has the latest acts of each coordinator.
     private static let maxListBytes = 4 << 20
+    /// Per coordinator, so that an undo does not delay the commits of other groups for long.
+    private static let maxConcurrentRewinds = 256
+    /// A second one is needed if the members had commits in flight, and a third if one joined meanwhile.
+    private static let rewindAttempts = 3
 
     let cluster: ClusterState
     let groups: GroupService
@@ -66,7 +70,13 @@ struct PositionServer: NodeCallHandler {
                         firstKeptJobs: $0.groupActs.firstKeptJobs(of: group)
                     )
                 }
-            case .list(let group): return await list(group, maxBytes: listBytes, at: leader)
+            case .list(let group):
+                return await list(maxBytes: listBytes, at: leader) { $0.list(of: group) }
+            case .shortList:
+                // One more than is shown, so that the caller notices that some are left out.
+                return await list(maxBytes: listBytes, at: leader) {
+                    $0.list(rewinds: GroupAct.maxListedRewinds + 1)
+                }
             case .plan(let group, let number):
                 // Which positions can return, and under which names, depends on the topics.
                 guard await cluster.metadata.isCurrent() else { return nil }
@@ -103,7 +113,7 @@ struct PositionServer: NodeCallHandler {
         case .planRewind(let scope): find = { $0.undo[scope.acts.first ?? 0] }
         case .rewind(let scope):
             find = { $0.undo[scope.acts.first ?? 0].flatMap { $0.isUndoing ? $0 : nil } }
-        case .list, .plan, .undo, .purge, .save, .keptJobs: return nil
+        case .list, .shortList, .plan, .undo, .purge, .save, .keptJobs: return nil
         }
         await cluster.published.wait(on: cluster.loop, nanoseconds: Self.imageTimeout) {
             find($0) != nil
@@ -144,17 +154,38 @@ struct PositionServer: NodeCallHandler {
             return nil
         }
         guard !groups.isEmpty else { return PositionResponse(partition: leader.partition) }
-        let responses = await cluster.loop.mapInTasks(groups.map(\.group)) { group in
-            await write(at: leader) { GroupRewind($0).rewind(group, in: scope, token: $1, now: $2) }
-        }
-        for response in responses where response == nil || response?.failure != nil {
-            return response
+        for first in stride(from: 0, to: groups.count, by: Self.maxConcurrentRewinds) {
+            let names = groups[first...].prefix(Self.maxConcurrentRewinds).map(\.group)
+            let responses = await cluster.loop.mapInTasks(names) {
+                await rewind($0, in: scope, at: leader)
+            }
+            for response in responses where response == nil || response?.failure != nil {
+                return response
+            }
         }
         let response = await write(at: leader) { shard, token, _ in
             GroupRewind(shard).finish(scope, token: token)
         }
         if case .topic = scope.subject { await awaitNotice(by: groups, at: leader) }
         return response
+    }
+
+    /// `nil` also if the group always had commits in flight; the keeper then repeats the step.
+    private func rewind(
+        _ group: String,
+        in scope: RewindScope,
+        at leader: Leader
+    ) async -> PositionResponse? {
+        for _ in 0..<Self.rewindAttempts {
+            let reply = await leader.request {
+                GroupRewind($0).rewind(group, in: scope, token: $1, now: $2)
+            }
+            if case .undo(let failure) = reply {
+                return PositionResponse(partition: leader.partition, failure: failure)
+            }
+            guard case .commitsEnded = reply else { break }
+        }
+        return nil
     }
 
     /// A member that has yet to notice its removal would read the topic at another topic's offsets.
@@ -169,9 +200,12 @@ struct PositionServer: NodeCallHandler {
         }
     }
 
-    private func list(_ group: String?, maxBytes: Int, at leader: Leader) async -> PositionResponse?
-    {
-        guard let acts = await leader.read({ $0.groupActs.list(of: group) }) else { return nil }
+    private func list(
+        maxBytes: Int,
+        at leader: Leader,
+        _ select: @escaping @Sendable (GroupActUndo) -> [PositionAct]
+    ) async -> PositionResponse? {
+        guard let acts = await leader.read({ select($0.groupActs) }) else { return nil }
         var bytes = 0
         let latest = acts.reversed().prefix {
             bytes += 64 + $0.group.utf8.count + ($0.principal?.utf8.count ?? 0)

@@ -21,6 +21,12 @@ package struct GroupAct: Sendable, Equatable {
 }
 
 extension GroupAct {
+    /// An undo may rewind thousands of groups, so a short list has only this many of those acts.
+    static let maxListedRewinds = 100
+
+    /// Whether the undo of a topic has made it.
+    var isRewind: Bool { principal == GroupRewind.principal }
+
     init(_ act: PositionAct, in partition: Int32) {
         let kind: ActSummary.Kind =
             switch act.kind {
@@ -80,7 +86,20 @@ package final class SavedPositions: Sendable {
 
     /// The acts of one group or of all, oldest first; incomplete if a coordinator did not respond.
     func acts(of group: String?) async -> (acts: [GroupAct], isComplete: Bool) {
-        let (responses, isComplete) = await send(.list(group: group))
+        await acts(.list(group: group))
+    }
+
+    /// The acts of all groups, with only the latest rewinds.
+    func shortList() async -> (acts: [GroupAct], isComplete: Bool, omitsRewinds: Bool) {
+        let (all, isComplete) = await acts(
+            cluster.image.featureLevel >= .level6 ? .shortList : .list(group: nil)
+        )
+        let omitted = Set(all.filter(\.isRewind).dropLast(GroupAct.maxListedRewinds).map(\.id))
+        return (all.filter { !omitted.contains($0.id) }, isComplete, !omitted.isEmpty)
+    }
+
+    private func acts(_ request: PositionRequest) async -> (acts: [GroupAct], isComplete: Bool) {
+        let (responses, isComplete) = await send(request)
         // A coordinator's order holds also where its leaders' clocks have differed.
         let timed = responses.flatMap { response in
             var time = ClusterTime.min

@@ -29,16 +29,21 @@ enum UndoCommands {
 }
 
 enum UndoList: Command {
+    static let all = Flag("--all", "List every rewind of a group, not only the latest 100.")
     static let spec = CommandSpec(
         "list",
         "Lists the acts that can be undone, newest first.",
         details: "A figure that is unknown or does not apply is shown as -, and in JSON as null.",
-        parameters: [UndoCommands.topic, UndoCommands.group]
+        parameters: [UndoCommands.topic, UndoCommands.group, all]
     )
 
     static func run(_ context: CommandContext) async throws {
         let subject = try UndoSubject(context.arguments)
-        let listing = try await UndoListing(of: subject, from: AdminClient(context))
+        let listing = try await UndoListing(
+            of: subject,
+            withAllRewinds: context.arguments[all],
+            from: AdminClient(context)
+        )
         let columns = [
             "id", "kind", "topic", "group", "principal", "time", "expires", "records", "size",
             "positions", "state", "also_by",
@@ -60,6 +65,11 @@ enum UndoList: Command {
         }
         context.output.print(Table(columns, rows: rows))
         if listing.retention == 0 { context.output.note("note: undo is off; deletions are final") }
+        if listing.omitsRewinds {
+            context.output.note(
+                "note: undos have rewound more groups; --group or --all lists those acts"
+            )
+        }
         for awaited in listing.awaited { context.output.note("A purge waits for: \(awaited)") }
         guard listing.isComplete else {
             throw CommandError(

@@ -6,7 +6,8 @@ import LogStorage
 
 /// Some of the partitions and consumer groups that one node led at a recovery point's cut.
 ///
-/// Its object has the usage, the partitions and the groups, and then any share groups' topics.
+/// Its object has the usage, the partitions and the groups, then any share groups' topics, and then
+/// any groups' fences.
 package struct RecoveryPart: Sendable, Equatable {
     package struct Partition: Sendable, Equatable {
         package var topicID: KafkaUUID
@@ -28,13 +29,18 @@ package struct RecoveryPart: Sendable, Equatable {
         package var offsets: [SavedOffset]
         /// Set for a share group, in the coordinator's own format; needs feature level 3.
         package var shareTopics: ByteSlice?
+        /// The members that a rewind has just removed, in the coordinator's own format; needs feature
+        /// level 6.
+        package var fence: ByteSlice?
 
         package init(
             id: String,
             partition: Int32,
             offsets: [SavedOffset],
-            shareTopics: ByteSlice? = nil
+            shareTopics: ByteSlice? = nil,
+            fence: ByteSlice? = nil
         ) {
+            self.fence = fence
             self.shareTopics = shareTopics
             self.id = id
             self.partition = partition
@@ -91,7 +97,11 @@ package struct RecoveryPart: Sendable, Equatable {
         let shares = groups.enumerated().compactMap { index, group in
             group.shareTopics.map { (index, $0) }
         }
-        if !shares.isEmpty { Self.shares.write(shares, &out) }
+        let fences = groups.enumerated().compactMap { index, group in
+            group.fence.map { (index, $0) }
+        }
+        if !shares.isEmpty || !fences.isEmpty { Self.byGroup.write(shares, &out) }
+        if !fences.isEmpty { Self.byGroup.write(fences, &out) }
         let body = ObjectBody(out.finishContiguous())
         return (body, PartReference(name, body, headBytes: headBytes))
     }
@@ -101,20 +111,21 @@ package struct RecoveryPart: Sendable, Equatable {
         usage = try ObjectUsage(from: &reader)
         partitions = try Array(from: &reader)
         var groups = try [Group](from: &reader)
-        if reader.remaining > 0 {
-            let shares = try Self.shares.read(&reader)
-            guard !shares.isEmpty else { throw .invalidLength(0) }
-            for (index, topics) in shares {
+        for field in [\Group.shareTopics, \Group.fence] where reader.remaining > 0 {
+            let entries = try Self.byGroup.read(&reader)
+            // An empty list is written only in front of another.
+            guard !entries.isEmpty || reader.remaining > 0 else { throw .invalidLength(0) }
+            for (index, bytes) in entries {
                 guard index < groups.count else { throw .invalidLength(Int64(index)) }
-                groups[index].shareTopics = topics.copied()
+                groups[index][keyPath: field] = bytes.copied()
             }
         }
         self.groups = groups
         guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
     }
 
-    /// Each share group's index among the groups, and its topics.
-    private static let shares = Layout.list(.pair(.uint32, ByteSlice.layout))
+    /// Indexes among the groups, each with that group's bytes.
+    private static let byGroup = Layout.list(.pair(.uint32, ByteSlice.layout))
 }
 
 extension RecoveryPart.Partition: BinaryCodable {

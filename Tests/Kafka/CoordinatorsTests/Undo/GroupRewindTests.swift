@@ -93,6 +93,9 @@ struct GroupRewindTests {
         log.run { GroupRewind($0).rewind("g", in: scope(act, 0..<100), token: $1, now: 0) }
         expectEqual(log.commit(130, memberEpoch: epoch), .unknownMemberId)
         log.flush()
+        rewind(act)
+        expectEqual(log.commit(135, memberEpoch: epoch), .unknownMemberId)
+        log.flush()
         expectEqual(log.commit(140, memberEpoch: epoch), .unknownMemberId)
         expectEqual(log.offsets(), [30])
     }
@@ -135,10 +138,21 @@ struct GroupRewindTests {
         rewind(hide(before: 100))
         expectEqual(log.commit(120), .unknownMemberId)
         expectEqual(log.offsets(), [30])
-        // The refusal ends once a member has joined.
-        _ = join()
-        rewind(hide(before: 100))
+        // The refusal ends with the classic member's session.
+        log.run { shard, _ in shard.expire(now: 10_000) }
         expectEqual(log.commit(120), ErrorCode.none)
+    }
+
+    @Test func `a short list has every other act, and only the latest rewinds`() {
+        for group in ["a", "b", "c"] { log.commit(30, group: group) }
+        let act = hide(before: 100)
+        for group in ["a", "b", "c"] { log.commit(120, group: group) }
+        log.commit(110, group: "a", by: PositionLog.tool)
+        rewind(act)
+        let listed = log.shard.groupActs.list(rewinds: 2)
+        expectEqual(listed.map(\.group), ["a", "b", "c"])
+        expectEqual(listed.map(\.kind), [.reset, .undo, .undo])
+        expectEqual(log.shard.groupActs.list(of: "a").map(\.kind), [.reset, .undo])
     }
 
     @Test func `a share group that began at the moved start is reported`() {

@@ -183,6 +183,7 @@ final class PositionLog {
         group: String = "g",
         by requester: Requester? = nil,
         producer: Int64? = nil,
+        member: String = "m",
         memberEpoch: Int32? = nil
     ) -> ErrorCode? {
         var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
@@ -196,7 +197,7 @@ final class PositionLog {
         var request = OffsetCommitRequest()
         (request.groupId, request.topics) = (group, [topic])
         if let memberEpoch {
-            (request.memberId, request.generationIdOrMemberEpoch) = ("m", memberEpoch)
+            (request.memberId, request.generationIdOrMemberEpoch) = (member, memberEpoch)
         }
         let kind: CoordinatorWrite.Kind? = producer.map {
             .transactional(id: "x", producer: .init(id: $0, epoch: 0), addsPartition: false)

@@ -148,7 +148,8 @@ final class ClassicGroup {
 
     /// Whether members that an undo has removed may still commit, as aiokafka does without its id.
     ///
-    /// Only such a removal leaves an empty group its protocol, so the next coordinator knows too.
+    /// Below feature level 6, where the log has no ``RewindFences``, such a removal leaves the empty
+    /// group its protocol, so that the next coordinator knows at least this much.
     var expectsRemovedMembers: Bool {
         state == .empty && protocolName != nil
             && (clusterTime().rawValue &- stateSince.rawValue).magnitude < Self.removalNoticeTime

@@ -1,4 +1,5 @@
 import Bytes
+import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import Platform
@@ -151,7 +152,7 @@ struct ClassicRebalance {
         let name = group.protocolName
         beginGeneration(of: group)
         // See `expectsRemovedMembers`.
-        group.protocolName = name
+        if context.featureLevel < .level6 { group.protocolName = name }
         return GroupRecords.group(group, assignments: [:], level: context.featureLevel)
     }
 

@@ -24,7 +24,7 @@ struct Committer {
     /// Called only if `epoch` is not current.
     let partitions: () -> [Partition]
 
-    /// A transactional producer that names no member, which every group accepts.
+    /// A transactional producer that names no member, which a group accepts unless a rewind fences it.
     var isAnonymousProducer: Bool {
         source == .transaction && epoch < 0 && memberID.isEmpty && instanceID == nil
     }

@@ -9,6 +9,8 @@ package struct OffsetsSnapshot: Sendable {
     let table: OffsetTable
     /// Their offsets are in their partitions.
     package var shareGroups: [SavedShareGroup] = []
+    /// By group.
+    package var fences: [String: SavedFence] = [:]
 
     /// The groups that have committed offsets, sorted; those of open transactions are left out.
     package var groups: [(id: String, entries: [Entry])] {
@@ -27,6 +29,7 @@ extension GroupCoordinatorShard {
     package var offsetsSnapshot: OffsetsSnapshot {
         var snapshot = offsets.snapshot
         snapshot.shareGroups = shares.savedGroups
+        snapshot.fences = history.fences.savedFences
         return snapshot
     }
 }

@@ -6,7 +6,7 @@ extension GroupRecords.Decoded {
     /// `nil` for a group's members, which rejoin after every event that ends their coordinator.
     var kind: StateKind? {
         switch self {
-        case .offset, .act, .kept, .overtaken: .positions
+        case .offset, .act, .kept, .overtaken, .removedMember: .positions
         case .share: .deliveryState
         case .group, .consumer, .streams, .unknown: nil
         }

@@ -5,6 +5,8 @@ import Platform
 
 /// The metadata that a member of a ``ReconciledGroup`` reports.
 protocol GroupMember {
+    var clientId: String { get }
+    var clientHost: String { get }
     var rebalanceTimeoutMs: Int32 { get }
     /// Whether the member speaks JoinGroup, SyncGroup and Heartbeat.
     var isClassic: Bool { get }
@@ -83,6 +85,12 @@ extension ReconciledGroup {
             state: state,
             members: members.count
         )
+    }
+
+    var presentMembers: [RewindFences.Member] {
+        members.all.map {
+            .init(id: $0, isClassic: $1.isClassic, clientID: $1.clientId, host: $1.clientHost)
+        }
     }
 
     func assignment(of member: String) -> MemberAssignment<Resource> {

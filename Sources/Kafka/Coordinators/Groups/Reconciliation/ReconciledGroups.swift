@@ -142,6 +142,13 @@ extension ReconciledGroups {
         }
     }
 
+    /// The members that ``removeMembers(of:for:now:_:then:)`` would remove, sorted.
+    func membersToRemove(of id: String) -> [RemovedMember] {
+        (self[id]?.members.all ?? [:]).sorted { $0.key < $1.key }.map {
+            RemovedMember(id: $0, $1, sessionTimeoutMs: sessionTimeout(of: $1, in: id))
+        }
+    }
+
     func removeMembers(
         of id: String,
         for caller: Caller,
@@ -150,11 +157,7 @@ extension ReconciledGroups {
         then completion: @escaping DecisionQueue.Decision
     ) {
         var draft = draft(of: id)
-        let members = draft.group.members.all
-        draft.remove(members.keys.sorted(), clusterTime: context.clusterTime())
-        if members.values.contains(where: \.isClassic) {
-            context.decisions.expectRemovedMembers(of: id, epoch: draft.group.epoch, now: now)
-        }
+        draft.remove(draft.group.members.all.keys.sorted(), clusterTime: context.clusterTime())
         commit(draft, for: caller, now: now, &effects, then: completion)
     }
 

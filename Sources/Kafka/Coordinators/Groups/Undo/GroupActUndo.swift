@@ -46,6 +46,13 @@ package struct GroupActUndo {
             .sorted { $0.number < $1.number }
     }
 
+    /// Those of all groups, oldest first, without the rewinds that precede the latest `rewinds`.
+    package func list(rewinds: Int) -> [PositionAct] {
+        let all = list()
+        let first = all.filter(\.isRewind).suffix(rewinds).first?.number ?? .max
+        return all.filter { !$0.isRewind || $0.number >= first }
+    }
+
     package func plan(_ number: Int64, of group: String) throws(MetadataError) -> PositionPlan {
         let restoration = try restoration(of: number, in: group)
         let changes = restoration.positions.map { partition, position in
@@ -220,6 +227,10 @@ package struct GroupActUndo {
             throw MetadataError(.nonEmptyGroup, "the group has members; stop them first")
         }
     }
+}
+
+extension PositionAct {
+    fileprivate var isRewind: Bool { principal == GroupRewind.principal }
 }
 
 extension GroupReply {

@@ -7,8 +7,9 @@ import Platform
 /// shard.
 ///
 /// A member keeps its position in memory, and fetches the committed one only after it has lost its
-/// partitions. So a rewind first removes the group's members, and then commits before they can join
-/// again. Each request can be repeated, and its reply is ``GroupReply/undo(_:)``.
+/// partitions. So a rewind fences the group's members (``RewindFences``), removes them, and then
+/// commits before they can join again. Each request can be repeated, and its reply is
+/// ``GroupReply/undo(_:)``.
 package struct GroupRewind {
     /// A group's offsets in one topic.
     private struct Positions {
@@ -86,6 +87,10 @@ package struct GroupRewind {
     }
 
     /// Hidden records must be visible by now, or the group would jump again.
+    ///
+    /// The reply is ``GroupReply/commitsEnded`` if the members were only fenced, because they had
+    /// commits in flight; the caller then asks again. A transaction's commit enters the log only once
+    /// it is verified, so it could follow the rewind.
     package func rewind(
         _ group: String,
         in scope: RewindScope,
@@ -102,20 +107,25 @@ package struct GroupRewind {
             if PlantedMistake.inForce == .membersKeepPositions { return commit(&effects, now) }
             #endif
             guard change(of: group, in: scope).removesMembers else { return commit(&effects, now) }
-            if case .topic = scope.subject, let act = scope.acts.first,
-                let classic = shard.classicGroups[group]
-            {
-                let unaware = Set(classic.members.filter(\.isWatched).map(\.id))
-                classic.topicReturn = .init(
-                    act: act,
-                    deadline: now + Self.maxJoinDelay,
-                    unaware: unaware
-                )
+            let fences = shard.history.fences.fence(members(of: group), of: group, now: now)
+            guard !shard.offsets.hasCommitsUnderWay(of: group) else {
+                return effects.replies += shard.awaitCommits(of: group, token: token).replies
             }
-            removeMembers(of: group, for: caller, now: now, &effects, then: commit)
-            context.decisions.fenceMembers(of: group)
+            write(fences, of: group, for: caller, now: now, &effects) { effects, now in
+                delayJoins(to: group, in: scope, now: now)
+                removeMembers(of: group, for: caller, now: now, &effects, then: commit)
+            }
         }
         return effects
+    }
+
+    /// Has a classic group wait for a topic that returns.
+    private func delayJoins(to id: String, in scope: RewindScope, now: Uptime) {
+        guard case .topic = scope.subject, let act = scope.acts.first,
+            let group = shard.classicGroups[id]
+        else { return }
+        let unaware = Set(group.members.filter(\.isWatched).map(\.id))
+        group.topicReturn = .init(act: act, deadline: now + Self.maxJoinDelay, unaware: unaware)
     }
 
     /// Whether the members that were removed for a topic's return have learned of that.
@@ -294,6 +304,13 @@ package struct GroupRewind {
         return records + change.records + overtaken.tombstones(of: group, for: scope.acts)
     }
 
+    private func members(of id: String) -> [RemovedMember] {
+        if let groups = shard.reconciled.first(where: { $0.group(id) != nil }) {
+            return groups.membersToRemove(of: id)
+        }
+        return shard.classicGroups[id]?.members.map { RemovedMember($0) } ?? []
+    }
+
     private func removeMembers(
         of id: String,
         for caller: Caller,
@@ -306,7 +323,20 @@ package struct GroupRewind {
         }
         guard let group = shard.classicGroups[id] else { return next(&effects, now) }
         let record = ClassicRebalance(context: context).removeMembers(from: group, &effects)
-        context.decisions.write([record], of: id, &effects) { code, effects, now in
+        write([record], of: id, for: caller, now: now, &effects, then: next)
+    }
+
+    /// Goes on with `next` once the records are committed, and before any other decision on the group.
+    private func write(
+        _ records: [CoordinatorRecord],
+        of id: String,
+        for caller: Caller,
+        now: Uptime,
+        _ effects: inout GroupEffects,
+        then next: @escaping DecisionQueue.Decision
+    ) {
+        guard !records.isEmpty else { return next(&effects, now) }
+        context.decisions.write(records, of: id, &effects) { code, effects, now in
             if code == .none { next(&effects, now) } else { caller.fail(code, &effects) }
         }
     }

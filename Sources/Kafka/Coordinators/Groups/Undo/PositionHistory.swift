@@ -12,6 +12,8 @@ final class PositionHistory {
     let acts: PositionActs
     let kept: KeptOffsets
     let overtaken: OvertakenOffsets
+    /// They never yield: each lasts for minutes, and is smaller than the member that it replaces.
+    let fences: RewindFences
     private unowned let context: GroupContext
     private unowned let offsets: OffsetStore
     private var outsideCommits = OutsideCommits()
@@ -23,6 +25,7 @@ final class PositionHistory {
         acts = PositionActs(context)
         kept = KeptOffsets(context, live: offsets)
         overtaken = OvertakenOffsets(context)
+        fences = RewindFences(context)
     }
 
     // MARK: The log
@@ -31,15 +34,23 @@ final class PositionHistory {
         acts.replay(act, number: number, of: group, offsets: offsets.table)
     }
 
-    var recordCount: Int { acts.recordCount + kept.recordCount + overtaken.recordCount }
+    var recordCount: Int {
+        acts.recordCount + kept.recordCount + overtaken.recordCount + fences.recordCount
+    }
 
-    var snapshotKeys: [String] { acts.groups.keys + kept.snapshotKeys + overtaken.snapshotKeys }
+    var snapshotKeys: [String] {
+        Array(acts.groups.keys) + kept.snapshotKeys + overtaken.snapshotKeys + fences.snapshotKeys
+    }
 
     func records(of group: String) -> [CoordinatorRecord] {
         acts[group].flatMap(\.records) + kept.records(of: group) + overtaken.records(of: group)
+            + fences.records(of: group)
     }
 
-    func unload() { outsideCommits = OutsideCommits() }
+    func unload() {
+        outsideCommits = OutsideCommits()
+        fences.unload()
+    }
 
     // MARK: Records that precede a change
 
@@ -113,6 +124,7 @@ final class PositionHistory {
     /// Drops what has expired or is final; only while the clock can be trusted.
     func removeExpired(now: Uptime, _ effects: inout GroupEffects) {
         outsideCommits.removeIdleRuns(now: now)
+        fences.removeEnded(&effects)
         let records =
             kept.keepAll() + kept.finalRecords + overtaken.finalRecords + acts.expiredTombstones
         guard !records.isEmpty else { return yieldMemory(&effects) }

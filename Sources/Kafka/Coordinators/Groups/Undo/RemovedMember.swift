@@ -1,0 +1,97 @@
+import Bytes
+import KafkaMessages
+
+/// A member that a rewind has removed; from feature level 6 on, a record of `__consumer_offsets`.
+struct RemovedMember: Sendable, Equatable {
+    static let keyType: Int16 = 109
+    /// A client may ask for a rebalance timeout of weeks.
+    private static let maxFenceMs: Int64 = 3_600_000
+
+    let id: String
+    /// It joins again under another id, and may commit without any before that.
+    let isClassic: Bool
+    /// For how long its commits are refused at most.
+    let fenceMs: Int64
+}
+
+extension RemovedMember {
+    init(_ member: ClassicMember) {
+        self.init(
+            id: member.id,
+            isClassic: true,
+            fenceMs: min(member.sessionTimeout, Self.maxFenceMs)
+        )
+    }
+
+    /// Java's client keeps its positions until the application polls, which it may delay for the
+    /// rebalance timeout.
+    init(id: String, _ member: some GroupMember, sessionTimeoutMs: Int32) {
+        let delay = member.isClassic ? 0 : Int64(max(0, member.rebalanceTimeoutMs))
+        self.init(
+            id: id,
+            isClassic: member.isClassic,
+            fenceMs: min(Int64(sessionTimeoutMs) + delay, Self.maxFenceMs)
+        )
+    }
+
+    func record(group: String) -> CoordinatorRecord {
+        CoordinatorRecord(key: Self.key(id, of: group), value: Self.valueLayout(id).encode(self))
+    }
+
+    static func tombstone(_ id: String, of group: String) -> CoordinatorRecord {
+        CoordinatorRecord(key: key(id, of: group), value: nil)
+    }
+
+    /// Reads a record whose key, after its type, is in `key`; a tombstone has no member.
+    static func decode(
+        key: inout ByteReader,
+        value: ByteSlice?
+    ) throws(MalformedBytes) -> (group: String, id: String, member: RemovedMember?) {
+        let (group, id) = try keyLayout.read(&key)
+        guard let value else { return (group, id, nil) }
+        return (group, id, try valueLayout(id).decode(value))
+    }
+
+    private static func key(_ id: String, of group: String) -> ByteSlice {
+        Layout.pair(Int16.layout, keyLayout).encode((keyType, (group, id)))
+    }
+
+    /// The group and the member's id.
+    private static let keyLayout = Layout<(String, String)>.pair(.longText, .longText)
+
+    private static func valueLayout(_ id: String) -> Layout<Self> {
+        Layout(
+            { Self(id: id, isClassic: $0, fenceMs: min(max(0, $1), maxFenceMs)) },
+            \.isClassic,
+            \.fenceMs
+        )
+        .prefixed(by: Int16(0)) { .unsupportedVersion($0) }
+        .ignoringTrailingBytes
+    }
+}
+
+/// A group's removed members, as a recovery point stores them.
+package struct SavedFence: Sendable {
+    private static let layout = Layout<[RemovedMember]>.list(
+        Layout(
+            RemovedMember.init(id:isClassic:fenceMs:),
+            fields: Field(\.id, as: .longText),
+            Field(\.isClassic),
+            Field(\.fenceMs)
+        )
+    )
+
+    let members: [RemovedMember]
+
+    package var encoded: ByteSlice { Self.layout.encode(members) }
+
+    package func records(of group: String) -> [CoordinatorRecord] {
+        members.map { $0.record(group: group) }
+    }
+}
+
+extension SavedFence {
+    package init(decoding bytes: ByteSlice) throws(MalformedBytes) {
+        members = try Self.layout.decode(bytes)
+    }
+}
