@@ -48,5 +48,7 @@ extension PlantedMistake {
     package static let positionsNotRewound = Self()
     /// An undo removes no members, so they go on from the positions in their memory.
     package static let membersKeepPositions = Self()
+    /// A member of the consumer or streams protocol may commit after an undo has removed it.
+    package static let rewindNotFenced = Self()
 }
 #endif

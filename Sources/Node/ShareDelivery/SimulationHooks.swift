@@ -42,5 +42,7 @@ extension PlantedMistake {
     package static let unsettledRecordsForgotten = Self()
     /// Aborted records are delivered under `read_committed`.
     package static let abortedRecordsDelivered = Self()
+    /// A job that fails while an act hides it is settled at once, with an empty letter or none.
+    package static let hiddenJobSettled = Self()
 }
 #endif

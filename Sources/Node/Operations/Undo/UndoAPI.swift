@@ -64,9 +64,10 @@ package struct UndoAPI: UndoBackend {
         let (page, isBrief) = (
             try ConsolePage(parameters), try parameters.flag("brief", default: false)
         )
-        let (all, isComplete) = await service.list(
+        let (all, isComplete, omitsRewinds) = await service.list(
             of: try parameters.subject(),
-            withSizes: !isBrief
+            withSizes: !isBrief,
+            limitsRewinds: try parameters.flag("limit_rewinds", default: false)
         )
         let visible = all.reversed().filter {
             rights.may(.describe, on: $0.subject.resource) && page.matches($0.subject.resource.name)
@@ -80,6 +81,7 @@ package struct UndoAPI: UndoBackend {
             "retention_ms": .integer(service.retention), "complete": .bool(isComplete),
             "total": .integer(visible.count), "acts": .array(shown.map { $0.json(for: rights) }),
             "waiting_for": .array(awaited.map { .wire($0) }),
+            "rewinds_omitted": .bool(omitsRewinds),
         ])
     }
 }

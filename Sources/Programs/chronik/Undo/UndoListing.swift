@@ -47,19 +47,31 @@ struct UndoListing {
     let acts: [Act]
     /// What the purges among the acts wait for.
     let awaited: [String]
+    /// Whether it lacks older acts by which undos have rewound groups.
+    let omitsRewinds: Bool
 
     /// A brief listing has no sizes and no ``awaited``, which take requests to other nodes.
-    init(of subject: UndoSubject?, isBrief: Bool = false, from admin: AdminClient) async throws {
+    init(
+        of subject: UndoSubject?,
+        isBrief: Bool = false,
+        withAllRewinds: Bool = false,
+        from admin: AdminClient
+    ) async throws {
         var query = ["brief": "\(isBrief)"]
         if let (kind, name) = subject?.parameter { query[kind] = name }
         let listing: AdminDocument
         do {
-            listing = try await admin.get("admin/undo", query: query)
+            listing = try await Self.get(
+                query,
+                limitsRewinds: subject == nil && !withAllRewinds,
+                admin
+            )
         } catch let refusal as AdminClient.Refusal where refusal.status == 404 {
             throw Unsupported()
         }
         retention = try listing.integer("retention_ms")
         isComplete = try listing.flag("complete")
+        omitsRewinds = listing.json["rewinds_omitted"]?.boolValue ?? false
         awaited = try listing.list("waiting_for").compactMap(\.json.stringValue)
         acts = try listing.list("acts").map {
             let subject: UndoSubject =
@@ -70,6 +82,22 @@ struct UndoListing {
                 state: try $0.text("state"),
                 json: $0.json
             )
+        }
+    }
+
+    private static func get(
+        _ query: [String: String],
+        limitsRewinds: Bool,
+        _ admin: AdminClient
+    ) async throws -> AdminDocument {
+        guard limitsRewinds else { return try await admin.get("admin/undo", query: query) }
+        var limited = query
+        limited["limit_rewinds"] = "true"
+        do {
+            return try await admin.get("admin/undo", query: limited)
+        } catch let refusal as AdminClient.Refusal where refusal.status == 400 {
+            // A node before 0.6.0 refuses the parameter.
+            return try await admin.get("admin/undo", query: query)
         }
     }
 }

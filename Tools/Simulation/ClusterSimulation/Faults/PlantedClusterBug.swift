@@ -167,6 +167,8 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case compactionBeforeCopy = "compaction-before-copy"
     case positionsNotRewound = "positions-not-rewound"
     case membersKeepPositions = "members-keep-positions"
+    case rewindNotFenced = "rewind-not-fenced"
+    case hiddenJobSettled = "hidden-job-settled"
     case holdEndsWithGroup = "hold-ends-with-group"
     case smallActsYield = "small-acts-yield"
     case tieringEndsAtOnce = "tiering-ends-at-once"
@@ -352,6 +354,8 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .compactionBeforeCopy: .compactionBeforeCopy
         case .positionsNotRewound: .positionsNotRewound
         case .membersKeepPositions: .membersKeepPositions
+        case .rewindNotFenced: .rewindNotFenced
+        case .hiddenJobSettled: .hiddenJobSettled
         case .holdEndsWithGroup: .holdEndsWithGroup
         case .smallActsYield: .smallActsYield
         case .movesIgnoreDisks: .movesIgnoreDisks
