@@ -109,6 +109,6 @@ final class EndOfTiering: PartitionObserver, @unchecked Sendable {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .tieringEndsAtOnce { return true }
         #endif
-        return partition.log.localStartOffset <= offset
+        return await shard?.allReplicasHold(partition, from: offset) == true
     }
 }

@@ -60,6 +60,10 @@ extension Partition {
     /// The records that this replica should have on its disk and lacks; `nil` if it is whole.
     package var missingRecords: MissingRecords? {
         guard log.lacksPrefix, !isRemoved, !hasFailed else { return nil }
+        // What the end of tiering deletes may be far larger than the disk.
+        if let start = startAfterTiering, !log.staysWhole {
+            return log.missingRecords(from: max(start, log.visibleStartOffset))
+        }
         return log.missingRecords(now: events.shard.localNode.clusterClock.now)
     }
 
