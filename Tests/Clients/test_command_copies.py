@@ -78,7 +78,7 @@ def test_a_wrong_line_ends_the_input(chronik, topic, line, message):
 @pytest.mark.parametrize(("time", "unit"), [(1740830400, "seconds"), (17408304000000, "a finer")])
 def test_a_time_that_looks_like_another_unit_is_kept_with_one_warning(chronik, topic, time, unit):
     limits = ["retention.ms=-1", f"message.timestamp.after.max.ms={2**63 - 1}"]
-    chronik.run("config", "set", "--topic", topic, *limits, "--yes")
+    chronik.run("topic", "create", topic, *(f"--config={limit}" for limit in limits))
     times = [1740830400000, time, time]
     lines = "".join(f'{{"timestamp":{each},"value":1}}\n' for each in times)
     said = chronik.run("produce", topic, "-i", "json", input=lines).stderr
