@@ -5,7 +5,7 @@ import time
 import pytest
 from confluent_kafka import Consumer, Producer
 
-import raw_requests as raw
+import group_offsets
 import share_groups
 from broker import Broker
 from command import Chronik
@@ -155,13 +155,8 @@ def test_an_undo_that_rewinds_many_groups_keeps_the_list_short(node, chronik):
     groups = [f"many-{number:03}" for number in range(300)]
 
     def commit(offset):
-        position = raw.pack("iq", 0, offset) + raw.string("")
-        with raw.RawClient(node) as client:
-            for group in groups:
-                # OffsetCommit of version 2, without a generation, a member or a retention.
-                head = raw.string(group) + raw.pack("i", -1) + raw.string("") + raw.pack("q", -1)
-                response = client.ask(raw.frame(8, 2, head + raw.of_topic("many", [position])))
-                assert response.endswith(b"\0\0")
+        for group in groups:
+            group_offsets.commit(node.address, group, "many", 0, offset)
 
     def rewound(*flags):
         acts = chronik.json("undo", "list", *flags)
