@@ -136,7 +136,7 @@ def test_deleted_records_and_shortened_retention_print_their_undo(chronik):
 
 
 def test_the_end_of_tiering_is_planned_by_the_node_and_undone(start, tmp_path):
-    node = start(f"object.store.url=file://{tmp_path}/bucket", "object.store.upload.interval.ms=50",
+    node = start(f"object.store.url=file://{tmp_path}/bucket", "object.store.upload.interval.ms=100",
                  "log.local.retention.bytes=1")
     chronik = Chronik(CHRONIK_BROKERS=node.address)
     chronik.run("topic", "create", "cold", "-c", "remote.storage.enable=true")
