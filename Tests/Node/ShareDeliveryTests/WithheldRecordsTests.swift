@@ -1,3 +1,4 @@
+import ClusterMetadata
 import KafkaProtocol
 import Platform
 import TestSupport
