@@ -82,7 +82,7 @@ def test_a_time_that_looks_like_another_unit_is_kept_with_one_warning(chronik, t
     times = [1740830400000, time, time]
     lines = "".join(f'{{"timestamp":{each},"value":1}}\n' for each in times)
     said = chronik.run("produce", topic, "-i", "json", input=lines).stderr
-    [warning] = [line for line in said.splitlines() if "warning" in line]
+    [warning] = [line for line in said.splitlines() if line.startswith("warning")]
     assert "line 2 keeps its timestamp" in warning and f"looks like {unit}" in warning
     assert chronik.run("consume", topic, "-t", "%T\\n").stdout.split() == list(map(str, times))
 
