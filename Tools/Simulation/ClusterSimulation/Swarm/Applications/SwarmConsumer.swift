@@ -26,6 +26,8 @@ struct SwarmConsumer: SwarmProcess {
     private let group: String
     private let client: SwarmClient
     private let library: ClientLibrary
+    /// Java's consumer without a rebalance listener does so, while the application works on its batch.
+    private let rejoinsInBackground: Bool
     private var membership: any SwarmMembership
     private var state = State.polling
     /// When the last heartbeat that succeeded was sent.
@@ -46,13 +48,16 @@ struct SwarmConsumer: SwarmProcess {
             library = isJava ? .java : .librdkafka
             membership = HeartbeatMembership(of: group, library, client)
         }
+        rejoinsInBackground =
+            group == SwarmPlan.consumerGroup && library == .java && client.site.chance(oneIn: 3)
         client.site.world.onNarrate?("\(group) starts with the client \(library)")
     }
 
     mutating func step(isStalled: Bool) async {
         switch state {
         case .removed(let identity, let until):
-            await commitAfterRemoval(as: identity)
+            if rejoinsInBackground { _ = await membership.heartbeat() }
+            await commitAfterRemoval(as: membership.identity ?? identity)
             if site.now >= until { (state, positions) = (.polling, [:]) }
         case .hung(let until) where site.now >= until:
             await close()
@@ -72,8 +77,11 @@ struct SwarmConsumer: SwarmProcess {
     }
 
     mutating func close() async {
-        if case .removed(let identity, _) = state { await commitAfterRemoval(as: identity) }
-        await commit()
+        if case .removed(let identity, _) = state {
+            await commitAfterRemoval(as: membership.identity ?? identity)
+        } else {
+            await commit()
+        }
         await membership.leave()
     }
 
