@@ -45,7 +45,7 @@ struct MergedDeletionTests {
         try expectEqual(Self.principals(in: MetadataImage(log: snapshot)), named)
     }
 
-    @Test mutating func `a principal that an act has no room for begins the next`() {
+    @Test mutating func `a principal beyond an act's limit begins the next act`() {
         start(at: .level6)
         delete(300, byTurnsOf: 300, every: 1)
         let named = Self.principals(in: cluster.image)

@@ -26,7 +26,7 @@ enum ActManager {
             lastTime: draft.origin.time
         )
         draft.add([.undo(.act(act))])
-        // A partition has room for only so many acts. It must never drop one that is still listed.
+        // A partition hides records for only so many acts, and must never drop one that is listed.
         let hiding = draft.image.undo.acts(of: topic.id).filter {
             $0.movesStart && $0.state == .kept
         }

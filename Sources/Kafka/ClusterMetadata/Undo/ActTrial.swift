@@ -80,7 +80,9 @@ package struct ActTrial: Sendable {
                 deletion.whyFinal = after.reasonToKeepNothing(of: topic)
             }
             if deletion.whyFinal == nil, !reductions.isEmpty {
-                deletion.whyFinal = reductions[index].reasonToPromiseNothing(at: after.featureLevel)
+                deletion.whyFinal = reductions[index].reasonForIncompleteUndo(
+                    at: after.featureLevel
+                )
             }
             return deletion
         }

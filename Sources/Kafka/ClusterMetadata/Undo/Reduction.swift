@@ -104,7 +104,7 @@ package struct Reduction: Sendable {
     }
 
     /// Why an undo would not bring back all that the change deletes, even if it makes an act.
-    func reasonToPromiseNothing(at level: FeatureLevel) -> String? {
+    func reasonForIncompleteUndo(at level: FeatureLevel) -> String? {
         if tieringEnd != nil, level < .level6 { return Self.needsLevel6 }
         return hastensCompaction ? "what compaction removes does not return" : nil
     }

@@ -34,7 +34,7 @@ struct UndoHint {
             let before = try await Self.list(subjects, admin)
             if before.retention > 0 { state = .on(admin, before: before) }
             let forecast = try await admin.post("admin/undo/forecast", body: planned.request)
-            // An earlier release overlooks the end of tiering, and promises its undo.
+            // An earlier release overlooks the end of tiering, and says that it can be undone.
             guard !planned.isConfiguration || forecast.json["deletes"] != nil else {
                 sentence = Self.unknown("the node's release does not say")
                 return

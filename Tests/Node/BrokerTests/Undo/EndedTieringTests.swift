@@ -103,8 +103,10 @@ struct EndedTieringTests {
         try cluster.produce(40, bytes: 300)
         try cluster.nodes.finalizeHiding()
         try cluster.flush()
+        try cluster.wait("the remote log is forgotten") { try !cluster.remote().isTiered }
         cluster.run(seconds: 5)
         try expectEqual(offsets(in: cluster) { $0.logStartOffset }, [start])
+        try expectEqual(offsets(in: cluster) { $0.localStartOffset }, [start])
     }
 
     @Test func `a topic without local retention loses nothing, and leaves the bucket when final`()
@@ -120,7 +122,7 @@ struct EndedTieringTests {
         try expectEqual(cluster.served(by: cluster.leader()), cluster.produced())
     }
 
-    @Test func `below level 6 the plan promises nothing, and the records go at once`() throws {
+    @Test func `below level 6 the plan says that it is final, and the records go at once`() throws {
         let cluster = try TieredCluster(1) { $0.broker.maxFeatureLevel = .level5 }
         try fill(cluster, at: .level5)
         try expectEqual(
@@ -145,7 +147,7 @@ struct EndedTieringTests {
         )
     }
 
-    @Test func `a partition has room for every act that the metadata keeps`() {
+    @Test func `a partition can hide records for every act that the metadata keeps`() {
         #expect(UndoState.maxActsPerTopic < HiddenRecords.maxActs)
     }
 }

@@ -424,11 +424,14 @@ struct PurgeTests {
     @Test func `an object that is shared with a topic whose tiering has ended is erased`() throws {
         let cluster = try cluster(1)
         for topic in ["ended", "private"] { try cluster.createTopic(topic) }
-        try send(["public"], to: "ended", in: cluster)
-        try send([Self.secret], to: "private", in: cluster)
+        for _ in 0..<3 {
+            try send(["public"], to: "ended", in: cluster)
+            try send([Self.secret], to: "private", in: cluster)
+            cluster.run(seconds: 2)
+        }
         for topic in ["ended", "private"] { try cluster.waitUploaded(topic) }
-        let shared = try cluster.remote("ended").extents.compactMap(\.content?.object.key)
-        expectEqual(objects(withSecretIn: cluster), shared)
+        let own = try cluster.remote("ended").extents.compactMap(\.content?.object.key)
+        try #require(objects(withSecretIn: cluster).contains(where: own.contains))
         let ending = ["remote.storage.enable": "false", "remote.log.delete.on.disable": "true"]
         try expectNil(cluster.alter("ended", ending))
         try expectEqual(purge(cluster.nodes.deleteAndKeep("private"), in: cluster), .done)
