@@ -37,13 +37,12 @@ struct LoadReport: Sendable, Equatable, BinaryCodable {
 
     /// Counts the bytes that filling replicas are yet to copy, by Raft group, as if they had them.
     ///
-    /// A replica does not copy what would not leave the disk its headroom.
+    /// They begin only if all of that leaves the disk its headroom.
     mutating func addMissing(_ missing: [UInt64: Int64]) {
-        let headroom = DiskCapacity.headroom(of: totalBytes)
+        let available = freeBytes - DiskCapacity.headroom(of: totalBytes)
+        guard missing.values.reduce(0, +) <= available else { return }
         for index in replicas.indices {
-            guard let bytes = missing[replicas[index].group], bytes <= freeBytes - headroom else {
-                continue
-            }
+            guard let bytes = missing[replicas[index].group] else { continue }
             let whole = replicas[index].bytes + bytes
             replicas[index].bytes = min(whole, ReplicaLayout.Partition.maxAmount)
             freeBytes -= bytes

@@ -165,10 +165,11 @@ package final class LogSnapshotIntake: @unchecked Sendable {
         return true
     }
 
-    /// A compaction state describes all of the sender's segments, and the cleaner needs them.
+    /// A compaction state describes all of the sender's segments, and the cleaner needs them. A log
+    /// that does not upload would not fill.
     private func skipsUploaded(of checkpoint: Checkpoint) -> Bool {
         maySkipUploaded && checkpoint.remote.isTiered && !configuration.isCompacted
-            && checkpoint.sections[.compaction] == nil
+            && checkpoint.sections[.compaction] == nil && configuration.localRetention != nil
     }
 
     /// Creates the new log's directory, with hard links to the kept segments.

@@ -27,6 +27,7 @@ final class RemovalGate: @unchecked Sendable {
     ///
     /// `leaving` are on live nodes, so a heal does not wait. `staying` have caught up.
     func needed(among leaving: [NodeID], by staying: [NodeID], of group: UInt64) -> [NodeID] {
+        shard.loop.preconditionInEventLoop()
         guard !leaving.isEmpty,
             shard.assumeIsolated({ $0.partition(ofGroup: group)?.wasEverTiered == true })
         else { return [] }

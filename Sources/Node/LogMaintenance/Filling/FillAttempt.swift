@@ -47,13 +47,19 @@ struct FillAttempt: Sendable {
         let fuller = fills.values.filter { $0.localStart < end && $0.logEnd >= end }
         let peersStart = max(missing.offsets.lowerBound, fuller.map(\.localStart).min() ?? .zero)
         let peersBytes = fuller.map { Int(clamping: $0.byteCount - own.byteCount) }.max() ?? 0
-        if let shortage = await shortage(for: missing.byteCount ?? peersBytes) {
+        // Replicas take turns, so together they could fill the disk before any of them is whole.
+        let others =
+            partition.fillsUrgently
+            ? 0 : shard.localNode.incoming.filling.missingBytes(besides: partition.groupID)
+        if let shortage = await shortage(for: others + (missing.byteCount ?? peersBytes)) {
             // A raised retention may fit no disk. A move can still end, once this replica has as
             // much as the others.
-            guard !partition.usesCompaction, let part = log.missingRecords(from: peersStart),
+            guard !partition.usesCompaction, !fuller.isEmpty,
+                let part = log.missingRecords(from: peersStart),
                 await self.shortage(for: part.byteCount ?? peersBytes) == nil
             else {
-                return .blocked("\(shortage). Enlarge the disk, or shorten the topic's retention")
+                let scope = others > 0 ? "with the node's other filling replicas " : ""
+                return .blocked("\(scope)\(shortage). Enlarge the disk, or shorten the retention")
             }
             missing = part
         }

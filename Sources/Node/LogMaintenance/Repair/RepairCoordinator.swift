@@ -67,7 +67,7 @@ actor RepairCoordinator: LoopActor, PartitionObserver {
         } else if case .due(let time) = entries[group]?.nextRepair {
             entries[group]?.nextRepair = .due(at: min(time, now + Self.newDamageDelay))
         }
-        partition.replica.ticker.avoidsLeadership = !partition.log.damage.isEmpty
+        partition.yieldElections(toWholeReplica: partition.missingRecords != nil)
         if timer == nil { schedule(after: 0) }
     }
 
@@ -81,7 +81,7 @@ actor RepairCoordinator: LoopActor, PartitionObserver {
         var next: (group: UInt64, due: MonotonicTime)?
         for (group, entry) in entries.sorted(by: { $0.key < $1.key }) {
             let (partition, isDamaged) = (entry.partition, !entry.partition.log.damage.isEmpty)
-            partition.replica.ticker.avoidsLeadership = isDamaged
+            partition.yieldElections(toWholeReplica: partition.missingRecords != nil)
             let needsRepair =
                 isDamaged || partition.log.segments.contains(where: \.files.isIndexDamaged)
             guard !partition.isRemoved, needsRepair || repairing == group else {

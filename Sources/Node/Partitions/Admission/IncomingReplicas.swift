@@ -1,6 +1,5 @@
 import ClusterMetadata
 import KafkaProtocol
-import LogStorage
 import NodeCore
 import Platform
 import Synchronization
@@ -52,10 +51,9 @@ package final class IncomingReplicas: Sendable {
     )
         -> String?
     {
-        let isUrgent = partition.log.staysWhole || !partition.log.remote.isTiered
         var claim = SpaceClaims.Claim(
             groupID: partition.groupID,
-            priority: isUrgent ? .refill : .move
+            priority: partition.fillsUrgently ? .refill : .move
         )
         claim.bytes = max(0, bytes)
         return claims.withLock { $0.shortage(for: claim, in: space) }?.description

@@ -71,6 +71,13 @@ package final class FillingReplicas: Sendable {
         lasting.holds(because: "\(partition.groupID)") { log.warning(replica.message) }
     }
 
+    /// The bytes that the node's other replicas are yet to copy, as far as they are known.
+    package func missingBytes(besides groupID: UInt64) -> Int {
+        replicas.withLock { replicas in
+            replicas.reduce(0) { $0 + ($1.key == groupID ? 0 : $1.value.missing.byteCount ?? 0) }
+        }
+    }
+
     package func remove(_ groupID: UInt64) {
         guard replicas.withLock({ $0.removeValue(forKey: groupID) != nil && $0.isEmpty }) else {
             return

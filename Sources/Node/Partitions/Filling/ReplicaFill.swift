@@ -9,6 +9,7 @@ import RaftRuntime
 
 /// How much of its log a replica has on its disk.
 package struct ReplicaFill: Sendable, Equatable, BinaryCodable {
+    let logStart: Offset
     /// The first offset that a power cut would leave on its disk.
     package let localStart: Offset
     package let logEnd: Offset
@@ -19,13 +20,24 @@ package struct ReplicaFill: Sendable, Equatable, BinaryCodable {
     let mayLead: Bool
 
     package static let layout = Layout(
-        Self.init(localStart:logEnd:byteCount:isFilling:mayLead:),
-        fields: Field(\.localStart),
+        Self.init(logStart:localStart:logEnd:byteCount:isFilling:mayLead:),
+        fields: Field(\.logStart),
+        Field(\.localStart),
         Field(\.logEnd),
         Field(\.byteCount, as: Int64.layout.nonNegative),
         Field(\.isFilling, as: .nonZero),
         Field(\.mayLead, as: .nonZero)
     ).ignoringTrailingBytes
+
+    /// A failed replica can serve no record.
+    fileprivate static let failed = ReplicaFill(
+        logStart: .zero,
+        localStart: Offset(.max),
+        logEnd: .zero,
+        byteCount: 0,
+        isFilling: false,
+        mayLead: false
+    )
 
     /// Whether this replica is whole and has records that a filling one lacks.
     ///
@@ -67,6 +79,9 @@ extension Partition {
         return log.missingRecords(now: events.shard.localNode.clusterClock.now)
     }
 
+    /// Whether the bucket cannot stand in for missing records: it lacks them, or the cleaner waits.
+    package var fillsUrgently: Bool { log.staysWhole || !log.remote.isTiered }
+
     /// False if no replica can be filling, because the partition has never uploaded.
     package var wasEverTiered: Bool { log.remote.raftIndex > 0 }
 
@@ -77,12 +92,16 @@ extension Partition {
 }
 
 extension PartitionShard {
-    /// The fill of this node's replica; `nil` if it has none that works.
+    /// The fill of this node's replica; `nil` if it has not started one.
     package func fill(of group: UInt64) -> ReplicaFill? {
-        guard let partition = partition(ofGroup: group), !partition.hasFailed else { return nil }
+        guard let partition = partition(ofGroup: group) else {
+            return localNode.leaders.groups.abandoned.contains(group) ? .failed : nil
+        }
+        guard !partition.hasFailed else { return .failed }
         let broker = localNode.published.current.broker(nodeID)
         let log = partition.log
         return ReplicaFill(
+            logStart: log.logStartOffset,
             localStart: log.durableStartOffset,
             logEnd: log.logEndOffset,
             byteCount: Int64(log.byteCount),
@@ -110,14 +129,17 @@ extension PartitionShard {
 
     /// Whether every member of the partition's group has all records from `offset` on on its disk.
     ///
-    /// False while one is still filling that range, or does not respond.
+    /// False while one is still filling that range, or does not respond. A replica whose own log
+    /// starts later, as after a full disk, could not use the bucket's copy either.
     package func allReplicasHold(_ partition: Partition, from offset: Offset) async -> Bool {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .tieredReplicaEmptied { return true }
         #endif
         let nodes = partition.replica.info.membership.members.map(\.node)
         let fills = await fills(of: partition.groupID, on: nodes)
-        return nodes.allSatisfy { fills[$0].map { $0.localStart <= offset } ?? false }
+        return nodes.allSatisfy { node in
+            fills[node].map { $0.localStart <= max(offset, $0.logStart) } ?? false
+        }
     }
 
     /// Whether the node's replica is filling, and would hand leadership straight back to this one.

@@ -25,14 +25,16 @@ extension PartitionLog {
     package func missingRecords(now: ClusterTime) -> MissingRecords? {
         guard lacksPrefix else { return nil }
         guard remote.isTiered, !staysWhole else { return missingRecords(from: logStartOffset) }
-        // The bucket keeps the hidden records for an undo.
-        var first = visibleStartOffset
+        // A log that has stopped uploading has no local retention: it keeps what it has, and the
+        // bucket may be far larger than the disk.
+        var first = uploadedEndOffset
         if let limits = configuration.localRetention {
-            first = max(first, retention.droppedBefore(under: limits, now: now))
-            first = firstKept(from: first, retainingBytes: limits.bytes)
-            first = firstKept(from: first, retainingMilliseconds: limits.milliseconds, now: now)
+            // The bucket keeps the hidden records for an undo.
+            var kept = max(visibleStartOffset, retention.droppedBefore(under: limits, now: now))
+            kept = firstKept(from: kept, retainingBytes: limits.bytes)
+            kept = firstKept(from: kept, retainingMilliseconds: limits.milliseconds, now: now)
+            first = min(first, kept)
         }
-        first = min(first, uploadedEndOffset)
         // Extents may be cleaned less than the segments, and the cleaner then needs the whole log.
         let wasCompacted = first < localStartOffset && sections[.compaction] != nil
         return missingRecords(from: wasCompacted ? logStartOffset : first)

@@ -23,7 +23,7 @@ package struct PrefixDownload<Host: CleaningHost> {
 
     private let log: PartitionLog
     private let host: Host
-    /// The offsets of this run; all that are missing if no extents tell their size.
+    /// The offsets of this run; all that are missing if no extents give their size.
     private let offsets: Range<Offset>
     /// The extents of ``offsets``, clamped to them; none unless the bucket has them all.
     private var extents: [RemoteExtent] = []

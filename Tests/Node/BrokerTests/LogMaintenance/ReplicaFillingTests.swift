@@ -145,6 +145,39 @@ struct ReplicaFillingTests {
         for node: NodeID in [1, 2, 3] { try cluster.waitServed(by: node) }
     }
 
+    @Test func `replicas that fit one by one, but not together, wait for space`() throws {
+        let cluster = try TieredCluster(1)
+        try cluster.createTopic(Self.topic, partitions: 3, ["local.retention.bytes": "0"])
+        for index: Int32 in 0..<3 {
+            try cluster.produce(30, bytes: 10_000, to: Self.topic, index)
+            try cluster.waitUploaded(Self.topic, index)
+        }
+        try cluster.flush()
+        cluster.run(seconds: 3)
+        let node = cluster[1]
+        // Beyond the headroom of 10 MiB, two of the three would fit.
+        node.disk.volume = (total: 100 << 20, usable: node.disk.usedBytes + 10 << 20 + 700_000)
+        try expectNil(cluster.alter(Self.topic, ["local.retention.bytes": "-2"]))
+        cluster.run(seconds: 30)
+        expectEqual(node.gauge("chronik_replicas_filling"), 3)
+        // One loop may begin a run before the other has the new limit.
+        expectTrue(try unwrap(node.gauge("chronik_replica_filled_bytes_total")) < 50_000)
+        expectEqual(node.condition(Self.kind)?.contains("other filling replicas"), true)
+        node.disk.volume = nil
+        try cluster.wait("all are whole") { node.gauge("chronik_replicas_filling") == 0 }
+    }
+
+    @Test func `a topic that stops uploading downloads nothing, and is copied whole`() throws {
+        let cluster = try Self.uploaded(["local.retention.bytes": "30000"])
+        let paused = ["remote.log.copy.disable": "true", "local.retention.bytes": "-2"]
+        try expectNil(cluster.alter(Self.topic, paused))
+        try cluster.replaceDisk(of: 3)
+        let start = try cluster.on(cluster.leader()) { $0.log.localStartOffset }
+        expectTrue(start > Offset(50))
+        try expectEqual(cluster.on(3) { $0.log.localStartOffset }, start)
+        expectTrue(try cluster.fillingWarnings().isEmpty)
+    }
+
     // MARK: Leaders
 
     @Test func `a filling replica gets no leadership, and hands over one that it has`() throws {

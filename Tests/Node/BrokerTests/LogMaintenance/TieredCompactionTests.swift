@@ -166,12 +166,17 @@ struct TieredCompactionTests {
         try old.nextPoint()
 
         let new = try TieredCluster.empty(to, objects: old.store.objects)
+        // At first no disk has the space to fill its replica.
+        for machine in new.nodes.machines {
+            machine.disk.volume = (total: 10_000 << 20, usable: 100 << 20)
+        }
         try new.restore()
         let restored = Changelog(on: new.nodes)
         try expectEqual(table(of: new), ["kept": "1", "replaced": "1"])
         try expectEqual(restored.position(), 4)
-        // It was served from the bucket: the cleaner's first check comes 15 s after the start.
+        // It was served from the bucket.
         try expectEqual(restored.inspect(restored.leader(), \.log.lacksPrefix), true)
+        for machine in new.nodes.machines { machine.disk.volume = nil }
         try restored.put("replaced", "2")
         try new.wait("the bucket is clean", seconds: 120) { try stored(new) == ["1", "2"] }
         try restored.expectEverywhere(["kept=1", "replaced=2"])
