@@ -26,13 +26,14 @@ struct PromotionReview {
         warnings = try response.texts("warnings")
         topics = try response.list("topics").map { try $0.text("name") }
         let rows: [[Cell]] = try response.list("topics").map {
-            // A node of release 0.5.0 or earlier does not say.
+            // A node of release 0.5.0 or earlier does not say, but then it does not know the lag.
             let unreported = $0.json["unreported_partitions"]?.integerValue
+            let isUnknown = unreported.map { $0 > 0 } ?? ($0.json["lag"]?.integerValue == nil)
             let open = Cell.integer($0.json["open_transactions"]?.integerValue)
             return [
                 .text(try $0.text("name")), .integer(try $0.integer("partitions")),
                 .integer($0.json["lag"]?.integerValue),
-                (unreported ?? 0) > 0 ? Cell(text: "unknown", json: open.json) : open,
+                isUnknown ? Cell(text: "unknown", json: open.json) : open,
                 .integer(unreported),
             ]
         }
