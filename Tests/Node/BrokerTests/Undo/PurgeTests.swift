@@ -423,14 +423,16 @@ struct PurgeTests {
 
     @Test func `an object that is shared with a topic whose tiering has ended is erased`() throws {
         let cluster = try cluster(1)
-        for topic in ["ended", "private"] { try cluster.createTopic(topic) }
+        // Only the partitions of one event loop share objects.
+        try cluster.createTopic("ended", partitions: 2)
+        try cluster.createTopic("private")
         for _ in 0..<3 {
-            try send(["public"], to: "ended", in: cluster)
             try send([Self.secret], to: "private", in: cluster)
+            for index in 0..<Int32(2) { try cluster.produce(1, to: "ended", index) }
             cluster.run(seconds: 2)
         }
-        for topic in ["ended", "private"] { try cluster.waitUploaded(topic) }
-        let own = try cluster.remote("ended").extents.compactMap(\.content?.object.key)
+        let extents = try cluster.remote("ended", 0).extents + cluster.remote("ended", 1).extents
+        let own = extents.compactMap(\.content?.object.key)
         try #require(objects(withSecretIn: cluster).contains(where: own.contains))
         let ending = ["remote.storage.enable": "false", "remote.log.delete.on.disable": "true"]
         try expectNil(cluster.alter("ended", ending))
