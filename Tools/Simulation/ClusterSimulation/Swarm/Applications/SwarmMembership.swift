@@ -103,6 +103,9 @@ struct ClassicMembership: SwarmMembership {
 struct HeartbeatMembership: SwarmMembership {
     private typealias Reply = (code: Int16, epoch: Int32, assigned: [TopicPartition: KafkaUUID]?)
 
+    /// In milliseconds; an application polls again within it, even if a commit times out.
+    private static let maxPollInterval = 5 * SwarmPlan.sessionTimeout
+
     private let group: String
     private let library: ClientLibrary
     private let client: SwarmClient
@@ -142,7 +145,7 @@ struct HeartbeatMembership: SwarmMembership {
     private func sendAsConsumer(epoch: Int32) async -> Reply? {
         var request = ConsumerGroupHeartbeatRequest()
         (request.groupId, request.memberId, request.memberEpoch) = (group, memberID, epoch)
-        request.rebalanceTimeoutMs = SwarmPlan.sessionTimeout
+        request.rebalanceTimeoutMs = Self.maxPollInterval
         request.subscribedTopicNames = client.site.plan.topics
         request.topicPartitions = ConsumerProtocolCoding.byTopic(Set(assigned.keys)).map {
             var entry = ConsumerGroupHeartbeatRequest.TopicPartitions()
@@ -163,7 +166,7 @@ struct HeartbeatMembership: SwarmMembership {
     private func sendAsStreams(epoch: Int32) async -> Reply? {
         var request = StreamsGroupHeartbeatRequest()
         (request.groupId, request.memberId, request.memberEpoch) = (group, memberID, epoch)
-        (request.rebalanceTimeoutMs, request.processId) = (SwarmPlan.sessionTimeout, memberID)
+        (request.rebalanceTimeoutMs, request.processId) = (Self.maxPollInterval, memberID)
         request.activeTasks = StreamsHeartbeats.lists(of: Set(assigned.keys))
         (request.standbyTasks, request.warmupTasks) = ([], [])
         if epoch == 0 {
