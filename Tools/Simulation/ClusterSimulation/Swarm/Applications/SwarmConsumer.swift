@@ -134,7 +134,7 @@ struct SwarmConsumer: SwarmProcess {
     }
 
     private mutating func commitAfterRemoval(as identity: MemberIdentity) async {
-        // After its session, no coordinator can tell a nameless member from a consumer without a group.
+        // After its session, no coordinator can distinguish such a member from a consumer without a group.
         if identity == .anonymous, site.now > lastHeartbeat + Self.session / 2 { return }
         if await commit(as: identity) != nil { CoverageMark.removedMemberCommitted.hit() }
     }

@@ -99,7 +99,7 @@ struct ClassicMembership: SwarmMembership {
     }
 }
 
-/// A member of a consumer group (KIP-848) or of a streams group (KIP-1071), which keeps its id for life.
+/// A member of a consumer group (KIP-848) or of a streams group (KIP-1071), which keeps its id when it rejoins.
 struct HeartbeatMembership: SwarmMembership {
     private typealias Reply = (code: Int16, epoch: Int32, assigned: [TopicPartition: KafkaUUID]?)
 
