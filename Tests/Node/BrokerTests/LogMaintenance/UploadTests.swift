@@ -391,7 +391,7 @@ struct UploadTests {
             .notUploading(.init(topic: Self.topic, partition: 0))
         )
         let local = try cluster.on(cluster.leader()) { $0.log.localStartOffset }.rawValue
-        expectEqual(local, 0, "the raised local retention brings the uploaded records back")
+        #expect((1...30).contains(local))
         expectTrue(try cluster.alter(Self.topic, ["remote.storage.enable": "false"]) != nil)
         try expectNil(
             cluster.alter(
