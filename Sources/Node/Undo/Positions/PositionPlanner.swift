@@ -88,8 +88,7 @@ struct PositionPlanner {
         }
         if image.featureLevel < .level6, changed.contains(where: { $0.members > 0 }) {
             plan.details.append(
-                "Below feature level 6, a member could overwrite the rewind if its coordinator"
-                    + " restarts or moves before it has joined again. To be safe, stop it first."
+                "Below feature level 6, a running member may overwrite the rewind; stop it first."
             )
         }
         if case let late = groups.filter(\.isLateShareGroup).map(\.group), !late.isEmpty {

@@ -92,8 +92,11 @@ extension ErrorCode {
         case .invalidReplicationFactor: "give --replicas no more than there are brokers"
         case .invalidConfig: "`chronik config get` lists the keys and their values"
         case .groupIdNotFound: "see `chronik group list`"
-        case .nonEmptyGroup, .unknownMemberId:
+        case .nonEmptyGroup:
             "stop the group's consumers first; `chronik group describe` lists them"
+        case .unknownMemberId:
+            "stop the group's consumers first; `chronik group describe` lists them;"
+                + " just after an undo, also wait for their session timeout"
         case .groupSubscribedToTopic:
             "stop the consumers that subscribe to the topic; `chronik group describe` lists the members"
         case .transactionalIdNotFound: "see `chronik txn list`"

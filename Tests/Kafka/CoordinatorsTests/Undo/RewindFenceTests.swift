@@ -90,7 +90,6 @@ struct RewindFenceTests {
         for _ in 0..<2 {
             expectEqual(log.commit(120, memberEpoch: -1), .unknownMemberId)
             expectEqual(log.commit(120, producer: 1, memberEpoch: -1), .unknownMemberId)
-            expectEqual(log.commit(120, producer: 1), .unknownMemberId)
             log.failOver()
         }
         expectEqual(log.offsets(), [30])
@@ -127,6 +126,45 @@ struct RewindFenceTests {
         advance(to: 45_000)
         expectEqual(log.shard.summary(of: "g")?.members, 0)
         expectEqual(log.commit(120, member: "slow", memberEpoch: -1), .unknownMemberId)
+    }
+
+    @Test(arguments: [true, false])
+    func `a member that timed out before the rewind is fenced too`(wasAlone: Bool) throws {
+        log.commit(30)
+        join()
+        let scope = hide()
+        advance(to: 45_000)
+        if !wasAlone { join("other") }
+        expectEqual(GroupRewind(log.shard).pendingGroups(in: scope).map(\.group), ["g"])
+        expectEqual(rewind(scope), .undo(nil))
+        log.failOver()
+        expectEqual(log.commit(120, memberEpoch: -1), .unknownMemberId)
+        expectEqual(log.commit(30, by: PositionLog.tool), ErrorCode.none)
+        let epoch = try unwrap(join())
+        expectEqual(log.commit(120, memberEpoch: epoch), .unknownMemberId)
+        fetch(as: "m", epoch: epoch)
+        expectEqual(log.commit(31, memberEpoch: epoch), ErrorCode.none)
+    }
+
+    @Test func `only the latest departed members are remembered`() {
+        let departed = DepartedMembers()
+        for number in 0...4_096 {
+            let member = RemovedMember(classic: "\(number)", sessionTimeoutMs: 10_000)
+            departed.note(member, of: number == 0 ? "first" : "g", now: Uptime(Int64(number)))
+        }
+        expectEqual(departed.hasAny(of: "first"), false)
+        expectEqual(departed.members(of: "g", now: 10_000).count, 4_096)
+        expectEqual(departed.members(of: "g", now: 14_095).map(\.id), ["4096"])
+    }
+
+    @Test func `a transaction that names no member waits only for those that had partitions`()
+        throws
+    {
+        remove("m", "idle")
+        log.failOver()
+        expectEqual(log.commit(120, producer: 1), .unknownMemberId)
+        fetch(as: "m", epoch: try unwrap(join()))
+        expectEqual(log.commit(31, producer: 1), ErrorCode.none)
     }
 
     @Test func `a fence ends once its member must have polled, and leaves no state`() {

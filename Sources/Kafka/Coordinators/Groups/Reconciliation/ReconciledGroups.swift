@@ -101,6 +101,11 @@ extension ReconciledGroups {
             return followUp(id, now: now, &effects)
         }
         let subjects = changes.map(\.subject)
+        for case .member(let member) in subjects where draft.group.members[member] == nil {
+            // The fence of a classic member would also refuse tools, after every orderly stop.
+            guard let removed = asRemoved(member, of: id), !removed.isClassic else { continue }
+            context.departed.note(removed, of: id, now: now)
+        }
         context.decisions.write(changes.map { $0.record(group: id) }, of: id, &effects) {
             [unowned self] code, effects, now in
             // A write that timed out may have been replayed anyway.
@@ -144,9 +149,17 @@ extension ReconciledGroups {
 
     /// The members that ``removeMembers(of:for:now:_:then:)`` would remove, sorted.
     func membersToRemove(of id: String) -> [RemovedMember] {
-        (self[id]?.members.all ?? [:]).sorted { $0.key < $1.key }.map {
-            RemovedMember(id: $0, $1, sessionTimeoutMs: sessionTimeout(of: $1, in: id))
-        }
+        (self[id]?.members.all.keys.sorted() ?? []).compactMap { asRemoved($0, of: id) }
+    }
+
+    private func asRemoved(_ member: String, of id: String) -> RemovedMember? {
+        guard let group = self[id], let metadata = group.members[member] else { return nil }
+        return RemovedMember(
+            id: member,
+            metadata,
+            ownsPartitions: !group.assignment(of: member).owned.isEmpty,
+            sessionTimeoutMs: sessionTimeout(of: metadata, in: id)
+        )
     }
 
     func removeMembers(

@@ -280,8 +280,12 @@ package struct GroupRewind {
         case .consuming(.some, isSettled: true):
             ifUnknown && shard.summary(of: group)?.state != .stable
         case .consuming, .otherProtocol: ifUnknown
-        // The next coordinator would load the members that the log still has.
-        case .idle: ifUnknown && shard.classicGroups[group]?.committed?.members.isEmpty == false
+        // The next coordinator would load the members that the log still has, and one that has just
+        // departed may still commit.
+        case .idle:
+            ifUnknown
+                && (shard.classicGroups[group]?.committed?.members.isEmpty == false
+                    || context.departed.hasAny(of: group))
         case nil: false
         }
     }
@@ -308,7 +312,13 @@ package struct GroupRewind {
         if let groups = shard.reconciled.first(where: { $0.group(id) != nil }) {
             return groups.membersToRemove(of: id)
         }
-        return shard.classicGroups[id]?.members.map { RemovedMember($0) } ?? []
+        guard let group = shard.classicGroups[id] else { return [] }
+        guard group.isEmpty else {
+            return group.members.map { .init(classic: $0.id, sessionTimeoutMs: $0.sessionTimeout) }
+        }
+        return (group.committed?.members ?? []).map {
+            .init(classic: $0.memberId, sessionTimeoutMs: Int64($0.sessionTimeout))
+        }
     }
 
     private func removeMembers(

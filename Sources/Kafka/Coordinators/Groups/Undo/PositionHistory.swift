@@ -50,6 +50,7 @@ final class PositionHistory {
     func unload() {
         outsideCommits = OutsideCommits()
         fences.unload()
+        context.departed.unload()
     }
 
     // MARK: Records that precede a change
@@ -125,6 +126,7 @@ final class PositionHistory {
     func removeExpired(now: Uptime, _ effects: inout GroupEffects) {
         outsideCommits.removeIdleRuns(now: now)
         fences.removeEnded(&effects)
+        context.departed.removeExpired(now: now)
         let records =
             kept.keepAll() + kept.finalRecords + overtaken.finalRecords + acts.expiredTombstones
         guard !records.isEmpty else { return yieldMemory(&effects) }

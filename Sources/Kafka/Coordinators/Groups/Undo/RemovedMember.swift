@@ -10,26 +10,30 @@ struct RemovedMember: Sendable, Equatable {
     let id: String
     /// It joins again under another id, and may commit without any before that.
     let isClassic: Bool
+    /// A transaction that names no member may commit its positions.
+    let ownsPartitions: Bool
     /// For how long its commits are refused at most.
     let fenceMs: Int64
 }
 
 extension RemovedMember {
-    init(_ member: ClassicMember) {
+    init(classic id: String, sessionTimeoutMs: Int64) {
         self.init(
-            id: member.id,
+            id: id,
             isClassic: true,
-            fenceMs: min(member.sessionTimeout, Self.maxFenceMs)
+            ownsPartitions: true,
+            fenceMs: min(sessionTimeoutMs, Self.maxFenceMs)
         )
     }
 
     /// Java's client keeps its positions until the application polls, which it may delay for the
     /// rebalance timeout.
-    init(id: String, _ member: some GroupMember, sessionTimeoutMs: Int32) {
+    init(id: String, _ member: some GroupMember, ownsPartitions: Bool, sessionTimeoutMs: Int32) {
         let delay = member.isClassic ? 0 : Int64(max(0, member.rebalanceTimeoutMs))
         self.init(
             id: id,
             isClassic: member.isClassic,
+            ownsPartitions: ownsPartitions,
             fenceMs: min(Int64(sessionTimeoutMs) + delay, Self.maxFenceMs)
         )
     }
@@ -61,8 +65,16 @@ extension RemovedMember {
 
     private static func valueLayout(_ id: String) -> Layout<Self> {
         Layout(
-            { Self(id: id, isClassic: $0, fenceMs: min(max(0, $1), maxFenceMs)) },
+            {
+                Self(
+                    id: id,
+                    isClassic: $0,
+                    ownsPartitions: $1,
+                    fenceMs: min(max(0, $2), maxFenceMs)
+                )
+            },
             \.isClassic,
+            \.ownsPartitions,
             \.fenceMs
         )
         .prefixed(by: Int16(0)) { .unsupportedVersion($0) }
@@ -74,9 +86,10 @@ extension RemovedMember {
 package struct SavedFence: Sendable {
     private static let layout = Layout<[RemovedMember]>.list(
         Layout(
-            RemovedMember.init(id:isClassic:fenceMs:),
+            RemovedMember.init(id:isClassic:ownsPartitions:fenceMs:),
             fields: Field(\.id, as: .longText),
             Field(\.isClassic),
+            Field(\.ownsPartitions),
             Field(\.fenceMs)
         )
     )

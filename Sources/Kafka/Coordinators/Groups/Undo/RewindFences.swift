@@ -22,6 +22,7 @@ final class RewindFences {
 
     private struct Fence {
         let isClassic: Bool
+        let ownsPartitions: Bool
         let deadline: Uptime
     }
 
@@ -70,17 +71,27 @@ final class RewindFences {
 
     // MARK: Decisions
 
-    /// Refuses the members' commits from now on.
+    /// Refuses the members' commits from now on, and those of the members that have just departed.
     ///
     /// - Returns: The records that must be committed before the members are removed.
     func fence(_ members: [RemovedMember], of group: String, now: Uptime) -> [CoordinatorRecord] {
-        activate(members, of: group, now: now)
-        return isLogged ? members.map { $0.record(group: group) } : []
+        let present = Set(members.map(\.id))
+        // One that an earlier rewind has removed keeps the fence that it has.
+        let departed = context.departed.members(of: group, now: now).filter {
+            !present.contains($0.id) && active[group]?[$0.id]?.ownsPartitions != true
+        }
+        let all = members + departed
+        activate(all, of: group, now: now)
+        return isLogged ? all.map { $0.record(group: group) } : []
     }
 
     private func activate(_ members: some Sequence<RemovedMember>, of group: String, now: Uptime) {
         for member in members {
-            let fence = Fence(isClassic: member.isClassic, deadline: now + member.fenceMs)
+            let fence = Fence(
+                isClassic: member.isClassic,
+                ownsPartitions: member.ownsPartitions,
+                deadline: now + member.fenceMs
+            )
             active[group, default: [:]][member.id] = fence
             context.earliest.note(fence.deadline)
         }
@@ -99,7 +110,8 @@ final class RewindFences {
             return false
         }
         #endif
-        return fences[committer.memberID] != nil || committer.isAnonymousProducer
+        return fences[committer.memberID] != nil
+            || committer.isAnonymousProducer && fences.values.contains(where: \.ownsPartitions)
     }
 
     /// Ends the fences that a fetch of the group's offsets makes needless.
