@@ -162,6 +162,10 @@ def test_an_undo_that_rewinds_many_groups_keeps_the_list_short(node, chronik):
         acts = chronik.json("undo", "list", *flags)
         return [act for act in acts if act["principal"] == "undo:topic" and act["group"] in groups]
 
+    def in_table(*flags):
+        rows = [line.split() for line in chronik.run("undo", "list", *flags).stdout.splitlines()]
+        return {word for row in rows if "undo:topic" in row for word in row if word in groups}
+
     def position(group):
         [row] = chronik.json("group", "describe", group)["offsets"]
         return row["committed"]
@@ -173,9 +177,9 @@ def test_an_undo_that_rewinds_many_groups_keeps_the_list_short(node, chronik):
     chronik.run("topic", "truncate", "many", "--before-offset", 2, "--yes")
     commit(3)
     chronik.run("undo", "topic", "many", "--yes")
-    assert (len(rewound()), len(rewound("--all"))) == (100, len(groups))
+    assert (len(in_table()), len(in_table("--all")), len(rewound())) == (100, 300, 300)
     assert "--all lists" in chronik.run("undo", "list").stderr
-    omitted = min(set(groups) - {act["group"] for act in rewound()})
+    omitted = min(set(groups) - in_table())
     [act] = rewound("--group", omitted)
     assert position(omitted) == position(groups[-1]) == 1
     chronik.run("undo", "group", omitted, "--act", act["id"], "--yes")

@@ -29,7 +29,7 @@ enum UndoCommands {
 }
 
 enum UndoList: Command {
-    static let all = Flag("--all", "List every rewind of a group, not only the latest 100.")
+    static let all = Flag("--all", "List every rewind in the table, not only the latest 100.")
     static let spec = CommandSpec(
         "list",
         "Lists the acts that can be undone, newest first.",
@@ -41,7 +41,8 @@ enum UndoList: Command {
         let subject = try UndoSubject(context.arguments)
         let listing = try await UndoListing(
             of: subject,
-            withAllRewinds: context.arguments[all],
+            // Programs read the JSON, and get every act.
+            withAllRewinds: context.arguments[all] || context.output.format == .json,
             from: AdminClient(context)
         )
         let columns = [
