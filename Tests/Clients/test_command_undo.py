@@ -154,16 +154,28 @@ def test_the_end_of_tiering_is_planned_by_the_node_and_undone(start, tmp_path):
     assert read(chronik, "cold") == "a\nb\nc\n"
 
 
-def test_a_size_limit_is_counted_and_without_the_node_s_plan_nothing_is_known(node, chronik):
+def test_a_size_limit_is_counted_by_the_node(chronik):
     fill(chronik, "sized")
     words = ["config", "set", "--topic", "sized", "retention.bytes=1"]
     plan = chronik.json(*words, "--dry-run")
     assert "About 3 records would go. It can be undone" in plan["plan"]
     assert [one["id"] for one in plan["differences"]] == ["records:sized"]
+
+
+def test_without_the_node_s_plan_the_command_estimates_and_promises_no_undo(node, chronik):
+    fill(chronik, "guessed")
+    chronik.run("group", "seek", "late", "--topic", "guessed", "--to-offset", 1, "--yes")
     # The Kafka port is no admin port.
-    plan = chronik.run(*words, "--admin", node.address, code=1).stderr
-    assert "Whether it deletes records, and how many, is not known." in plan and "--yes" in plan
-    assert "can be undone" not in plan
+    words = ["config", "set", "--topic", "guessed", "--admin", node.address]
+    assert "--yes" in chronik.run(*words, "retention.ms=7", code=1).stderr
+    lowered = chronik.json(*words, "retention.ms=7", "--dry-run")
+    assert "this can delete records." in lowered["plan"] and "can be undone" not in lowered["plan"]
+    assert "About 3 records would go. That is the command's own estimate." in lowered["plan"]
+    assert [one["id"] for one in lowered["differences"]] == ["records:guessed", "positions:late"]
+    raised = chronik.json(*words, "retention.ms=30d", "--dry-run")["plan"]
+    assert raised.endswith("was 7 days.") and "delete" not in raised
+    other = chronik.json(*words, "delete.retention.ms=7", "--dry-run")["plan"]
+    assert other.endswith("What the change of delete.retention.ms deletes is not known.")
 
 
 def test_a_deletion_names_the_groups_that_have_not_read_its_records(chronik):

@@ -24,8 +24,12 @@ package enum DeletingKeys {
     /// Whether an operator must confirm a change of the key, also if no plan can be had.
     ///
     /// The lags decide only when compaction runs, and scripts set them without a confirmation.
+    /// Keys that no trial examines, such as Kafka's own, are recognized by their names.
     package static func needsConfirmation(_ name: String) -> Bool {
         contains(name) && !names(of: compactionLags).contains(name)
+            || name.split(separator: ".").contains {
+                ["retention", "cleanup", "remote"].contains($0)
+            }
     }
 }
 

@@ -3,14 +3,16 @@ import KafkaClient
 import KafkaProtocol
 import Platform
 
-/// The effect of new values, for a plan: their units, and what the node says that they would delete.
+/// The effect of new values, for a plan: their units, and what they would delete.
+///
+/// The node's plan decides that. Without one, the command estimates it through the Kafka port.
 struct ConfigEffect {
     /// The text that the plan appends to its summary.
     private(set) var text = ""
     private(set) var differences: [Difference] = []
-    /// Whether the node says that the changes delete something.
+    /// Whether the changes can delete something.
     private(set) var deletes = false
-    /// `nil` if the changes are known to make no act.
+    /// `nil` if the changes are not expected to make an act.
     private(set) var undo: UndoHint?
 
     init(
@@ -24,11 +26,12 @@ struct ConfigEffect {
             let new = resource.value(after: change, in: entries)
             text += " \(ConfigUnits.change(of: change.key, from: old, to: new))."
         }
-        guard let planned = Self.planned(changes, to: resource) else { return }
-        let hint = await UndoHint(for: planned, client.context)
-        guard let plan = hint.forecast, case .bool(let deletes)? = plan["deletes"] else {
-            undo = hint
-            text += " Whether it deletes records, and how many, is not known." + hint.sentence
+        var hint: UndoHint?
+        if let planned = Self.planned(changes, to: resource) {
+            hint = await UndoHint(for: planned, client.context)
+        }
+        guard let hint, let plan = hint.forecast, case .bool(let deletes)? = plan["deletes"] else {
+            await estimate(changes, to: resource, entries, client, hint: hint)
             return
         }
         self.deletes = deletes
@@ -36,6 +39,64 @@ struct ConfigEffect {
         if let loss = plan["loss"]?.stringValue, !loss.isEmpty { text += " " + loss }
         text += hint.sentence
         differences = await DeletedState(Self.offsets(in: plan)).differences(client)
+    }
+
+    /// `hint` has no plan, so its sentence never says that an undo is possible.
+    private mutating func estimate(
+        _ changes: [ConfigChange],
+        to resource: ConfigResource,
+        _ entries: [ConfigEntry],
+        _ client: BatchClient,
+        hint: UndoHint?
+    ) async {
+        var topicValues: [String: String?] = [:]
+        var uncounted: [String] = []
+        for change in changes where DeletingKeys.needsConfirmation(change.key) {
+            let (key, new) = (change.key, resource.value(after: change, in: entries))
+            let old = entries.first { $0.key == key }?.value
+            let canDelete = !Self.keepsAsMuch(key, from: old, to: new)
+            deletes = deletes || canDelete
+            // A broker's default for each of these keys has the prefix `log.`.
+            if let name = RetentionChange.keys.first(where: { [$0, "log." + $0].contains(key) }) {
+                topicValues.updateValue(new, forKey: name)
+            } else if canDelete {
+                uncounted.append(key)
+            }
+        }
+        let topic: String? = if case .topic(let name) = resource { name } else { nil }
+        let loses = topicValues.isEmpty ? false : await addLoss(topicValues, in: topic, client)
+        if !uncounted.isEmpty {
+            text += " What the change of \(abridged(uncounted)) deletes is not known."
+        }
+        if loses || !uncounted.isEmpty { undo = hint }
+        if loses || uncounted.contains(UndoState.retentionKey.name) { text += hint?.sentence ?? "" }
+    }
+
+    /// Returns whether the values of topic keys may delete records.
+    private mutating func addLoss(
+        _ values: [String: String?],
+        in topic: String?,
+        _ client: BatchClient
+    ) async -> Bool {
+        let unknown = " How many records would go is unknown."
+        do {
+            let known = values.compactMapValues(\.self)
+            let loss = try await LossQueries(client: client).ofSetting(known, in: topic)
+            guard loss != nil || known.count < values.count else { return false }
+            differences = loss?.differences ?? []
+            text += loss.map { $0.records.text + " That is the command's own estimate." } ?? unknown
+        } catch {
+            text += unknown
+        }
+        return true
+    }
+
+    /// Whether a limit of retention is known not to fall; -1 is no limit, and -2 defers to another key.
+    private static func keepsAsMuch(_ key: String, from old: String?, to new: String?) -> Bool {
+        guard key.split(separator: ".").contains("retention"),
+            let old = old.flatMap({ Int64($0) }), let new = new.flatMap({ Int64($0) })
+        else { return false }
+        return new == -1 || old >= 0 && new >= old
     }
 
     /// `nil` if the controller's trial looks at none of the keys.
