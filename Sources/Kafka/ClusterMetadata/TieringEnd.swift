@@ -33,8 +33,15 @@ extension MetadataImage {
     /// That is the local retention by the cluster's settings, so it is the same on every node. A
     /// local limit of -2 is none: `retention.*` applies by itself, and has acts of its own.
     package func tieringEnd(of topic: Topic) -> RetentionLimits? {
-        guard TopicTiering.deletesRemote(topic.configs) else { return nil }
-        let lookup = clusterLookup(topic.configs)
+        tieringEnd(by: topic.configs, staticBroker: [:])
+    }
+
+    private func tieringEnd(
+        by configs: [String: String],
+        staticBroker: [String: String]
+    ) -> RetentionLimits? {
+        guard TopicTiering.deletesRemote(configs) else { return nil }
+        let lookup = clusterLookup(configs, staticBroker: staticBroker)
         let configuration = lookup.effective
         guard configuration.tiering.mode == .deletingRemote else { return nil }
         // Neither kind of topic has a local retention.
@@ -48,10 +55,29 @@ extension MetadataImage {
         )
     }
 
-    /// Throws if new values would end a topic's tiering, and that could break an earlier act.
-    func checkTieringEnd(of topic: Topic, by configs: [String: String]) throws(MetadataError) {
-        guard featureLevel < .level6, TopicTiering.deletesRemote(configs),
-            !TopicTiering.deletesRemote(topic.configs),
+    /// Throws if new values would end a topic's tiering below feature level 6, and that could break
+    /// an earlier act, or delete more once the level rises and the nodes' settings begin to count.
+    func checkTieringEnd(
+        of topic: Topic,
+        by configs: [String: String],
+        staticBroker: [String: String]
+    ) throws(MetadataError) {
+        guard featureLevel < .level6, TopicTiering.deletesRemote(configs) else { return }
+        func dependsOnNode(_ configs: [String: String]) -> Bool {
+            tieringEnd(by: configs, staticBroker: staticBroker)
+                != tieringEnd(by: configs, staticBroker: [:])
+        }
+        if dependsOnNode(configs), !dependsOnNode(topic.configs),
+            mayHaveObjects(topic.id, staticBroker: staticBroker)
+        {
+            throw .init(
+                .invalidConfig,
+                "below feature level 6, the nodes' own log.local.retention.* cannot decide what the"
+                    + " end of tiering keeps of '\(topic.name)'. Also set local.retention.bytes and"
+                    + " local.retention.ms on the topic (-2 keeps all records), or upgrade every node"
+            )
+        }
+        guard !TopicTiering.deletesRemote(topic.configs),
             let act = undo.acts(of: topic.id).last(where: { !$0.isPurging })
         else { return }
         throw .init(

@@ -39,8 +39,12 @@ struct TieringEndTests {
         return .alterTopicConfigs(topic: "t", changes, validateOnly: false)
     }
 
-    private func trial(_ request: MetadataCommand.Request) throws -> ActTrial {
-        let settings = MetadataController.Settings(nodeID: 1, clusterID: Cluster.clusterID)
+    private func trial(
+        _ request: MetadataCommand.Request,
+        staticBroker: [String: String] = [:]
+    ) throws -> ActTrial {
+        var settings = MetadataController.Settings(nodeID: 1, clusterID: Cluster.clusterID)
+        settings.brokerConfigs = staticBroker
         return try ActTrial(request, on: cluster.image, settings: settings, at: 0)
     }
 
@@ -139,6 +143,23 @@ struct TieringEndTests {
         expectEqual(acts, [])
     }
 
+    @Test(arguments: [FeatureLevel.level5, .level6])
+    mutating func `below level 6 a local limit of the nodes must be set on the topic`(
+        level: FeatureLevel
+    ) throws {
+        start(at: level, ["remote.storage.enable": "true"])
+        let own = ["log.local.retention.bytes": "1000"]
+        var refusal: ErrorCode?
+        do {
+            _ = try trial(Self.change(Self.ending), staticBroker: own)
+        } catch let error as MetadataError {
+            refusal = error.code
+        }
+        expectEqual(refusal, level == .level5 ? .invalidConfig : nil)
+        let stated = Self.change(Self.ending.merging(["local.retention.bytes": "-2"]) { $1 })
+        try expectEqual(trial(stated, staticBroker: own).reductions.map(\.tieringEnd), [.unlimited])
+    }
+
     @Test mutating func `the trial alone says which changes delete`() throws {
         start(["cleanup.policy": "compact"])
         for harmless in [["retention.ms": "7"], ["local.retention.ms": "7"], ["segment.ms": "7"]] {
@@ -157,7 +178,7 @@ struct TieringEndTests {
     @Test func `only keys that can delete records ask first`() {
         let risky = [
             "retention.ms", "log.retention.bytes", "cleanup.policy", "remote.storage.enable",
-            "undo.retention.ms", "share.retention.extension.ms",
+            "undo.retention.ms", "share.retention.extension.ms", "offsets.retention.minutes",
         ]
         let others = ["max.message.bytes", "root", "min.compaction.lag.ms"]
         expectEqual((risky + others).filter(DeletingKeys.needsConfirmation), risky)

@@ -37,7 +37,11 @@ package enum ConfigurationManager {
             records.append(.topicConfig(topicID: topic.id, key: key, value: value))
         }
         try validator.checkTopic(name, from: topic.configs, to: configs)
-        try draft.image.checkTieringEnd(of: topic, by: configs)
+        try draft.image.checkTieringEnd(
+            of: topic,
+            by: configs,
+            staticBroker: draft.settings.brokerConfigs
+        )
         if !validateOnly { draft.add(records) }
     }
 

@@ -51,6 +51,10 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
         hideRemoteRecords(of: partition)
     }
 
+    func leadershipChanged(of partition: Partition, to epoch: LeaderEpoch?) {
+        hideRemoteRecords(of: partition)
+    }
+
     func hidingChanged(in partition: Partition) {
         partition.dropDeletedSegments()
         follow(partition)

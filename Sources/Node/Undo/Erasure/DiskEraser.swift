@@ -154,8 +154,12 @@ private actor TopicErasure: LoopActor {
         // An earlier act may have just expired, and still hide its records.
         let (undo, last) = (node.cluster.image.undo, acts.max() ?? 0)
         let isPurged: @Sendable (Int64) -> Bool = { $0 <= last && undo.isFinal($0) }
+        let (topicID, published) = (purged[0].holdingTopicID, node.cluster.localNode.published)
+        let tieringEnd =
+            purged.contains(where: \.endsTiering)
+            ? PurgedTieringEnd(topicID: topicID, published: published) : nil
         shards = node.cluster.shards.map {
-            ShardErasure(of: purged[0].holdingTopicID, isPurged: isPurged, on: $0)
+            ShardErasure(of: topicID, isPurged: isPurged, tieringEnd: tieringEnd, on: $0)
         }
     }
 
@@ -266,6 +270,7 @@ private final class ShardErasure: @unchecked Sendable {
     let shard: PartitionShard
     private let topicID: KafkaUUID
     private let isPurged: @Sendable (_ act: Int64) -> Bool
+    private let tieringEnd: PurgedTieringEnd?
     /// By Raft group.
     private var erasers: [UInt64: ReplicaEraser] = [:]
     private var hasAppliedRetention = false
@@ -273,10 +278,12 @@ private final class ShardErasure: @unchecked Sendable {
     init(
         of topicID: KafkaUUID,
         isPurged: @escaping @Sendable (Int64) -> Bool,
+        tieringEnd: PurgedTieringEnd?,
         on shard: PartitionShard
     ) {
         self.topicID = topicID
         self.isPurged = isPurged
+        self.tieringEnd = tieringEnd
         self.shard = shard
     }
 
@@ -285,7 +292,8 @@ private final class ShardErasure: @unchecked Sendable {
         let partitions = shard.partitions.values.filter { $0.topicID == topicID }
         return partitions.sorted { $0.groupID < $1.groupID }.map { partition in
             let known = erasers[partition.groupID].flatMap { $0.partition === partition ? $0 : nil }
-            let eraser = known ?? ReplicaEraser(partition, isPurged: isPurged)
+            let eraser =
+                known ?? ReplicaEraser(partition, isPurged: isPurged, tieringEnd: tieringEnd)
             erasers[partition.groupID] = eraser
             return (partition, eraser)
         }

@@ -20,28 +20,37 @@ final class ReplicaEraser: @unchecked Sendable {
     private(set) weak var partition: Partition?
     private(set) var awaited: String?
     private let isPurged: @Sendable (_ act: Int64) -> Bool
+    /// `nil` unless a purged act has ended tiering.
+    private let tieringEnd: PurgedTieringEnd?
     /// The end of the purged records, and an entry by which the replica has deleted them.
     private(set) var deletion: (end: Offset, index: LogIndex)?
     /// The segment that begins below that end, and was found to have no record there.
     private var checkedPath: String?
     private var hasFinished = false
 
-    init(_ partition: Partition, isPurged: @escaping @Sendable (Int64) -> Bool) {
+    init(
+        _ partition: Partition,
+        isPurged: @escaping @Sendable (Int64) -> Bool,
+        tieringEnd: PurgedTieringEnd?
+    ) {
         self.partition = partition
         self.isPurged = isPurged
+        self.tieringEnd = tieringEnd
     }
 
     /// False again if a snapshot, a repair or a download has brought another first segment.
     var isErased: Bool {
-        guard hasFinished, let log = partition?.log, let deletion, !isHiding(log) else {
+        guard hasFinished, let log = partition?.log, let deletion, obstacle(in: log) == nil else {
             return false
         }
         return firstSegment(of: log, below: deletion.end).map { $0.files.logPath == checkedPath }
             ?? true
     }
 
-    private func isHiding(_ log: PartitionLog) -> Bool {
+    /// Why the log does not start after the purged records; `nil` if it does.
+    private func obstacle(in log: PartitionLog) -> String? {
         log.hidden.entries.contains { isPurged($0.act) }
+            ? "has not deleted the records yet" : tieringEnd?.obstacle(in: log)
     }
 
     private func firstSegment(of log: PartitionLog, below end: Offset) -> Segment? {
@@ -56,11 +65,11 @@ final class ReplicaEraser: @unchecked Sendable {
         (awaited, hasFinished) = (nil, false)
         guard let partition, !partition.hasFailed else { return wait(for: "is offline") }
         let log = partition.log
-        if deletion == nil || isHiding(log) {
+        if deletion == nil || obstacle(in: log) != nil {
             guard let index = try? await partition.replica.readIndex() else {
                 return wait(for: "has no leader, or this replica lags")
             }
-            guard !isHiding(log) else { return wait(for: "has not deleted the records yet") }
+            if let obstacle = obstacle(in: log) { return wait(for: obstacle) }
             // The start also covers what was deleted without an act.
             let end = max(log.hidden.deletedBefore, log.logStartOffset)
             deletion = (end, max(index, LogIndex(log.appliedRaftIndex)))

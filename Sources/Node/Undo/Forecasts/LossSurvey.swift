@@ -21,11 +21,14 @@ struct LossSurvey: NodeCallHandler {
     struct Split: Sendable, BinaryCodable {
         let deleted: Range<Offset>
         let remaining: Range<Offset>
+        /// The size of the remaining records that the leader has only in the bucket.
+        let remoteOnlyBytes: Int64
 
         static let layout = Layout(
             Self.init,
             fields: Field(\.deleted, as: offsets),
-            Field(\.remaining, as: offsets)
+            Field(\.remaining, as: offsets),
+            Field(\.remoteOnlyBytes, as: Int64.layout.nonNegative)
         )
 
         private static let offsets = Int64.layout.within(0..<1 << 62).typed(as: Offset.self).range
@@ -133,6 +136,10 @@ struct LossSurvey: NodeCallHandler {
             start = max(start, found.offset >= 0 ? found.offset : offsets.upperBound)
         }
         start = min(max(start, offsets.lowerBound), offsets.upperBound)
-        return Split(deleted: offsets.lowerBound..<start, remaining: start..<offsets.upperBound)
+        return Split(
+            deleted: offsets.lowerBound..<start,
+            remaining: start..<offsets.upperBound,
+            remoteOnlyBytes: Int64(log.missingRecords(from: start)?.byteCount ?? 0)
+        )
     }
 }

@@ -36,6 +36,8 @@ package struct UndoForecast: Sendable {
     package var loss = RecordLoss()
     /// The offsets that it would delete or compact, in the partitions whose leaders have responded.
     package var offsets: [(partition: TopicPartition, offsets: Range<Offset>)] = []
+    /// What all replicas together must download before tiering can end, by their leaders' disks.
+    var downloadBytes = 0.0
     /// Why not even the subjects are known.
     var failure: String?
     let time: ClusterTime
@@ -70,6 +72,14 @@ package struct UndoForecast: Sendable {
         if !displaced.isEmpty {
             sentences.append("It makes \(counted(displaced.count, "earlier act")) final early.")
         }
+        if downloadBytes > 0 {
+            let size = ByteSize.rounded(Int64(min(downloadBytes, 1e18)))
+            sentences.append(
+                "The replicas must download about \(size) in all. The objects stay until they have,"
+                    + " so tiering does not end while that does not fit on their disks. A lower"
+                    + " retention or local retention keeps less."
+            )
+        }
         return sentences.joined(separator: " ")
     }
 
@@ -86,6 +96,10 @@ package struct UndoForecast: Sendable {
                 }
                 if reduction.movesStart { loss.add(bounds(split.deleted)) }
                 if reduction.beginsCompaction { loss.add(compacted: bounds(split.remaining)) }
+                if reduction.tieringEnd != nil {
+                    downloadBytes +=
+                        Double(split.remoteOnlyBytes) * Double(partition.replicas.count)
+                }
                 let last = reduction.beginsCompaction ? split.remaining : split.deleted
                 let id = TopicPartition(topic: reduction.new.name, partition: partition.index)
                 offsets.append((id, split.deleted.lowerBound..<last.upperBound))

@@ -68,6 +68,17 @@ struct EndedTieringTests {
         return start
     }
 
+    private func purge(
+        _ act: Int64,
+        in cluster: TieredCluster,
+        seconds: Int64 = 60
+    ) throws -> UndoProgress {
+        let undo = try unwrap(cluster.nodes.up.last?.node).undo
+        return try cluster.nodes.perform(seconds: 90) { _ in
+            try await undo.purge(undo.planPurge(act: "\(act)"), within: .seconds(seconds))
+        }
+    }
+
     @Test(arguments: [1, 3])
     func `all records return, also after a collection and a restart`(nodes: Int) throws {
         let cluster = try TieredCluster.takingPoints(nodes, kept: 1)
@@ -120,6 +131,84 @@ struct EndedTieringTests {
         try cluster.nodes.finalizeHiding()
         try cluster.wait("the remote log is forgotten") { try !cluster.remote().isTiered }
         try expectEqual(cluster.served(by: cluster.leader()), cluster.produced())
+    }
+
+    @Test func `a purge waits for records that the act has not hidden, and names the later act`()
+        throws
+    {
+        let cluster = try TieredCluster()
+        try cluster.wait("level 6") {
+            cluster.nodes.up.allSatisfy { $0.image.featureLevel == .level6 }
+        }
+        try cluster.nodes.makeTopics([Self.topic], on: [[3]])
+        try expectNil(
+            cluster.alter(
+                Self.topic,
+                ["remote.storage.enable": "true", "local.retention.bytes": "1"]
+            )
+        )
+        for end: Offset in [5, 10] {
+            try cluster.produce(5)
+            try cluster.wait("it is uploaded") { try cluster.remote().end >= end }
+        }
+        let start = try unwrap(cluster.remote().extents.last).offsets.lowerBound
+        // Without a leader, the partition hides nothing before the purge begins.
+        cluster[3].kill()
+        cluster.run(seconds: 10)
+        try expectNil(cluster.alter(Self.topic, Self.ending))
+        try expectNil(cluster.alter(Self.topic, ["retention.ms": "86400000"]))
+        let acts = try cluster.nodes.hidingActs()
+        try #require(acts.count == 2)
+        try expectTrue(purge(acts[0], in: cluster, seconds: 1) != .done)
+        try cluster.start([cluster[3]])
+        let progress = try purge(acts[0], in: cluster, seconds: 30)
+        expectTrue("\(progress)".contains("while the later act \(acts[1]) can be undone"))
+        try expectEqual(purge(acts[1], in: cluster), .done)
+        try expectEqual(cluster.on(3) { $0.log.logStartOffset }, start)
+    }
+
+    @Test func `a purge does not wait for what a lower local retention has hidden since`() throws {
+        let cluster = try TieredCluster(1)
+        try fill(cluster)
+        let start = try end(in: cluster)
+        try expectNil(cluster.alter(Self.topic, ["local.retention.bytes": "1"]))
+        try cluster.wait("more is hidden") {
+            try cluster.on(1) { $0.log.visibleStartOffset } > start
+        }
+        try expectEqual(purge(unwrap(cluster.nodes.hidingActs().first), in: cluster), .done)
+        try expectEqual(offsets(in: cluster) { $0.logStartOffset }, [start])
+    }
+
+    @Test(arguments: [false, true])
+    func `the plan says what the replicas must download`(hasDropped: Bool) throws {
+        let cluster = try TieredCluster()
+        try fill(cluster, localBytes: hasDropped ? "8000" : nil)
+        let stopping = ["remote.log.copy.disable": "true", "local.retention.bytes": "-2"]
+        try expectNil(cluster.alter(Self.topic, stopping))
+        let forecast = try plan(in: cluster)
+        expectEqual(forecast.sentence.contains("The replicas must download about"), hasDropped)
+        // Each of three replicas lacks more than 50 records of 300 bytes.
+        expectEqual(forecast.downloadBytes > 45_000, hasDropped)
+    }
+
+    @Test func `the health names the node that the end waits for`() throws {
+        let cluster = try TieredCluster()
+        func warnings() -> [String] {
+            let nodes: [Node] = cluster.nodes.up.compactMap(\.node)
+            let all: [NodeCondition] = nodes.flatMap { $0.partitions.localNode.conditions.all }
+            return all.filter { $0.kind == "tiering_end_waits" }.map(\.message)
+        }
+        try fill(cluster)
+        _ = try end(in: cluster)
+        cluster[3].kill()
+        cluster.run(seconds: 10)
+        try cluster.nodes.finalizeHiding()
+        try cluster.wait("the warning") {
+            warnings().contains { $0.contains("orders-0: node 3 does not respond") }
+        }
+        try expectTrue(cluster.remote().isTiered)
+        try cluster.start([cluster[3]])
+        try cluster.wait("tiering ends") { try !cluster.remote().isTiered && warnings().isEmpty }
     }
 
     @Test func `below level 6 the plan says that it is final, and the records go at once`() throws {
