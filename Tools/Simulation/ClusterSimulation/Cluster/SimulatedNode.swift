@@ -75,6 +75,8 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
         didSet { platform?.wallOffsetMilliseconds += clockError - oldValue }
     }
     private var pastClock = ClockError()
+    /// It has led with its ``clockError``, before a majority could correct it.
+    private(set) var hasLedByWrongClock = false
     private var imageAtEnd = MetadataImage()
     /// Receives a description of each event of the node.
     var narrate: (String) -> Void = { _ in }
@@ -113,12 +115,19 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
     /// The largest error that jumps and drift have caused in the wall clock, in any of the node's
     /// processes.
     ///
-    /// It leaves out the ``clockError``: only one node has that, so it must not excuse anything.
+    /// Only one node has a ``clockError``, so that excuses nothing unless it ``hasLedByWrongClock``.
     var worstClock: ClockError {
         var worst = pastClock
         let now = simulation.clock.wallMilliseconds + clockError
         worst.note(offset: (platform?.clock.wallMilliseconds ?? now) - now)
         return worst
+    }
+
+    /// At its start, a node cannot distinguish a wrong clock from a long downtime.
+    func noteElection() {
+        guard clockError != 0, node?.admin.hasComparedClock != true else { return }
+        hasLedByWrongClock = true
+        pastClock.note(offset: clockError)
     }
 
     /// Each jump or drift of a running process's clock goes through here, so that ``worstClock`` has it.

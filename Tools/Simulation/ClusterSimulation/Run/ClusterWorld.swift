@@ -501,6 +501,7 @@ final class ClusterWorld: @unchecked Sendable {
 
     func electionWon(by node: SimulatedNode, group: UInt64, term: UInt64) {
         newestTerms[group] = max(term, newestTerms[group] ?? 0)
+        node.noteElection()
         // A copy goes with its act, as a deleted topic does.
         for image in nodes.map(\.image) {
             guard let id = image.groups[group]?.topicID else { continue }

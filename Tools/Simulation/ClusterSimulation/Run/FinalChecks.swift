@@ -235,11 +235,21 @@ final class FinalChecks: @unchecked Sendable {
         let isDue =
             world.clocks < (world.plan.isLong ? .drifted : .oneWrong)
             && world.nodes.contains { $0.image.featureLevel >= .level2 }
-        guard isDue, world.compaction(of: partition.topic) != nil, let end = replicas.first?.high
+        guard isDue, !mayKeepHiddenJobs(partition), world.compaction(of: partition.topic) != nil,
+            let end = replicas.first?.high
         else {
             return held
         }
         return held + [.cleaned(partition, offset: end)]
+    }
+
+    /// Compaction waits for the jobs that an undo of their deletion would bring back.
+    private func mayKeepHiddenJobs(_ partition: TopicPartition) -> Bool {
+        guard world.shares?.groups.contains(where: { $0.topics.contains(partition.topic) }) == true
+        else { return false }
+        return world.nodes.flatMap(\.image.undo.all).contains {
+            $0.topic == partition.topic && $0.movesStart && $0.state == .kept
+        }
     }
 
     private func isDirty(_ events: [HistoryEvent.What], _ partition: TopicPartition) -> Bool {

@@ -163,6 +163,9 @@ final class UndoWorkload: @unchecked Sendable {
     /// In any run with a short `undo.retention.ms`, the acts and their kept topics go by themselves.
     static func awaitExpiry(in world: ClusterWorld) {
         guard world.shape.undoRetention != nil, world.clocks < .jumped else { return }
+        // Such a leader may have dated acts in the future, which only keeps them longer.
+        guard !world.nodes.contains(where: { $0.hasLedByWrongClock && $0.worstClock.ahead > 0 })
+        else { return }
         func remains(on node: SimulatedNode) -> String? {
             let image = node.image
             if let act = image.undo.all.first(where: { $0.state == .kept }) { return "\(act)" }
