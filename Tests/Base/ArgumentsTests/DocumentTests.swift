@@ -5,8 +5,8 @@ struct `Generated documents` {
     @Test func `a manual page does not take text for a request`() throws {
         let page = try Sample.text("--generate man")
         expectTrue(page.hasPrefix(#".TH TOOL 1 "" "tool 1.2.3""#))
-        expectTrue(page.contains("\n\\&.begins with a dot\n"))
-        expectTrue(page.contains(".nf\n    tool topic create a\n.fi\n"))
+        expectContains(page, "\n\\&.begins with a dot\n")
+        expectContains(page, ".nf\n    tool topic create a\n.fi\n")
     }
 
     @Test func `a bar does not end a cell of the reference`() throws {

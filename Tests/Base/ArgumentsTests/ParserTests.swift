@@ -102,7 +102,8 @@ struct `Reading a command line` {
     @Test func `help and version are given despite errors`() throws {
         let help = try Sample.text("topic create --nonsense -h")
         expectTrue(help.hasPrefix("Usage: tool topic create TOPIC [N...] [options]\n"))
-        expectTrue(help.contains("  --partitions, -p N  ") && help.contains("  --brokers "))
+        expectContains(help, "  --partitions, -p N  ")
+        expectContains(help, "  --brokers ")
         try expectEqual(Sample.text("-V"), "tool 1.2.3\n")
     }
 }

@@ -13,7 +13,8 @@ struct ByteRopeTests {
         rope.append(ByteSlice([3]))
         var outer = ByteRope(ByteSlice([0]))
         outer.append(rope)
-        expectTrue(outer.count == 4 && !outer.isEmpty)
+        expectTrue(outer.count == 4)
+        expectTrue(!outer.isEmpty)
         expectEqual(outer.pieces.count, 3)
         expectEqual(outer.joined()?.array, [0, 1, 2, 3])
     }
@@ -22,7 +23,8 @@ struct ByteRopeTests {
         var rope = ByteRope(ByteSlice())
         rope.append(ByteRope.FileRegion(file: OpenFile(), offset: 9, count: 0))
         rope.append(ByteRope())
-        expectTrue(rope.pieces.isEmpty && rope.isEmpty)
+        expectTrue(rope.pieces.isEmpty)
+        expectTrue(rope.isEmpty)
         expectEqual(rope.joined()?.isEmpty, true)
     }
 

@@ -27,7 +27,8 @@ struct ByteSliceTests {
         expectEqual(numbers.prefix(1000), numbers)
         expectEqual(numbers.dropFirst(97).array, [97, 98, 99])
         #expect(numbers.dropFirst(1000).isEmpty)
-        expectTrue(ByteSlice().prefix(1).isEmpty && ByteSlice().dropFirst(1).isEmpty)
+        expectTrue(ByteSlice().prefix(1).isEmpty)
+        expectTrue(ByteSlice().dropFirst(1).isEmpty)
     }
 
     @Test func `the memory stays allocated as long as any part of it is used`() {

@@ -10,7 +10,8 @@ struct ByteWriterLimitTests {
         for byte in bytes { writer.write(byte) }
         let exceeds = writer.exceedsLimit
         let written = writer.finishContiguous()
-        expectTrue(!exceeds && written.array == bytes)
+        expectTrue(!exceeds)
+        expectTrue(written.array == bytes)
     }
 
     @Test(arguments: [10, 64, 1_000, 100_000])
@@ -37,6 +38,7 @@ struct ByteWriterLimitTests {
             most = max(most, writer.count)
         }
         let exceeds = writer.exceedsLimit
-        expectTrue(exceeds && most <= 100_000)
+        expectTrue(exceeds)
+        expectTrue(most <= 100_000)
     }
 }

@@ -56,7 +56,8 @@ struct ByteWriterTests {
             Issue.record("no piece in memory")
             return
         }
-        expectTrue(second.owner === large.owner && second.start == large.start)
+        expectTrue(second.owner === large.owner)
+        expectTrue(second.start == large.start)
         expectEqual(rope.joined()?.array, [9] + small.array + large.array + [8] + small.array)
     }
 
@@ -114,7 +115,9 @@ struct ByteWriterTests {
             return
         }
         expectEqual(front.array, [0, 1, 2, 3])
-        expectTrue(region.file === owner && region.offset == 5 && region.count == 10)
+        expectTrue(region.file === owner)
+        expectTrue(region.offset == 5)
+        expectTrue(region.count == 10)
         expectEqual(back.array, [4])
     }
 

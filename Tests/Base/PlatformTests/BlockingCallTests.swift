@@ -119,7 +119,8 @@ import Testing
         defer { worker.stop() }
         let (count, isBusy) = (Box(0), Box(false))
         let step: @Sendable () -> Void = { [loop] in
-            expectTrue(loop.isCurrent && !isBusy.value)
+            expectTrue(loop.isCurrent)
+            expectTrue(!isBusy.value)
             isBusy.value = true
             sched_yield()
             count.value += 1

@@ -87,7 +87,8 @@ struct SeededGeneratorTests {
         var generator = SeededGenerator(seed: 2)
         let hits = (0..<10_000).filter { _ in generator.chance(1, in: 4) }.count
         #expect((2_300...2_700).contains(hits))
-        expectTrue(!generator.chance(0, in: 4) && generator.chance(4, in: 4))
+        expectTrue(!generator.chance(0, in: 4))
+        expectTrue(generator.chance(4, in: 4))
     }
 
     @Test func `a fork is not disturbed by what its parent draws afterwards`() {

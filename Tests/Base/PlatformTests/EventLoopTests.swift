@@ -27,7 +27,8 @@ import Testing
             }
         }
         expectEqual(seen.value, Array(0..<1_000))
-        expectTrue(strangers.value == 0 && !loop.isCurrent)
+        expectTrue(strangers.value == 0)
+        expectTrue(!loop.isCurrent)
     }
 
     @Test func `hand-overs of many turns run on their destination, in order`() async {

@@ -50,10 +50,12 @@ struct FileTests {
     @Test func `a file knows of its other names and descriptors`() throws {
         try Machine.withDirectory { directory in
             let file = try files.open(directory + "/f", .create)
-            expectTrue(file.linkCount() == 1 && file.isOnlyHandle())
+            expectTrue(file.linkCount() == 1)
+            expectTrue(file.isOnlyHandle())
             try files.link(file.path, to: directory + "/g")
             let other = try files.open(directory + "/g", .read)
-            expectTrue(!file.isOnlyHandle() && other.linkCount() == 2)
+            expectTrue(!file.isOnlyHandle())
+            expectTrue(other.linkCount() == 2)
         }
     }
 
@@ -201,7 +203,8 @@ struct FileTests {
     @Test func `a file is missing only if the system says so`() throws {
         try Machine.withDirectory { directory in
             _ = try files.open(directory + "/f", .create)
-            expectTrue(!files.exists(directory + "/g") && !files.exists(directory + "/f/g"))
+            expectTrue(!files.exists(directory + "/g"))
+            expectTrue(!files.exists(directory + "/f/g"))
             let circle = directory + "/circle"
             try #require(symlink(circle, circle) == 0)
             expectTrue(files.exists(circle + "/g"))

@@ -90,7 +90,7 @@ struct MetricsTests {
         let second = registry.counter("c_total", "C.", labels: ["a": "1"])
         #expect(first === second)
         registry.remove("c_total", labels: ["a": "2"])
-        expectTrue(registry.prometheusText().contains("c_total{a=\"1\"} 0\n"))
+        expectContains(registry.prometheusText(), "c_total{a=\"1\"} 0\n")
         registry.remove("c_total", labels: ["a": "1"])
         #expect(registry.prometheusText().isEmpty)
     }
@@ -145,7 +145,7 @@ struct MetricsTests {
             }
         }
         expectEqual(counter.current, 8_000)
-        expectTrue(registry.prometheusText().contains("h_count 8000"))
+        expectContains(registry.prometheusText(), "h_count 8000")
     }
 }
 
@@ -213,6 +213,7 @@ struct LogTests {
     @Test func `levels have names`() {
         expectEqual(Logger.Level(name: "warning"), .warning)
         expectNil(Logger.Level(name: "WARNING"))
-        expectTrue(Logger.Level.trace < .debug && Logger.Level.error > .warning)
+        expectTrue(Logger.Level.trace < .debug)
+        expectTrue(Logger.Level.error > .warning)
     }
 }

@@ -45,7 +45,8 @@ struct ShortWaitsTests {
         let looks = [100_000, 100_000 + Self.limit, 100_005 + Self.limit].map {
             (now: Int64) in waits.looksAgain(at: now)
         }
-        expectTrue(looks == [true, false, false] && waits.isWaiting)
+        expectTrue(looks == [true, false, false])
+        expectTrue(waits.isWaiting)
         waits.ended(at: 100_006 + Self.limit)
         expectTrue(!waits.isWaiting)
         let next = waits.looksAgain(at: 300_000)

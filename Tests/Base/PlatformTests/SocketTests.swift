@@ -180,7 +180,8 @@ import Testing
             let message = [UInt8](repeated[..<8_000_000])
             let bytes = ByteSlice(message)
             let written = near.writeNow(bytes)
-            expectTrue(written > 0 && written < bytes.count, "\(written)")
+            expectTrue(written > 0, "\(written)")
+            expectTrue(written < bytes.count, "\(written)")
             expectEqual(near.writeNow(bytes), 0)
             async let received = Self.read(message.count, from: far)
             try await near.write(ByteRope(bytes.dropFirst(written)))
@@ -206,7 +207,8 @@ import Testing
             }
             let count = rope.count
             let written = near.writeNow(rope)
-            expectTrue(written > 0 && (written == count) == (pieces == 3), "\(written)")
+            expectTrue(written > 0, "\(written)")
+            expectTrue((written == count) == (pieces == 3), "\(written)")
             async let received = Self.read(count, from: far)
             try await near.write(rope.remainder(after: written))
             try await expectEqual(ByteSlice(received), rope.joined())

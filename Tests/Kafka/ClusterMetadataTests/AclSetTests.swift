@@ -94,7 +94,9 @@ struct AclSetTests {
         expectEqual(allowed(acls, "t", to: local), [.read, .write, .describe])
         acls.remove(respelled)
         expectEqual(allowed(acls, "t", to: local), [.write, .describe])
-        expectTrue(before.count == 3 && before.contains(read) && acls.count == 1)
+        expectTrue(before.count == 3)
+        expectTrue(before.contains(read))
+        expectTrue(acls.count == 1)
     }
 
     // KIP-679.

@@ -44,33 +44,37 @@ struct BrokerTests {
         let wiped = Cluster.broker(2, disk: 9, run: 1)
         let result = register(wiped)
         expectEqual(result.code, .duplicateBrokerRegistration)
-        expectTrue(result.text.contains("\(wiped.directoryID)"))
-        expectTrue(result.text.contains("\(Cluster.broker(2).directoryID)"))
+        expectContains(result.text, "\(wiped.directoryID)")
+        expectContains(result.text, "\(Cluster.broker(2).directoryID)")
         expectEqual(cluster.image.broker(2)?.registration, Cluster.broker(2))
     }
 
     @Test mutating func `a second node under an id that is alive is refused, with both named`() {
         let result = register(Cluster.broker(2, disk: 9, host: "other"))
         expectEqual(result.code, .duplicateBrokerRegistration)
-        expectTrue(result.text.contains("node2:5001") && result.text.contains("other:5001"))
+        expectContains(result.text, "node2:5001")
+        expectContains(result.text, "other:5001")
     }
 
     @Test
     mutating func `a copied disk is refused while the original runs, here or under another id`() {
         let elsewhere = register(Cluster.broker(2, run: 1, host: "copy"))
         expectEqual(elsewhere.code, .duplicateBrokerRegistration)
-        expectTrue(elsewhere.text.contains("copy:5001") && elsewhere.text.contains("node2:5001"))
+        expectContains(elsewhere.text, "copy:5001")
+        expectContains(elsewhere.text, "node2:5001")
         var copy = Cluster.broker(4)
         copy.directoryID = Cluster.broker(2).directoryID
         let other = register(copy)
         expectEqual(other.code, .duplicateBrokerRegistration)
-        expectTrue(other.text.contains("node 4") && other.text.contains("node 2"))
+        expectContains(other.text, "node 4")
+        expectContains(other.text, "node 2")
     }
 
     @Test mutating func `a node of another cluster is refused, and both clusters are named`() {
         let result = cluster.run(.registerBroker(Cluster.broker(4), clusterID: "BBBB"))
         expectEqual(result.code, .inconsistentClusterId)
-        expectTrue(result.text.contains("BBBB") && result.text.contains(Cluster.clusterID))
+        expectContains(result.text, "BBBB")
+        expectTrue(result.text.contains(Cluster.clusterID))
         expectNil(cluster.image.broker(4))
     }
 
@@ -133,8 +137,8 @@ struct BrokerTests {
     @Test mutating func `a broker leaves the cluster when it has no replicas`() {
         cluster.create("t", assignments: [[1, 2]])
         cluster.silence(2)
-        expectTrue(cluster.run(.unregisterBroker(id: 2)).text.contains("1 partitions"))
-        expectTrue(cluster.run(.unregisterBroker(id: 3)).text.contains("alive at node3:5001"))
+        expectContains(cluster.run(.unregisterBroker(id: 2)).text, "1 partitions")
+        expectContains(cluster.run(.unregisterBroker(id: 3)).text, "alive at node3:5001")
         cluster.silence(3)
         expectEqual(cluster.run(.unregisterBroker(id: 3)).code, ErrorCode.none)
         expectEqual(cluster.run(.unregisterBroker(id: 3)).code, .brokerIdNotRegistered)

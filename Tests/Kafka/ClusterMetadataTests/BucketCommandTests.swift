@@ -58,7 +58,7 @@ struct BucketCommandTests {
 
     @Test func `the first claim stays, and none is made below level 2`() {
         var old = Cluster()
-        expectTrue(refusal(old.run(.bucket(.claim(Self.first)))).contains("needs level 2"))
+        expectContains(refusal(old.run(.bucket(.claim(Self.first)))), "needs level 2")
         var cluster = cluster()
         for claim in [Self.first, Self.second] { cluster.run(.bucket(.claim(claim))) }
         expectEqual(cluster.image.bucketClaim, Self.first)
@@ -77,7 +77,7 @@ struct BucketCommandTests {
         let other = BucketGenerations(written: BucketGeneration(number: 1, token: 4, fence: 4))
         var cluster = cluster()
         let early = cluster.run(.bucket(.replaceGenerations(.init(), with: one)))
-        expectTrue(refusal(early).contains("needs level 3"))
+        expectContains(refusal(early), "needs level 3")
         var image = cluster.image
         image.replay(.featureLevel(.level3))
         cluster.log.append(.featureLevel(.level3))
@@ -140,37 +140,38 @@ struct BucketCommandTests {
         for stray in strays {
             var used = cluster()
             used.run(.security(.alter(changes: [[stray]], validateOnly: false)))
-            expectTrue(refusal(used.run(.bucket(Self.steps[0]))).contains("users, ACLs or quotas"))
+            expectContains(refusal(used.run(.bucket(Self.steps[0]))), "users, ACLs or quotas")
             expectNil(used.image.restore)
         }
         var new = cluster()
         new.run(.security(.bootstrap(user: "root", credentials)))
         new.run(.bucket(Self.steps[0]))
-        expectTrue(new.image.users.names == ["root"] && new.image.restore != nil)
+        expectTrue(new.image.users.names == ["root"])
+        expectTrue(new.image.restore != nil)
     }
 
     @Test func `only a new cluster is restored, from one point`() {
         var used = cluster()
         used.create("t")
-        expectTrue(refusal(used.run(.bucket(Self.steps[0]))).contains("has topics already"))
-        expectTrue(refusal(used.run(.bucket(Self.steps[2]))).contains("not being restored"))
+        expectContains(refusal(used.run(.bucket(Self.steps[0]))), "has topics already")
+        expectContains(refusal(used.run(.bucket(Self.steps[2]))), "not being restored")
         var cluster = cluster()
         cluster.run(.bucket(Self.steps[0]))
         let other = ClusterRestore(point: "1-6", epoch: 1, firstProducerID: 1)
-        expectTrue(refusal(cluster.run(.bucket(.beginRestore(Self.first, other)))).contains("1-5"))
+        expectContains(refusal(cluster.run(.bucket(.beginRestore(Self.first, other)))), "1-5")
         let creation = MetadataCommand.Request.createTopics(
             [.init(id: Cluster.id(7), name: "a")],
             validateOnly: false
         )
-        expectTrue(refusal(cluster.run(creation)).contains("being restored"))
+        expectContains(refusal(cluster.run(creation)), "being restored")
         let foreign = BucketCommand.restoreConfigs([.removeTopic(id: Cluster.id(1))])
-        expectTrue(refusal(cluster.run(.bucket(foreign))).contains("not a configuration"))
+        expectContains(refusal(cluster.run(.bucket(foreign))), "not a configuration")
     }
 
     @Test func `topics beyond the limit of partitions leave nothing decided`() {
         var cluster = cluster(maxPartitions: 2)
         cluster.run(.bucket(Self.steps[0]))
-        expectTrue(refusal(cluster.run(.bucket(Self.steps[2]))).contains("limit of 2"))
+        expectContains(refusal(cluster.run(.bucket(Self.steps[2]))), "limit of 2")
         expectEqual(cluster.image.topicCount, 0)
     }
 

@@ -100,7 +100,8 @@ struct ConfigurationChangeTests {
             let changes = [(key: key, change: Change.delete)]
             let ofTopic = try controller.alterTopicConfigs("t", changes, validateOnly: false)
             let ofBrokers = try controller.alterBrokerConfigs(changes, validateOnly: false)
-            expectTrue(ofTopic.records.isEmpty && ofBrokers.records.isEmpty)
+            expectTrue(ofTopic.records.isEmpty)
+            expectTrue(ofBrokers.records.isEmpty)
         }
     }
 

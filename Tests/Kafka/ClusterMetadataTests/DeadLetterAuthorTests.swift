@@ -103,7 +103,8 @@ struct DeadLetterAuthorTests {
             MetadataCommand.ConfigAlteration(DeadLetterKeys.requireReadName, .set("true"))
         ]
         let ofOne = cluster.run(.alterEntityConfigs(.broker(1), changes, validateOnly: false))
-        expectTrue(ofOne != .outcomes([.done]) && !cluster.image.deadLettersRequireRead)
+        expectTrue(ofOne != .outcomes([.done]))
+        expectTrue(!cluster.image.deadLettersRequireRead)
         for level in [FeatureLevel.level3, .level4] {
             start(at: level)
             cluster.run(.alterBrokerConfigs(changes, validateOnly: false))

@@ -103,7 +103,8 @@ struct DecisionPipelineTests {
     func `nothing is given twice over changes of leadership`(_ seed: UInt64) throws {
         var world = LeadershipWorld(seed: seed)
         for _ in 0..<600 { try world.step() }
-        expectTrue(world.acknowledgedBlocks > 20 && world.terms > 10)
+        expectTrue(world.acknowledgedBlocks > 20)
+        expectTrue(world.terms > 10)
         for node in world.nodes.indices { world.catchUp(node) }
         let prints = world.nodes.map(\.committed.fingerprint)
         expectTrue(prints[0] == prints[1] && prints[1] == prints[2])

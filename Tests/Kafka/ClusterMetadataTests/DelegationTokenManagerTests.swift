@@ -74,7 +74,8 @@ struct DelegationTokenManagerTests {
             let command = MetadataCommand(.delegationToken(.setExpiry(token.id, end, now: now)))
             return controller.handle(command, at: time).result == .outcomes([.done])
         }
-        expectTrue(setExpiry(5, now: 5, at: 5) && setExpiry(5, now: 5, at: 6))
+        expectTrue(setExpiry(5, now: 5, at: 5))
+        expectTrue(setExpiry(5, now: 5, at: 6))
         expectTrue(!setExpiry(14, now: 4, at: 7))
     }
 

@@ -20,9 +20,11 @@ struct DeltaTests {
 
     @Test mutating func `a topic made, deleted, and made again under its name`() {
         let made = delta { $0.create("t", number: 1, assignments: [[1, 2], [2, 3]]) }
-        expectTrue(made.createdTopics.map(\.name) == ["t"] && made.deletedTopics.isEmpty)
+        expectTrue(made.createdTopics.map(\.name) == ["t"])
+        expectTrue(made.deletedTopics.isEmpty)
         expectEqual(made.placed(on: 2).map(\.id.partition), [0, 1])
-        expectTrue(made.placed(on: 4).isEmpty && made.removed(from: 1).isEmpty)
+        expectTrue(made.placed(on: 4).isEmpty)
+        expectTrue(made.removed(from: 1).isEmpty)
         let again = delta { cluster in
             cluster.run(.deleteTopics([Cluster.id(1)]))
             cluster.create("t", number: 2, assignments: [[2, 3]])
@@ -45,7 +47,8 @@ struct DeltaTests {
         let begun = delta {
             $0.run(.reassign([.init(topic: "t", partition: 0, replicas: [1, 2, 4])]))
         }
-        expectTrue(begun.placed(on: 4).count == 1 && begun.removed(from: 3).isEmpty)
+        expectTrue(begun.placed(on: 4).count == 1)
+        expectTrue(begun.removed(from: 3).isEmpty)
         expectEqual(begun.reassigned(on: 1).count, 1)
         let partition = try unwrap(cluster.partition("t"))
         let done = delta {
@@ -61,8 +64,10 @@ struct DeltaTests {
                 ])
             )
         }
-        expectTrue(done.removed(from: 3).map(\.id.topic) == ["t"] && done.placed(on: 4).isEmpty)
-        expectTrue(done.createdTopics.isEmpty && done.movedLeaders.isEmpty)
+        expectTrue(done.removed(from: 3).map(\.id.topic) == ["t"])
+        expectTrue(done.placed(on: 4).isEmpty)
+        expectTrue(done.createdTopics.isEmpty)
+        expectTrue(done.movedLeaders.isEmpty)
     }
 
     @Test mutating func `a lost disk takes the replica away and brings it back as a new one`()
@@ -98,9 +103,11 @@ struct DeltaTests {
     @Test mutating func `leaders, brokers and settings that change`() {
         cluster.create("t")
         let led = delta { $0.electPreferred() }
-        expectTrue(led.movedLeaders.count == 1 && led.placed(on: 1).isEmpty)
+        expectTrue(led.movedLeaders.count == 1)
+        expectTrue(led.placed(on: 1).isEmpty)
         let fenced = delta { $0.silence(2) }
-        expectTrue(fenced.brokers.map(\.id) == [2] && fenced.partitions.isEmpty)
+        expectTrue(fenced.brokers.map(\.id) == [2])
+        expectTrue(fenced.partitions.isEmpty)
         let configured = delta {
             $0.run(
                 .alterTopicConfigs(
@@ -112,7 +119,8 @@ struct DeltaTests {
             $0.run(.alterBrokerConfigs([.init("log.retention.ms", .set("5"))], validateOnly: false))
         }
         expectEqual(configured.reconfiguredTopics.map(\.name), ["t"])
-        expectTrue(configured.brokerConfigsChanged && configured.partitions.isEmpty)
+        expectTrue(configured.brokerConfigsChanged)
+        expectTrue(configured.partitions.isEmpty)
         let gone = delta {
             $0.silence(4)
             $0.run(.unregisterBroker(id: 4))

@@ -23,7 +23,8 @@ struct EpochFloorTests {
         cluster.create("t", number: 3)
         cluster.create("other", number: 4)
         let third = try unwrap(cluster.image.topic("t")).epochFloor
-        expectTrue(second > 500 && third > second)
+        expectTrue(second > 500)
+        expectTrue(third > second)
         expectEqual(cluster.image.topic("other")?.epochFloor, 0)
     }
 

@@ -86,7 +86,8 @@ struct LinkTests {
 
     @Test mutating func `a link needs feature level 3`() {
         cluster = Cluster()
-        expectTrue(run(.create(Self.link)) == .invalidRequest && cluster.image.links.all.isEmpty)
+        expectTrue(run(.create(Self.link)) == .invalidRequest)
+        expectTrue(cluster.image.links.all.isEmpty)
     }
 
     @Test mutating func `a command that is sent again changes nothing`() {
@@ -109,7 +110,8 @@ struct LinkTests {
         throws
     {
         let topic = try unwrap(cluster.image.topic("a"))
-        expectTrue(topic.isReadOnly && topic.epochFloor > 70)
+        expectTrue(topic.isReadOnly)
+        expectTrue(topic.epochFloor > 70)
         cluster.run(.createPartitions([.init(topic: "a", count: 3)], validateOnly: false))
         expectEqual(cluster.image.topic("a")?.partitions.count, 1)
         run(.addPartitions([.init(topic: "a", count: 3)]))
@@ -131,7 +133,8 @@ struct LinkTests {
         #expect(move(1, to: Self.promoted) != nil)
         move(1, to: Self.forced)
         // All or none.
-        expectTrue(move(2, 1, to: .paused) != nil && state(2) == .mirroring)
+        expectTrue(move(2, 1, to: .paused) != nil)
+        expectTrue(state(2) == .mirroring)
         run(.fail(topicID: Cluster.id(1), reason: "late"))
         expectEqual(state(1), Self.forced)
         expectEqual(cluster.image.topic("a")?.isReadOnly, true)
@@ -154,7 +157,8 @@ struct LinkTests {
             move(number, to: Self.promoted)
         }
         expectEqual(cluster.image.links["move"]?.state, .promoted)
-        expectTrue(run(.delete(id: Self.link.id)) == nil && cluster.image.links.all.isEmpty)
+        expectTrue(run(.delete(id: Self.link.id)) == nil)
+        expectTrue(cluster.image.links.all.isEmpty)
         expectEqual(cluster.image.links.configuration(of: Cluster.id(1))?.state, .promoted)
     }
 
@@ -180,9 +184,8 @@ struct LinkTests {
         run(.fail(topicID: Cluster.id(3), reason: "longer"))
         expectNil(rejoin(3, mayMoveAside: true))
         expectNil(run(anew))
-        expectTrue(
-            cluster.image.topic("own")?.id == Cluster.id(4) && cluster.image.removedTopics.isEmpty
-        )
+        expectTrue(cluster.image.topic("own")?.id == Cluster.id(4))
+        expectTrue(cluster.image.removedTopics.isEmpty)
         expectEqual(MetadataDelta(from: before, to: cluster.image).vanishedTopics, [Cluster.id(3)])
     }
 
@@ -190,7 +193,8 @@ struct LinkTests {
     {
         run(.raiseProducerIDs(above: 5_000))
         let raised = cluster.image.nextProducerID
-        expectTrue(raised > 5_000 && cluster.image.links.producerIDFloor == raised)
+        expectTrue(raised > 5_000)
+        expectTrue(cluster.image.links.producerIDFloor == raised)
         for id in [4, Int64.max - 1, .max, -1] { run(.raiseProducerIDs(above: id)) }
         expectEqual(cluster.image.nextProducerID, raised)
     }

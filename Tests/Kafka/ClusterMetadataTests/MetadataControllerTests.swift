@@ -197,7 +197,8 @@ struct MetadataControllerTests {
             assignments: nil,
             validateOnly: true
         )
-        expectTrue(decision.records.isEmpty && controller.decided.partitionCount == 3)
+        expectTrue(decision.records.isEmpty)
+        expectTrue(controller.decided.partitionCount == 3)
     }
 
     @Test mutating func `the broker's own topics keep their number of partitions`() throws {

@@ -16,7 +16,9 @@ struct MetadataImageTests {
 
     @Test func `an image begins empty`() {
         let image = MetadataImage()
-        expectTrue(image.topicCount == 0 && image.brokers.isEmpty && image.partitionCount == 0)
+        expectTrue(image.topicCount == 0)
+        expectTrue(image.brokers.isEmpty)
+        expectTrue(image.partitionCount == 0)
         expectEqual(image.nextGroupID, 1)
         expectEqual(image.nextProducerID, 0)
     }

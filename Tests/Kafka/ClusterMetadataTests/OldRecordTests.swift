@@ -46,6 +46,7 @@ struct OldRecordTests {
         expectEqual(image.nextProducerID, 1_000)
         expectEqual(image.nextGroupID, 3)
         expectTrue(image.brokers.map(\.host) == ["b1.example"] && image.brokers[0].rack == "r1")
-        expectTrue(image.brokers[0].isUsable && image.topicCount == 1)
+        expectTrue(image.brokers[0].isUsable)
+        expectTrue(image.topicCount == 1)
     }
 }

@@ -74,6 +74,7 @@ struct PersistentMapTests {
         var seen: [Int] = []
         changed.forEachDifference(from: map) { key, _, _ in seen.append(key) }
         // Beside these, some that an insertion or a removal has put on another level.
-        expectTrue(seen.count < 9 && Set([5, 77, 10_001]).isSubset(of: seen))
+        expectTrue(seen.count < 9)
+        expectTrue(Set([5, 77, 10_001]).isSubset(of: seen))
     }
 }

@@ -45,7 +45,8 @@ struct PlacementTests {
         var cluster = Cluster(brokers: 1...5)
         for number in 0..<200 { cluster.create("t\(number)", number: number + 1) }
         let loads = cluster.image.loads.values
-        expectTrue(isEven(loads.map(\.preferred)) && isEven(loads.map(\.replicas), within: 3))
+        expectTrue(isEven(loads.map(\.preferred)))
+        expectTrue(isEven(loads.map(\.replicas), within: 3))
     }
 
     @Test func `a broker that joins late gets its share of a new topic and no more`() {
@@ -63,9 +64,8 @@ struct PlacementTests {
             let racks = partition.replicas.compactMap { cluster.image.broker($0)?.rack }
             expectEqual(Set(racks).count, 3, "\(partition.replicas)")
         }
-        expectTrue(
-            isEven(spread(cluster, "t").leads) && isEven(spread(cluster, "t").replicas, within: 2)
-        )
+        expectTrue(isEven(spread(cluster, "t").leads))
+        expectTrue(isEven(spread(cluster, "t").replicas, within: 2))
         var two = Cluster(brokers: 1...4, racks: ["a", "b"])
         two.create("t", partitions: 8)
         for partition in two.image.topic("t").map({ Array($0.partitions) }) ?? [] {

@@ -80,7 +80,7 @@ struct RackConfigurationTests {
         for name in ["__consumer_offsets", "__transaction_state", "_schemas"] {
             try expectEqual(path(of: name, at: .level5), .direct)
             var cluster = cluster()
-            expectTrue(cluster.refusal(creating: name, Self.bucket).contains("replicated directly"))
+            expectContains(cluster.refusal(creating: name, Self.bucket), "replicated directly")
         }
     }
 

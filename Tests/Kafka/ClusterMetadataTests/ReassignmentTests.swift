@@ -322,7 +322,8 @@ struct ReassignmentTests {
                 members.learners += learners
                 members.voters += voters
                 members.voters.removeAll { remove.contains($0) }
-                expectTrue(!members.voters.isEmpty && !remove.contains(leader))
+                expectTrue(!members.voters.isEmpty)
+                expectTrue(!remove.contains(leader))
             case .transferLeadership(let candidates):
                 if let next = candidates.first { leader = next }
             case .awaitCatchUp, .report: break

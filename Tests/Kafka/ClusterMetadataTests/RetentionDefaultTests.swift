@@ -101,7 +101,8 @@ struct RetentionDefaultTests {
 
     @Test mutating func `below level 3 a node goes by its own settings`() {
         image = Cluster().image
-        expectTrue(image.featureLevel < .level3 && days(own: 1, Self.tiered) == 1)
+        expectTrue(image.featureLevel < .level3)
+        expectTrue(days(own: 1, Self.tiered) == 1)
     }
 
     @Test func `each default but those of acts and offsets is the broker key of a topic's key`() {

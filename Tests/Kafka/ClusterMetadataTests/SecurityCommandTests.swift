@@ -140,7 +140,8 @@ struct SecurityCommandTests {
         cluster.run(Self.bootstrap("ren\u{e9}"))
         let users = cluster.image.users
         for other in ["rene\u{301}", String(wireBytes: "rene\u{301}".utf8)] {
-            expectTrue(users.credentials(of: other).isEmpty && !users.isBootstrapUser(other))
+            expectTrue(users.credentials(of: other).isEmpty)
+            expectTrue(!users.isBootstrapUser(other))
         }
     }
 
@@ -187,7 +188,8 @@ struct SecurityCommandTests {
         let result = cluster.run(.security(.alter(changes: changes, validateOnly: true)))
         expectEqual(result.errorCodes, [.invalidRequest, .none])
         cluster.run(.security(.alter(changes: [changes[0]], validateOnly: false)))
-        expectTrue(cluster.image.quotas.isEmpty && cluster.log.count == before)
+        expectTrue(cluster.image.quotas.isEmpty)
+        expectTrue(cluster.log.count == before)
     }
 
     @Test func `a full cluster takes removals, replacements and a bootstrap user`() {

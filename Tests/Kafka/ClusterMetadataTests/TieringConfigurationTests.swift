@@ -57,9 +57,9 @@ struct TieringConfigurationTests {
 
     @Test func `without an object store it cannot be switched on`() {
         var cluster = Cluster(hasStore: false)
-        expectTrue(cluster.create("t", [Self.enable: "true"]).contains("object.store.url"))
+        expectContains(cluster.create("t", [Self.enable: "true"]), "object.store.url")
         expectEqual(cluster.create("t", [Self.enable: "false"]), "")
-        expectTrue(cluster.alter("t", [Self.enable: "TRUE"]).contains("object.store.url"))
+        expectContains(cluster.alter("t", [Self.enable: "TRUE"]), "object.store.url")
         let error = #expect(throws: MetadataError.self) {
             try cluster.controller.alterBrokerConfigs(
                 [("log.remote.storage.enable", .set("true"))],
@@ -72,9 +72,7 @@ struct TieringConfigurationTests {
     @Test func `the broker's own topics are never tiered`() {
         var cluster = Cluster(defaults: ["log.remote.storage.enable": "true"])
         expectEqual(cluster.create("__consumer_offsets", [:]), "")
-        expectTrue(
-            cluster.alter("__consumer_offsets", [Self.enable: "true"]).contains("never tiered")
-        )
+        expectContains(cluster.alter("__consumer_offsets", [Self.enable: "true"]), "never tiered")
         expectEqual(cluster.alter("__consumer_offsets", [Self.enable: "false"]), "")
     }
 
@@ -88,7 +86,7 @@ struct TieringConfigurationTests {
         #expect(cluster.alter("t", [total: "99"]).hasPrefix(local))
         expectEqual(cluster.alter("t", [total: "-1", local: "-1"]), "")
         expectEqual(cluster.alter("t", [local: "5"]), "")
-        expectTrue(cluster.alter("t", ["remote.log.copy.disable": "true"]).contains("must be -2"))
+        expectContains(cluster.alter("t", ["remote.log.copy.disable": "true"]), "must be -2")
         expectEqual(cluster.alter("t", ["remote.log.copy.disable": "true", local: "-2"]), "")
         expectEqual(cluster.create("untiered", [total: "1", local: "2"]), "")
     }
@@ -104,8 +102,9 @@ struct TieringConfigurationTests {
     func `switching it off needs the consent to delete`(defaults: [String: String]) {
         var cluster = Cluster(defaults: defaults)
         expectEqual(cluster.create("t", defaults.isEmpty ? [Self.enable: "true"] : [:]), "")
-        expectTrue(
-            cluster.alter("t", [Self.enable: "false"]).contains("remote.log.delete.on.disable=true")
+        expectContains(
+            cluster.alter("t", [Self.enable: "false"]),
+            "remote.log.delete.on.disable=true"
         )
         if defaults.isEmpty { #expect(cluster.alter("t", [Self.enable: nil]) != "") }
         expectEqual(
@@ -133,7 +132,7 @@ struct TieringConfigurationTests {
         let (lag, local) = ("remote.copy.lag.\(unit)", "local.retention.\(unit)")
         let topic = [Self.enable: "true", "retention.\(unit)": "100", lag: "100"]
         var held = Cluster(at: .level3)
-        expectTrue(held.create("t", topic).contains("needs level 4"))
+        expectContains(held.create("t", topic), "needs level 4")
         var cluster = Cluster(at: .level4)
         expectEqual(cluster.create("t", topic), "")
         #expect(cluster.alter("t", [lag: "101"]).hasPrefix(lag))

@@ -65,12 +65,15 @@ struct UndoTests {
         expectNil(image.topic(name))
         expectNil(image.topic(Cluster.id(1)))
         expectNil(image.group(of: name, 0))
-        expectTrue(image.allTopics.isEmpty && image.topicCount == 0 && image.topicNames.isEmpty)
+        expectTrue(image.allTopics.isEmpty)
+        expectTrue(image.topicCount == 0)
+        expectTrue(image.topicNames.isEmpty)
         expectEqual(image.allGroups, before.allGroups)
         let delta = MetadataDelta(from: before, to: image)
         expectEqual(delta.deletedTopics.map(\.name), ["t"])
         expectEqual(delta.renamedTopics.count, 1)
-        expectTrue(delta.removedTopics.isEmpty && delta.removed(from: 1).isEmpty)
+        expectTrue(delta.removedTopics.isEmpty)
+        expectTrue(delta.removed(from: 1).isEmpty)
         expectEqual(cluster.run(.deleteTopics([Cluster.id(1)]), isRetry: true).outcome, .done)
         try checkReplay()
     }
@@ -85,7 +88,9 @@ struct UndoTests {
         try checkReplay()
         cluster.run(.undo(.finish(act: 1)))
         let back = try unwrap(cluster.image.topic("old"))
-        expectTrue(back.id == Cluster.id(1) && back.directoryName == "t" && acts.isEmpty)
+        expectTrue(back.id == Cluster.id(1))
+        expectTrue(back.directoryName == "t")
+        expectTrue(acts.isEmpty)
         expectEqual(cluster.image.groups[back.partitions[2].groupID]?.topic, "old")
         try checkReplay()
     }
@@ -96,12 +101,14 @@ struct UndoTests {
         cluster.run(.undo(.begin(act: 2, name: "u")))
         cluster.now = ClusterTime(Self.day - 1)
         cluster.run(.undo(.expire))
-        expectTrue(acts == [1, 2] && !cluster.image.undo.isFinal(1))
+        expectTrue(acts == [1, 2])
+        expectTrue(!cluster.image.undo.isFinal(1))
         cluster.now = ClusterTime(Self.day)
         cluster.run(.undo(.expire))
         expectEqual(acts, [2])
         expectEqual(cluster.image.removedTopics, [Cluster.id(1)])
-        expectTrue(cluster.image.undo.isFinal(1) && !cluster.image.undo.isFinal(3))
+        expectTrue(cluster.image.undo.isFinal(1))
+        expectTrue(!cluster.image.undo.isFinal(3))
     }
 
     @Test mutating func `with undo off, or below its level, nothing is kept`() {
@@ -109,7 +116,8 @@ struct UndoTests {
         setDefault("undo.retention.ms", "0")
         expectEqual(deleteRecords(), .act(0))
         cluster.run(.deleteTopics([Cluster.id(1)]))
-        expectTrue(acts.isEmpty && cluster.image.partitionCount == 0)
+        expectTrue(acts.isEmpty)
+        expectTrue(cluster.image.partitionCount == 0)
 
         var old = Cluster()
         old.log += old.controller.decide { $0.add([.featureLevel(.level3)]) }.records
@@ -134,7 +142,8 @@ struct UndoTests {
         expectEqual(cluster.run(.createPartitions([growth], validateOnly: true)).outcome, .done)
         expectEqual(acts, [2])
         expectEqual(cluster.run(.createPartitions([growth], validateOnly: false)).outcome, .done)
-        expectTrue(acts.isEmpty && cluster.image.partitionCount == 10)
+        expectTrue(acts.isEmpty)
+        expectTrue(cluster.image.partitionCount == 10)
     }
 
     @Test mutating func `one request's deletions are one act, and a day of them a bounded number`()
@@ -165,7 +174,8 @@ struct UndoTests {
         expectEqual(cluster.image.topic("t")?.configs, ["retention.ms": "\(Self.day)"])
         undo(1)
         expectEqual(cluster.image.topic("t")?.configs, ["retention.ms": "\(30 * Self.day)"])
-        expectTrue(acts.isEmpty && configuration?.retention == nil)
+        expectTrue(acts.isEmpty)
+        expectTrue(configuration?.retention == nil)
     }
 
     @Test mutating func `a shorter default is an act on each topic that it reaches`() {
@@ -193,7 +203,8 @@ struct UndoTests {
         let copy = try unwrap(
             configuration?.copies.first.flatMap { cluster.image.storedTopic($0) }
         )
-        expectTrue(copy.isKept && copy.partitions.count == 3)
+        expectTrue(copy.isKept)
+        expectTrue(copy.partitions.count == 3)
         expectEqual(cluster.image.undoConfiguration(of: copy).copyOf, Cluster.id(1))
         setDefault("log.cleanup.policy", "compact")
         expectEqual(acts, [1])
@@ -212,7 +223,8 @@ struct UndoTests {
         deleteRecords()
         cluster.run(.undo(.purge(act: 3)))
         expectEqual(cluster.image.undo.all.map(\.isPurging), [true, true, true, false])
-        expectTrue(cluster.image.partitionCount == 3 && cluster.image.undo.isFinal(3))
+        expectTrue(cluster.image.partitionCount == 3)
+        expectTrue(cluster.image.undo.isFinal(3))
         expectEqual(cluster.run(.undo(.begin(act: 3, name: nil))).code, .invalidRequest)
     }
 
@@ -224,7 +236,8 @@ struct UndoTests {
         set("cleanup.policy", "compact")
         set("retention.ms", "7")
         undo(2)
-        expectTrue(cluster.image.topic("t")?.configs == ["retention.ms": "-1"] && acts.isEmpty)
+        expectTrue(cluster.image.topic("t")?.configs == ["retention.ms": "-1"])
+        expectTrue(acts.isEmpty)
     }
 
     @Test mutating func `a copy keeps what a shortened retention only hides`() throws {

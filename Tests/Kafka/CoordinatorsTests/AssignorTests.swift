@@ -145,7 +145,8 @@ struct AssignorTests {
         input.adopt(Assignor.uniform.assign(input))
         input.members += (1..<500).map { Member(id: "m\($0)", topics: topics) }
         let target = Assignor.uniform.assign(input)
-        expectTrue(target.count == 500 && target.values.allSatisfy { load($0) == 20 })
+        expectTrue(target.count == 500)
+        expectTrue(target.values.allSatisfy { load($0) == 20 })
         expectEqual(input.moves(to: target), 9980)
     }
 

@@ -40,7 +40,8 @@ struct ConsumerGroupTests {
     @Test func `records have Kafka's key types, in one write`() throws {
         coordinator.commitsAtOnce = false
         let token = coordinator.send(.join("a"))
-        expectTrue(coordinator.isWaiting(token) && coordinator.underWay.count == 1)
+        expectTrue(coordinator.isWaiting(token))
+        expectTrue(coordinator.underWay.count == 1)
         coordinator.commit()
         expectEqual(coordinator.log.map { $0.key.array[1] }, [5, 3, 7, 6, 8])
         expectEqual(coordinator.log[0].key.array, [0, 5, 0, 1, 103, 0, 1, 97])
@@ -329,7 +330,8 @@ struct ConsumerGroupTests {
     @Test func `patterns are checked and limited`() throws {
         for pattern in ["t(", "(?=t)", String(repeating: "t", count: 4_097)] {
             let refused = try coordinator.ask(.join("a", pattern: pattern))
-            expectTrue(refused.code == .invalidRegularExpression && refused.message != nil)
+            expectTrue(refused.code == .invalidRegularExpression)
+            expectTrue(refused.message != nil)
         }
         #expect(coordinator.log.isEmpty)
         for number in 0..<ConsumerGroupSettings.maxPatterns {
@@ -359,7 +361,8 @@ struct ConsumerGroupTests {
             var heartbeat = Heartbeat.join("a")
             change(&heartbeat)
             let refused = try coordinator.ask(heartbeat)
-            expectTrue(refused.code == .invalidRequest && refused.message != nil)
+            expectTrue(refused.code == .invalidRequest)
+            expectTrue(refused.message != nil)
         }
         try expectEqual(coordinator.ask(.join("a", assignor: "sticky")).code, .unsupportedAssignor)
         try expectEqual(coordinator.ask(Heartbeat(member: "a", epoch: 1)).code, .groupIdNotFound)
@@ -433,7 +436,8 @@ struct ConsumerGroupTests {
         expectEqual(coordinator.groupType, .consumer)
         expectEqual(coordinator.state(), "Dead")
         try expectEqual(coordinator.deleted(coordinator.delete()), ErrorCode.none)
-        expectTrue(coordinator.shard.list().isEmpty && coordinator.replayed().recordCount == 0)
+        expectTrue(coordinator.shard.list().isEmpty)
+        expectTrue(coordinator.replayed().recordCount == 0)
     }
 
     @Test func `offsets are kept while subscribed, and for the retention after the last member`()
@@ -452,6 +456,7 @@ struct ConsumerGroupTests {
         expectEqual(coordinator.offset("t"), 5)
         coordinator.pass(1)
         coordinator.take(coordinator.shard.expireOffsets())
-        expectTrue(coordinator.shard.list().isEmpty && coordinator.replayed().list().isEmpty)
+        expectTrue(coordinator.shard.list().isEmpty)
+        expectTrue(coordinator.replayed().list().isEmpty)
     }
 }

@@ -39,7 +39,8 @@ struct GroupChurnTests {
             ? Int64(settings.heartbeatInterval) : ModelConsumer.classicHeartbeatInterval
         func expectRecovery() throws {
             try population.run(Int64(settings.sessionTimeout) + 2 * heartbeat)
-            expectTrue(population.isFullyOwned && population.doubleOwnerships == 0)
+            expectTrue(population.isFullyOwned)
+            expectTrue(population.doubleOwnerships == 0)
             expectTrue(population.consumers.allSatisfy { !$0.owned.isEmpty })
         }
         for _ in 0..<10 * waves { population.start(plan.phases[0]) }
@@ -87,7 +88,8 @@ struct GroupChurnTests {
         population.start(kinds[0])
         for consumer in population.consumers { consumer.subscribe(to: Population.topics) }
         try population.run(120_000)
-        expectTrue(population.isFullyOwned && population.doubleOwnerships == 0)
+        expectTrue(population.isFullyOwned)
+        expectTrue(population.doubleOwnerships == 0)
         try expectConsistentState(population)
     }
 

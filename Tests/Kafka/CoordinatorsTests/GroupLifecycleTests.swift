@@ -127,7 +127,8 @@ struct GroupLifecycleTests {
         coordinator.join(JoiningMember(version: 9))
         expectEqual(coordinator.shard.list().count, 1)
         coordinator.wait(10_100)
-        expectTrue(coordinator.shard.list().isEmpty && coordinator.shard.nextDeadline == .max)
+        expectTrue(coordinator.shard.list().isEmpty)
+        expectTrue(coordinator.shard.nextDeadline == .max)
     }
 
     // MARK: Where a group belongs

@@ -16,7 +16,8 @@ struct HostileClientTests {
         )
         let token = coordinator.askToCommit(offsets, group: group)
         try expectEqual(Set(coordinator.commitCodes(token)), [.invalidCommitOffsetSize])
-        expectTrue(coordinator.log.isEmpty && coordinator.shard.list().isEmpty)
+        expectTrue(coordinator.log.isEmpty)
+        expectTrue(coordinator.shard.list().isEmpty)
     }
 
     @Test func `an offset that is deleted a thousand times becomes one record`() throws {

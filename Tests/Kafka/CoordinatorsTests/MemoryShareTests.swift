@@ -45,7 +45,9 @@ struct MemoryShareTests {
         let loaded = share.bytes
         small.restart()
         small.lead()
-        expectTrue(share.isFull && share.bytes == loaded && small.shard.list().count == 50)
+        expectTrue(share.isFull)
+        expectTrue(share.bytes == loaded)
+        expectTrue(small.shard.list().count == 50)
         try expectEqual(commit(small, "g49"), success)
         try expectEqual(small.formGroup([JoiningMember(group: "g49")]).count, 1)
     }

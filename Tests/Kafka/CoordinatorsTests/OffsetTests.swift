@@ -70,9 +70,11 @@ struct OffsetTests {
     @Test func `an offset is neither acknowledged nor visible before it is written`() throws {
         coordinator.commitsAtOnce = false
         let token = coordinator.askToCommit([("t", 0, 5)])
-        expectTrue(coordinator.isWaiting(token) && coordinator.offset("t") == nil)
+        expectTrue(coordinator.isWaiting(token))
+        expectTrue(coordinator.offset("t") == nil)
         coordinator.commit()
-        expectTrue(!coordinator.isWaiting(token) && coordinator.offset("t") == 5)
+        expectTrue(!coordinator.isWaiting(token))
+        expectTrue(coordinator.offset("t") == 5)
     }
 
     @Test(arguments: [
@@ -125,7 +127,8 @@ struct OffsetTests {
     @Test func `a generation of a group that is not there is illegal; no name is a name`() throws {
         let token = coordinator.askToCommit([("t", 0, 5)], member: "x", generation: 1)
         try expectEqual(coordinator.commitCodes(token), [.illegalGeneration])
-        expectTrue(coordinator.shard.list().isEmpty && coordinator.log.isEmpty)
+        expectTrue(coordinator.shard.list().isEmpty)
+        expectTrue(coordinator.log.isEmpty)
         let unnamed = coordinator.askToCommit([("t", 0, 5)], group: "")
         try expectEqual(coordinator.commitCodes(unnamed), [ErrorCode.none])
         expectEqual(coordinator.offset("t", group: ""), 5)

@@ -41,6 +41,7 @@ struct RebalanceResponseTests {
         let refused = try coordinator.joined(
             coordinator.join(JoiningMember(id: ids[1], version: 5))
         )
-        expectTrue(refused.code == .groupMaxSizeReached && refused.memberId.isEmpty)
+        expectTrue(refused.code == .groupMaxSizeReached)
+        expectTrue(refused.memberId.isEmpty)
     }
 }

@@ -241,7 +241,8 @@ struct RebalanceTests {
         let coordinator = Coordinator()
         let members = try coordinator.formGroup([JoiningMember(), JoiningMember()])
         let repeated = try coordinator.joined(coordinator.join(JoiningMember(id: members[1].id)))
-        expectTrue(repeated.generationId == 2 && repeated.members.isEmpty)
+        expectTrue(repeated.generationId == 2)
+        expectTrue(repeated.members.isEmpty)
         expectEqual(coordinator.state(), "Stable")
         let changed = coordinator.join(
             JoiningMember(id: members[1].id, protocols: [("range", "new")])

@@ -214,7 +214,8 @@ private final class RandomRun {
         }
         coordinator.commit()
         try readResponses()
-        expectTrue(joins.isEmpty && syncs.isEmpty)
+        expectTrue(joins.isEmpty)
+        expectTrue(syncs.isEmpty)
         expectEqual(coordinator.shard.nextDeadline, .max)
         for group in coordinator.shard.list() { expectEqual(group.state, .empty) }
         try expectReplayEqualsLive()
@@ -262,6 +263,7 @@ struct ReplayTests {
         let back = try coordinator.joined(
             coordinator.join(JoiningMember(instance: "a", version: 9))
         )
-        expectTrue(back.generationId == 2 && back.skipAssignment)
+        expectTrue(back.generationId == 2)
+        expectTrue(back.skipAssignment)
     }
 }

@@ -15,13 +15,16 @@ struct ShareGroupTests {
 
     @Test func `a partition is assigned only once its leader has started it`() throws {
         let joined = try coordinator.shareHeartbeat("a")
-        expectTrue(joined.epoch > 0 && joined.assignment == [:] && joined.interval == 100)
+        expectTrue(joined.epoch > 0)
+        expectTrue(joined.assignment == [:])
+        expectTrue(joined.interval == 100)
         let intents = coordinator.respondToShareCalls {
             $0.partition == 1 ? .none : .notLeaderOrFollower
         }
         expectEqual(intents.map(\.start), [.latest, .latest])
         let half = try coordinator.shareHeartbeat("a", epoch: joined.epoch)
-        expectTrue(half.assignment == ["t": [1]] && half.epoch > joined.epoch)
+        expectTrue(half.assignment == ["t": [1]])
+        expectTrue(half.epoch > joined.epoch)
         coordinator.wait(100)
         expectEqual(coordinator.respondToShareCalls(), [intents[0]])
         let whole = try coordinator.shareHeartbeat("a", epoch: half.epoch)
@@ -29,7 +32,8 @@ struct ShareGroupTests {
         expectEqual(whole.interval, 5_000)
         let written = coordinator.log.count
         try expectNil(coordinator.shareHeartbeat("a", epoch: whole.epoch).assignment)
-        expectTrue(coordinator.log.count == written && coordinator.shareCalls.isEmpty)
+        expectTrue(coordinator.log.count == written)
+        expectTrue(coordinator.shareCalls.isEmpty)
     }
 
     @Test func `no leader learns of an intent that is not committed`() throws {
@@ -38,7 +42,8 @@ struct ShareGroupTests {
         #expect(coordinator.shareCalls.isEmpty)
         coordinator.fail(.requestTimedOut)
         try expectEqual(coordinator.shareCodes(token), [.coordinatorNotAvailable])
-        expectTrue(coordinator.shareCalls.isEmpty && coordinator.shard.list().isEmpty)
+        expectTrue(coordinator.shareCalls.isEmpty)
+        expectTrue(coordinator.shard.list().isEmpty)
     }
 
     @Test func `twenty members share two partitions evenly`() throws {
@@ -88,7 +93,8 @@ struct ShareGroupTests {
         coordinator.failOver(to: 2)
         expectEqual(coordinator.shard.list().map(\.id), names)
         expectTrue(names.allSatisfy { coordinator.startedShares(of: $0) == [[0, 1]] })
-        expectTrue(coordinator.shard.unknownRecords == 0 && coordinator.shareCalls.isEmpty)
+        expectTrue(coordinator.shard.unknownRecords == 0)
+        expectTrue(coordinator.shareCalls.isEmpty)
     }
 
     // Scenario 58: KAFKA-18931.
@@ -184,7 +190,8 @@ struct ShareGroupTests {
         try coordinator.shareHeartbeat("a")
         coordinator.respondToShareCalls()
         try coordinator.shareHeartbeat("a")
-        expectTrue(groups.bytes > 0 && members.bytes > 0)
+        expectTrue(groups.bytes > 0)
+        expectTrue(members.bytes > 0)
         try coordinator.shareHeartbeat("a", epoch: -1)
         coordinator.perform { $0.delete("g", token: $1, now: coordinator.now) }
         coordinator.respondToShareCalls()

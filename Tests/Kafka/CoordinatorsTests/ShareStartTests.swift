@@ -89,7 +89,8 @@ struct ShareStartTests {
         noticeTopics()
         coordinator.wait(1_000)
         expectEqual(coordinator.respondToShareCalls().map(\.start), [nil, nil])
-        expectTrue(coordinator.startedShares() == [] && coordinator.shareCalls.isEmpty)
+        expectTrue(coordinator.startedShares() == [])
+        expectTrue(coordinator.shareCalls.isEmpty)
     }
 
     @Test func `a mirror's partitions are left to its link until the promotion`() throws {

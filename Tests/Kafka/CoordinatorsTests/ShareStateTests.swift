@@ -41,7 +41,8 @@ struct ShareStateTests {
     @Test func `the confirmation of an older reset does not count for a newer one`() throws {
         let (first, second) = (coordinator.resetShares([0: 5]), coordinator.resetShares([0: 9]))
         expectEqual(coordinator.respondToShareCalls().map(\.start), [.offset(5)])
-        expectTrue(coordinator.isWaiting(second) && coordinator.startedShares() == [])
+        expectTrue(coordinator.isWaiting(second))
+        expectTrue(coordinator.startedShares() == [])
         expectEqual(coordinator.respondToShareCalls().map(\.start), [.offset(9)])
         try expectEqual(
             coordinator.shareCodes(first) + coordinator.shareCodes(second),
@@ -125,10 +126,12 @@ struct ShareStateTests {
         coordinator.failOver(to: 2)
         try expectEqual(coordinator.shareCodes(token), [.notCoordinator])
         let again = deleteGroup()
-        expectTrue(coordinator.isWaiting(again) && coordinator.shard.list().count == 1)
+        expectTrue(coordinator.isWaiting(again))
+        expectTrue(coordinator.shard.list().count == 1)
         expectEqual(coordinator.respondToShareCalls().map(\.start), [nil, nil])
         try expectEqual(coordinator.shareCodes(again), [ErrorCode.none])
-        expectTrue(coordinator.shard.list().isEmpty && coordinator.replayed().recordCount == 0)
+        expectTrue(coordinator.shard.list().isEmpty)
+        expectTrue(coordinator.replayed().recordCount == 0)
     }
 
     @Test func `a deleted topic is forgotten, and ends the wait for its leaders`() throws {
@@ -137,7 +140,8 @@ struct ShareStateTests {
         let id = try unwrap(coordinator.image.topic("t")).id
         coordinator.deleteTopic("t")
         coordinator.take(coordinator.shard.topicDeleted("t", id: id, now: coordinator.now))
-        expectTrue(!coordinator.isWaiting(token) && coordinator.shard.recordCount == 1)
+        expectTrue(!coordinator.isWaiting(token))
+        expectTrue(coordinator.shard.recordCount == 1)
         coordinator.respondToShareCalls { _ in .unknownTopicId }
         coordinator.wait(2_000)
         #expect(coordinator.shareCalls.isEmpty)
@@ -156,10 +160,9 @@ struct ShareStateTests {
         let joined = try coordinator.shareHeartbeat("a")
         coordinator.image = current
         let next = try coordinator.shareHeartbeat("a", epoch: joined.epoch)
-        expectTrue(
-            next.assignment == ["t": [0, 1]] && next.epoch > joined.epoch
-                && coordinator.shareCalls.isEmpty
-        )
+        expectTrue(next.assignment == ["t": [0, 1]])
+        expectTrue(next.epoch > joined.epoch)
+        expectTrue(coordinator.shareCalls.isEmpty)
     }
 
     @Test func `no partition starts by metadata that may be old, and a started group goes on`()
@@ -169,7 +172,8 @@ struct ShareStateTests {
             let refused = try coordinator.shareHeartbeat("a", topics: topics, inDoubt: true)
             expectEqual(refused.code, .coordinatorNotAvailable)
         }
-        expectTrue(coordinator.shareCalls.isEmpty && coordinator.shard.recordCount == 0)
+        expectTrue(coordinator.shareCalls.isEmpty)
+        expectTrue(coordinator.shard.recordCount == 0)
         try coordinator.startShareGroup()
         try expectEqual(coordinator.shareHeartbeat("a", inDoubt: true).assignment, ["t": [0, 1]])
     }

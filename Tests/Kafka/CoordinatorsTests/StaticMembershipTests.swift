@@ -29,7 +29,8 @@ struct StaticMembershipTests {
         expectEqual(back.code, ErrorCode.none)
         expectEqual(back.generationId, 2)
         #expect(back.memberId != members[1].id)
-        expectTrue(back.leader == members[0].id && back.members.isEmpty)
+        expectTrue(back.leader == members[0].id)
+        expectTrue(back.members.isEmpty)
         expectEqual(coordinator.state(), "Stable")
         expectEqual(coordinator.heartbeat(members[0].id, generation: 2), ErrorCode.none)
         let sync = coordinator.sync(back.memberId, generation: 2, instance: "b")
@@ -96,7 +97,8 @@ struct StaticMembershipTests {
         coordinator.commit()
         let new = try coordinator.joined(token).memberId
         let members = coordinator.replayed().describe("g").members.map(\.memberId)
-        expectTrue(members.contains(new) && !members.contains(old.id))
+        expectTrue(members.contains(new))
+        expectTrue(!members.contains(old.id))
     }
 
     @Test func `a restart that cannot be written is refused`() throws {
@@ -112,9 +114,13 @@ struct StaticMembershipTests {
     {
         _ = try pair()
         let new = try coordinator.joined(coordinator.join(JoiningMember(instance: "a", version: 9)))
-        expectTrue(new.skipAssignment && new.leader == new.memberId && new.members.count == 2)
+        expectTrue(new.skipAssignment)
+        expectTrue(new.leader == new.memberId)
+        expectTrue(new.members.count == 2)
         let old = try coordinator.joined(coordinator.join(JoiningMember(instance: "a", version: 5)))
-        expectTrue(!old.skipAssignment && old.leader == new.memberId && old.members.isEmpty)
+        expectTrue(!old.skipAssignment)
+        expectTrue(old.leader == new.memberId)
+        expectTrue(old.members.isEmpty)
         expectEqual(coordinator.state(), "Stable")
     }
 

@@ -130,14 +130,16 @@ struct TransactionalOffsetTests {
         expectEqual(log.shard.offset(), 5)
         expectEqual(log.shard.unstable, [0])
         log.end(1, .commit)
-        expectTrue(log.shard.offset() == 9 && log.shard.unstable.isEmpty)
+        expectTrue(log.shard.offset() == 9)
+        expectTrue(log.shard.unstable.isEmpty)
     }
 
     @Test func `an aborted offset leaves nothing, not even its group`() {
         log.commit(9, by: 1)
         expectEqual(log.shard.snapshotKeys, ["g"])
         log.end(1, .abort)
-        expectTrue(log.shard.offset() == nil && log.shard.snapshotKeys.isEmpty)
+        expectTrue(log.shard.offset() == nil)
+        expectTrue(log.shard.snapshotKeys.isEmpty)
     }
 
     // KAFKA-19163
@@ -159,7 +161,8 @@ struct TransactionalOffsetTests {
         log.commit(9, by: 1)
         expectEqual(log.take(log.shard.delete("g", token: ReplyToken(2), now: 0)), [.delete(0)])
         log.end(1, .commit)
-        expectTrue(log.shard.offset() == nil && log.restarted().snapshotKeys.isEmpty)
+        expectTrue(log.shard.offset() == nil)
+        expectTrue(log.restarted().snapshotKeys.isEmpty)
     }
 
     @Test(arguments: [false, true])

@@ -136,9 +136,7 @@ struct RecordTests {
     @Test func `a damaged record is an error`() {
         var bytes = log([data(-1)])
         bytes[bytes.count - 2] ^= 1
-        expectTrue(
-            "\(#expect(throws: ClientError.self) { try offsets(bytes) } as Any)".contains("CRC")
-        )
+        expectContains("\(#expect(throws: ClientError.self) { try offsets(bytes) } as Any)", "CRC")
     }
 
     @Test func `a reader follows the leader and reports what retention has deleted`() throws {

@@ -60,7 +60,8 @@ struct BatchRecordsTests {
     @Test(arguments: Codec.allCases)
     func `a batch that loses everything is a bare header`(codec: Codec) throws {
         let empty = try Self.thin(Self.batch(codec), removing: Array(100..<110))
-        expectTrue(empty.bytes.count == RecordBatch.headerBytes && empty.isIntact)
+        expectTrue(empty.bytes.count == RecordBatch.headerBytes)
+        expectTrue(empty.isIntact)
         expectEqual(empty.recordCount, 0)
         expectEqual(empty.codec, 0)
         expectEqual(empty.maxTimestamp, -1)

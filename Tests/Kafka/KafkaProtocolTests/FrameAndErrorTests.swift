@@ -104,7 +104,8 @@ struct ErrorCodeTests {
 
 struct NumberTests {
     @Test func `offsets and epochs are ordered as their numbers`() {
-        expectTrue(Offset(1) < Offset(2) && Offset(-1) < .zero)
+        expectTrue(Offset(1) < Offset(2))
+        expectTrue(Offset(-1) < .zero)
         expectEqual(Offset(5) + 3, Offset(8))
         expectEqual(Offset(5) - 3, Offset(2))
         #expect(LeaderEpoch.none < LeaderEpoch(0))

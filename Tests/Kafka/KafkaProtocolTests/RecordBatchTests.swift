@@ -25,8 +25,11 @@ struct RecordBatchTests {
         expectEqual(batch.baseTimestamp, 1_000)
         expectEqual(batch.maxTimestamp, 1_004)
         expectEqual(batch.checksum, BatchFixture.checksum(of: made.bytes))
-        expectTrue(!batch.hasProducer && !batch.isControl && !batch.isTransactional)
-        expectTrue(batch.codec == 0 && !batch.usesLogAppendTime)
+        expectTrue(!batch.hasProducer)
+        expectTrue(!batch.isControl)
+        expectTrue(!batch.isTransactional)
+        expectTrue(batch.codec == 0)
+        expectTrue(!batch.usesLogAppendTime)
     }
 
     @Test func `every length that is cut short is refused`() {
@@ -36,7 +39,8 @@ struct RecordBatchTests {
             switch found {
             case .truncated(count): #expect(count < RecordBatch.headerBytes)
             case .length(let stated):
-                expectTrue(Int(stated) == bytes.count - 12 && count >= RecordBatch.headerBytes)
+                expectTrue(Int(stated) == bytes.count - 12)
+                expectTrue(count >= RecordBatch.headerBytes)
             default: Issue.record("\(count) bytes: \(String(describing: found))")
             }
         }
@@ -171,7 +175,8 @@ struct RecordBatchTests {
             expectEqual(cut.dropFirst(17).array, made.dropFirst(17).array)
             expectEqual(records?.count, 20)
         }
-        expectTrue(signedAccepted > 0 && unsignedAccepted > 0)
+        expectTrue(signedAccepted > 0)
+        expectTrue(unsignedAccepted > 0)
     }
 
     // MARK: What the broker changes
@@ -185,7 +190,8 @@ struct RecordBatchTests {
         expectEqual(batch.partitionLeaderEpoch.rawValue, 77)
         expectEqual(batch.lastOffset, Offset(1 << 40 + 3))
         expectEqual(batch.nextOffset, Offset(1 << 40 + 4))
-        expectTrue(batch.checksum == before && batch.isIntact)
+        expectTrue(batch.checksum == before)
+        expectTrue(batch.isIntact)
         try expectEqual(batch.records().map(\.offset.rawValue), (0..<4).map { 1 << 40 + $0 })
     }
 
@@ -193,7 +199,8 @@ struct RecordBatchTests {
         let made = BatchFixture.batch(records: 3)
         made.setLogAppendTime(99_000)
         let batch = try RecordBatch.validated(made.bytes)
-        expectTrue(batch.usesLogAppendTime && batch.maxTimestamp == 99_000)
+        expectTrue(batch.usesLogAppendTime)
+        expectTrue(batch.maxTimestamp == 99_000)
         expectEqual(batch.checksum, BatchFixture.checksum(of: made.bytes))
         try expectEqual(batch.records().map(\.timestamp), [99_000, 99_000, 99_000])
     }
@@ -234,7 +241,8 @@ struct RecordBatchTests {
             $0.patchBigEndian(Int64.min, at: 35)
         }
         let batch = try RecordBatch.validated(bytes)
-        expectTrue(batch.lastOffset < batch.baseOffset && batch.nextOffset < batch.baseOffset)
+        expectTrue(batch.lastOffset < batch.baseOffset)
+        expectTrue(batch.nextOffset < batch.baseOffset)
         try expectEqual(batch.records().count, 3)
     }
 }

@@ -13,7 +13,9 @@ struct TransactionMarkerTests {
     ) throws {
         let marker = TransactionMarker(producer: producer, outcome: outcome, coordinatorEpoch: 258)
         let batch = marker.batch(timestamp: 1_000)
-        expectTrue(batch.isIntact && batch.attributes == 0x30 && batch.baseSequence == -1)
+        expectTrue(batch.isIntact)
+        expectTrue(batch.attributes == 0x30)
+        expectTrue(batch.baseSequence == -1)
         let records = try batch.records()
         expectEqual(records.map(\.key), [ByteSlice([0, 0, 0, outcome == .commit ? 1 : 0])])
         expectEqual(records.map(\.value), [ByteSlice([0, 0, 0, 0, 1, 2])])
@@ -27,6 +29,7 @@ struct TransactionMarkerTests {
         builder.kind = .transactional
         builder.append(key: ByteSlice([0, 0, 0, 1]), value: ByteSlice([0, 0, 0, 0, 0, 0]))
         let batch = builder.finish()
-        expectTrue(batch.isTransactional && TransactionMarker(batch) == nil)
+        expectTrue(batch.isTransactional)
+        expectTrue(TransactionMarker(batch) == nil)
     }
 }

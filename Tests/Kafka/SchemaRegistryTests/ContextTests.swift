@@ -257,10 +257,12 @@ struct `Contexts of the registry` {
             let own = SchemaAdmission(.topicValue, topic: topic, context: context, .id(1))
             return counts[own.following(registry.core.aliases) ?? own] == 1
         }
-        expectTrue(admits("heat", in: ".plant") && !admits("heat", in: "."))
+        expectTrue(admits("heat", in: ".plant"))
+        expectTrue(!admits("heat", in: "."))
         registry.ask("PUT /config/oven-value", #"{"alias":"prices-value"}"#)
         expectTrue(admits("oven", in: "."))
         registry.ask("DELETE /config/oven-value")
-        expectTrue(!admits("oven", in: ".") && admits("prices", in: "."))
+        expectTrue(!admits("oven", in: "."))
+        expectTrue(admits("prices", in: "."))
     }
 }

@@ -81,7 +81,8 @@ struct `The parameters of reads` {
         let value = #","schema":"\"int\"","padding":"\#(String(repeating: "x", count: 1 << 20))"}"#
         registry.append((1...9).map { record(schemaKey("z", $0), #"{"id":9"# + value) })
         let error = registry.ask("GET /schemas?subjectPrefix=z")
-        expectTrue(error["error_code"]?.integerValue == 42209 && error.text.contains("limit=8"))
+        expectTrue(error["error_code"]?.integerValue == 42209)
+        expectContains(error.text, "limit=8")
         expectEqual(registry.ask("GET /schemas?subjectPrefix=z&limit=8").arrayValue?.count, 8)
     }
 }

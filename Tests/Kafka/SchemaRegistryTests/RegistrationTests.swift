@@ -45,7 +45,8 @@ struct `Metadata and rules` {
         expectEqual(registry.register("a", avro()), 1)
         expectEqual(registry.register("a", avro(), mistyped), 1)
         let message = post(body(avro("x")))["message"]?.stringValue ?? ""
-        expectTrue(message.contains("TRANSFROM") && message.contains("version 1"))
+        expectContains(message, "TRANSFROM")
+        expectContains(message, "version 1")
         post(#"{"ruleSet":\#(rules(rule("r", #""type":"ENCRYPT""#)))}"#)
         let third = post(body(avro("x")))
         expectEqual(third["version"]?.integerValue, 3)

@@ -55,7 +55,8 @@ struct `Registering schemas` {
         let error = registry.ask("POST /subjects/a/versions", strict)
         let message = try unwrap(error["message"]?.stringValue)
         expectEqual(error["error_code"]?.integerValue, 409)
-        expectTrue(message.contains("/y") && message.contains("MISSING_DEFAULT"))
+        expectContains(message, "/y")
+        expectContains(message, "MISSING_DEFAULT")
         let test = registry.ask(
             "POST /compatibility/subjects/a/versions/latest?verbose=True",
             strict
@@ -140,10 +141,14 @@ struct `Registering schemas` {
             return counts[SchemaAdmission(subject, topic: topic, .id(1))] == 1
         }
         for subject in ["t-value", "R", "u-R"] { registry.register(subject, avro()) }
-        expectTrue(admits(.topicValue, "t") && admits(.record, "") && admits(.topicRecord, "u"))
-        expectTrue(!admits(.topicKey, "t") && !admits(.topicRecord, "t"))
+        expectTrue(admits(.topicValue, "t"))
+        expectTrue(admits(.record, ""))
+        expectTrue(admits(.topicRecord, "u"))
+        expectTrue(!admits(.topicKey, "t"))
+        expectTrue(!admits(.topicRecord, "t"))
         registry.ask("DELETE /subjects/t-value")
-        expectTrue(!admits(.topicValue, "t") && admits(.record, ""))
+        expectTrue(!admits(.topicValue, "t"))
+        expectTrue(admits(.record, ""))
     }
 }
 
@@ -279,7 +284,8 @@ struct `The ACLs of subjects` {
         expectEqual(registry.ask("GET /subjects").text, #"["open-value"]"#)
         expectEqual(registry.ask("GET /schemas").arrayValue?.count, 1)
         let error = registry.ask("GET /schemas/ids/2/subjects").text
-        expectTrue(error.contains("40301") && !error.contains("secret"))
+        expectContains(error, "40301")
+        expectTrue(!error.contains("secret"))
         let stolen = body(
             #"["S"]"#,
             #""references":[{"name":"S","subject":"secret-value","version":1}]"#

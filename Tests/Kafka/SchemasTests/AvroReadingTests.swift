@@ -96,6 +96,7 @@ struct AvroReadingTests {
         let user = try avro(#"["n.R"]"#, ["n.R": tagged])
         try expectEqual(user.taggedEntities(), entities)
         expectEqual(refusal { try user.text(after: [.remove(entities[0])]) }?.kind, .invalidSchema)
-        expectTrue(plain.hasTopLevelField("p") && !plain.hasTopLevelField("ssn"))
+        expectTrue(plain.hasTopLevelField("p"))
+        expectTrue(!plain.hasTopLevelField("ssn"))
     }
 }

@@ -79,7 +79,11 @@ struct JSONSchemaTests {
         try expectEqual(schema.encode(quoted(valid)), Array(quoted(valid).utf8))
         let error = refusal { try schema.encode(quoted(invalid)) }
         expectTrue(
-            error?.kind == .invalidData && error?.place == place,
+            error?.kind == .invalidData,
+            "\(String(describing: error))"
+        )
+        expectTrue(
+            error?.place == place,
             "\(String(describing: error))"
         )
         try expectEqual(schema.errors(reading: json(text)), [])

@@ -33,7 +33,8 @@ struct ProtobufIndexTests {
             writtenOut.text, writtenOut.normalizedText, try writtenOut.text(as: .serialized),
         ] {
             let again = try Schema(.protobuf, text: text)
-            expectTrue(again.text.contains("message LabelsEntry {") && again.warning == nil)
+            expectContains(again.text, "message LabelsEntry {")
+            expectTrue(again.warning == nil)
             try expectEqual(index(of: "M.A", in: text), 1)
         }
         try expectEqual(writtenOut.decode([0, 10, 3, 10, 1, 107]).json, #"{"labels":{"k":""}}"#)
@@ -117,7 +118,8 @@ struct ProtobufIndexTests {
 
     @Test func `a file that only exports another has that one's messages`() throws {
         let schema = try proto3(#"import public "m";"#, [.init(name: "m", schema: writtenOut)])
-        expectTrue(schema.recordName == "p.M" && schema.hasTopLevelField("labels"))
+        expectTrue(schema.recordName == "p.M")
+        expectTrue(schema.hasTopLevelField("labels"))
         try expectEqual(schema.decode([4, 0, 4, 8, 1]).messageName, "p.M.B")
     }
 }
@@ -243,7 +245,8 @@ struct ProtobufDialectTests {
             let change = TagChange.add(.init(.field, path: path, tags: ["T"]))
             expectEqual(refusal { try schema.text(after: [change]) }?.kind, .invalidSchema)
         }
-        expectTrue(schema.hasTopLevelField("a") && !schema.hasTopLevelField("b"))
+        expectTrue(schema.hasTopLevelField("a"))
+        expectTrue(!schema.hasTopLevelField("b"))
     }
 
     @Test func `ignoring extensions keeps Confluent's options`() throws {

@@ -116,7 +116,8 @@ struct `The admin routes with users` {
         await expectEqual(status(login("nobody")), 403)
         await expectEqual(ask(path, nil, method: method, users: .optional).status, 403)
         expectEqual((await status(login("reader")) == 403), (method == "POST"))
-        expectTrue(view.asked == nil && !access.events.contains { "\($0)".contains(".changed") })
+        expectTrue(view.asked == nil)
+        expectTrue(!access.events.contains { "\($0)".contains(".changed") })
         let served = path.contains("recovery-point") ? 503 : 200
         await expectEqual(status(login("operator")), served)
         await expectEqual(
@@ -134,7 +135,8 @@ struct `The admin routes with users` {
         expectEqual(response.headers.first?.value.hasPrefix("Basic "), true)
         let delays = access.delays.load(ordering: .relaxed)
         expectEqual(delays, 1)
-        expectTrue(access.events.count == 1 && !"\(access.events)".contains("pass:word"))
+        expectTrue(access.events.count == 1)
+        expectTrue(!"\(access.events)".contains("pass:word"))
     }
 
     @Test(arguments: LinkRoute.Action.allCases)
@@ -214,7 +216,8 @@ struct `The admin routes with users` {
         )
         for path in ["/metrics", "/admin/cluster/health"] {
             let body = await ask(path, login("reader")).body
-            expectTrue(body.contains("\"open\"") && !body.contains("hidden"), "\(body)")
+            expectContains(body, "\"open\"", "\(body)")
+            expectTrue(!body.contains("hidden"), "\(body)")
             expectTrue(await ask(path, login("operator")).body.contains("hidden"))
         }
         let health = await ask("/admin/cluster/health", login("reader")).body
@@ -233,7 +236,8 @@ struct `The admin routes with users` {
         _ = view.metrics.gauge("size", "", labels: ["topic": "open"])
         for path in ["/metrics", "/admin/cluster/health"] {
             let body = await ask(path, login("watcher")).body
-            expectTrue(body.contains("open") && !body.contains("hidden"), "\(body)")
+            expectContains(body, "open", "\(body)")
+            expectTrue(!body.contains("hidden"), "\(body)")
             expectTrue(await ask(path, login("operator")).body.contains("hidden"))
         }
     }
@@ -268,6 +272,7 @@ struct `The admin routes with users` {
         let others = (0..<100).count { logins.begin("\($0)") }
         expectEqual(others, PendingLogins.limit - PendingLogins.limitPerHost)
         logins.end("a")
-        expectTrue(logins.begin("a") && !logins.begin("b"))
+        expectTrue(logins.begin("a"))
+        expectTrue(!logins.begin("b"))
     }
 }

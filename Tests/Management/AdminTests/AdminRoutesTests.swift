@@ -199,14 +199,15 @@ struct `The admin routes` {
     func `a transfer that names no partition is refused`(_ rest: String, _ says: String) async {
         let path = "/admin/cluster/transfer-leader/\(rest)"
         let response = await get(path, method: "POST")
-        expectTrue(response.status == 400 && response.body.contains(says), "\(response.body)")
+        expectTrue(response.status == 400, "\(response.body)")
+        expectTrue(response.body.contains(says), "\(response.body)")
         expectNil(view.asked)
     }
 
     @Test func `unknown paths name the nearest`() async {
         let response = await get("/admin/cluster/member")
         expectEqual(response.status, 404)
-        expectTrue(response.body.contains("did you mean /admin/cluster/members?"))
+        expectContains(response.body, "did you mean /admin/cluster/members?")
         expectTrue(
             await get("/quite/unlike/any/other/path").body.contains("expected one of /livez")
         )
@@ -248,14 +249,16 @@ struct `The admin routes` {
         await expectEqual(get("/readyz"), .plain("ready\n"))
         view.ready = .notReady(reason: "the log is gone")
         let response = await get("/readyz")
-        expectTrue(response.status == 503 && response.body.contains("the log is gone"))
+        expectTrue(response.status == 503)
+        expectContains(response.body, "the log is gone")
     }
 
     @Test func `a node that only a restart can help is not alive, and says why`() async {
         await expectEqual(get("/livez"), .plain("live\n"))
         view.reasonToRestart = "the log failed"
         let response = await get("/livez")
-        expectTrue(response.status == 503 && response.body.contains("the log failed"))
+        expectTrue(response.status == 503)
+        expectContains(response.body, "the log failed")
     }
 
     @Test func `before the node and after it nothing is ready, and all is alive`() async {
@@ -292,7 +295,8 @@ struct `The admin token` {
 
     @Test func `only the whole token admits`() throws {
         let token = try unwrap(AdminToken(secret))
-        expectTrue(token.admits("Bearer \(secret)") && token.admits("bearer \(secret)"))
+        expectTrue(token.admits("Bearer \(secret)"))
+        expectTrue(token.admits("bearer \(secret)"))
         let wrong = [
             nil, "", "Bearer", "Bearer ", secret, "Basic \(secret)", "Bearer \(secret)0",
             "Bearer \(secret)\(secret)", "Bearer \(secret.dropLast())", "Bearer 0123456789abcdeF",

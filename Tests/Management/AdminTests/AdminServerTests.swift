@@ -85,7 +85,7 @@ import Testing
         view.stall()
         let response = try await get("/admin/cluster/members", with: server)
         expectTrue(response.hasPrefix("HTTP/1.1 503 "))
-        expectTrue(response.contains("the node did not respond in time"))
+        expectContains(response, "the node did not respond in time")
         view.release()
         expectTrue(try await get("/admin/cluster/members", with: server).contains(" 200 OK"))
     }
@@ -107,7 +107,8 @@ import Testing
         let response = try await get("/admin/cluster/health", with: server)
         let alive = try await get("/livez", with: server)
         stuck.turn()
-        expectTrue(response.hasPrefix("HTTP/1.1 503 ") && alive.contains(" 200 OK"))
+        expectTrue(response.hasPrefix("HTTP/1.1 503 "))
+        expectContains(alive, " 200 OK")
         expectTrue(try await get("/admin/cluster/health", with: server).contains(" 200 OK"))
     }
 
@@ -150,7 +151,8 @@ import Testing
             "Transfer-Encoding: chunked\r\n\r\n" + chunks + "0\r\n",
             with: server
         )
-        expectTrue(!endless.contains(" 200 ") && view.asked == "t 0 1")
+        expectTrue(!endless.contains(" 200 "))
+        expectTrue(view.asked == "t 0 1")
     }
 
     @Test func `a head too long for a connection is refused`() async throws {

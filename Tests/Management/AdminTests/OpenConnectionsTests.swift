@@ -22,7 +22,8 @@ struct `Which admin connection is closed` {
         let second = connections.waitForNode(3)
         connections.respond(1)
         closed.append(connections.accept(4))
-        expectTrue(first && !second)
+        expectTrue(first)
+        expectTrue(!second)
         expectEqual(closed, [[], [], [2], [3, 1]])
     }
 

@@ -44,7 +44,8 @@ struct `Settings as people write them` {
     ])
     func `a path is what was meant`(_ text: String) throws {
         let parsed = try Parsed(environment: ["HOME": "/home/me", "CHRONIK_DATA_DIR": text])
-        expectTrue(parsed.server.dataDirectory == "/home/me/d" && parsed.warnings.isEmpty)
+        expectTrue(parsed.server.dataDirectory == "/home/me/d")
+        expectTrue(parsed.warnings.isEmpty)
     }
 
     @Test func `every path is expanded, that of the file too`() throws {
@@ -58,7 +59,8 @@ struct `Settings as people write them` {
     @Test(arguments: ["~/d", "~other/d", "$DATA/d", "/srv/${NAME}", "/a\nb"])
     func `a path that cannot be expanded is refused in one line`(_ text: String) {
         let message = Parsed.refusal { try Parsed(environment: ["CHRONIK_DATA_DIR": text]) }
-        expectTrue(message.contains("; expected a path") && !message.contains("\n"))
+        expectContains(message, "; expected a path")
+        expectTrue(!message.contains("\n"))
     }
 
     @Test(arguments: ["~/d", "/d\r", "\"/d\"", "$DATA"])
@@ -115,7 +117,8 @@ struct `Settings as people write them` {
         let parsed = try Parsed(
             environment: Dictionary(uniqueKeysWithValues: names.map { ($0, text) })
         )
-        expectTrue(parsed.server.origins.isEmpty && parsed.warnings.isEmpty)
+        expectTrue(parsed.server.origins.isEmpty)
+        expectTrue(parsed.warnings.isEmpty)
     }
 
     @Test func `a duration need not be a whole number of the key's unit`() throws {
@@ -141,13 +144,13 @@ struct `Settings as people write them` {
                 log.message.timestamp.type = "logappendtime"
                 """
         ).server
-        expectTrue(
-            server.logLevel == .warning && server.logFormat == .json
-                && !server.broker.autoCreateTopics
-        )
+        expectTrue(server.logLevel == .warning)
+        expectTrue(server.logFormat == .json)
+        expectTrue(!server.broker.autoCreateTopics)
         expectEqual(server.timestampType, "LogAppendTime")
         expectEqual(server.adminAddress, AdminAddress.none)
-        expectTrue(server.cluster.transport == .grpc && !server.cluster.producesAreProxied)
+        expectTrue(server.cluster.transport == .grpc)
+        expectTrue(!server.cluster.producesAreProxied)
     }
 
     @Test(arguments: [
@@ -171,7 +174,8 @@ struct `Settings that follow the machine` {
     @Test(arguments: [(64 << 30, 1024), (1 << 30, 256), (1_000_000_000, 238), (200 << 20, 64)])
     func `memory is a quarter of the cgroup's limit`(_ limit: Int, _ mebibytes: Int) throws {
         let parsed = try Parsed(memoryLimit: limit)
-        expectTrue(parsed.server.broker.memoryBytes == mebibytes << 20 && parsed.warnings.isEmpty)
+        expectTrue(parsed.server.broker.memoryBytes == mebibytes << 20)
+        expectTrue(parsed.warnings.isEmpty)
     }
 
     @Test func `memory that is set stays, with a warning when it cannot fit`() throws {

@@ -11,7 +11,8 @@ struct AuthorizationOptionsTests {
             properties: "authorization.enable=true\nsuper.users= User:a ;User:CN=b,O=c;"
         ).server
         expectEqual(server.authorization.superUsers, ["a", "CN=b,O=c"].map(Principal.init(user:)))
-        expectTrue(server.authorization.warnings == [] && server.authenticationIsOn)
+        expectTrue(server.authorization.warnings == [])
+        expectTrue(server.authenticationIsOn)
     }
 
     @Test func `a super user without a type is an error`() {

@@ -179,13 +179,13 @@ struct `The command line` {
             case .print(let short) = try invoke("standalone", "--help")
         else { throw ConfigurationError("unexpected result") }
         for setting in ServerSettings.all {
-            expectTrue(text.contains("  \(setting.option)"))
+            expectContains(text, "  \(setting.option)")
             #expect(
                 short.contains("  \(setting.option) ")
                     != ServerSettings.clusterKeys.contains(setting.key)
             )
         }
-        expectTrue(text.contains("[127.0.0.1:9092]"))
+        expectContains(text, "[127.0.0.1:9092]")
         for line in text.split(separator: "\n") where line.hasPrefix("      ") {
             #expect(line.count <= 100, "\(line)")
         }
@@ -202,8 +202,8 @@ struct `The command line` {
                 version: "1.2.3"
             )
         else { throw ConfigurationError("unexpected result") }
-        expectTrue(text.contains("wal.total.bytes = \"3GiB\"  # --wal-total-bytes\n"))
-        expectTrue(text.contains("wal.profile = \"medium\"  # default\n"))
+        expectContains(text, "wal.total.bytes = \"3GiB\"  # --wal-total-bytes\n")
+        expectContains(text, "wal.profile = \"medium\"  # default\n")
         let again = try configuration("--config", "chronik.toml", file: text)
         expectEqual(again.dataDirectory, "/a \"b\"\\c")
         expectEqual(again.walTotalBytes, 3 << 30)
@@ -416,7 +416,8 @@ struct `What follows from settings` {
         let all = try configuration("--listen-addr", ":9092")
         let reported = all.listeners[0].advertisedAddress
         expectEqual(reported.port, 9092)
-        expectTrue(!ServerConfiguration.isWildcard(reported.host) && !reported.host.isEmpty)
+        expectTrue(!ServerConfiguration.isWildcard(reported.host))
+        expectTrue(!reported.host.isEmpty)
     }
 
     @Test func `what is dangerous is warned of`() throws {

@@ -26,7 +26,8 @@ struct DirectoryCommandTests {
         try expectEqual(parse("inspect").configuration.dataDirectory, "/from/variable")
         let command = try parse("repair", "--data-dir", "/d", "--peers", "2@localhost:1", "--json")
         expectEqual(command.configuration.dataDirectory, "/d")
-        expectTrue(command.hasPeers && command.printsJSON)
+        expectTrue(command.hasPeers)
+        expectTrue(command.printsJSON)
     }
 
     @Test(arguments: [

@@ -66,7 +66,7 @@ struct `The image's defaults` {
         var files = ["/own/meta.properties": "", "/c.properties": "log.dirs=/d"]
         for line in ["KAFKA_LOG_DIRS=/d", "CHRONIK_CONFIG=/c.properties"] {
             let message = Parsed.refusal { try Parsed(container: line, files: files) }
-            expectTrue(message.contains("CHRONIK_DATA_DIR"))
+            expectContains(message, "CHRONIK_DATA_DIR")
         }
         expectEqual(
             Parsed.refusal { try Parsed(container: "CHRONIK_DATA_DIR=/d", files: files) },
@@ -138,11 +138,12 @@ struct `The variables of Kafka's images` {
         let parsed = try Parsed(container: lines)
         expectEqual(parsed.server.advertisedAddress, SocketAddress(host: "old", port: 9092))
         let said = parsed.warnings.joined()
-        expectTrue(said.contains("this node is standalone") && !said.contains("HOST_NAME"))
+        expectContains(said, "this node is standalone")
+        expectTrue(!said.contains("HOST_NAME"))
         let message = Parsed.refusal {
             try Parsed(container: lines + "\nKAFKA_MIN_INSYNC_REPLICAS=2")
         }
-        expectTrue(message.contains("set peers"))
+        expectContains(message, "set peers")
     }
 
     @Test func `a quorum of brokers is a cluster, unless the node has run alone`() throws {
@@ -168,7 +169,8 @@ struct `The variables of Kafka's images` {
     @Test func `a password in place of its file's name is not quoted`() {
         let lines = "KAFKA_ADVERTISED_LISTENERS=SSL://a:1\nKAFKA_SSL_KEY_CREDENTIALS=hunter2"
         let message = Parsed.refusal { try Parsed(container: lines) }
-        expectTrue(message.contains("KAFKA_SSL_KEY_CREDENTIALS") && !message.contains("hunter2"))
+        expectContains(message, "KAFKA_SSL_KEY_CREDENTIALS")
+        expectTrue(!message.contains("hunter2"))
     }
 
     @Test(arguments: [
@@ -228,14 +230,16 @@ struct `The variables of Kafka's images` {
                     "a=b\nauthorizer.class.name=kafka.security.authorizer.AclAuthorizer\n",
             ]
         )
-        expectTrue(users(parsed) == [["ann x"]] && parsed.server.authorization.isEnabled)
+        expectTrue(users(parsed) == [["ann x"]])
+        expectTrue(parsed.server.authorization.isEnabled)
     }
 
     @Test func `further lines of a variable are named if they look like keys`() throws {
         let environment = ["KAFKA_MORE": "a=b\nsome.other.key=1\nMIIB="]
         let said = try Parsed("start --kafka-env-enable", environment: environment).warnings
             .joined()
-        expectTrue(said.contains("some.other.key") && !said.contains("MIIB"))
+        expectContains(said, "some.other.key")
+        expectTrue(!said.contains("MIIB"))
     }
 
     @Test func `stores and their passwords are files in the directory of secrets`() throws {
@@ -261,7 +265,7 @@ struct `The variables of Kafka's images` {
     @Test func `a demand for certificates is not dropped in silence`() throws {
         let misspelled = "KAFKA_CFG_LISTENERS=SASL_SSL://:1\nKAFKA_TLS_SASL_SL_CLIENT_AUTH=required"
         let refusal = Parsed.refusal { try Parsed(container: misspelled, files: Self.stores) }
-        expectTrue(refusal.contains("is for the listener SASL_SL"))
+        expectContains(refusal, "is for the listener SASL_SL")
         let file = [
             "/mnt/shared/config/server.properties": "listeners=SSL://:1\nssl.client.auth=none"
         ]
@@ -289,7 +293,8 @@ struct `The variables of Kafka's images` {
                 KAFKA_PORT=tcp://10.0.0.1:9092
                 """
         )
-        expectTrue(parsed.bound == ["TCP 0.0.0.0:1"] && parsed.server.authenticationIsOn)
+        expectTrue(parsed.bound == ["TCP 0.0.0.0:1"])
+        expectTrue(parsed.server.authenticationIsOn)
     }
 
     @Test(arguments: [
@@ -381,7 +386,7 @@ struct `Shapes of deployed configurations` {
                 files: files
             )
         }
-        expectTrue(replicated.contains("name more nodes in peers"))
+        expectContains(replicated, "name more nodes in peers")
     }
 
     @Test func `voters use the mutual TLS of their brokers, and a mere broker is standalone`()
@@ -402,10 +407,12 @@ struct `Shapes of deployed configurations` {
             KAFKA_PROCESS_ROLES=broker
             """
         let voter = try Parsed(container: lines + ",controller")
-        expectTrue(voter.cluster?.tls != nil && !voter.server.admitsAnonymousClients)
+        expectTrue(voter.cluster?.tls != nil)
+        expectTrue(!voter.server.admitsAnonymousClients)
         let broker = try Parsed(container: lines)
-        expectTrue(broker.cluster == nil && !broker.server.admitsAnonymousClients)
-        expectTrue(broker.warnings.joined().contains("does not register with Kafka's controllers"))
+        expectTrue(broker.cluster == nil)
+        expectTrue(!broker.server.admitsAnonymousClients)
+        expectContains(broker.warnings.joined(), "does not register with Kafka's controllers")
     }
 
     @Test func `a single voter has bearer tokens outside, and SASL on its controller`() throws {

@@ -91,7 +91,8 @@ struct `Kafka's configuration` {
         let message = Parsed.refusal {
             try Parsed("standalone --listen-addr 127.0.0.1:1", properties: text)
         }
-        expectTrue(message.hasPrefix("server.properties:1: ") && message.contains("not supported"))
+        expectTrue(message.hasPrefix("server.properties:1: "))
+        expectContains(message, "not supported")
     }
 
     @Test func `other security keys have their own warning, without their values`() throws {
@@ -137,10 +138,11 @@ struct `Kafka's configuration` {
         let parsed = try Parsed(environment: container.merging(more) { $1 })
         #expect(parsed.server.origins.isEmpty)
         let said = parsed.warnings.joined(separator: "\n")
-        expectTrue(said.contains("KAFKA_CFG_LOG_RETENTION_HOURS to CHRONIK_LOG_RETENTION_HOURS"))
-        expectTrue(said.contains("KAFKA_ADVERTISED_LISTENERS to CHRONIK_ADVERTISED_LISTENERS"))
-        expectTrue(said.contains("KAFKA_AUTHORIZER_CLASS_NAME"))
-        expectTrue(!said.contains("KAFKA_HEAP_OPTS") && !said.contains("KAFKA_PORT"))
+        expectContains(said, "KAFKA_CFG_LOG_RETENTION_HOURS to CHRONIK_LOG_RETENTION_HOURS")
+        expectContains(said, "KAFKA_ADVERTISED_LISTENERS to CHRONIK_ADVERTISED_LISTENERS")
+        expectContains(said, "KAFKA_AUTHORIZER_CLASS_NAME")
+        expectTrue(!said.contains("KAFKA_HEAP_OPTS"))
+        expectTrue(!said.contains("KAFKA_PORT"))
     }
 
     @Test func `variables count on request, above the file and below ours`() throws {

@@ -65,7 +65,8 @@ struct `Kafka's settings of security` {
         let message = Parsed.refusal {
             try Parsed(properties: Self.listeners + "sasl.jaas.file=/j", files: ["/j": text])
         }
-        expectTrue(message.contains(reason) && !message.contains("hunter2"), "\(message)")
+        expectTrue(message.contains(reason), "\(message)")
+        expectTrue(!message.contains("hunter2"), "\(message)")
     }
 
     @Test(arguments: [
@@ -88,7 +89,7 @@ struct `Kafka's settings of security` {
     ])
     func `a key that is misspelled, or may protect something, is refused`(_ key: String) {
         let message = Parsed.refusal { try Parsed(properties: Self.listeners + key + "=x") }
-        expectTrue(message.contains("\(key) is not supported"), "\(message)")
+        expectContains(message, "\(key) is not supported", "\(message)")
     }
 
     @Test(arguments: ["auth.DefaultPrincipalBuilder", "authenticator.DefaultKafkaPrincipalBuilder"])
@@ -97,23 +98,24 @@ struct `Kafka's settings of security` {
         let own = try Parsed(properties: text + "org.apache.kafka.common.security." + name)
         #expect(own.server.protection.unmet.isEmpty)
         let custom = Parsed.refusal { try Parsed(properties: text + "org.example." + name) }
-        expectTrue(custom.contains("is a Java class"))
+        expectContains(custom, "is a Java class")
     }
 
     @Test func `users for an unknown listener are refused only where PLAIN is offered`() throws {
         let line = "listener.name.gone.plain.sasl.jaas.config=\(Self.plain);"
         let scram = try Parsed(properties: "listeners=SASL_PLAINTEXT://a:1\n" + line)
-        expectTrue(scram.warnings.joined().contains("there is no such listener"))
+        expectContains(scram.warnings.joined(), "there is no such listener")
         let message = Parsed.refusal { try Parsed(properties: Self.listeners + line) }
-        expectTrue(message.contains("is for the listener GONE"))
+        expectContains(message, "is for the listener GONE")
     }
 
     @Test func `the standard authorizer enforces ACLs`() throws {
         let line = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
         let parsed = try Parsed(properties: line)
-        expectTrue(parsed.server.authorization.isEnabled && parsed.warnings.isEmpty)
+        expectTrue(parsed.server.authorization.isEnabled)
+        expectTrue(parsed.warnings.isEmpty)
         let both = Parsed.refusal { try Parsed(properties: line + "\nauthorization.enable=false") }
-        expectTrue(both.contains("remove one"))
+        expectContains(both, "remove one")
     }
 
     @Test(arguments: [
@@ -137,8 +139,8 @@ struct `Kafka's settings of security` {
             Self.stores
             + "inter.broker.listener.name=IN\nlistener.security.protocol.map=IN:SASL_SSL"
         let said = try Parsed(Self.node, properties: text).warnings.joined()
-        expectTrue(said.contains("without a password; set raft.secret.file"))
-        expectTrue(said.contains("raft.tls.listener=IN"))
+        expectContains(said, "without a password; set raft.secret.file")
+        expectContains(said, "raft.tls.listener=IN")
     }
 
     @Test func `an upgrade does not cut off a node that ran in the clear`() throws {
@@ -146,7 +148,7 @@ struct `Kafka's settings of security` {
         var files = ["/d/meta.properties": ""]
         let old = try Parsed(Self.node, properties: text, files: files)
         expectNil(old.cluster?.tls)
-        expectTrue(old.server.protection.unmet.joined().contains("raft.tls.listener=SSL"))
+        expectContains(old.server.protection.unmet.joined(), "raft.tls.listener=SSL")
         files["/d/node-tls"] = ""
         expectTrue(try Parsed(Self.node, properties: text, files: files).cluster?.tls != nil)
     }

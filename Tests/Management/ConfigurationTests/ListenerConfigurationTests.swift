@@ -25,7 +25,8 @@ struct `Named listeners` {
             ]
         )
         expectTrue(parsed.warnings.contains { $0.hasSuffix("use PLAINTEXT: INSIDE, OUTSIDE") })
-        expectTrue(!parsed.server.authenticationIsOn && parsed.server.admitsAnonymousClients)
+        expectTrue(!parsed.server.authenticationIsOn)
+        expectTrue(parsed.server.admitsAnonymousClients)
     }
 
     @Test func `a protocol comes from the map, or else from the name`() throws {
@@ -43,7 +44,8 @@ struct `Named listeners` {
                 "SASL_PLAINTEXT SASL_PLAINTEXT localhost:2 localhost:2",
             ]
         )
-        expectTrue(parsed.server.authenticationIsOn && !parsed.server.admitsAnonymousClients)
+        expectTrue(parsed.server.authenticationIsOn)
+        expectTrue(!parsed.server.admitsAnonymousClients)
     }
 
     @Test func `a bare address in a stronger layer never drops a protocol`() throws {
@@ -53,7 +55,7 @@ struct `Named listeners` {
         let message = Parsed.refusal {
             try Parsed(command, properties: "listeners=SASL_PLAINTEXT://:1,PLAINTEXT://:2")
         }
-        expectTrue(message.contains("replaces several listeners: SASL_PLAINTEXT, PLAINTEXT"))
+        expectContains(message, "replaces several listeners: SASL_PLAINTEXT, PLAINTEXT")
     }
 
     @Test(arguments: [

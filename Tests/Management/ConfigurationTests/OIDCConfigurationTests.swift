@@ -33,7 +33,8 @@ struct `Settings of OpenID Connect` {
     ])
     func `what would not validate tokens safely is refused`(_ text: String, _ reason: String) {
         let message = Parsed.refusal { try Parsed(properties: Self.listener + Self.url + text) }
-        expectTrue(message.contains(reason) && !message.contains("hunter2"), "\(message)")
+        expectTrue(message.contains(reason), "\(message)")
+        expectTrue(!message.contains("hunter2"), "\(message)")
     }
 
     @Test func `the query of the keys' URL is kept, and never shown`() throws {
@@ -46,7 +47,8 @@ struct `Settings of OpenID Connect` {
         #expect(throws: ConfigurationError.self) { try parse("https://a/keys?[hidden]") }
         let shown =
             CheckedConfiguration.effective(server, [], scopes: [.server]) + "\(server.given)"
-        expectTrue(shown.contains("https://a/keys?[hidden]") && !shown.contains("hunter2"))
+        expectContains(shown, "https://a/keys?[hidden]")
+        expectTrue(!shown.contains("hunter2"))
     }
 
     @Test func `keys over http, and settings that no listener uses, are warned of`() throws {

@@ -17,9 +17,7 @@ struct `Settings of the object store` {
             session.token = "hunter2token"
             """
         let text = Parsed.refusal { try Parsed(Self.store + " --config-check", toml: toml) }
-        expectTrue(
-            text.contains("# object.store.secret.access.key is set, and not shown  # c.toml:3")
-        )
+        expectContains(text, "# object.store.secret.access.key is set, and not shown  # c.toml:3")
         expectTrue(
             text.contains(
                 "s3://b/p at http://127.0.0.1:1/b in us-east-1, with credentials from "
@@ -41,7 +39,8 @@ struct `Settings of the object store` {
     func `a mistake on the command line does not print the secret`(arguments: String) {
         for command in ["standalone " + arguments, arguments + " standalone"] {
             let message = Parsed.refusal { try Parsed(command) }
-            expectTrue(!message.isEmpty && !message.contains("hunter2"), "\(message)")
+            expectTrue(!message.isEmpty, "\(message)")
+            expectTrue(!message.contains("hunter2"), "\(message)")
         }
     }
 
@@ -53,7 +52,15 @@ struct `Settings of the object store` {
     func `a mistake in the file does not print the secret`(toml: String) {
         let message = Parsed.refusal { try Parsed(toml: toml) }
         expectTrue(
-            !message.isEmpty && !message.contains("hunter2") && !message.contains("99999"),
+            !message.isEmpty,
+            "\(message)"
+        )
+        expectTrue(
+            !message.contains("hunter2"),
+            "\(message)"
+        )
+        expectTrue(
+            !message.contains("99999"),
             "\(message)"
         )
     }
@@ -70,12 +77,12 @@ struct `Settings of the object store` {
     @Test func `warnings name secrets without showing them`() throws {
         let twice = "object.store.session.token=hunter2a\nobject.store.session.token=hunter2b"
         let warnings = try Parsed(properties: twice).warnings
-        expectTrue(warnings.count == 2 && !warnings.joined().contains("hunter2"), "\(warnings)")
+        expectTrue(warnings.count == 2, "\(warnings)")
+        expectTrue(!warnings.joined().contains("hunter2"), "\(warnings)")
         let option = " --object-store-access-key-id a --object-store-secret-access-key hunter2"
         let parsed = try Parsed(Self.store + option)
-        expectTrue(
-            parsed.warnings.count == 1 && parsed.warnings.joined().contains("on the command line")
-        )
+        expectTrue(parsed.warnings.count == 1)
+        expectContains(parsed.warnings.joined(), "on the command line")
         expectTrue(!"\(parsed.server) \(parsed.server.given)".contains("hunter2"))
     }
 

@@ -17,11 +17,12 @@ private func parse(_ parts: String...) throws -> Parsed {
 struct `Ports that other machines can reach` {
     @Test func `with authentication an open Raft port is refused, with the remedy`() {
         let open = Parsed.refusal { try parse(node, sasl) }
-        expectTrue(open.hasPrefix("raft.addr is a:5001") && open.contains("set raft.secret.file"))
+        expectTrue(open.hasPrefix("raft.addr is a:5001"))
+        expectContains(open, "set raft.secret.file")
         let optional = Parsed.refusal {
             try parse(node, sasl, "--raft-secret-file=s --raft-secret-required=false")
         }
-        expectTrue(optional.contains("remove raft.secret.required=false"))
+        expectContains(optional, "remove raft.secret.required=false")
     }
 
     @Test func `the address that is bound counts, not the one that the nodes use`() throws {
@@ -69,10 +70,10 @@ struct `Ports that other machines can reach` {
     @Test func `ACLs that exempt every client do not count`() throws {
         let acls = "--authorization-enable --super-users=User:ANONYMOUS"
         let open = try parse(node, acls, "--listen-addr=a:1")
-        expectTrue(open.warnings.joined().contains("raft.addr a:5001"))
+        expectContains(open.warnings.joined(), "raft.addr a:5001")
         for listeners in ["PLAINTEXT://127.0.0.1:1", "PLAINTEXT://a:1,SASL_PLAINTEXT://a:2"] {
             let message = Parsed.refusal { try parse(node, acls, "--listeners=\(listeners)") }
-            expectTrue(message.contains("raft.addr is a:5001, where other machines"))
+            expectContains(message, "raft.addr is a:5001, where other machines")
         }
     }
 
@@ -102,9 +103,8 @@ struct `Ports that other machines can reach` {
     @Test func `the warning names only what is open`() throws {
         let listeners = "--listeners=PLAINTEXT://a:1,SASL_PLAINTEXT://a:2"
         let warning = try unwrap(try parse(node, listeners, nodeTLS).warnings.first)
-        expectTrue(
-            warning.contains(": the listener PLAINTEXT on a:1; ") && !warning.contains("raft")
-        )
+        expectContains(warning, ": the listener PLAINTEXT on a:1; ")
+        expectTrue(!warning.contains("raft"))
     }
 }
 
@@ -128,14 +128,16 @@ struct `The file of Raft secrets` {
         let refusal = Parsed.refusal {
             try Parsed("\(node) --listen-addr=a:1 --raft-secret-file=s", files: ["s": text])
         }
-        expectTrue(refusal.hasPrefix("raft.secret.file: ") && refusal.contains("openssl rand"))
-        expectTrue(!refusal.contains("hunter2") && !refusal.contains(secret))
+        expectTrue(refusal.hasPrefix("raft.secret.file: "))
+        expectContains(refusal, "openssl rand")
+        expectTrue(!refusal.contains("hunter2"))
+        expectTrue(!refusal.contains(secret))
     }
 
     @Test func `a secret cannot be required without a file`() {
         let refusal = Parsed.refusal {
             try parse(node, "--listen-addr=a:1 --raft-secret-required=true")
         }
-        expectTrue(refusal.contains("raft.secret.file is not set"))
+        expectContains(refusal, "raft.secret.file is not set")
     }
 }

@@ -51,7 +51,8 @@ struct SaslOptionsTests {
         _ remedy: String
     ) {
         let message = Parsed.refusal { try Parsed(properties: secured + line) }
-        expectTrue(message.contains(remedy) && !message.contains("hunter2"), "\(message)")
+        expectTrue(message.contains(remedy), "\(message)")
+        expectTrue(!message.contains("hunter2"), "\(message)")
         expectEqual(Parsed.refusal { try Parsed(properties: line) }, "")
     }
 

@@ -34,7 +34,8 @@ struct SecretFilesTests {
     ])
     func `an unclear bootstrap file is refused without its content`(text: String, reason: String) {
         let message = Parsed.refusal { try Parsed(Self.user, files: ["f": text]) }
-        expectTrue(message.contains("bootstrap.user.file: f ") && message.contains(reason))
+        expectContains(message, "bootstrap.user.file: f ")
+        expectTrue(message.contains(reason))
         expectTrue(!message.contains("hunter2"))
     }
 
@@ -44,7 +45,8 @@ struct SecretFilesTests {
         expectEqual(key, (0..<16).flatMap { _ in [0x0a, 0xf1] })
         for text in [Self.digits + "0", Self.digits + "x", String(Self.digits.dropLast()) + "g"] {
             let message = Parsed.refusal { try Parsed(Self.key, files: ["f": text]) }
-            expectTrue(message.contains("openssl rand -hex 32") && !message.contains("0aF1"))
+            expectContains(message, "openssl rand -hex 32")
+            expectTrue(!message.contains("0aF1"))
         }
         expectTrue(Parsed.refusal { try Parsed(Self.key) }.contains("key.file: f: missing"))
     }

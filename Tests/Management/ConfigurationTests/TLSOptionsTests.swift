@@ -76,14 +76,15 @@ struct `The settings of TLS for clients` {
         reason: String
     ) throws {
         let message = Parsed.refusal { try Parsed(properties: Self.listener + text) }
-        expectTrue(message.contains(reason) && !message.contains("hunter2"), "\(message)")
+        expectTrue(message.contains(reason), "\(message)")
+        expectTrue(!message.contains("hunter2"), "\(message)")
         let plain = try Parsed(properties: text)
         expectTrue(plain.warnings.contains { $0.contains("ignored") })
     }
 
     @Test func `a listener needs a certificate`() {
         let message = Parsed.refusal { try Parsed(properties: "listeners=SSL://127.0.0.1:1") }
-        expectTrue(message.contains("listener SSL uses SSL; that needs ssl.cert.file"))
+        expectContains(message, "listener SSL uses SSL; that needs ssl.cert.file")
     }
 
     @Test func `the check names the files that a start could not read`() {

@@ -176,7 +176,8 @@ struct TokenLoginTests {
             try asking.token(in: HTTPResponse(status: 401, body: body), atMilliseconds: 0)
         }
         let text = error?.description ?? ""
-        expectTrue(text.contains("HTTP 401 invalid_client") && !text.contains("s:1"))
+        expectContains(text, "HTTP 401 invalid_client")
+        expectTrue(!text.contains("s:1"))
     }
 
     @Test func `the options of MSK's library are read, and name no service unless asked`() throws {

@@ -24,7 +24,8 @@ struct `Kafka's keys that ask for a protection` {
         #expect(Parsed.refusal { try Parsed(node, properties: text) }.contains(key))
         let existing = try Parsed(node, properties: text, files: ["/d/meta.properties": ""])
         let unmet = try unwrap(existing.server.protection.unmet.first)
-        expectTrue(unmet.contains(key) && existing.warnings.contains(unmet))
+        expectTrue(unmet.contains(key))
+        expectTrue(existing.warnings.contains(unmet))
     }
 
     @Test(arguments: [
@@ -35,7 +36,8 @@ struct `Kafka's keys that ask for a protection` {
     func `a limit that is not met is reported, by a new node too`(_ text: String) throws {
         let parsed = try Parsed(node, properties: text)
         let unmet = try unwrap(parsed.server.protection.unmet.first)
-        expectTrue(unmet.contains(text.prefix { $0 != "=" }) && parsed.warnings.contains(unmet))
+        expectTrue(unmet.contains(text.prefix { $0 != "=" }))
+        expectTrue(parsed.warnings.contains(unmet))
     }
 
     @Test(arguments: [

@@ -262,6 +262,7 @@ struct BalancerTests {
         let status = try BalancerStatus.layout.decode(sent)
         expectEqual(status.json { _ in true }["moves"]?.arrayValue?.count, 3)
         let hidden = status.json { _ in false }.text
-        expectTrue(!hidden.contains("\"t\"") && hidden.contains("\"bytes\":null"))
+        expectTrue(!hidden.contains("\"t\""))
+        expectContains(hidden, "\"bytes\":null")
     }
 }

@@ -225,7 +225,8 @@ struct MovePlannerTests {
             before.partitions[index].bytes = [136, 133, 132, 10][index % 4] << 17
         }
         let after = before.applying(MovePlanner.rebalance(before))
-        expectTrue(before.skew > 1.3 && after.skew < 1.2)
+        expectTrue(before.skew > 1.3)
+        expectTrue(after.skew < 1.2)
         expectEqual(MovePlanner.rebalance(after), [])
     }
 

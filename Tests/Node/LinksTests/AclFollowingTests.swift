@@ -61,9 +61,9 @@ struct AclFollowingTests {
 
     @Test func `a source that has lost its topics revokes nothing`() {
         expectTrue(isContinued(by: [Mirrors.source[1]]))
+        expectTrue(!isContinued(by: []))
         expectTrue(
-            !isContinued(by: [])
-                && !isContinued(by: [SourceTopic(name: "a", id: Mirrors.id(99), partitionCount: 2)])
+            !isContinued(by: [SourceTopic(name: "a", id: Mirrors.id(99), partitionCount: 2)])
         )
     }
 
@@ -157,7 +157,8 @@ struct AclFollowingTests {
             AclBinding(.allow, clerk, .read, on: .topic, "*"),
             AclBinding(.allow, clerk, .describe, on: .group, "*"),
         ]
-        expectTrue(rules.selected(from: own).isEmpty && access.selected(from: own) == own)
+        expectTrue(rules.selected(from: own).isEmpty)
+        expectTrue(access.selected(from: own) == own)
         let writing = own + [AclBinding(.allow, clerk, .write, on: .topic, "a")]
         expectEqual(rules.selected(from: writing), writing)
     }

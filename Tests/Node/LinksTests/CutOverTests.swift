@@ -22,10 +22,10 @@ struct CutOverTests {
 
     @Test func `an idle source that we have all of is no difference`() {
         let (ends, reports) = (mirrors.ends(at: 10), mirrors.reports(endingAt: 10))
-        expectTrue(records.stopped.isEmpty && records.openTransactions(at: ends).isEmpty)
-        expectTrue(
-            records.writes(from: ends, to: ends).isEmpty && records.lostAtSource(reports).isEmpty
-        )
+        expectTrue(records.stopped.isEmpty)
+        expectTrue(records.openTransactions(at: ends).isEmpty)
+        expectTrue(records.writes(from: ends, to: ends).isEmpty)
+        expectTrue(records.lostAtSource(reports).isEmpty)
         #expect(records.behind(reports, source: ends).isEmpty)
     }
 
@@ -202,7 +202,8 @@ struct CutOverTests {
         let whole = status.json(for: .unrestricted, withPartitions: true)
         expectTrue(whole["lag"]?.integerValue == 300 && whole["seconds_left"]?.integerValue == 10)
         let part = status.json(for: .restricted { $0 == "a" }, withPartitions: true)
-        expectTrue(part["topics"]?.arrayValue?.count == 1 && !part.text.contains("topic b"))
+        expectTrue(part["topics"]?.arrayValue?.count == 1)
+        expectTrue(!part.text.contains("topic b"))
     }
 
     @Test func `the calls between nodes survive their bytes`() throws {

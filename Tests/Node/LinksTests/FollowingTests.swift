@@ -31,7 +31,8 @@ struct FollowingTests {
         )
         expectEqual(plan.new.map(\.name), ["new"])
         expectEqual(plan.conflicts, ["own"])
-        expectTrue(plan.growths == [.init(topic: "a", count: 5)] && plan.failures.isEmpty)
+        expectTrue(plan.growths == [.init(topic: "a", count: 5)])
+        expectTrue(plan.failures.isEmpty)
     }
 
     @Test func `scenario 72: a re-created topic fails, and a deleted one does not`() {
@@ -55,7 +56,9 @@ struct FollowingTests {
     @Test mutating func `a promoted topic follows no more`() {
         mirrors.set(1, to: .promoted(PromotionResult(time: 0, isForced: false, partitions: [])))
         let plan = rules.plan(for: [topic("a", 99, partitions: 9), topic("b", 52)])
-        expectTrue(plan.growths.isEmpty && plan.failures.isEmpty && plan.conflicts.isEmpty)
+        expectTrue(plan.growths.isEmpty)
+        expectTrue(plan.failures.isEmpty)
+        expectTrue(plan.conflicts.isEmpty)
     }
 
     @Test func `effective values follow, and retention even where it is our default`() throws {

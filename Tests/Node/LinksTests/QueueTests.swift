@@ -108,7 +108,8 @@ struct `Delivery state on a mirror` {
         expectEqual(rules(members: ["other"]).compare(ahead).due.count, 1)
         for stuck in [rules(members: ["a"]), rules(isWhole: false)] {
             let (due, differences) = stuck.compare(ahead)
-            expectTrue(due.isEmpty && differences.map(\.id) == ["delivery:g"])
+            expectTrue(due.isEmpty)
+            expectTrue(differences.map(\.id) == ["delivery:g"])
             expectTrue(differences.allSatisfy { $0.effect == .skips && $0.resolution == .decision })
             expectEqual(differences.first?.detail.contains("would skip 5 jobs"), true)
         }
@@ -211,9 +212,8 @@ struct `A group's configuration on a mirror` {
             SourceConfig(key: "errors.deadletterqueue.topic.name", value: "failed-jobs"),
             SourceConfig(key: "share.delivery.count.limit", value: "9999"),
         ])
-        expectTrue(
-            plan.changes.isEmpty && plan.differences.allSatisfy { $0.resolution == .decision }
-        )
+        expectTrue(plan.changes.isEmpty)
+        expectTrue(plan.differences.allSatisfy { $0.resolution == .decision })
         expectEqual(plan.differences.map(\.effect), [.differs, .differs, .loses, .loses])
         expectEqual(plan.differences.last?.id, "group-config:g/share.delivery.count.limit")
     }
@@ -272,7 +272,8 @@ struct `Schemas on a mirror` {
         site.set(1, to: promoted(at: 5, isForced: true))
         var names = site.image.schemaLosses
         site.set(4, to: promoted(at: 6, isForced: false))
-        expectTrue(names.count == 1 && site.image.schemaLosses.isEmpty)
+        expectTrue(names.count == 1)
+        expectTrue(site.image.schemaLosses.isEmpty)
         site.set(4, to: promoted(at: 7, isForced: true))
         site.image.replay(.recovery(.schemasElection(epoch: 7)))
         for _ in 1...2 {

@@ -79,7 +79,8 @@ struct TopicDifferenceTests {
             SourceConfig(key: "retention.ms", value: "-1"),
         ]
         let (values, skipped) = rules.changes(toFollow: source, from: [:])
-        expectTrue(values.map(\.value) == ["", "\(Int64.max)", "-1"] && skipped.isEmpty)
+        expectTrue(values.map(\.value) == ["", "\(Int64.max)", "-1"])
+        expectTrue(skipped.isEmpty)
         _ = try rules.mirror(of: topic("new"), configs: source, id: Mirrors.id(4))
     }
 

@@ -118,7 +118,8 @@ struct UserFollowingTests {
         let restored = plan([], isRestored: true)
         mirrors.set(1, to: .promoted(PromotionResult(time: 0, isForced: false, partitions: [])))
         for (changes, found) in [restored, plan([])] {
-            expectTrue(changes.isEmpty && found == ["app opens decision"])
+            expectTrue(changes.isEmpty)
+            expectTrue(found == ["app opens decision"])
         }
     }
 

@@ -130,7 +130,8 @@ struct GapTests {
         }
         cluster.run(seconds: 2)
         for topic in ["a", "b"] {
-            expectTrue(cluster.status(topic)?.lag == 0 && cluster.status(topic)?.gap != nil)
+            expectTrue(cluster.status(topic)?.lag == 0)
+            expectTrue(cluster.status(topic)?.gap != nil)
         }
     }
 }

@@ -105,10 +105,9 @@ struct LineageTests {
         cluster.source.condition = .unresponsive
         cluster.run(seconds: 7)
         let unresponsive = try unwrap(cluster.status())
-        expectTrue(
-            unresponsive.lag == nil && unresponsive.lastKnownLag == 0
-                && unresponsive.lastContact != nil
-        )
+        expectTrue(unresponsive.lag == nil)
+        expectTrue(unresponsive.lastKnownLag == 0)
+        expectTrue(unresponsive.lastContact != nil)
         cluster.source.condition = .healthy
         try cluster.eventually { cluster.status()?.lag == 0 }
         cluster.state = .stopped
@@ -121,7 +120,9 @@ struct LineageTests {
         }
         let (whole, singles) = (RecordBatch.records(4, codec: .gzip), RecordBatch.singles(0..<4))
         for found in [overlap([whole], singles), overlap(singles, [whole])] {
-            expectTrue(found.offsets == 0..<4 && found.endsAlike == true && found.missing.isEmpty)
+            expectTrue(found.offsets == 0..<4)
+            expectTrue(found.endsAlike == true)
+            expectTrue(found.missing.isEmpty)
         }
         let thinned = overlap([try whole.keeping([0, 1, 3])], [try whole.keeping([1, 2])])
         expectEqual(thinned.missing, [0, 3])

@@ -75,7 +75,8 @@ struct MirrorIntakeTests {
         let sent: [RecordBatch] = [.records(2), .records(2, at: 2)]
         for length in sent[0].bytes.count..<sent.bytes.count {
             let intake = take(sent.bytes.prefix(length))
-            expectTrue(intake.batches == [sent[0]] && intake.failure == nil, "\(length) bytes")
+            expectTrue(intake.batches == [sent[0]], "\(length) bytes")
+            expectTrue(intake.failure == nil, "\(length) bytes")
         }
     }
 

@@ -72,9 +72,8 @@ struct PromotionTests {
         expectEqual(cluster.status()?.lastStable, 7)
         expectEqual(cluster.status()?.phase, .promoted)
         let markers = try cluster.leader().batches().suffix(2).compactMap(TransactionMarker.init)
-        expectTrue(
-            markers.map(\.producer.id) == [6, 5] && markers.allSatisfy { $0.outcome == .abort }
-        )
+        expectTrue(markers.map(\.producer.id) == [6, 5])
+        expectTrue(markers.allSatisfy { $0.outcome == .abort })
         // Producer IDs are raised before the metadata says promoted.
         try expectEqual(cluster.produce(.records()).error, .notEnoughReplicas)
     }

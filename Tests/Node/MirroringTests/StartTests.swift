@@ -182,7 +182,8 @@ struct StartTests {
         cluster.source["a"].epochs = [0]
         try cluster.changeLeader()
         cluster.run(seconds: 60)
-        expectTrue(cluster.status()?.failure == nil && cluster.status()?.delay != nil)
+        expectTrue(cluster.status()?.failure == nil)
+        expectTrue(cluster.status()?.delay != nil)
         try expectEqual(cluster.waitForFailure().kind, .truncated)
     }
 }

@@ -55,9 +55,8 @@ struct TombstoneTests {
         let cluster = try behind(copied, then: [copied[0], copied[2], .records(at: 5)])
         for _ in 0..<2 {
             let failure = try cluster.waitForFailure()
-            expectTrue(
-                failure.kind == .compacted && failure.description.firstRange(of: "offset 1") != nil
-            )
+            expectTrue(failure.kind == .compacted)
+            expectTrue(failure.description.firstRange(of: "offset 1") != nil)
             try cluster.changeLeader()
         }
         cluster.state = .stopped

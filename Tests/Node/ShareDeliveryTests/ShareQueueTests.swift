@@ -332,10 +332,8 @@ struct ShareQueueTests {
                         of: delivery.offsets
                     )
                 )
-                expectTrue(
-                    delivery.deliveries.allSatisfy { $0 <= 3 }
-                        && settled.isDisjoint(with: delivery.offsets)
-                )
+                expectTrue(delivery.deliveries.allSatisfy { $0 <= 3 })
+                expectTrue(settled.isDisjoint(with: delivery.offsets))
                 for offset in delivery.offsets where seed % 2 == 0 {
                     let earlier = (0..<offset).filter {
                         keys[Int($0.rawValue)] == keys[Int(offset.rawValue)]
@@ -355,6 +353,7 @@ struct ShareQueueTests {
                 }
             }
         }
-        expectTrue(settled.count == keys.count && rig.progress.ranges.isEmpty)
+        expectTrue(settled.count == keys.count)
+        expectTrue(rig.progress.ranges.isEmpty)
     }
 }

@@ -55,7 +55,8 @@ struct UnsettledRangesTests {
                     } ?? -1
             )
             let owed = progress.archiving(from: 0, limit: .max).flatMap(\.offsets).count
-            expectTrue(owed == model.count { $0 == outcomes[4] } && progress.archivingCount == owed)
+            expectTrue(owed == model.count { $0 == outcomes[4] })
+            expectTrue(progress.archivingCount == owed)
             let ranges = Array(progress.ranges)
             expectTrue(
                 zip(ranges, ranges.dropFirst()).allSatisfy {
@@ -78,9 +79,8 @@ struct UnsettledRangesTests {
         expectEqual(progress.encoded().count, 52 + 27 * Int(plain))
         let before = progress.ranges.byteCount
         accept(plain..<2 * plain)
-        expectTrue(
-            progress.ranges.byteCount - before < plain && progress.encoded().count < 2 * plain
-        )
+        expectTrue(progress.ranges.byteCount - before < plain)
+        expectTrue(progress.encoded().count < 2 * plain)
         try expectEqual(ShareProgress(decoding: progress.encoded()), progress)
         progress.truncate(at: 5)
         expectEqual(progress.ranges.map(\.offsets), [0..<1, 2..<3, 4..<5])

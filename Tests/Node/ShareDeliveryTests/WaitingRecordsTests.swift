@@ -40,7 +40,8 @@ struct WaitingRecordsTests {
         try expectEqual(rig.drain(), [3_001])
         rig.advance(1)
         try expectEqual(rig.drain().sorted(), Array(0..<3_000))
-        expectTrue(rig.queue.reader.deferred.isEmpty && rig.queue.reader.byteCount == 0)
+        expectTrue(rig.queue.reader.deferred.isEmpty)
+        expectTrue(rig.queue.reader.byteCount == 0)
     }
 
     @Test func `jobs in back-off hold up no others`() throws {
@@ -223,7 +224,8 @@ struct WaitingRecordsTests {
         #expect(deferred.spans.count <= DeferredRanges.maxSpans)
         expectNil(deferred.firstDue(at: 4, before: .max))
         let due = deferred.firstDue(at: 5, before: .max) ?? 0..<0
-        expectTrue(due.contains(35_000_000) && due.length < 100_000)
+        expectTrue(due.contains(35_000_000))
+        expectTrue(due.length < 100_000)
     }
 
     @Test func `keys are counted up and down, beyond the width of a count`() {
@@ -279,7 +281,8 @@ struct WaitingRecordsTests {
             if let offsets = reading.take() { rig.finishRead(of: offsets) }
             repeat { rig.read() } while try work(releases: false)
             try #require(eligible() == [])
-            expectTrue(rig.waitingCount == open.count && rig.queue.window.count <= 14)
+            expectTrue(rig.waitingCount == open.count)
+            expectTrue(rig.queue.window.count <= 14)
         }
         for _ in 0..<400 {
             switch below(40) {
@@ -309,6 +312,7 @@ struct WaitingRecordsTests {
         }
         rig.advance(60_000)
         try pause()
-        expectTrue(open.isEmpty && rig.progress.start == rig.end)
+        expectTrue(open.isEmpty)
+        expectTrue(rig.progress.start == rig.end)
     }
 }

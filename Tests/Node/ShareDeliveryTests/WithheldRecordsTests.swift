@@ -70,6 +70,7 @@ struct WithheldRecordsTests {
             rig.commit()
             expectEqual(rig.progress.totals.expired, start - 2)
         }
-        expectTrue(rig.progress.start == 24 && rig.progress.ranges.isEmpty)
+        expectTrue(rig.progress.start == 24)
+        expectTrue(rig.progress.ranges.isEmpty)
     }
 }

@@ -84,11 +84,15 @@ struct `The command line of the benchmark` {
 
     @Test func `the wire between nodes is measured without a broker`() throws {
         let raft = try settings("raft", "--groups", "100", "--idle", "--duration", "3", "--quiet")
-        expectTrue(raft.groups == 100 && raft.isIdleWanted && !raft.isActiveWanted && raft.isQuiet)
+        expectTrue(raft.groups == 100)
+        expectTrue(raft.isIdleWanted)
+        expectTrue(!raft.isActiveWanted)
+        expectTrue(raft.isQuiet)
         expectEqual(raft.effectiveDuration, 3_000_000_000)
         expectEqual(failure("raft", "--groups", "0")?.contains("from 1 to 100000"), true)
         let read = try settings("raft-wire", "--json")
-        expectTrue(read.mode == .raftWire && read.isJSON)
+        expectTrue(read.mode == .raftWire)
+        expectTrue(read.isJSON)
         expectEqual(failure("raft-wire", "--topic", "t")?.contains("not for raft-wire"), true)
     }
 

@@ -58,7 +58,8 @@ struct `The keyed load` {
         let shape = "--partitions 9 --records 200 --batch-bytes 250"
         expectTrue(try cluster.load("keyed \(shape) --consumer-groups 0 --keep-topics").isComplete)
         let report = try cluster.load("consume --consumer-groups 4")
-        expectTrue(report.isComplete && report.tally.records == 800)
+        expectTrue(report.isComplete)
+        expectTrue(report.tally.records == 800)
     }
 
     @Test(arguments: [ErrorCode.kafkaStorageError, .messageTooLarge, .outOfOrderSequenceNumber])

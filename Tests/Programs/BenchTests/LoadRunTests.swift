@@ -44,7 +44,7 @@ struct `Bench runs on three brokers` {
         expectTrue(report.isComplete, "\(report.table)")
         expectEqual(cluster.storedRecords, 120)
         for reason in ["NOT_ENOUGH_REPLICAS", "NOT_LEADER_OR_FOLLOWER", "CONNECTION_CLOSED"] {
-            expectTrue(report.json.text.contains("\"\(reason)\":"))
+            expectContains(report.json.text, "\"\(reason)\":")
         }
     }
 
@@ -97,7 +97,8 @@ struct `Bench runs on three brokers` {
         let cluster = FakeCluster()
         cluster.script = { $0 == .produce && $1 == 0 ? .error(.requestTimedOut) : nil }
         let report = try cluster.load("produce --rate 0.1 --records 2")
-        expectTrue(report.isComplete && report.acknowledged == 2)
+        expectTrue(report.isComplete)
+        expectTrue(report.acknowledged == 2)
         #expect(report.tally.latency.maximum < .seconds(2))
     }
 
@@ -153,7 +154,8 @@ struct `Bench runs on three brokers` {
         let shape = "--records 60 --records-per-request 20 --record-bytes 500 --partitions 2"
         _ = cluster.simulation.run(for: .seconds(100))
         let report = try cluster.load("\(command) \(shape) --compression \(codec) --keep-topics")
-        expectTrue(report.isComplete && cluster.storedRecords == 60)
+        expectTrue(report.isComplete)
+        expectTrue(cluster.storedRecords == 60)
         for batch in cluster.partitions.flatMap(\.batches) {
             expectEqual(batch.compression, codec)
             #expect((4_500..<6_500).contains(batch.bytes.count))
@@ -204,7 +206,8 @@ struct `Bench runs and their topics` {
         let cluster = FakeCluster()
         cluster.script = { api, _ in api == .listOffsets ? .error(.topicAuthorizationFailed) : nil }
         #expect(throws: BenchError.self) { try cluster.load("round-trip") }
-        expectTrue(cluster.requests[.createTopics] == 1 && cluster.topics.isEmpty)
+        expectTrue(cluster.requests[.createTopics] == 1)
+        expectTrue(cluster.topics.isEmpty)
     }
 
     @Test func `a broker that refuses the deletion leaves the figures valid`() throws {

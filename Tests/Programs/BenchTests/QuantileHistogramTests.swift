@@ -24,7 +24,11 @@ struct `A latency histogram` {
             histogram.record(1 << 41)
             let read = histogram.quantile(0.5)
             expectTrue(
-                read >= value && Double(read) <= Double(value) * 1.0079,
+                read >= value,
+                "\(value) as \(read)"
+            )
+            expectTrue(
+                Double(read) <= Double(value) * 1.0079,
                 "\(value) as \(read)"
             )
         }
@@ -43,7 +47,8 @@ struct `A latency histogram` {
         values.sort()
         let exact = values[Int((Double(values.count) * fraction).rounded(.up)) - 1]
         let read = histogram.quantile(fraction)
-        expectTrue(read >= exact && Double(read) <= Double(exact) * 1.0079, "\(exact) as \(read)")
+        expectTrue(read >= exact, "\(exact) as \(read)")
+        expectTrue(Double(read) <= Double(exact) * 1.0079, "\(exact) as \(read)")
     }
 
     @Test func `the maximum is exact, also beyond the last bucket`() {

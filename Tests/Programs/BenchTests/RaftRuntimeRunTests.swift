@@ -51,8 +51,8 @@ struct `Raft groups of three nodes in one process` {
             processorSeconds: 0.6,
             nodes: 3
         )
-        expectTrue(report.json.text.contains("\"core_percent_per_node\":2.000"))
-        expectTrue(report.table.contains("6.00 % of a core, 2.00 % a node"))
+        expectContains(report.json.text, "\"core_percent_per_node\":2.000")
+        expectContains(report.table, "6.00 % of a core, 2.00 % a node")
         expectTrue(!report.json.text.contains("active"))
         expectTrue(!report.json.text.contains("batch_"))
     }

@@ -48,9 +48,12 @@ struct AdminEndpointTests {
             own.difference(of: ClusterFingerprint(name: name, uuid: uuid, addresses: addresses))
                 == nil
         }
-        expectTrue(isSame("n", "u", "::1:1", "c:1") && isSame("n", nil, "b:1"))
-        expectTrue(!isSame("n", "other", "b:1") && !isSame("other", nil, "b:1"))
-        expectTrue(!isSame("n", nil, "c:1", ":0") && !isSame("n", "u", "c:1"))
+        expectTrue(isSame("n", "u", "::1:1", "c:1"))
+        expectTrue(isSame("n", nil, "b:1"))
+        expectTrue(!isSame("n", "other", "b:1"))
+        expectTrue(!isSame("other", nil, "b:1"))
+        expectTrue(!isSame("n", nil, "c:1", ":0"))
+        expectTrue(!isSame("n", "u", "c:1"))
     }
 
     @Test func `an address without a scheme follows the brokers' TLS`() throws {

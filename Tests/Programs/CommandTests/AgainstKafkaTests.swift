@@ -46,7 +46,7 @@ struct AgainstKafkaTests {
         }
         #expect(throws: CommandError.self) { try kafka.chronik(Self.move, on: terminal) }
         #expect(!kafka.state.configs.isEmpty)
-        expectTrue(terminal.text(of: .error).contains("the throttle may still be set"))
+        expectContains(terminal.text(of: .error), "the throttle may still be set")
     }
 
     @Test func `a broker that is down at the end loses its throttle in a later run`() throws {

@@ -23,7 +23,8 @@ struct MoveQueueTests {
         expectEqual(queue.start(), [move(2)])
         expectEqual(queue.end(allBut: []).count, 2)
         expectEqual(queue.start(), [move(3)])
-        expectTrue(queue.completed == 3 && !queue.isDone)
+        expectTrue(queue.completed == 3)
+        expectTrue(!queue.isDone)
         expectEqual(queue.end(allBut: []).count, 1)
         expectTrue(queue.isDone)
     }

@@ -114,7 +114,8 @@ struct `A signal` {
         let interrupt = Interrupt()
         expectTrue(!interrupt.deliver())
         interrupt.handle()
-        expectTrue(interrupt.deliver() && interrupt.isRequested)
+        expectTrue(interrupt.deliver())
+        expectTrue(interrupt.isRequested)
         expectTrue(!interrupt.deliver())
     }
 }

@@ -198,7 +198,8 @@ import Testing
         for _ in 0..<100 { transport.send(heartbeat, to: peer) }
         expectEqual(transport.droppedFrames, dropped + 100)
         let reason = RaftCallError.wrongCluster(theirs: "another", ours: ProbeNode.cluster)
-        expectTrue(refusals.withLock { $0 } == [reason] && sink.flat(.liveness).isEmpty)
+        expectTrue(refusals.withLock { $0 } == [reason])
+        expectTrue(sink.flat(.liveness).isEmpty)
         transport.stop()
         server.stop()
         let counted = metrics.prometheusText().split(separator: "\n").first {

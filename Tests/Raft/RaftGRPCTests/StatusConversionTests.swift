@@ -40,7 +40,8 @@ struct StatusConversionTests {
     @Test(arguments: all)
     func `an error comes back as it was, and never as success`(error: RaftCallError) throws {
         let status = error.status
-        expectTrue(status.code != .ok && !status.text.isEmpty)
+        expectTrue(status.code != .ok)
+        expectTrue(!status.text.isEmpty)
         let encoded = status.detail.map { $0.encoded() }
         let detail = try encoded.map { try ErrorDetail(protobuf: try unwrap($0.joined())) }
         expectEqual(RaftCallError(status.code.rawValue, status.text, detail), error)
@@ -59,8 +60,9 @@ struct StatusConversionTests {
 
     @Test func `the text names both clusters, and the leader`() {
         let cluster = RaftCallError.wrongCluster(theirs: "red", ours: "blue").status.text
-        expectTrue(cluster.contains("red") && cluster.contains("blue"))
-        expectTrue(RaftCallError.raft(.notLeader(leader: ReplicaID(42))).status.text.contains("42"))
+        expectContains(cluster, "red")
+        expectContains(cluster, "blue")
+        expectContains(RaftCallError.raft(.notLeader(leader: ReplicaID(42))).status.text, "42")
     }
 
     @Test func `a status nobody knows is an error`() {

@@ -13,7 +13,9 @@ struct StorageSuiteTests {
 
     @Test func `the storage in memory passes, and is not crashed`() throws {
         let report = try RaftLogStorageSuite(Self.memory).run()
-        expectTrue(report.scenarios == 14 && report.changes > 400 && report.crashes == 0)
+        expectTrue(report.scenarios == 14)
+        expectTrue(report.changes > 400)
+        expectTrue(report.crashes == 0)
     }
 
     @Test func `a durable storage passes`() throws {

@@ -93,7 +93,8 @@ struct CatchUpTests {
             window.acknowledged(window.bytes, of: window.bytes, after: latency)
         }
         let queue = Int64(window.bytes) * nanosecondsPerByte - base
-        expectTrue(queue >= 0 && queue <= .milliseconds(150))
+        expectTrue(queue >= 0)
+        expectTrue(queue <= .milliseconds(150))
     }
 
     /// A round trip takes 20 ms, and the follower writes one chunk after the other.

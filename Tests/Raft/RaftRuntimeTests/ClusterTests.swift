@@ -120,7 +120,8 @@ import Testing
                     for node in cluster.nodes { expectEqual(node.values()[key], value) }
                 }
             }
-            expectTrue(!acknowledged.isEmpty && cluster.ledger.disagreements.isEmpty)
+            expectTrue(!acknowledged.isEmpty)
+            expectTrue(cluster.ledger.disagreements.isEmpty)
         }
     }
 
@@ -168,7 +169,8 @@ import Testing
         expectTrue(cluster.run(1_000) { cluster.readyLeader().map { $0 !== leader } ?? false })
         // The successor was notified, and waits for no timeout.
         #expect(cluster.simulation.clock.now - start < .milliseconds(200))
-        expectTrue(leader.failures.keys.sorted() == [1, 2] && leader.hasStoppedHeartbeats)
+        expectTrue(leader.failures.keys.sorted() == [1, 2])
+        expectTrue(leader.hasStoppedHeartbeats)
         expectTrue(cluster.run(2_000) { cluster.readyLeader(2).map { $0 !== leader } ?? false })
         try cluster.write(1, "c", "3")
         leader.disk.failure = nil
@@ -255,7 +257,8 @@ import Testing
         away.cutPower()
         try away.start()
         expectTrue(cluster.run(5_000) { cluster.isWhole() })
-        expectTrue(away.values().count == 51 && cluster.ledger.disagreements.isEmpty)
+        expectTrue(away.values().count == 51)
+        expectTrue(cluster.ledger.disagreements.isEmpty)
     }
 
     /// A cluster in which a snapshot is on its way to `away` that the other two could send.
@@ -280,7 +283,8 @@ import Testing
         try away.start()
         // A second's worth at the rate that is allowed.
         cluster.run(500)
-        expectTrue(cluster.wire.snapshotBytes > 10_000 && cluster.wire.snapshotBytes < 70_000)
+        expectTrue(cluster.wire.snapshotBytes > 10_000)
+        expectTrue(cluster.wire.snapshotBytes < 70_000)
         return (cluster, leader, away)
     }
 
@@ -300,7 +304,8 @@ import Testing
         try away.start()
         // The content takes a second; a leader that gets no response tries for ten.
         expectTrue(cluster.run(3_000) { away.values().count == 10 })
-        expectTrue(away.failures.isEmpty && cluster.ledger.disagreements.isEmpty)
+        expectTrue(away.failures.isEmpty)
+        expectTrue(cluster.ledger.disagreements.isEmpty)
     }
 
     @Test func `a snapshot is not put together from those of two leaders`() throws {
@@ -309,7 +314,8 @@ import Testing
         expectTrue(cluster.run(10_000) { away.values().count == 10 })
         try leader.start()
         expectTrue(cluster.run(10_000) { cluster.isWhole() })
-        expectTrue(away.failures.isEmpty && cluster.ledger.disagreements.isEmpty)
+        expectTrue(away.failures.isEmpty)
+        expectTrue(cluster.ledger.disagreements.isEmpty)
     }
 
     // MARK: Membership
@@ -433,7 +439,8 @@ import Testing
         )
         try old.on { $0?.stop() }
         expectTrue(cluster.run(5_000) { cluster.isWhole() })
-        expectTrue(new.values().count == 20 && cluster.ledger.disagreements.isEmpty)
+        expectTrue(new.values().count == 20)
+        expectTrue(cluster.ledger.disagreements.isEmpty)
     }
 
     @Test func `memberships outlive a restart, and the log they came from`() throws {

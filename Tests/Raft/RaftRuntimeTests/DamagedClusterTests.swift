@@ -53,7 +53,8 @@ import Testing
         outcome.contradictions = cluster.contradictions
         outcome.rivals = cluster.rivals
         if plant == .none {
-            expectTrue(isServing && cluster.isWhole, "seed \(seed)")
+            expectTrue(isServing, "seed \(seed)")
+            expectTrue(cluster.isWhole, "seed \(seed)")
             expectEqual(node.abstaining, 0, "seed \(seed)")
             try cluster.start(victim)
             expectEqual(node.abstaining, 0, "seed \(seed)")
@@ -65,7 +66,8 @@ import Testing
         var abstained = 0
         for seed: UInt64 in 0..<40 {
             let outcome = try play(seed, .none)
-            expectTrue(outcome.contradictions == 0 && outcome.rivals == 0, "seed \(seed)")
+            expectTrue(outcome.contradictions == 0, "seed \(seed)")
+            expectTrue(outcome.rivals == 0, "seed \(seed)")
             if outcome.abstained > 0 { abstained += 1 }
         }
         #expect(abstained > 10)
@@ -107,7 +109,9 @@ import Testing
             expectTrue(cluster.elect(), "seed \(seed)")
             for group: UInt64 in 1...3 { cluster.propose(group, 2) }
             cluster.run(5)
-            expectTrue(cluster.isWhole && cluster.contradictions == 0 && cluster.rivals == 0)
+            expectTrue(cluster.isWhole)
+            expectTrue(cluster.contradictions == 0)
+            expectTrue(cluster.rivals == 0)
         }
         #expect(damaged > 5)
     }
@@ -129,7 +133,8 @@ import Testing
             expectTrue(lost.allSatisfy { cluster.leader(of: $0) == nil }, "seed \(seed)")
             for group: UInt64 in 1...3 { cluster.propose(group, 2) }
             cluster.run(5)
-            expectTrue(cluster.contradictions == 0 && cluster.rivals == 0, "seed \(seed)")
+            expectTrue(cluster.contradictions == 0, "seed \(seed)")
+            expectTrue(cluster.rivals == 0, "seed \(seed)")
         }
         #expect(standing > 5)
     }

@@ -39,7 +39,8 @@ struct EntryStoreTests {
         machine.settle()
         try follower.replica.endStoreWrite(stored)
         machine.loop.turn()
-        expectTrue(follower.acknowledged.isEmpty && follower.state.values.isEmpty)
+        expectTrue(follower.acknowledged.isEmpty)
+        expectTrue(follower.state.values.isEmpty)
         machine.settle()
         expectEqual(follower.acknowledged, [3])
         expectEqual(follower.state.values.count, 3)
@@ -55,7 +56,8 @@ struct EntryStoreTests {
         try follower.append(small(1), small(2), small(3))
         try follower.append(large(4))
         machine.settle()
-        expectTrue(store.offers.isEmpty && follower.acknowledged == [3, 4])
+        expectTrue(store.offers.isEmpty)
+        expectTrue(follower.acknowledged == [3, 4])
     }
 
     @Test func `one write takes all entries that came while it was queued`() throws {
@@ -230,7 +232,8 @@ struct EntryStoreTests {
         try follower.start()
         try follower.append(large(1))
         machine.settle()
-        expectTrue(store.offers.isEmpty && follower.acknowledged == [1])
+        expectTrue(store.offers.isEmpty)
+        expectTrue(follower.acknowledged == [1])
         try follower.append(large(2))
         expectEqual(store.offers, [200])
     }

@@ -39,7 +39,8 @@ struct MemoryStateMachineTests {
         expectEqual(apply(2, .set(key: "a", value: "2")), "1")
         expectEqual(apply(3, .delete(key: "a")), "2")
         expectEqual(apply(4, .delete(key: "a")), "")
-        expectTrue(machine.values.isEmpty && machine.lastApplied == LogIndex(4))
+        expectTrue(machine.values.isEmpty)
+        expectTrue(machine.lastApplied == LogIndex(4))
     }
 
     @Test func `an entry applied again changes nothing`() {
@@ -60,7 +61,8 @@ struct MemoryStateMachineTests {
             payload: RaftPayload(MemoryStateMachine.Command.set(key: "a", value: "1").encoded)
         )
         #expect(machine.apply(change).isEmpty)
-        expectTrue(machine.values.isEmpty && machine.lastApplied == LogIndex(3))
+        expectTrue(machine.values.isEmpty)
+        expectTrue(machine.lastApplied == LogIndex(3))
     }
 
     @Test func `a snapshot is the whole state`() throws {

@@ -71,11 +71,13 @@ struct MissionTests {
 
     @Test func empty_state_machine() throws {
         let machine = MemoryStateMachine()
-        expectTrue(machine.lastApplied == .zero && machine.values.isEmpty)
+        expectTrue(machine.lastApplied == .zero)
+        expectTrue(machine.values.isEmpty)
         let bytes = try machine.snapshot(lastIndex: .zero, lastTerm: .zero)
         let other = MemoryStateMachine()
         try other.restore(bytes, lastIndex: .zero, lastTerm: .zero)
-        expectTrue(other.values.isEmpty && other.lastApplied == .zero)
+        expectTrue(other.values.isEmpty)
+        expectTrue(other.lastApplied == .zero)
     }
 
     // MARK: Replica
@@ -95,7 +97,8 @@ struct MissionTests {
         expectEqual(info.commit, .zero)
         expectEqual(info.applied, .zero)
         expectEqual(info.membership, Membership(voters: [ReplicaID(1)]))
-        expectTrue(replicas.manager.replica(7) === replica && replicas.manager.replica(8) == nil)
+        expectTrue(replicas.manager.replica(7) === replica)
+        expectTrue(replicas.manager.replica(8) == nil)
     }
 
     @Test func propose_as_follower_fails() throws {
@@ -119,7 +122,8 @@ struct MissionTests {
         let replica = try replicas.start(1, machine)
         var response: Result<ByteSlice, RaftError>?
         replica.propose(Self.payload("a")) { response = $0 }
-        expectTrue(response == nil && machine.values.isEmpty)
+        expectTrue(response == nil)
+        expectTrue(machine.values.isEmpty)
         replicas.machine.settle()
         expectEqual(response, .success(ByteSlice()))
         expectEqual(machine.values, ["a": "v"])
@@ -164,7 +168,8 @@ struct MissionTests {
         let replica = try replicas.start(1, machine)
         for number in 0..<10 {
             let index = try replica.propose(Self.payload("\(number)"))
-            expectTrue(replica.info.applied < index && replica.info.lastIndex == index)
+            expectTrue(replica.info.applied < index)
+            expectTrue(replica.info.lastIndex == index)
             replicas.machine.settle()
             expectEqual(replica.info.applied, index)
             expectEqual(machine.lastApplied, index)

@@ -77,7 +77,8 @@ import WriteAheadLog
             node.manager(of: 1).fetch(index...index, [position], into: storage, for: replica)
         }
         cluster.run(100)
-        expectTrue(node.failures.isEmpty && node.replica()?.hasFailed == false)
+        expectTrue(node.failures.isEmpty)
+        expectTrue(node.replica()?.hasFailed == false)
         try cluster.write(1, "a", "2")
     }
 
@@ -91,7 +92,8 @@ import WriteAheadLog
         try node.on { $0?.stop() }
         try leader.on { $0?.readIndex { _ in } }
         cluster.run(200)
-        expectTrue(!strays.isEmpty && strays.allSatisfy { $0 == 1 })
+        expectTrue(!strays.isEmpty)
+        expectTrue(strays.allSatisfy { $0 == 1 })
         expectEqual(node.managers[0].metrics.strayMessages.current, UInt64(strays.count))
     }
 
@@ -135,7 +137,8 @@ import WriteAheadLog
         expectEqual(early.take(7, now: 101).map(\.from), [ReplicaID(3)])
         #expect(early.take(7, now: 101).isEmpty)
         for group in 0..<10_000 { early.keep(vote(from: 2), of: UInt64(group), now: 200) }
-        expectTrue(early.take(1, now: 200).isEmpty && early.take(9_999, now: 200).count == 1)
+        expectTrue(early.take(1, now: 200).isEmpty)
+        expectTrue(early.take(9_999, now: 200).count == 1)
         let heartbeat = Message.Heartbeat(commit: LogIndex(1))
         early.keep(
             Message(
@@ -174,7 +177,8 @@ import WriteAheadLog
         expectTrue(!cluster.run(20_000) { cluster.readyLeader() != nil })
         try leader.start()
         expectTrue(cluster.run(20_000) { cluster.isWhole() })
-        expectTrue(node.values() == ["a": "4"] && node.failures.isEmpty)
+        expectTrue(node.values() == ["a": "4"])
+        expectTrue(node.failures.isEmpty)
         expectTrue(try node.on { $0?.storage.abstention == nil })
         expectTrue(try unwrap(node.replica()?.info.term) > before.term)
         try cluster.write(1, "a", "5")
@@ -348,7 +352,9 @@ import WriteAheadLog
         limits.logsGrew(by: 50_000_000, now: .seconds(6))
         expectEqual(delay(1_000_000, now: .seconds(8)), 0)
         expectEqual(delay(0, now: .seconds(8)), .seconds(1))
-        expectTrue(limits.takeSending() && limits.takeSending() && !limits.takeSending())
+        expectTrue(limits.takeSending())
+        expectTrue(limits.takeSending())
+        expectTrue(!limits.takeSending())
         limits.giveSending()
         expectTrue(limits.takeSending())
     }
@@ -365,7 +371,9 @@ import WriteAheadLog
         try gone.on { $0?.remove() }
         cluster.run(100)
         let kept = try unwrap(gone.managers[0].takeRemoved(1))
-        expectTrue(kept.isRemoved && kept.hardState.term == term && kept.lastIndex == .zero)
+        expectTrue(kept.isRemoved)
+        expectTrue(kept.hardState.term == term)
+        expectTrue(kept.lastIndex == .zero)
         expectNil(gone.replica())
     }
 }

@@ -34,7 +34,8 @@ struct PartitionReplicaTests {
         let syncs = replicas.metrics.fdatasyncs.current
         let index = try replica.propose(set("a"))
         for _ in 0..<10 { machine.loop.turn() }
-        expectTrue(state.values.isEmpty && replica.info.commit < index)
+        expectTrue(state.values.isEmpty)
+        expectTrue(replica.info.commit < index)
         expectEqual(replicas.metrics.fdatasyncs.current, syncs)
         expectTrue(machine.writing.run())
         expectEqual(replicas.metrics.fdatasyncs.current, syncs + 1)
@@ -52,15 +53,21 @@ struct PartitionReplicaTests {
         expectEqual(error { try replica.propose(set("a")) }, .notLeader(leader: nil))
         replica.campaign()
         machine.loop.turn()
-        expectTrue(reported.isEmpty && !replica.info.isLeader)
+        expectTrue(reported.isEmpty)
+        expectTrue(!replica.info.isLeader)
         // The vote is durable: it leads, but its own entry is not written yet.
         expectTrue(machine.writing.run())
         machine.loop.turn()
-        expectTrue(reported.isEmpty && replica.info.isLeader && !replica.isReadyLeader)
+        expectTrue(reported.isEmpty)
+        expectTrue(replica.info.isLeader)
+        expectTrue(!replica.isReadyLeader)
         machine.settle()
-        expectTrue(reported == ["true 1"] && replica.isReadyLeader)
+        expectTrue(reported == ["true 1"])
+        expectTrue(replica.isReadyLeader)
         let info = replica.info
-        expectTrue(info.isLeader && info.term == Term(1) && info.leader == ReplicaID(1))
+        expectTrue(info.isLeader)
+        expectTrue(info.term == Term(1))
+        expectTrue(info.leader == ReplicaID(1))
         expectEqual(info.applied, LogIndex(1))
         expectEqual(info.commit, LogIndex(1))
     }
@@ -189,10 +196,12 @@ struct PartitionReplicaTests {
         machine.settle()
         replicas.files.syncFails = false
         machine.settle()
-        expectTrue(state.values.isEmpty && reported == ["leads: false", "failed"])
+        expectTrue(state.values.isEmpty)
+        expectTrue(reported == ["leads: false", "failed"])
         expectEqual(error { try replica.propose(set("b")) }, .storageFailed)
         machine.settle()
-        expectTrue(replicas.wal.isPoisoned && state.values.isEmpty)
+        expectTrue(replicas.wal.isPoisoned)
+        expectTrue(state.values.isEmpty)
     }
 
     @Test func `a stopped replica takes nothing more`() throws {
@@ -202,7 +211,8 @@ struct PartitionReplicaTests {
         machine.loop.turn()
         replica.stop()
         machine.settle()
-        expectTrue(state.values.isEmpty && replicas.manager.replica(5) == nil)
+        expectTrue(state.values.isEmpty)
+        expectTrue(replicas.manager.replica(5) == nil)
         expectEqual(error { try replica.propose(set("b")) }, .stopped)
     }
 

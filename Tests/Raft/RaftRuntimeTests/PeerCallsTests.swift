@@ -117,7 +117,8 @@ struct PeerCallsTests {
             expectTrue(cluster.run(5_000) { asked.result != nil })
             expectEqual(asked.result, .failure(.timedOut))
             let waited = cluster.simulation.clock.now - begun
-            expectTrue(waited >= .milliseconds(700) && waited < .milliseconds(800), "\(waited)")
+            expectTrue(waited >= .milliseconds(700), "\(waited)")
+            expectTrue(waited < .milliseconds(800), "\(waited)")
             expectEqual(seen.calls.count, arrived)
             cluster.wire.heal()
         }
@@ -148,7 +149,8 @@ struct PeerCallsTests {
             if call.result == .failure(.timedOut) { late += 1; continue }
             expectEqual(call.result, .success(ByteSlice([7, 1, UInt8(number)])))
         }
-        expectTrue(late > 5 && late < 95, "\(late)")
+        expectTrue(late > 5, "\(late)")
+        expectTrue(late < 95, "\(late)")
     }
 
     @Test func `an unreachable peer ends its calls at once, and no others`() throws {
@@ -299,7 +301,8 @@ struct PeerCallsTests {
         let second = try Self.ask(two, from: one, milliseconds: 2_000)
         expectTrue(cluster.run(1_000) { seen.calls.count == 2 })
         let (old, new) = (seen.calls[0].id, seen.calls[1].id)
-        expectTrue(old &- new > 1 << 32 && new &- old > 1 << 32, "\(old), \(new)")
+        expectTrue(old &- new > 1 << 32, "\(old), \(new)")
+        expectTrue(new &- old > 1 << 32, "\(old), \(new)")
         let dispatcher = try unwrap(one.dispatcher)
         let response = { PeerResponse(id: $0, isRefused: false, payload: ByteSlice($1 as String)) }
         dispatcher.received(.response(response(old, "of an earlier boot")), from: two.id)

@@ -292,6 +292,8 @@ import Testing
             return cluster.simulation.steps % 256 == 0
                 && groups.allSatisfy { cluster.readyLeader($0) != nil }
         }
-        expectTrue(done && most > 0 && most <= 16)
+        expectTrue(done)
+        expectTrue(most > 0)
+        expectTrue(most <= 16)
     }
 }

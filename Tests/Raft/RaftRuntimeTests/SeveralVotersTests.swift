@@ -209,7 +209,8 @@ struct SeveralVotersTests {
         storage.truncatePrefix(through: LogIndex(5))
         expectEqual(storage.base.membership.learners, [ReplicaID(4)])
         // Written at once: the file of the change may go from now on.
-        expectTrue(storage.hasPending && storage.oldestFile == 1)
+        expectTrue(storage.hasPending)
+        expectTrue(storage.oldestFile == 1)
         written.take(from: storage)
         let again = try written.storage(applied: LogIndex(5), term: Term(1))
         expectEqual(again.base.membership.learners, [ReplicaID(4)])
@@ -232,11 +233,14 @@ struct SeveralVotersTests {
         expectTrue(storage.hasPending)
         storage.deferPending()
         var records: [WALRecord] = []
-        expectTrue(!storage.hasPending && storage.takePending(into: &records) == 0)
+        expectTrue(!storage.hasPending)
+        expectTrue(storage.takePending(into: &records) == 0)
         expectEqual(storage.oldestFile, .max, "it keeps no file")
         storage.setHardState(HardState(term: Term(2), vote: ReplicaID(1), commit: LogIndex(1)))
-        expectTrue(storage.hasPending && storage.takePending(into: &records) == 2)
-        expectTrue(records.map(\.kind) == [.snapshotMetadata, .hardState] && !storage.hasPending)
+        expectTrue(storage.hasPending)
+        expectTrue(storage.takePending(into: &records) == 2)
+        expectTrue(records.map(\.kind) == [.snapshotMetadata, .hardState])
+        expectTrue(!storage.hasPending)
         expectEqual(storage.oldestFile, 0, "it is on its way into a file that nobody knows yet")
         for record in records {
             let position = WALPosition(file: 3, offset: 4096, length: 1, seed: 0)
@@ -273,13 +277,15 @@ struct SeveralVotersTests {
         written.take(from: storage)
         let groups = written.recover()
         let removed = groups.takeRemoved()
-        expectTrue(removed.map(\.group) == [1] && groups.groups.isEmpty)
+        expectTrue(removed.map(\.group) == [1])
+        expectTrue(groups.groups.isEmpty)
         expectEqual(removed.first?.lastIndex, .zero)
         let back = try written.storage()
         expectEqual(back.hardState, HardState(term: Term(7), vote: ReplicaID(3)))
         expectEqual(back.lastIndex, .zero)
         expectEqual(back.base.membership, Self.membership)
-        expectTrue(back.abstention == nil && back.hasPending)
+        expectTrue(back.abstention == nil)
+        expectTrue(back.hasPending)
         written.take(from: back)
         back.append([RaftEntry(index: LogIndex(1), term: Term(8), payload: .empty)])
         written.take(from: back)
@@ -297,7 +303,8 @@ struct SeveralVotersTests {
         append(4...4, term: 1)
         state(1, vote: 2, commit: 3)
         let again = try written.storage()
-        expectTrue(!again.isInDoubt && again.abstention == nil)
+        expectTrue(!again.isInDoubt)
+        expectTrue(again.abstention == nil)
         expectEqual(again.lastIndex, LogIndex(4))
         expectEqual(again.hardState.term, Term(1))
     }
@@ -338,7 +345,8 @@ struct SeveralVotersTests {
         append(5...5, term: 2)
         written.lose(5..<7)
         let again = try written.storage()
-        expectTrue(again.lastIndex == LogIndex(4) && again.abstention != nil)
+        expectTrue(again.lastIndex == LogIndex(4))
+        expectTrue(again.abstention != nil)
         try expectEqual(again.term(at: LogIndex(4)), Term(1))
     }
 
@@ -416,7 +424,8 @@ struct SeveralVotersTests {
                 of: ReplicaID(1),
                 reportedBy: ReplicaID(leader)
             )
-            expectTrue(reported == storage.abstention && reported.until > Term(3))
+            expectTrue(reported == storage.abstention)
+            expectTrue(reported.until > Term(3))
             expectEqual(reported.votesFor, (votes ? ReplicaID(leader) : nil))
         }
     }
@@ -451,7 +460,8 @@ struct SeveralVotersTests {
         written.lose(written.items.count - 1..<written.items.count)
         let storage = try written.storage()
         try expectEqual(unwrap(storage.abstention).votesFor, (votes ? ReplicaID(2) : nil))
-        expectTrue(storage.lastIndex == LogIndex(6) && storage.hardState.term > Term(1))
+        expectTrue(storage.lastIndex == LogIndex(6))
+        expectTrue(storage.hardState.term > Term(1))
     }
 
     @Test func `two voters are not all there are if a change lies behind the damage`() throws {

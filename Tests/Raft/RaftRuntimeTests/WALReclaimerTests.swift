@@ -97,7 +97,8 @@ struct WALReclaimerTests {
         expectTrue(!isAsked)
         reclaimer.reclaim(below: 4)
         machine.settle()
-        expectTrue(isAsked && wal.oldestFile == 1)
+        expectTrue(isAsked)
+        expectTrue(wal.oldestFile == 1)
     }
 
     @Test func `a group's files are kept by its pin, and by its replica once that runs`() throws {

@@ -152,7 +152,8 @@ struct HostileMessageTests {
             if Bool.random(using: &source.generator) { replica.apply() }
             #expect(node.term >= before.term)
             #expect(node.commit >= before.commit)
-            expectTrue(node.applied <= node.commit && node.commit <= node.lastIndex)
+            expectTrue(node.applied <= node.commit)
+            expectTrue(node.commit <= node.lastIndex)
         }
     }
 

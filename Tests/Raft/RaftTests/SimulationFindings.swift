@@ -373,7 +373,9 @@ struct SimulationFindings {
             node.tick()
             settle()
         }
-        expectTrue(node.role == .follower && node.term == Term(5) && node.isCatchingUp)
+        expectTrue(node.role == .follower)
+        expectTrue(node.term == Term(5))
+        expectTrue(node.isCatchingUp)
         // Nor for another whose log ends where its own does now.
         expectTrue(try !vote(of: 2, 2, in: 6))
         expectTrue(try !vote(of: 3, 4, in: 7))
@@ -382,7 +384,8 @@ struct SimulationFindings {
             entry(3, 4, .init(.addVoter, ReplicaID(2))), entry(4, 4, .init(.removeReplica, own)),
         ]
         try replicate(left, after: 2, 2)
-        expectTrue(!node.isCatchingUp && node.membership.voters == [ReplicaID(2)])
+        expectTrue(!node.isCatchingUp)
+        expectTrue(node.membership.voters == [ReplicaID(2)])
     }
 
     @Test func `a candidate of an earlier term learns of the term it has missed`() throws {

@@ -146,7 +146,8 @@ struct `The codec of frames` {
         }
         expectEqual(found, payload)
         #expect(found.owner === received.owner)
-        expectTrue(start > whole && start < whole + received.count)
+        expectTrue(start > whole)
+        expectTrue(start < whole + received.count)
     }
 
     @Test func `calls and responses are what the table says, their payloads never copied`() throws {

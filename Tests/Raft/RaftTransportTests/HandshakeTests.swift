@@ -39,7 +39,8 @@ extension Simulations {
             expectEqual(node.refused(by: "this_node", reason), 1)
             let refusal = HandshakeRefusal(reason, of: hello, by: response)
             let text = "\(refusal)"
-            expectTrue(text.contains("node \(hello.caller.node)") && text.contains("node 2"))
+            expectContains(text, "node \(hello.caller.node)")
+            expectContains(text, "node 2")
         }
 
         @Test func `a later version that still speaks ours is let in`() throws {
@@ -97,7 +98,8 @@ extension Simulations {
             wire.run(milliseconds: 10_000)
             let reported = one.refused(by: "peer", .wrongCluster)
             // Four streams, at most one attempt a half second each in the long run.
-            expectTrue(reported > 26 && reported < 120, "\(reported)")
+            expectTrue(reported > 26, "\(reported)")
+            expectTrue(reported < 120, "\(reported)")
             #expect(abs(reported - two.refused(by: "this_node", .wrongCluster)) <= 4)
             #expect(one.recorder.seen.unreachable.contains(two.id))
             #expect(two.recorder.seen.frames.isEmpty)
@@ -146,8 +148,8 @@ extension Simulations {
             }
             expectEqual(response.conflicting, PeerIncarnation(incarnation: 20, directory: "known"))
             let text = "\(HandshakeRefusal(.duplicateNode, of: sent, by: response))"
-            expectTrue(text.contains("node 1 started at 30 with data directory other"))
-            expectTrue(text.contains("node 1 started at 20 with data directory known"))
+            expectContains(text, "node 1 started at 30 with data directory other")
+            expectContains(text, "node 1 started at 20 with data directory known")
         }
 
         @Test func `a node that is started again is let in at once`() {
@@ -209,7 +211,8 @@ extension Simulations {
                 await RawCaller.waitForEnd(of: socket)
             }
             let waited = wire.simulation.clock.now - before
-            expectTrue(waited > .milliseconds(4_900) && waited < .milliseconds(5_200), "\(waited)")
+            expectTrue(waited > .milliseconds(4_900), "\(waited)")
+            expectTrue(waited < .milliseconds(5_200), "\(waited)")
             expectEqual(node.count("raft_transport_handshake_timeouts_total"), 1)
         }
 

@@ -53,7 +53,8 @@ extension Simulations {
             let before = wire.simulation.clock.now
             try Self.send([whole, Array(whole.dropLast(3))], on: wire)
             let waited = wire.simulation.clock.now - before
-            expectTrue(waited > .seconds(5) && waited < .seconds(8), "\(waited)")
+            expectTrue(waited > .seconds(5), "\(waited)")
+            expectTrue(waited < .seconds(8), "\(waited)")
             expectEqual(node.stalls(), 1)
             expectEqual(node.recorder.seen.frames.count, 1)
         }
@@ -70,8 +71,10 @@ extension Simulations {
                 await RawCaller.waitForEnd(of: socket)
             }
             let waited = wire.simulation.clock.now - before
-            expectTrue(waited > .seconds(15) && waited < .seconds(18), "\(waited)")
-            expectTrue(node.stalls() == 1 && node.recorder.seen.frames.isEmpty)
+            expectTrue(waited > .seconds(15), "\(waited)")
+            expectTrue(waited < .seconds(18), "\(waited)")
+            expectTrue(node.stalls() == 1)
+            expectTrue(node.recorder.seen.frames.isEmpty)
         }
 
         @Test func `a frame with a wrong checksum closes the connection and is counted`() throws {

@@ -164,7 +164,8 @@ import Testing
         one.recorder.forget()
         one.transport.send(Numbered.frame(1), to: two.id)
         try await Machine.on {}
-        expectTrue(two.recorder.seen.frames.isEmpty && two.recorder.seen.unreachable.isEmpty)
+        expectTrue(two.recorder.seen.frames.isEmpty)
+        expectTrue(two.recorder.seen.unreachable.isEmpty)
         #expect(one.recorder.seen.unreachable.isEmpty)
     }
 }

@@ -50,7 +50,8 @@ import Testing
                 try await one.ask(two, within: .milliseconds(300))
             }
         }
-        expectTrue(waited >= .milliseconds(300) && two.received == received + 1)
+        expectTrue(waited >= .milliseconds(300))
+        expectTrue(two.received == received + 1)
         // The connection still works, and a late response is dropped.
         two.isUnresponsive = false
         try await expectEqual(one.ask(two, ByteSlice("again")), ByteSlice("again"))

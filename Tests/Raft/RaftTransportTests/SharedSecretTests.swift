@@ -69,8 +69,10 @@ extension Simulations {
                 wire.run(milliseconds: 100)
             }
             for node in [one, two] {
-                expectTrue(node.recorder.seen.frames.isEmpty && node.count(outgoing) == 0)
-                expectTrue(node.count(failures) > 0 && node.malformed() == 0)
+                expectTrue(node.recorder.seen.frames.isEmpty)
+                expectTrue(node.count(outgoing) == 0)
+                expectTrue(node.count(failures) > 0)
+                expectTrue(node.malformed() == 0)
             }
         }
 
@@ -90,7 +92,8 @@ extension Simulations {
                 // A nonce, and so neither the cluster's name nor anything to guess the secret from.
                 expectEqual(response.count, Envelope.headerBytes + SecretExchange.nonceBytes)
             }
-            expectTrue(node.recorder.seen.frames.isEmpty && node.count(incoming) == 0)
+            expectTrue(node.recorder.seen.frames.isEmpty)
+            expectTrue(node.count(incoming) == 0)
         }
 
         @Test func `a proof is valid for one connection, one hello and one direction`() throws {
@@ -137,15 +140,16 @@ extension Simulations {
                 try await socket.write(ByteRope(ByteSlice(bytes)))
                 return (try? await RawCaller.read(1, from: socket)) ?? []
             }
-            expectTrue(rest.isEmpty && node.count(outgoing) == 0 && node.count(failures) == 1)
+            expectTrue(rest.isEmpty)
+            expectTrue(node.count(outgoing) == 0)
+            expectTrue(node.count(failures) == 1)
         }
 
         // RFC 4231, test case 2.
         @Test func `a proof is HMAC-SHA-256`() {
             let proof = required("Jefe").proof(of: ByteSlice("what do ya want for nothing?"))
-            expectTrue(
-                proof.count == 32 && proof.array.starts(with: [0x5b, 0xdc, 0xc1, 0x46, 0xbf])
-            )
+            expectTrue(proof.count == 32)
+            expectTrue(proof.array.starts(with: [0x5b, 0xdc, 0xc1, 0x46, 0xbf]))
         }
 
         private static let nonce = ByteSlice([UInt8](repeating: 7, count: 32))

@@ -168,7 +168,8 @@ extension Simulations {
             one.transport.send(Numbered.frame(2), to: two.id)
             expectTrue(wire.run(20) { one.recorder.seen.unreachable.contains(two.id) })
             let waited = wire.simulation.clock.now - before
-            expectTrue(waited >= .seconds(4) && waited < .milliseconds(7_100), "\(waited)")
+            expectTrue(waited >= .seconds(4), "\(waited)")
+            expectTrue(waited < .milliseconds(7_100), "\(waited)")
             wire.run(milliseconds: 30_000)
             wire.simulation.network.heal("node-1", "node-2")
             let healed = wire.simulation.clock.now
@@ -235,7 +236,8 @@ extension Simulations {
             }
             expectTrue(wire.run(20) { one.stalls() >= 1 })
             let waited = wire.simulation.clock.now - before
-            expectTrue(waited > .seconds(5) && waited < .milliseconds(7_100), "\(waited)")
+            expectTrue(waited > .seconds(5), "\(waited)")
+            expectTrue(waited < .milliseconds(7_100), "\(waited)")
             #expect(one.recorder.seen.unreachable.contains(ReplicaID(2)))
         }
 

@@ -23,9 +23,8 @@ struct CryptoTests {
     @Test func `the comparison of secrets sees every byte and the length`() {
         let secret = [UInt8](1...64)
         expectTrue(ConstantTime.equal(secret, secret))
-        expectTrue(
-            !ConstantTime.equal(secret, secret.dropLast()) && !ConstantTime.equal([], secret)
-        )
+        expectTrue(!ConstantTime.equal(secret, secret.dropLast()))
+        expectTrue(!ConstantTime.equal([], secret))
         for index in secret.indices {
             var other = secret
             other[index] ^= 0x80

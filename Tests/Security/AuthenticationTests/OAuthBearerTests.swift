@@ -66,6 +66,7 @@ struct OAuthBearerTests {
     ])
     func `a malformed message fails without being quoted`(_ message: String) async throws {
         let failure = try unwrap(await respond(to: message).failure)
-        expectTrue(failure.reason.hasPrefix("malformed") && !"\(failure)".contains("secret"))
+        expectTrue(failure.reason.hasPrefix("malformed"))
+        expectTrue(!"\(failure)".contains("secret"))
     }
 }

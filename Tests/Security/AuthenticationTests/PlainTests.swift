@@ -69,7 +69,8 @@ struct PlainTests {
     @Test(arguments: ["", "pencil", "user\0pencil", "\0\0pencil", "\0user\0", "\0user\0pencil\0"])
     func `a malformed message fails without being quoted`(_ message: String) async throws {
         let failure = try unwrap(await respond(to: message).failure)
-        expectTrue(failure.reason.hasPrefix("malformed") && !"\(failure)".contains("pencil"))
+        expectTrue(failure.reason.hasPrefix("malformed"))
+        expectTrue(!"\(failure)".contains("pencil"))
     }
 
     @Test func `a password with NUL appended is another password`() async {
@@ -109,7 +110,7 @@ struct PlainTests {
             of: Array(repeating: "a guess", count: 900) + Array(repeating: "a client", count: 100)
         )
         expectEqual(served.count, 1_000)
-        expectTrue(served.prefix(100).contains("a client"))
+        expectContains(served.prefix(100), "a client")
     }
 
     @Test func `a client that has left costs no hash`() async {

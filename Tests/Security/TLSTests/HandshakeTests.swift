@@ -124,7 +124,7 @@ import Testing
                 Issue.record("let in")
                 return
             }
-            expectTrue(reason.contains("purpose"))
+            expectContains(reason, "purpose")
         }
     }
 }

@@ -210,7 +210,7 @@ extension Machine {
             let error = await #expect(throws: NetworkError.self) {
                 try await ends.server.write(beyond)
             }
-            expectTrue("\(error as Any)".contains("shorter than expected"))
+            expectContains("\(error as Any)", "shorter than expected")
         }
     }
 

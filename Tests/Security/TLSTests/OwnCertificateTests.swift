@@ -74,7 +74,7 @@ import Testing
             // Trusting an intermediate is not trusting its root.
             let pair = try await Pair.connect(sibling, trustingMiddle)
             defer { pair.close() }
-            expectTrue("\(await pair.refusal as Any)".contains("not trusted"))
+            expectContains("\(await pair.refusal as Any)", "not trusted")
         }
         withExtendedLifetime(middle) {}
     }
@@ -82,12 +82,10 @@ import Testing
     // The case tls_authorities.
     @Test func `a node refuses one that no other node would accept`() throws {
         expectEqual(refusal(try authority.issue("good")), "none")
-        expectTrue(refusal(try authority.issue("a", usage: "serverAuth")).contains("a TLS client"))
-        expectTrue(refusal(try authority.issue("b", usage: "clientAuth")).contains("a TLS server"))
-        expectTrue(refusal(try authority.issue("c", expired: true)).contains("has expired, at 20"))
-        expectTrue(
-            refusal(try authority.issue("d", for: "")).contains("no subject alternative name")
-        )
+        expectContains(refusal(try authority.issue("a", usage: "serverAuth")), "a TLS client")
+        expectContains(refusal(try authority.issue("b", usage: "clientAuth")), "a TLS server")
+        expectContains(refusal(try authority.issue("c", expired: true)), "has expired, at 20")
+        expectContains(refusal(try authority.issue("d", for: "")), "no subject alternative name")
     }
 
     @Test func `nodes that trust only each other's authorities connect, with a warning`()
@@ -134,14 +132,15 @@ import Testing
         expectTrue(try warnings(files, behind: 3_600).hasPrefix("it is not valid before"))
         expectTrue(refusal { try warnings(files, behind: 3_601) }.contains("not valid before"))
         let replacing = refusal { try warnings(files, behind: 1, isReplacement: true) }
-        expectTrue(replacing.contains("not valid before"))
+        expectContains(replacing, "not valid before")
     }
 
     @Test func `a node without peers starts with any, and is warned`() throws {
         let files = try authority.issue("node", expired: true, usage: "serverAuth")
         expectEqual(refusal(files, .withoutPeers), "none")
         let text = try warnings(files, .withoutPeers)
-        expectTrue(text.contains("has expired") && text.contains("a TLS client"))
+        expectContains(text, "has expired")
+        expectContains(text, "a TLS client")
     }
 
     @Test func `a listener refuses one that no client would accept`() throws {
@@ -149,12 +148,12 @@ import Testing
             self.refusal { try Machine.listener(files) }
         }
         expectEqual(refusal(try authority.issue("good", for: "", usage: "serverAuth")), "none")
-        expectTrue(refusal(try authority.issue("a", usage: "clientAuth")).contains("a TLS server"))
-        expectTrue(refusal(try authority.issue("b", expired: true)).contains("has expired"))
+        expectContains(refusal(try authority.issue("a", usage: "clientAuth")), "a TLS server")
+        expectContains(refusal(try authority.issue("b", expired: true)), "has expired")
         let middle = try CertificateAuthority(under: authority)
         let gap = try middle.issue("c")
         try authority.appendOwnCertificate(to: gap)
-        expectTrue(refusal(gap).contains("none of the certificates after the first has issued it"))
+        expectContains(refusal(gap), "none of the certificates after the first has issued it")
         try middle.appendOwnCertificate(to: gap)
         expectEqual(refusal(gap), "none")
         withExtendedLifetime(middle) {}
@@ -182,7 +181,7 @@ import Testing
             }
         }
         expectEqual(refusal("hunter2"), "none")
-        expectTrue(refusal(nil).contains("its key is encrypted"))
+        expectContains(refusal(nil), "its key is encrypted")
         expectEqual(
             refusal("hunter3"),
             "\(encrypted) cannot be used for TLS: ssl.key.password does not decrypt it"

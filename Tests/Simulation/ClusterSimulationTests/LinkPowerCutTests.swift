@@ -55,6 +55,6 @@ extension ClusterSimulationTests {
         expectEqual(partition["lost_at_source"]?.arrayValue?.isEmpty, false)
         expectEqual(topic["promotion"]?["lost"]?.integerValue, 0)
         expectEqual(link.failures, [:])
-        expectTrue(link.listed.contains("records:clicks"))
+        expectContains(link.listed, "records:clicks")
     }
 }

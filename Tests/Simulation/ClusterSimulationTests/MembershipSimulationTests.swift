@@ -11,6 +11,7 @@ extension ClusterSimulationTests {
         let plan = ClusterPlan(seed: 13, seconds: 6, faults: faults)
         let outcome = ClusterRun.play(plan)
         expectEqual(outcome.violations, [], "\(plan.command)")
-        expectTrue(outcome.faultCounts.contains { $0.name == "membership" } && outcome.produced > 0)
+        expectTrue(outcome.faultCounts.contains { $0.name == "membership" })
+        expectTrue(outcome.produced > 0)
     }
 }

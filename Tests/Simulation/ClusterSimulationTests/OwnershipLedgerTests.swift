@@ -26,18 +26,21 @@ struct OwnershipLedgerTests {
     @Test mutating func `a renewed lease lasts longer`() {
         let renewal = ledger.grant([first], to: "a", until: 150, now: 50)
         let conflicts = ledger.grant([first], to: "b", until: 200, now: 120)
-        expectTrue(renewal.isEmpty && conflicts.count == 1)
+        expectTrue(renewal.isEmpty)
+        expectTrue(conflicts.count == 1)
     }
 
     @Test mutating func `a member whose lease has ended has a successor and no conflict`() {
         let conflicts = ledger.grant([first], to: "b", until: 200, now: 100)
-        expectTrue(conflicts.isEmpty && ledger.partitions(of: "a", now: 100) == nil)
+        expectTrue(conflicts.isEmpty)
+        expectTrue(ledger.partitions(of: "a", now: 100) == nil)
         expectEqual(ledger.successor(of: "a", for: first), "b")
         expectNil(ledger.successor(of: "a", for: second))
     }
 
     @Test mutating func `an assignment that arrives after its lease has ended takes nothing`() {
         let conflicts = ledger.grant([first], to: "b", until: 40, now: 50)
-        expectTrue(conflicts.isEmpty && ledger.successor(of: "a", for: first) == nil)
+        expectTrue(conflicts.isEmpty)
+        expectTrue(ledger.successor(of: "a", for: first) == nil)
     }
 }

@@ -11,6 +11,7 @@ extension ClusterSimulationTests {
         let plan = ClusterPlan(seed: seed, seconds: sized(6, full: 20), faults: faults)
         let outcome = ClusterRun.play(plan)
         expectEqual(outcome.violations, [], "\(plan.command)")
-        expectTrue(outcome.faultCounts.contains { $0.name == "upgrades" } && outcome.produced > 0)
+        expectTrue(outcome.faultCounts.contains { $0.name == "upgrades" })
+        expectTrue(outcome.produced > 0)
     }
 }

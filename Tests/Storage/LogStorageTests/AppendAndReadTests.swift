@@ -124,7 +124,8 @@ struct AppendAndReadTests {
             fixture.append(count: 10, valueBytes: 500)
             try fixture.flush()
         }
-        expectTrue(fixture.cache.bytes <= 20_000 && fixture.cache.bytes > 5_000)
+        expectTrue(fixture.cache.bytes <= 20_000)
+        expectTrue(fixture.cache.bytes > 5_000)
         expectEqual(fixture.cache.unflushedBytes, 0)
         try expectEqual(fixture.read(from: 0)?.source, .segments)
         try expectEqual(fixture.read(from: 99)?.source, .memory)
@@ -142,12 +143,12 @@ struct AppendAndReadTests {
         let fixture = try LogFixture(cacheBytes: 2_000)
         fixture.append(count: 20, valueBytes: 500)
         expectTrue(fixture.cache.isOverBudget)
-        expectTrue(
-            fixture.cache.bytes > 2_000 && fixture.log.unflushedMemory == fixture.cache.bytes
-        )
+        expectTrue(fixture.cache.bytes > 2_000)
+        expectTrue(fixture.log.unflushedMemory == fixture.cache.bytes)
         try expectEqual(fixture.read(from: 0)?.source, .memory)
         try fixture.flush()
-        expectTrue(!fixture.cache.isOverBudget && fixture.log.unflushedBytes == 0)
+        expectTrue(!fixture.cache.isOverBudget)
+        expectTrue(fixture.log.unflushedBytes == 0)
         try expectEqual(fixture.read(from: 0)?.source, .segments)
         try fixture.checkAll()
     }

@@ -66,6 +66,8 @@ struct BatchWindowTests {
             expectEqual(found.isGap, last.isGap)
         }
         let small = window.read(.zero..<Offset(9), maxBytes: 70, minOneBatch: false)
-        expectTrue(small.records.isEmpty && small.end == .zero && !small.isGap)
+        expectTrue(small.records.isEmpty)
+        expectTrue(small.end == .zero)
+        expectTrue(!small.isGap)
     }
 }

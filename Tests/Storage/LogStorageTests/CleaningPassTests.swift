@@ -304,7 +304,8 @@ struct CleaningPassTests {
             isReplaced = log.log.finishRewrite(rewrite)
         }
         await #expect(throws: CleaningInterrupted.self) { try await log.clean() }
-        expectTrue(isReplaced && log.state.cleanedThrough == .zero)
+        expectTrue(isReplaced)
+        expectTrue(log.state.cleanedThrough == .zero)
         try await log.clean()
         try expectEqual(log.offsets(), [2])
     }

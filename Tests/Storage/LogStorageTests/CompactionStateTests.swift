@@ -24,7 +24,9 @@ struct KeyMapTests {
             expectEqual(key.withUnsafeBytes(map.offset(of:)), model[key])
         }
         expectTrue(model.allSatisfy { $0.key.withUnsafeBytes(map.offset(of:)) == $0.value })
-        expectTrue(refused > 0 && model.count > 100 && map.count == model.count)
+        expectTrue(refused > 0)
+        expectTrue(model.count > 100)
+        expectTrue(map.count == model.count)
         #expect(map.byteCount <= 6_000)
     }
 
@@ -74,7 +76,8 @@ struct CompactionStateTests {
         let before = state
         state.apply(Self.command(30, drop: -5, clean: 10, at: 9), logEnd: Offset(60))
         expectEqual(state, before)
-        expectTrue(state.isStale && state.needsCleaning)
+        expectTrue(state.isStale)
+        expectTrue(state.needsCleaning)
     }
 
     @Test func `tombstones never go early, and not much later, with a bounded state`() throws {

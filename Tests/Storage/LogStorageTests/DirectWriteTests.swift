@@ -36,7 +36,8 @@ struct DirectWriteTests {
         let writes = countWrites(of: direct)
         for replica in [direct, flushed] { try replica.checkAll() }
         expectEqual(writes(), 0)
-        expectTrue(direct.log.segments.count > 2 && direct.log.segments == flushed.log.segments)
+        expectTrue(direct.log.segments.count > 2)
+        expectTrue(direct.log.segments == flushed.log.segments)
         expectEqual(direct.disk.paths.sorted(), flushed.disk.paths.sorted())
         for path in direct.disk.paths where path.hasSuffix("log") || path.hasSuffix("index") {
             expectEqual(direct.disk.contents(path), flushed.disk.contents(path), "\(path)")
@@ -85,12 +86,15 @@ struct DirectWriteTests {
         try replica.log.finishFlush(work.perform())
         replica.log.requireCheckpoint()
         let write = try unwrap(replica.beginDirectWrite())
-        expectTrue(replica.log.isWritingDirectly && replica.beginDirectWrite() == nil)
+        expectTrue(replica.log.isWritingDirectly)
+        expectTrue(replica.beginDirectWrite() == nil)
         expectNil(replica.log.beginFlush(now: 1, membership: ByteSlice()))
-        expectTrue(replica.log.beginTrim() == nil && !replica.log.sealNewestSegment())
+        expectTrue(replica.log.beginTrim() == nil)
+        expectTrue(!replica.log.sealNewestSegment())
         replica.log.discard()
         try replica.log.finishDirectWrite(write.perform())
-        expectTrue(!replica.log.hasWrittenAhead && replica.beginDirectWrite() == nil)
+        expectTrue(!replica.log.hasWrittenAhead)
+        expectTrue(replica.beginDirectWrite() == nil)
     }
 
     @Test func `nothing is written or cut where batches are missing`() throws {
@@ -276,7 +280,8 @@ struct DirectWriteTests {
         // The padding is read last.
         failing = 2 * reads
         let state = try PartitionSurvey(place).segments[0]
-        expectTrue(state.damage.isEmpty && state.hasBytesBeyondCheckpoint)
+        expectTrue(state.damage.isEmpty)
+        expectTrue(state.hasBytesBeyondCheckpoint)
     }
 
     // MARK: Retention and rewrites
@@ -290,7 +295,8 @@ struct DirectWriteTests {
         try replica.flush()
         log.configuration.retentionMilliseconds = 1_000
         expectTrue(!log.applyRetention(now: replica.now))
-        expectTrue(log.segments.count == 1 && !log.isRetentionDue)
+        expectTrue(log.segments.count == 1)
+        expectTrue(!log.isRetentionDue)
         replica.propose(2_000, 2_000)
         try replica.writeDirectly()
         replica.commit(through: 3)

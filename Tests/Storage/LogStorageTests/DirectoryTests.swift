@@ -76,11 +76,13 @@ struct DirectoryTests {
             return
         }
         log.beginTrim()?()
-        expectTrue(log.snapshot().byteCount > 0 && log.replay.isEmpty)
+        expectTrue(log.snapshot().byteCount > 0)
+        expectTrue(log.replay.isEmpty)
         expectTrue(!files.exists(Self.path))
         try Self.flush(log)
         let names = try files.list(Self.path)
-        expectTrue(names.contains("partition.metadata") && names.contains("checkpoint"))
+        expectContains(names, "partition.metadata")
+        expectContains(names, "checkpoint")
         let again = try Self.open(files)
         expectEqual(again.logStartOffset, Offset(5))
         expectEqual(again.logEndOffset, Offset(20))
@@ -121,7 +123,8 @@ struct DirectoryTests {
                 try expectEqual(Self.open(files).logEndOffset, Offset(23), "\(place), \(seed)")
             }
         }
-        expectTrue(cuts > 100 && cuts < 300, "the power has failed in every change once")
+        expectTrue(cuts > 100, "the power has failed in every change once")
+        expectTrue(cuts < 300, "the power has failed in every change once")
     }
 
     @Test func `what failed once in the first flush is durable after the second`() throws {
@@ -149,7 +152,8 @@ struct DirectoryTests {
                 expectTrue(files.exists(Self.identity))
             }
         }
-        expectTrue(failures > 60 && failures < 180, "each operation has failed once")
+        expectTrue(failures > 60, "each operation has failed once")
+        expectTrue(failures < 180, "each operation has failed once")
     }
 
     @Test func `the log of another topic of the name is neither opened nor deleted`() throws {
@@ -224,7 +228,8 @@ struct DirectoryTests {
         }
         for end in [0, 20] as [Int64] {
             let log = try Self.open(files)
-            expectTrue(log.logEndOffset == .zero && files.exists(Self.identity))
+            expectTrue(log.logEndOffset == .zero)
+            expectTrue(files.exists(Self.identity))
             Self.append(to: log, until: end)
             try Self.flush(log)
         }

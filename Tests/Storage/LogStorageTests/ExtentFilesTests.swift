@@ -72,7 +72,8 @@ struct `Long lists of extents` {
     @Test func `below feature level 3 the checkpoint holds them all`() throws {
         let replica = try makeLog(extents: Self.run, .level2)
         try replica.restart()
-        expectTrue(files(replica).isEmpty && replica.log.remote.extents.count == Self.run)
+        expectTrue(files(replica).isEmpty)
+        expectTrue(replica.log.remote.extents.count == Self.run)
     }
 
     @Test func `a power cut during a flush leaves the old list or the new`() throws {
@@ -85,7 +86,8 @@ struct `Long lists of extents` {
             replica.disk.changesUntilPowerCut = changes
             try? flush(replica.log)
             try replica.restart()
-            expectTrue([old, new].contains(replica.log.remote) && files(replica).count == 1)
+            expectTrue([old, new].contains(replica.log.remote))
+            expectTrue(files(replica).count == 1)
             outcomes.insert(replica.log.remote == new)
         }
         expectEqual(outcomes.count, 2)

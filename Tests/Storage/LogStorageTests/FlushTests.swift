@@ -187,7 +187,8 @@ struct FlushTests {
             expectEqual(fixture.log.logEndOffset, Offset(26))
             try fixture.checkAll()
         }
-        expectTrue(failures > 20 && failures < 40, "every operation of the flush has failed once")
+        expectTrue(failures > 20, "every operation of the flush has failed once")
+        expectTrue(failures < 40, "every operation of the flush has failed once")
     }
 
     @Test func `a start that could not be written down is due again`() throws {

@@ -44,7 +44,8 @@ struct HiddenLogTests {
         fixture.log.apply(.finalize(acts: [1]), raftIndex: 103)
         fixture.log.apply(.reveal(acts: [2]), raftIndex: 104)
         expectEqual(fixture.log.visibleStartOffset, Offset(7))
-        expectTrue(fixture.log.applyRetention(now: 50_000) && fixture.log.segments.count == 3)
+        expectTrue(fixture.log.applyRetention(now: 50_000))
+        expectTrue(fixture.log.segments.count == 3)
     }
 
     @Test func `commands that come after an act's undo change nothing`() throws {

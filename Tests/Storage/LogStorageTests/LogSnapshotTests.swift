@@ -89,7 +89,8 @@ struct LogSnapshotTests {
             try #require(!rest.isEmpty)
             while !rest.isEmpty {
                 let batch = try RecordBatch.framed(rest)
-                expectTrue(batch.isIntact && batch.lastOffset.rawValue >= next)
+                expectTrue(batch.isIntact)
+                expectTrue(batch.lastOffset.rawValue >= next)
                 next = batch.nextOffset.rawValue
                 rest = rest.dropFirst(batch.bytes.count)
             }
@@ -265,7 +266,8 @@ struct LogSnapshotTests {
             try Self.expectSameLog(follower, leader)
             endsAt += 1
         }
-        expectTrue(outcomes.count == 2 && endsAt > 30, "\(outcomes)")
+        expectTrue(outcomes.count == 2, "\(outcomes)")
+        expectTrue(endsAt > 30, "\(outcomes)")
     }
 
     @Test func `whichever operation fails, the log that is reported goes on`() throws {

@@ -138,6 +138,7 @@ struct RecoveryTests {
             expectEqual(fixture.log.logEndOffset, Offset(29))
             try fixture.checkAll()
         }
-        expectTrue(ends > 20 && ends < 60, "the process has ended in every operation once")
+        expectTrue(ends > 20, "the process has ended in every operation once")
+        expectTrue(ends < 60, "the process has ended in every operation once")
     }
 }

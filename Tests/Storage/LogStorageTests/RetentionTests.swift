@@ -72,7 +72,8 @@ struct RetentionTests {
         if isReopened { try fixture.reopen() }
         expectEqual(fixture.log.logStartOffset, Offset(10))
         expectEqual(fixture.log.logEndOffset, Offset(10))
-        expectTrue(logNames(fixture).isEmpty && fixture.log.byteCount == 0)
+        expectTrue(logNames(fixture).isEmpty)
+        expectTrue(fixture.log.byteCount == 0)
         try expectNil(fixture.read(from: 9))
         try expectEqual(fixture.read(from: 10)?.bytes.isEmpty, true)
         expectNil(fixture.log.maxTimestamp)
@@ -95,7 +96,8 @@ struct RetentionTests {
         expectTrue(try !retain(fixture, now: 6_000))
         expectTrue(try retain(fixture, now: 11_001))
         expectEqual(fixture.log.logStartOffset, Offset(10))
-        expectTrue(logNames(fixture).isEmpty && fixture.log.unflushedBytes == 0)
+        expectTrue(logNames(fixture).isEmpty)
+        expectTrue(fixture.log.unflushedBytes == 0)
         try fixture.reopen()
         expectEqual(fixture.log.logStartOffset, Offset(10))
         fixture.append()
@@ -314,7 +316,8 @@ struct RetentionTests {
         // The checkpoint is opened, written, synced and renamed, and its directory synced.
         files.endsAt = files.operations + 6
         try fixture.flush()
-        expectTrue(logNames(fixture).count == 5 && fixture.log.hasRetiredSegments)
+        expectTrue(logNames(fixture).count == 5)
+        expectTrue(fixture.log.hasRetiredSegments)
         fixture.files = LogFixture.realFiles
         try fixture.reopen()
         expectEqual(logNames(fixture), [LogFixture.name(16)])

@@ -214,7 +214,8 @@ struct SegmentSurveyTests {
             #expect(survey.bytesRead - before < 3 << 19)
             steps += 1
         }
-        expectTrue(steps >= 4 && findings == 1)
+        expectTrue(steps >= 4)
+        expectTrue(findings == 1)
     }
 
     @Test func `a flipped bit anywhere in an index, a cut and a missing index are noticed`() throws

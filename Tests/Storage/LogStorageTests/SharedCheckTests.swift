@@ -40,7 +40,8 @@ struct SharedCheckTests {
         let found = try cold.perform()
         let expected = written.batches[offset..<Int(alone.end.rawValue)].flatMap(\.bytes.array)
         let isEqual = try LogFixture.contents(of: found.records).array == expected
-        expectTrue(isEqual && found.end == alone.end)
+        expectTrue(isEqual)
+        expectTrue(found.end == alone.end)
         return Double(ranges.sharedBytes.current - before) / Double(expected.count)
     }
 

@@ -60,9 +60,8 @@ struct SpareSegmentTests {
         replica.disk.changesUntilPowerCut = step
         for _ in 0..<2 where replica.disk.isOn { _ = try? roll(replica) }
         try replica.restart()
-        expectTrue(
-            spares(of: replica).isEmpty && replica.disk.contents(replica.file(8)).count <= 8_192
-        )
+        expectTrue(spares(of: replica).isEmpty)
+        expectTrue(replica.disk.contents(replica.file(8)).count <= 8_192)
         try replica.checkAll()
     }
 
@@ -126,7 +125,8 @@ struct SpareSegmentTests {
             return nil
         }
         _ = replica.simulation.run(for: .seconds(1))
-        expectTrue(cuts == 0 && spares(of: replica).isEmpty)
+        expectTrue(cuts == 0)
+        expectTrue(spares(of: replica).isEmpty)
         if let reader { try expectEqual(reader.read(old.count, at: 0).array, old) }
         if holder == "link" { expectEqual(disk.contents("/data/copy"), old) }
     }
@@ -139,9 +139,9 @@ struct SpareSegmentTests {
             return nil
         }
         try drop(of: replica)
-        expectTrue(
-            cuts == 0 && spares(of: replica).isEmpty && replica.logFiles == [replica.file(4)]
-        )
+        expectTrue(cuts == 0)
+        expectTrue(spares(of: replica).isEmpty)
+        expectTrue(replica.logFiles == [replica.file(4)])
         _ = replica.simulation.run(for: .seconds(1))
         expectEqual(cuts, 3)
     }
@@ -151,7 +151,8 @@ struct SpareSegmentTests {
         let replica = try filled()
         try drop(of: replica)
         if isReused { expectTrue(try roll(replica)) }
-        expectTrue(replica.log.hasSpares && replica.log.releaseSpares(all: false).isEmpty)
+        expectTrue(replica.log.hasSpares)
+        expectTrue(replica.log.releaseSpares(all: false).isEmpty)
         if isShort {
             replica.segmentDisk?.spareBudget.observe(freeBytes: 1 << 20)
         } else {
@@ -159,9 +160,8 @@ struct SpareSegmentTests {
             _ = replica.simulation.run(for: .seconds(601))
         }
         for job in replica.log.releaseSpares(all: false) { job() }
-        expectTrue(
-            spares(of: replica).isEmpty && replica.disk.contents(replica.file(8)).count < 4_096
-        )
+        expectTrue(spares(of: replica).isEmpty)
+        expectTrue(replica.disk.contents(replica.file(8)).count < 4_096)
         expectEqual(replica.segmentDisk?.spareBudget.reservedBytes, 0)
         try replica.checkAll()
     }
@@ -182,7 +182,8 @@ struct SpareSegmentTests {
         let (full, deleted) = (try filled(), try filled())
         full.disk.capacity = 100 << 20
         for replica in [full, deleted] { try drop(of: replica) }
-        expectTrue(spares(of: full).isEmpty && spares(of: deleted).count == 1)
+        expectTrue(spares(of: full).isEmpty)
+        expectTrue(spares(of: deleted).count == 1)
         try deleted.log.directory.place.remove()
         #expect(deleted.disk.paths.isEmpty)
     }

@@ -65,12 +65,14 @@ struct StorageLimitTests {
         log.put("later", Self.value)
         log.disk.capacity = log.disk.usedBytes + 4_096
         log.flush()
-        expectTrue(log.log.unflushedBytes > 0 && Self.logFiles(log).count == 2)
+        expectTrue(log.log.unflushedBytes > 0)
+        expectTrue(Self.logFiles(log).count == 2)
 
         try log.log.finishFlush(try unwrap(log.log.beginRemoval(now: log.now)).perform())
         expectEqual(Self.logFiles(log), [Self.directory + "/" + LogFixture.name(0, "1.log")])
         try log.restart()
-        expectTrue(log.log.damage.isEmpty && log.log.logEndOffset == Offset(3))
+        expectTrue(log.log.damage.isEmpty)
+        expectTrue(log.log.logEndOffset == Offset(3))
         expectEqual(log.state, state)
         expectEqual(log.log.segments.map(\.generation), [1])
     }

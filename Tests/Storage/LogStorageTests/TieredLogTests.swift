@@ -99,7 +99,8 @@ struct TieredLogTests {
         try tiered.retain()
         expectEqual(tiered.log.segments.count, 8)
         try tiered.upload(0..<14)
-        expectTrue(tiered.log.isRetentionDue && tiered.log.applyDeferredRetention(now: 50_000))
+        expectTrue(tiered.log.isRetentionDue)
+        expectTrue(tiered.log.applyDeferredRetention(now: 50_000))
         try tiered.fixture.flush()
         try tiered.fixture.reopen()
         expectEqual(tiered.log.logStartOffset, .zero)
@@ -115,7 +116,8 @@ struct TieredLogTests {
         try tiered.retain()
         try tiered.fixture.reopen()
         try tiered.retain()
-        expectTrue(tiered.log.segments.isEmpty && tiered.log.logStartOffset == .zero)
+        expectTrue(tiered.log.segments.isEmpty)
+        expectTrue(tiered.log.logStartOffset == .zero)
         tiered.fixture.append(count: 2)
         try tiered.fixture.flush()
         expectEqual(tiered.log.localStartOffset, Offset(40))
@@ -178,7 +180,8 @@ struct TieredLogTests {
         try tiered.upload(0..<14)
         try tiered.retain()
         tiered.log.endTiering(logStart: Offset(10), raftIndex: tiered.nextIndex())
-        expectTrue(!tiered.log.remote.isTiered && tiered.log.logStartOffset == Offset(10))
+        expectTrue(!tiered.log.remote.isTiered)
+        expectTrue(tiered.log.logStartOffset == Offset(10))
         try tiered.upload(10..<12)
         expectEqual(tiered.log.remote.start, Offset(10))
         expectEqual(tiered.log.remote.end, Offset(12))
@@ -234,7 +237,8 @@ struct TieredLogTests {
         }
         let most: Int = 1_024 + 176 / 8 + 4
         let count: Int = tiered.log.remote.extents.count
-        expectTrue(count >= 1_000 && count <= most)
+        expectTrue(count >= 1_000)
+        expectTrue(count <= most)
     }
 
     @Test func `an extent that would outlive its retention is not absorbed`() throws {

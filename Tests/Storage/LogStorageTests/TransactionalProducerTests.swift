@@ -55,7 +55,8 @@ struct TransactionalProducerTests {
     func `in the old protocol sequences go on across markers`(commitsAtOnce: Bool) {
         let leader = Leader(commitsAtOnce: commitsAtOnce)
         expectEqual(leader.append(data(0)), .new)
-        expectTrue(leader.isOpen(epoch: 0) && !leader.isOpen(epoch: 1))
+        expectTrue(leader.isOpen(epoch: 0))
+        expectTrue(!leader.isOpen(epoch: 1))
         let plain = LogFixture.batch(producerID: 7, epoch: 0, sequence: 1)
         expectEqual(leader.append(plain), .rejected(.invalidTxnState))
         expectEqual(leader.append(marker()), .new)

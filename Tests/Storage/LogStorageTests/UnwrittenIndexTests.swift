@@ -39,7 +39,9 @@ struct UnwrittenIndexTests {
         }
         for segment in fixture.log.segments {
             let step = try SegmentScrub(segment, epochs: fixture.log.epochs, from: .zero).step()
-            expectTrue(step.isLast && step.damage.isEmpty && !segment.files.isIndexDamaged)
+            expectTrue(step.isLast)
+            expectTrue(step.damage.isEmpty)
+            expectTrue(!segment.files.isIndexDamaged)
         }
     }
 

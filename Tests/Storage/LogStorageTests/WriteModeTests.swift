@@ -98,7 +98,8 @@ struct WriteModeTests {
         replica.disk.lose(replica.file(0))
         let adoption = try unwrap(beginAdoption(replica))
         #expect(throws: FileError.self) { try replica.log.finishFlush(adoption.perform()) }
-        expectTrue(replica.logFiles.isEmpty && !replica.log.canFlushBesideWrites)
+        expectTrue(replica.logFiles.isEmpty)
+        expectTrue(!replica.log.canFlushBesideWrites)
         try replica.flush()
         try replica.checkAll()
     }

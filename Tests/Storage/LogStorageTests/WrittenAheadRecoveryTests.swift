@@ -172,7 +172,9 @@ struct WrittenAheadRecoveryTests {
         replica.disk.powerOn()
         let before = replica.disk.paths.sorted().map(replica.disk.contents)
         let found = try replica.reopen()
-        expectTrue(found.intactCount == 1 && found.damage != nil && !found.isReadError)
+        expectTrue(found.intactCount == 1)
+        expectTrue(found.damage != nil)
+        expectTrue(!found.isReadError)
         expectEqual(replica.disk.paths.sorted().map(replica.disk.contents), before)
         replica.log.finishScan(found)
         #expect(replica.log.leftovers.isEmpty)
@@ -198,10 +200,12 @@ struct WrittenAheadRecoveryTests {
         try expectEqual(replica.reopen().intactCount, 3)
         replica.disk.lose(replica.file(1))
         let found = try replica.reopen()
-        expectTrue(found.intactCount == 1 && !found.isReadError)
+        expectTrue(found.intactCount == 1)
+        expectTrue(!found.isReadError)
         replica.log.finishScan(found)
         let unflushed = replica.log.leftovers.unflushed
-        expectTrue(unflushed.contains(replica.file(2)) && !unflushed.contains(replica.file(0)))
+        expectTrue(unflushed.contains(replica.file(2)))
+        expectTrue(!unflushed.contains(replica.file(0)))
     }
 
     @Test func `a reference does not fit another batch at its place`() throws {
@@ -233,7 +237,8 @@ struct WrittenAheadRecoveryTests {
             guard let location = try? BatchLocation(decoding: ByteSlice(bytes)) else { continue }
             let references = [(location, LeaderEpoch(1))]
             let found = try replica.log.beginScan(of: references, cutsRest: true, now: 1).perform()
-            expectTrue(found.intactCount == 0 && found.damage != nil)
+            expectTrue(found.intactCount == 0)
+            expectTrue(found.damage != nil)
             #expect(throws: SegmentDamage.self) {
                 try location.read(in: replica.log.home, epoch: LeaderEpoch(1))
             }

@@ -137,7 +137,8 @@ struct `Recovery points in the bucket` {
         let published = try round.publish(round.writeParts())
         world.store.condition = .flaky(percent: 2)
         let report = try round.collect(after: published)
-        expectTrue(!report.failures.isEmpty && report.failures.count == existing(names).count)
+        expectTrue(!report.failures.isEmpty)
+        expectTrue(report.failures.count == existing(names).count)
         expectEqual(report.deletedObjects, 1_001 - report.failures.count)
         world.store.condition = .healthy
         try expectEqual(Round(world, bucket).finish().deletedObjects, report.failures.count)
@@ -151,7 +152,8 @@ struct `Recovery points in the bucket` {
         try expectEqual(first.finish().deletedObjects, Collector.maxPages)
         let second = try Round(world, bucket, after: first.collector.nextToken)
         expectTrue(try second.finish().missing.isEmpty)
-        expectTrue(existing(names).isEmpty && second.collector.nextToken == nil)
+        expectTrue(existing(names).isEmpty)
+        expectTrue(second.collector.nextToken == nil)
     }
 
     @Test func `a late root loses to the point that collected its parts`() throws {
@@ -293,7 +295,8 @@ struct `Recovery points in the bucket` {
     @Test func `many groups are divided into bounded parts`() throws {
         let groups = (0..<100).map(Self.group)
         let point = try Round(world, bucket).writeParts(groups: groups, partBytes: 1_000)
-        expectTrue(point.parts.count > 1 && point.parts.allSatisfy { $0.byteCount <= 1_000 })
+        expectTrue(point.parts.count > 1)
+        expectTrue(point.parts.allSatisfy { $0.byteCount <= 1_000 })
         let read = try point.parts.flatMap { part in
             try world.run { [world] in try await part.read(from: world.store).groups }
         }

@@ -68,7 +68,8 @@ struct `Generations of the bucket` {
         let before = world.store.objects
         expectEqual(raise(copy), .notOwner)
         expectEqual(upload(copy), .notOwner)
-        expectTrue(world.store.objects == before && !copy.ownership.isConfirmed)
+        expectTrue(world.store.objects == before)
+        expectTrue(!copy.ownership.isConfirmed)
         expectNil(failure { try await copy.ownership.takeOver() })
         expectEqual(upload(original), .notOwner)
         expectNil(upload(copy))
@@ -104,7 +105,8 @@ struct `Generations of the bucket` {
     func `a crash within a raise leaves the prefix the cluster's own`(isWritten: Bool) {
         log.commitsLeft = 1
         if !isWritten { world.store.condition = .full }
-        expectTrue(raise(original) != nil && log.applied?.intended != nil)
+        expectTrue(raise(original) != nil)
+        expectTrue(log.applied?.intended != nil)
         (log.commitsLeft, world.store.condition) = (.max, .healthy)
         let restarted = restart(from: log)
         expectNil(upload(restarted))
@@ -138,14 +140,16 @@ struct `Generations of the bucket` {
         let current = world.store.objects
         for objects in [[:], ["owners/1": ByteSlice("another\n")], old] {
             world.store.objects = objects
-            expectTrue(upload(original) == .notOwner && !original.ownership.isConfirmed)
+            expectTrue(upload(original) == .notOwner)
+            expectTrue(!original.ownership.isConfirmed)
             if objects != old {
                 expectEqual(failure { try await original.ownership.takeOver() }, .notOwner)
             }
             expectEqual(world.store.objects, objects)
         }
         world.store.objects = current
-        expectTrue(upload(original) == nil && original.ownership.isConfirmed)
+        expectTrue(upload(original) == nil)
+        expectTrue(original.ownership.isConfirmed)
     }
 
     @Test(arguments: [true, false])
@@ -160,7 +164,8 @@ struct `Generations of the bucket` {
 
     @Test func `another cluster's prefix is not taken for the own by a stray generation`() {
         world.store.objects["owners/1"] = ByteSlice("another\n")
-        expectTrue(upload(original) == .notOwner && !original.ownership.isConfirmed)
+        expectTrue(upload(original) == .notOwner)
+        expectTrue(!original.ownership.isConfirmed)
         expectEqual(raise(original), .notOwner)
     }
 

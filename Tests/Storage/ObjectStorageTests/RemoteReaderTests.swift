@@ -214,7 +214,8 @@ struct RemoteReaderTests {
         let small = try sample.world.run {
             try await sample.fetch(all, maxBytes: 100, minOneBatch: false)
         }
-        expectTrue(small.records.isEmpty && small.end == .zero)
+        expectTrue(small.records.isEmpty)
+        expectTrue(small.end == .zero)
         #expect(sample.store.requests.gets - gets <= 2, "the gaps are not read again")
     }
 
@@ -268,7 +269,8 @@ struct RemoteReaderTests {
         sample.store.objects[key] = reason == .damaged ? object?.prefix(20_000) : nil
         let read = try sample.consumeAll()
         let error = try unwrap(read.error)
-        expectTrue(error.reason == reason && error.location.hasSuffix(key))
+        expectTrue(error.reason == reason)
+        expectTrue(error.location.hasSuffix(key))
         #expect(read.batches.count >= (reason == .damaged ? 55 : 40))
         sample.reader.report(error)
         // A client that retries at once causes no request.

@@ -224,15 +224,15 @@ struct `Resolution of S3 settings` {
     }
 
     @Test func `an incomplete or ambiguous source is an error, and no reason to use another`() {
-        expectTrue(source(Self.home, ["AWS_ACCESS_KEY_ID": "a"]).contains("set both"))
-        expectTrue(source(Self.home, ["AWS_WEB_IDENTITY_TOKEN_FILE": "/t"]).contains("needs both"))
+        expectContains(source(Self.home, ["AWS_ACCESS_KEY_ID": "a"]), "set both")
+        expectContains(source(Self.home, ["AWS_WEB_IDENTITY_TOKEN_FILE": "/t"]), "needs both")
         expectTrue(source(S3World.keys) { $0.accessKeyID = Secret("a") }.contains("set both"))
-        expectTrue(source(Self.home, ["AWS_PROFILE": "typo"]).contains("no readable file has"))
+        expectContains(source(Self.home, ["AWS_PROFILE": "typo"]), "no readable file has")
         expectTrue(source { $0.credentialService = .container }.contains("has no role"))
         expectTrue(
             source { ($0.profile, $0.credentialService) = ("a", .instance) }.contains("keep one")
         )
-        expectTrue(source(S3World.keys, ["AWS_SESSION_TOKEN": "a\r\nb: c"]).contains("printable"))
+        expectContains(source(S3World.keys, ["AWS_SESSION_TOKEN": "a\r\nb: c"]), "printable")
     }
 
     @Test func `a profile merges both files, without nested values`() throws {

@@ -76,7 +76,7 @@ struct `Roles of profiles and containers` {
             $0.profile = "second"
             $0.role = MSKOptions.Role(arn: "arn:last", session: nil, externalID: nil, region: nil)
         }
-        expectTrue(url.contains("X-Amz-Credential=ROLE3%2F"))
+        expectContains(url, "X-Amz-Credential=ROLE3%2F")
         let callers = world.requests.map { $0.headers["authorization"]?.prefix { $0 != "/" } }
         expectEqual(callers.map { $0?.split(separator: "=").last }, ["USER", "ROLE1", "ROLE2"])
         expectEqual(
@@ -115,7 +115,8 @@ struct `Roles of profiles and containers` {
     ])
     func `a mistaken profile is refused with its remedy`(lines: String, remedy: String) {
         let found = source(lines)
-        expectTrue(found.hasPrefix("error") && found.contains(remedy), "\(found)")
+        expectTrue(found.hasPrefix("error"), "\(found)")
+        expectTrue(found.contains(remedy), "\(found)")
     }
 
     @Test func `without other credentials MSK takes the container's role`() throws {

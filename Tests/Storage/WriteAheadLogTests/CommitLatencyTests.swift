@@ -127,7 +127,8 @@ struct CommitLatencyTests {
         harness.files.failure = { $0 == .sync && $1 == next ? .other(errno: 5) : nil }
         submit(.entry, bytes: 400 << 10)
         harness.machine.settle()
-        expectTrue(harness.sizes(".new").isEmpty && harness.log?.state == .writing)
+        expectTrue(harness.sizes(".new").isEmpty)
+        expectTrue(harness.log?.state == .writing)
         harness.files.failure = { _, _ in nil }
         submit(.entry, bytes: 200 << 10)
         harness.machine.settle()

@@ -52,7 +52,9 @@ struct DamageTests {
             "damaged logs: \(outcomes.intact) served intact, \(outcomes.cut) cut,",
             "\(outcomes.refused) refused; seeds \(seeds)"
         )
-        expectTrue(outcomes.intact > 0 && outcomes.cut > 0 && outcomes.refused > 0)
+        expectTrue(outcomes.intact > 0)
+        expectTrue(outcomes.cut > 0)
+        expectTrue(outcomes.refused > 0)
     }
 
     @Test func `behind damage, all that is intact is found, and the possible loss is reported`()
@@ -74,7 +76,9 @@ struct DamageTests {
             }
         }
         print("damaged logs: \(passed) read past damage, \(refused) refused, \(plain) without")
-        expectTrue(passed > 0 && refused == 0 && plain > 0)
+        expectTrue(passed > 0)
+        expectTrue(refused == 0)
+        expectTrue(plain > 0)
     }
 
     private enum Survival { case passed, refused, plain }
@@ -242,7 +246,8 @@ struct DamageTests {
             #expect(!touched.contains(true), note)
         } else {
             outcomes.cut += 1
-            expectTrue(!image.isClean && kind != "truncation", note)
+            expectTrue(!image.isClean, note)
+            expectTrue(kind != "truncation", note)
             // All that is missing was hit: nothing intact was dropped.
             for (batch, isTouched) in zip(image.batches, touched)
             where batch.records.upperBound > harness.found.count {

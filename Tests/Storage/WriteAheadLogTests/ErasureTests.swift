@@ -71,7 +71,8 @@ struct ErasureTests {
         expectEqual(harness.holders(of: earlier), [])
         let file = harness.currentFile
         for _ in 0..<20 { harness.write(1) }
-        expectTrue(harness.acknowledged == harness.submitted.count && harness.currentFile > file)
+        expectTrue(harness.acknowledged == harness.submitted.count)
+        expectTrue(harness.currentFile > file)
     }
 
     @Test func `a file that cannot be overwritten is removed`() throws {

@@ -41,7 +41,8 @@ struct FillAheadTests {
             harness.write()
             #expect(harness.files.usedBytes - before <= ZeroFill.pieceBytes * 5 / 4)
         }
-        expectTrue(harness.logSizes == [1 << 20, 1 << 20] && harness.sizes(".new").isEmpty)
+        expectTrue(harness.logSizes == [1 << 20, 1 << 20])
+        expectTrue(harness.sizes(".new").isEmpty)
     }
 
     @Test func `on a slow disk they take little more bandwidth than the log`() throws {
@@ -62,7 +63,8 @@ struct FillAheadTests {
         for _ in 0..<300 { harness.write() }
         let all = harness.submitted
         try harness.open()
-        expectTrue(harness.found == all && harness.logSizes.count > 1)
+        expectTrue(harness.found == all)
+        expectTrue(harness.logSizes.count > 1)
     }
 
     @Test func `a disk that gets short meanwhile has them back`() throws {

@@ -131,7 +131,8 @@ struct LogFilesTests {
         while (harness.logSizes.last ?? 0) < 400 << 10 { harness.write(1) }
         log.release(before: try unwrap(harness.positions[harness.acknowledged - 1]).file)
         harness.machine.settle()
-        expectTrue(harness.logSizes.count == 1 && !harness.sizes(".free").isEmpty)
+        expectTrue(harness.logSizes.count == 1)
+        expectTrue(!harness.sizes(".free").isEmpty)
         #expect(harness.files.usedBytes <= harness.configuration.totalBytes)
     }
 

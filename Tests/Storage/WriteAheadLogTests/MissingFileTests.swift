@@ -103,7 +103,8 @@ struct MissingFileTests {
             harness.log?.release(before: .max)
             harness.machine.settle()
             try harness.open()
-            expectTrue(harness.damage.isEmpty && !harness.found.isEmpty)
+            expectTrue(harness.damage.isEmpty)
+            expectTrue(!harness.found.isEmpty)
         }
     }
 
@@ -175,7 +176,8 @@ struct MissingFileTests {
         let newest = harness.submitted.last
         harness.files.capacity = harness.files.usedBytes
         try harness.open()
-        expectTrue(harness.found.last == newest && !harness.files.exists(LogHarness.boundsPath))
+        expectTrue(harness.found.last == newest)
+        expectTrue(!harness.files.exists(LogHarness.boundsPath))
     }
 
     @Test func `the bounds cost one sync per file and none per commit`() throws {

@@ -72,7 +72,8 @@ struct OverlapTests {
         harness.machine.settle()
         let overlaps = isAllowed && latency == 1_000_000
         expectEqual(log.metrics.overlappedCommits.current, (overlaps ? 2 : 0))
-        expectTrue(harness.acknowledged == 4 && harness.machine.lanes.isEmpty != overlaps)
+        expectTrue(harness.acknowledged == 4)
+        expectTrue(harness.machine.lanes.isEmpty != overlaps)
     }
 
     @Test(arguments: 0..<8, [false, true])
@@ -183,8 +184,10 @@ struct OverlapTests {
         harness.machine.settle()
         expectEqual(harness.acknowledged, 1)
         expectEqual(harness.failures.count, 4)
-        expectTrue(harness.log?.isPoisoned == true && isReported)
-        expectTrue(harness.close() != nil && harness.files.operations == operations)
+        expectTrue(harness.log?.isPoisoned == true)
+        expectTrue(isReported)
+        expectTrue(harness.close() != nil)
+        expectTrue(harness.files.operations == operations)
     }
 
     @Test func `a write that finds the disk full is made again in its place`() throws {

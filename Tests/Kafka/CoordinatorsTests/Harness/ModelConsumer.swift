@@ -155,7 +155,8 @@ final class ModelConsumer {
                 own([:])
                 (epoch, next) = (0, nil)
             }
-            expectTrue(result.code != .invalidRequest && result.code != .fencedInstanceId)
+            expectTrue(result.code != .invalidRequest)
+            expectTrue(result.code != .fencedInstanceId)
             (sendsEverything, due) = (true, coordinator.now + 100)
             return
         }

@@ -87,7 +87,9 @@ struct StreamsGroupTests {
         coordinator.grow("t", to: 3)
         let lost = try coordinator.report("a")
         let again = try coordinator.streams(.init("a", epoch: old, owning: both))
-        expectTrue(lost.epoch > old && again.epoch == lost.epoch && again.tasks == lost.tasks)
+        expectTrue(lost.epoch > old)
+        expectTrue(again.epoch == lost.epoch)
+        expectTrue(again.tasks == lost.tasks)
         try expectEqual(coordinator.streams(.init("a", epoch: old + 9)).code, .fencedMemberEpoch)
         try expectEqual(coordinator.streams(.init("x", epoch: old)).code, .unknownMemberId)
     }
@@ -358,7 +360,8 @@ struct StreamsGroupTests {
         coordinator.take(coordinator.shard.expireOffsets())
         expectEqual(coordinator.offset("t", 1), 5)
         outliveRetention()
-        expectTrue(coordinator.shard.recordCount == 0 && coordinator.shard.list().isEmpty)
+        expectTrue(coordinator.shard.recordCount == 0)
+        expectTrue(coordinator.shard.list().isEmpty)
     }
 
     // MARK: Other kinds of group

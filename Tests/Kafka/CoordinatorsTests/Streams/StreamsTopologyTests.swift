@@ -25,7 +25,8 @@ struct StreamsTopologyTests {
         try expectEqual(coordinator.report("a").missingTopics, ["counts": 2])
         coordinator.grow("counts", to: 2)
         let ready = try coordinator.report("a")
-        expectTrue(ready.statuses == [] && ready.missingTopics.isEmpty)
+        expectTrue(ready.statuses == [])
+        expectTrue(ready.missingTopics.isEmpty)
         expectEqual(ready.tasks?.active, ["0_0", "0_1", "1_0", "1_1"])
         let described = try coordinator.streamsGroup().topology?.subtopologies
         expectEqual(described?[1].stateChangelogTopics.map(\.partitions), [2])
@@ -76,7 +77,8 @@ struct StreamsTopologyTests {
         ]
         for topology in topologies {
             let result = try join(topology)
-            expectTrue(result.code == ErrorCode.none && result.missingTopics.isEmpty)
+            expectTrue(result.code == ErrorCode.none)
+            expectTrue(result.missingTopics.isEmpty)
             expectEqual(result.statuses, [.incorrectlyPartitionedTopics])
         }
     }

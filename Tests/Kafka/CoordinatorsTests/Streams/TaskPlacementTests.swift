@@ -52,7 +52,8 @@ struct TaskPlacementTests {
         try #require(!isSpread(try settled()))
         configure(coordinator, "rack.aware.assignment.tags", "zone")
         let spread = try settled()
-        expectTrue(isSpread(spread) && spread.map(\.standby.count) == [2, 2, 2, 2])
+        expectTrue(isSpread(spread))
+        expectTrue(spread.map(\.standby.count) == [2, 2, 2, 2])
         configure(coordinator, "rack.aware.assignment.tags", "zone,hall")
         try expectEqual(settled(), spread)
     }

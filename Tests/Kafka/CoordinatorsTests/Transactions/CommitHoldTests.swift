@@ -16,7 +16,8 @@ struct `A hold on commits` {
         expectEqual(harness.replies[held]?.code, ErrorCode.none)
         try expectEqual(harness.call(.end(.commit, producer, spoken)).code, ErrorCode.none)
         #expect(harness.markers.isEmpty)
-        expectTrue(!harness.release(2) && harness.actions.isEmpty)
+        expectTrue(!harness.release(2))
+        expectTrue(harness.actions.isEmpty)
         expectTrue(harness.release(1))
         harness.settle()
         expectEqual(harness.markers, harness.expectedMarkers(.commit, spoken.marking(producer)))
@@ -48,7 +49,8 @@ struct `A hold on commits` {
         // The same id's next transaction is held like any other.
         try harness.call(.add([TransactionHarness.a], producer, .original))
         try harness.call(.end(.commit, producer, .original))
-        expectTrue(harness.markers.count == 2 && harness.release(1))
+        expectTrue(harness.markers.count == 2)
+        expectTrue(harness.release(1))
     }
 
     @Test func `holds a commit whose record was still being written`() throws {
@@ -56,7 +58,8 @@ struct `A hold on commits` {
         harness.submit(.end(.commit, producer, .original))
         let held = harness.hold(1)
         harness.settle()
-        expectTrue(harness.replies[held]?.code == ErrorCode.none && harness.markers.isEmpty)
+        expectTrue(harness.replies[held]?.code == ErrorCode.none)
+        expectTrue(harness.markers.isEmpty)
     }
 
     @Test func `fails if a marker cannot be written in time`() throws {
@@ -65,7 +68,8 @@ struct `A hold on commits` {
         try harness.call(.end(.commit, producer, .original))
         let held = harness.hold(1)
         harness.pass(1_000)
-        expectTrue(harness.replies[held]?.code == .requestTimedOut && !harness.release(1))
+        expectTrue(harness.replies[held]?.code == .requestTimedOut)
+        expectTrue(!harness.release(1))
     }
 
     enum End: CaseIterable { case expiry, newTerm, laterHold }
@@ -84,7 +88,8 @@ struct `A hold on commits` {
         case .laterHold: expectNil(harness.replies[harness.hold(2)])
         }
         harness.settle()
-        expectTrue(harness.markers.count == 2 && !harness.release(1))
+        expectTrue(harness.markers.count == 2)
+        expectTrue(!harness.release(1))
         expectEqual(harness.release(2), (end == .laterHold))
     }
 }

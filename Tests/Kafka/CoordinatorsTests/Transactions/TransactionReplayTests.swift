@@ -86,10 +86,12 @@ struct TransactionReplayTests {
                 next.producer.id > last.producer.id || next.producer.epoch >= last.producer.epoch
             )
             if last.state == .ongoing {
-                expectTrue(next.state.isOpen && last.partitions.allSatisfy { next.contains($0) })
+                expectTrue(next.state.isOpen)
+                expectTrue(last.partitions.allSatisfy { next.contains($0) })
             } else if last.state.isPrepared {
                 completed += 1
-                expectTrue(!next.state.isOpen && next.state.outcome == last.state.outcome)
+                expectTrue(!next.state.isOpen)
+                expectTrue(next.state.outcome == last.state.outcome)
                 let marked = harness.markers.filter {
                     $0.marker.producer == last.producer && $0.marker.outcome == last.state.outcome
                 }

@@ -25,11 +25,13 @@ struct TransactionEndTests {
     ) throws {
         let producer = try harness.begin(spoken)
         let token = harness.submit(.end(outcome, producer, spoken))
-        expectTrue(harness.replies[token] == nil && harness.actions.isEmpty)
+        expectTrue(harness.replies[token] == nil)
+        expectTrue(harness.actions.isEmpty)
         harness.finishWrite()
         let next = spoken == .original ? nil : producer.bumped
         expectEqual(harness.replies[token], TransactionReply(success, producer: next))
-        expectTrue(harness.metadata?.state.isPrepared == true && harness.writes.isEmpty)
+        expectTrue(harness.metadata?.state.isPrepared == true)
+        expectTrue(harness.writes.isEmpty)
         harness.settle()
         expectEqual(harness.markers, harness.expectedMarkers(outcome, spoken.marking(producer)))
         expectEqual(
@@ -64,7 +66,8 @@ struct TransactionEndTests {
         let commit = try harness.call(.end(.commit, producer, .epochPerTransaction))
         expectEqual(commit.code, .invalidTxnState)
         let abort = try harness.call(.end(.abort, producer, .epochPerTransaction))
-        expectTrue(abort.producer == producer.bumped && harness.markers.isEmpty)
+        expectTrue(abort.producer == producer.bumped)
+        expectTrue(harness.markers.isEmpty)
         expectEqual(harness.metadata?.state, .completeAbort)
     }
 
@@ -131,7 +134,8 @@ struct TransactionEndTests {
         expectTrue(tokens.allSatisfy { harness.replies[$0] == nil })
         harness.finishWrite()
         expectTrue(tokens.allSatisfy { harness.replies[$0] == TransactionReply(success) })
-        expectTrue(harness.metadata?.partitions == [a, b] && harness.writes.isEmpty)
+        expectTrue(harness.metadata?.partitions == [a, b])
+        expectTrue(harness.writes.isEmpty)
     }
 
     // KAFKA-19999
@@ -187,7 +191,8 @@ struct TransactionEndTests {
         let failed = harness.submit(.end(.commit, producer, .original))
         harness.finishWrite(.notEnoughReplicas)
         expectEqual(harness.replies[failed]?.code, .coordinatorNotAvailable)
-        expectTrue(harness.metadata?.state == .ongoing && harness.actions.isEmpty)
+        expectTrue(harness.metadata?.state == .ongoing)
+        expectTrue(harness.actions.isEmpty)
         let late = harness.submit(.end(.commit, producer, .original))
         harness.finishWrite(.requestTimedOut, commits: true)
         expectEqual(harness.replies[late]?.code, success)
@@ -305,7 +310,8 @@ struct TransactionFencingTests {
         harness.performAction()
         harness.finishWrite()
         let next = try unwrap(harness.replies[token]?.producer)
-        expectTrue(next.id != producer.id && next.epoch == 0)
+        expectTrue(next.id != producer.id)
+        expectTrue(next.epoch == 0)
         harness.failOver()
         let retry = try harness.call(.end(.commit, producer, .epochPerTransaction))
         expectEqual(retry.producer, next)
@@ -326,7 +332,8 @@ struct TransactionFencingTests {
         harness.settle()
         expectEqual(harness.markers, harness.expectedMarkers(.abort, producer.bumped))
         let next = try harness.initialize(current: producer)
-        expectTrue(next.id != producer.id && next.epoch == 0)
+        expectTrue(next.id != producer.id)
+        expectTrue(next.epoch == 0)
         try expectEqual(harness.initialize(current: producer), next)
     }
 

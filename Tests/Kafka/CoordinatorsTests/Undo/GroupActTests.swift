@@ -82,7 +82,8 @@ struct GroupActTests {
         log.commit(10, by: tool)
         log.commit(10, by: tool)
         log.commit(0, by: tool, producer: 1)
-        expectTrue(log.acts.isEmpty && log.recordCount == 3)
+        expectTrue(log.acts.isEmpty)
+        expectTrue(log.recordCount == 3)
     }
 
     @Test func `nothing is saved below level 4, or while undo is off`() {
@@ -132,7 +133,8 @@ struct GroupActTests {
         log.create("t")
         log.commit(3)
         let plan = try log.shard.groupActs.plan(reset.number, of: "g")
-        expectTrue(plan.changes.isEmpty && plan.missing.count == 1)
+        expectTrue(plan.changes.isEmpty)
+        expectTrue(plan.missing.count == 1)
         log.undo(reset)
         expectEqual(log.offsets(), [3])
         log.bringBack(deletion, as: "u")
@@ -186,7 +188,8 @@ struct GroupActTests {
             log.wall += 6 * PositionLog.day
             log.expire()
         }
-        expectTrue(log.offsets() == [10] && old.offsets().isEmpty)
+        expectTrue(log.offsets() == [10])
+        expectTrue(old.offsets().isEmpty)
     }
 
     // MARK: Share groups

@@ -140,7 +140,8 @@ struct KeptOffsetsTests {
         log.expire()
         log.failOver()
         let found = log.shard.topicPositions.groups(of: act)
-        expectTrue(found.groups.isEmpty && found.missing.count == 1)
+        expectTrue(found.groups.isEmpty)
+        expectTrue(found.missing.count == 1)
         others.bytes = 0
     }
 

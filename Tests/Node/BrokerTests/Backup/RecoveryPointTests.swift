@@ -123,9 +123,8 @@ struct `Recovery points` {
             try commit(Int64(node), of: "readers", in: cluster)
             let saved = try take(cluster, through: NodeID(node))
             let manifest = try saved.manifest("orders")
-            expectTrue(
-                manifest.offsets == Offset(0)..<Offset(Int64(3 * node)) && manifest.isComplete
-            )
+            expectTrue(manifest.offsets == Offset(0)..<Offset(Int64(3 * node)))
+            expectTrue(manifest.isComplete)
             expectTrue(manifest.extents.allSatisfy { $0.content != nil })
             expectTrue(saved.objects.allSatisfy { cluster.store.objects[$0.key] != nil })
             expectTrue(try saved.manifest("orders", 1).offsets.isEmpty)
@@ -136,7 +135,8 @@ struct `Recovery points` {
                     "local false", "orders true",
                 ]
             )
-            expectTrue(saved.root.nodeCount == nodes && saved.root.highestEpoch > 0)
+            expectTrue(saved.root.nodeCount == nodes)
+            expectTrue(saved.root.highestEpoch > 0)
             expectEqual(saved.image.topic("orders")?.configs["retention.ms"], "86400001")
             let offsets = saved.parts.flatMap(\.groups).flatMap(\.offsets)
             expectEqual(offsets.map { "\($0.offset) \($0.metadata)" }, ["\(node) note"])
@@ -256,7 +256,8 @@ struct `Recovery points` {
             expectTrue(try age(on: machine, in: cluster) <= 3)
             let listing = try cluster.nodes.perform { _ in await admin.recoveryPoints() }
             guard case .listed(let points, []) = listing else { throw CutError("\(listing)") }
-            expectTrue(points.count >= count + 3 && points.last?.id == "1-1")
+            expectTrue(points.count >= count + 3)
+            expectTrue(points.last?.id == "1-1")
         }
     }
 
@@ -302,7 +303,7 @@ struct `Recovery points` {
         try expectEqual(storeIssues(cluster), [])
         cluster.store.condition = .refusingCredentials
         try cluster.produce(3)
-        expectTrue("\(try request(cluster, through: 2))".contains("the credentials are refused"))
+        expectContains("\(try request(cluster, through: 2))", "the credentials are refused")
         cluster.run(seconds: 5)
         for node in [1, 2, 3] as [NodeID] {
             let issues = try storeIssues(cluster, on: node)
@@ -339,10 +340,9 @@ struct `Recovery points` {
         try cluster.nodes.createTopic("far", on: [[3]])
         try #require(try cluster.alter("far", ["remote.storage.enable": "true"]) == nil)
         try expectEqual(request(cluster, through: 3), .noStore)
-        expectTrue(
-            "\(try request(cluster))".contains(
-                "node 3: it is starting or stopping, or has no object.store.url"
-            )
+        expectContains(
+            "\(try request(cluster))",
+            "node 3: it is starting or stopping, or has no object.store.url"
         )
         expectTrue(
             try storeIssues(cluster).contains { $0.contains("orders-0, but no object store") }

@@ -255,7 +255,8 @@ struct RestoreTests {
             expectTrue(try cluster.prepare(cluster[1]).point.id >= later)
         } else {
             let refusal = failure { try cluster.prepare(cluster[1]) }
-            expectTrue(refusal.contains("--point 2-") && refusal.contains("--point \(original) "))
+            expectContains(refusal, "--point 2-")
+            expectContains(refusal, "--point \(original) ")
             expectTrue(!cluster[1].disk.exists("/data/restore"))
         }
         for id in [original, later] {
@@ -286,7 +287,7 @@ struct RestoreTests {
 
         // Both were prepared when the old cluster was the last owner.
         late.start()
-        expectTrue(failure(of: late).contains("owners/2: the prefix belongs to another cluster"))
+        expectContains(failure(of: late), "owners/2: the prefix belongs to another cluster")
         new.kill()
     }
 
@@ -330,11 +331,11 @@ struct RestoreTests {
         let unknown = RecoveryPointID(incarnation: 7, number: 7)
         expectTrue(failure { try cluster.prepare(machine, point: unknown) }.contains("see --list"))
         cluster.store.objects = [:]
-        expectTrue(failure(prepare).contains("has no recovery point"))
+        expectContains(failure(prepare), "has no recovery point")
         for key in [point.id.key, point.metadata.name.key, point.parts[0].name.key] {
             cluster.store.objects = objects
             cluster.store.objects[key] = objects[key]?.dropFirst(1)
-            expectTrue(failure(prepare).contains("simulated://bucket/\(key): "))
+            expectContains(failure(prepare), "simulated://bucket/\(key): ")
         }
         expectTrue(!machine.disk.exists("/data/restore"))
 
@@ -347,12 +348,12 @@ struct RestoreTests {
         let bare = standalone(3, beside: cluster, hasStore: false)
         try cluster.prepare(bare)
         bare.start()
-        expectTrue(failure(of: bare).contains("object.store.url = simulated://bucket"))
+        expectContains(failure(of: bare), "object.store.url = simulated://bucket")
 
         // The point expires between the command and the start: the prefix keeps its owner.
         cluster.store.objects[point.id.key] = nil
         machine.start()
-        expectTrue(failure(of: machine).contains("run `chronik-server restore` again"))
+        expectContains(failure(of: machine), "run `chronik-server restore` again")
         expectNil(cluster.store.objects[OwnerListing.provisionalKey(2)])
     }
 
@@ -371,7 +372,7 @@ struct RestoreTests {
                 .write(in: "/data", new[3].disk)
         }
         new[3].start()
-        expectTrue(failure(of: new[3]).contains("To join that cluster, delete /data/restore"))
+        expectContains(failure(of: new[3]), "To join that cluster, delete /data/restore")
     }
 
     /// Takes the share table's place in a recovery point.
@@ -417,6 +418,6 @@ struct RestoreTests {
         }
         try file.write(in: "/data", disk)
         machine.start()
-        expectTrue(failure(of: machine).contains("set object.store.url = s3://other/prefix"))
+        expectContains(failure(of: machine), "set object.store.url = s3://other/prefix")
     }
 }

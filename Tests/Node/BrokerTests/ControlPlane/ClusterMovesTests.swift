@@ -310,7 +310,8 @@ struct ClusterMovesTests {
         try cluster.eventually("what was left is gone") {
             !third.hasFiles(of: "left") && !third.hasFiles(of: "gone", 7)
         }
-        expectTrue(third.hasFiles(of: "orders") && third.hasFiles(of: "__chronik_metadata"))
+        expectTrue(third.hasFiles(of: "orders"))
+        expectTrue(third.hasFiles(of: "__chronik_metadata"))
         expectTrue(third.disk.exists("/data/topics/notes"))
         expectTrue(third.hasFiles(of: "copy", 1))
         expectTrue(cluster.machine(1).hasFiles(of: "left"))

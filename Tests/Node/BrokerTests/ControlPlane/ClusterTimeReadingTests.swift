@@ -78,7 +78,8 @@ struct ClusterTimeReadingTests {
         try cluster.nodes.perform { _ in await node.admin.sampleMetrics() }
         let series = "chronik_partition_oldest_transaction_age_seconds"
         let age = try unwrap(cluster[1].gauge(series + #"{topic="orders",partition="0"}"#))
-        expectTrue(age > 1 && age < 60)
+        expectTrue(age > 1)
+        expectTrue(age < 60)
 
         let forecast = try cluster.nodes.perform { _ in
             await node.forecasts.forecast(for: .deleteTopics(["orders"]))

@@ -46,7 +46,8 @@ struct DirectoryIdentityTests {
     @Test func `a directory includes all its earlier states, however many starts ago`() {
         let early = lineage([1])
         let late = lineage(Array(2...100), from: early)
-        expectTrue(late.includes(early.current) && late.includes(late.current))
+        expectTrue(late.includes(early.current))
+        expectTrue(late.includes(late.current))
         expectTrue(!early.includes(late.current))
     }
 
@@ -54,7 +55,8 @@ struct DirectoryIdentityTests {
         let copy = lineage([1])
         let seen = lineage([2], from: copy).current
         let busy = lineage([3], from: copy, each: 1_000)
-        expectTrue(busy.current.generation > seen.generation && !busy.includes(seen))
+        expectTrue(busy.current.generation > seen.generation)
+        expectTrue(!busy.includes(seen))
     }
 
     @Test func `no number of refused starts hides a copy`() {
@@ -69,7 +71,8 @@ struct DirectoryIdentityTests {
         let unseen = lineage([3, 4], from: seen)
         copy.supersede(seen.current)
         copy.start(branch: 5)
-        expectTrue(copy.includes(unseen.current) && !unseen.includes(copy.current))
+        expectTrue(copy.includes(unseen.current))
+        expectTrue(!unseen.includes(copy.current))
     }
 
     @Test func `a peer needs the cluster's id, its registered directory, or an empty one`() {

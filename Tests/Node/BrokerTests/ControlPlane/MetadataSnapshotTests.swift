@@ -28,7 +28,8 @@ struct MetadataSnapshotTests {
         try cluster.createTopic("later", on: [[1, 2]])
         for machine in cluster.up {
             let log = try cluster.metadataLog(on: machine)
-            expectTrue(log.start > 0 && log.end - log.start < 60, "\(log)")
+            expectTrue(log.start > 0, "\(log)")
+            expectTrue(log.end - log.start < 60, "\(log)")
         }
         // One that was away for all of it.
         away.start()

@@ -268,7 +268,8 @@ struct RegistrationTests {
         _ = cluster.simulation.run(for: .seconds(20))
         for machine in cluster.up {
             let known = try unwrap(machine.image.broker(2))
-            expectTrue(!known.isFenced && known.registration.incarnation != old.incarnation)
+            expectTrue(!known.isFenced)
+            expectTrue(known.registration.incarnation != old.incarnation)
         }
     }
 
@@ -284,14 +285,14 @@ struct RegistrationTests {
             Issue.record("a node that is alive is removed")
             return
         }
-        expectTrue(alive.contains("alive"))
+        expectContains(alive, "alive")
         leaving.kill()
         try expectEqual(cluster.reassign("t", to: [1, 2, 4]), ErrorCode.none)
         guard case .refused(let needed) = try remove() else {
             Issue.record("a node with replicas is removed")
             return
         }
-        expectTrue(needed.contains("1 partitions"))
+        expectContains(needed, "1 partitions")
         try expectEqual(cluster.reassign("t", to: nil), ErrorCode.none)
         try cluster.eventually("it is removed") { (try? remove()) == .done }
         try expectEqual(Self.voters(cluster), [1, 2, 3])

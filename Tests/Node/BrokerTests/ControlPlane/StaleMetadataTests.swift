@@ -54,7 +54,8 @@ struct StaleMetadataTests {
         let acl = SecurityRecord.acl(.alice(may: .read, .topic, "first"))
         let command = MetadataCommand(.security(.alter(changes: [[acl]], validateOnly: false)))
         let isDone = try cluster.perform { _ in (try? await metadata.write(command)) != nil }
-        expectTrue(!isDone && leader.image.acls.all.count == 1)
+        expectTrue(!isDone)
+        expectTrue(leader.image.acls.all.count == 1)
         try cluster.eventually("it ends") { supervisor.reasons.withLock { $0.count == 1 } }
         let reason = supervisor.reasons.withLock { $0[0] }
         expectTrue(
@@ -65,7 +66,8 @@ struct StaleMetadataTests {
     @Test func `a node that fails before it applies a change does not report success`() throws {
         failSyncs()
         try expectEqual(grant("first"), [.requestTimedOut])
-        expectTrue(leader.image.acls.all.count == 1 && follower.image.acls.isEmpty)
+        expectTrue(leader.image.acls.all.count == 1)
+        expectTrue(follower.image.acls.isEmpty)
 
         try expectEqual(grant("second"), [.kafkaStorageError])
         expectEqual(leader.image.acls.all.count, 1)

@@ -91,9 +91,11 @@ struct ThrottledReassignmentTests {
         try expectEqual(cluster.reassign(Self.topic, to: [1, 2, 3]), ErrorCode.none)
         let load = NodeLoad(cluster, Self.topic, pause: .milliseconds(500))
         _ = cluster.simulation.run(for: .seconds(17))
-        expectTrue(load.acknowledged.count >= 30 && load.errors.isEmpty)
+        expectTrue(load.acknowledged.count >= 30)
+        expectTrue(load.errors.isEmpty)
         expectEqual(cluster.machine(1).partition(Self.topic)?.assignment.adding, [3])
-        expectTrue(total(\.throttledBytes) == 0 && total(\.snapshotsSent) <= 1)
+        expectTrue(total(\.throttledBytes) == 0)
+        expectTrue(total(\.snapshotsSent) <= 1)
         for side in Side.allCases { try throttle(side, rate: nil) }
         try cluster.waitPlaced(Self.topic, on: [1, 2, 3], seconds: 3)
         try load.finish()

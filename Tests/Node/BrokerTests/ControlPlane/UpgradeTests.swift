@@ -54,7 +54,8 @@ struct UpgradeTests {
             for machine in cluster.up { lowest = min(lowest, machine.image.featureLevel) }
             return cluster.up.count == 3
         }
-        expectTrue(areUp && lowest == .newest)
+        expectTrue(areUp)
+        expectTrue(lowest == .newest)
     }
 
     @Test func `a standalone node keeps the old format until its limit is lifted`() throws {
@@ -64,10 +65,10 @@ struct UpgradeTests {
         }
         let machine = cluster.machine(1)
         expectEqual(machine.image.featureLevel, .initial)
-        expectTrue(Self.properties(of: machine).contains("version=1"))
+        expectContains(Self.properties(of: machine), "version=1")
         try Self.restart(machine, with: .newest)
         expectEqual(machine.image.featureLevel, .newest)
-        expectTrue(Self.properties(of: machine).contains("version=2"))
+        expectContains(Self.properties(of: machine), "version=2")
         let refusal = #expect(throws: NodeError.self) {
             try Self.restart(machine, with: .initial)
         }

@@ -268,7 +268,8 @@ struct CoordinatorFailoverTests {
         }
         try late.start()
         try cluster.settle()
-        expectTrue(cluster.wire.snapshotBytes > 0 && !mustFail)
+        expectTrue(cluster.wire.snapshotBytes > 0)
+        expectTrue(!mustFail)
         // The other follower goes, so that nobody else can take over.
         let other = try unwrap(cluster.followers(of: leader).first { $0 !== late })
         let id = Self.offsets

@@ -201,7 +201,8 @@ struct Changelog {
             ]
             var rest = part.records?.joined() ?? ByteSlice()
             while let batch = try? RecordBatch.framed(rest) {
-                expectTrue(batch.isIntact && batch.nextOffset > next)
+                expectTrue(batch.isIntact)
+                expectTrue(batch.nextOffset > next)
                 for record in try batch.records() where record.offset >= next {
                     position = record.offset + 1
                 }

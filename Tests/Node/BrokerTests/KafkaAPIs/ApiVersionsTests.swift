@@ -83,8 +83,8 @@ struct ApiVersionsTests {
         let finalized = try cluster.ask(request, version: 4).finalizedFeatures.map {
             "\($0.name) \($0.maxVersionLevel)"
         }
-        expectTrue(finalized.contains("share.version \(level == .level4 ? 2 : 1)"))
-        expectTrue(finalized.contains("metadata.version 29"))
+        expectContains(finalized, "share.version \(level == .level4 ? 2 : 1)")
+        expectContains(finalized, "metadata.version 29")
         expectTrue(try updates("share.version", to: 1) && updates("metadata.version", to: 29))
         try expectEqual(updates("share.version", to: 2), (level == .level4))
         try expectEqual(updates("share.version", to: 1, type: 2), (level == .level3))

@@ -206,7 +206,11 @@ private struct MatrixRun {
         let after = try secured.logRanges()
         let changed = after.filter { before[$0.key] != $0.value }
         expectTrue(
-            changed.isEmpty && after.count == before.count,
+            changed.isEmpty,
+            "\(row.api) had an effect with \(acls): \(changed.keys)"
+        )
+        expectTrue(
+            after.count == before.count,
             "\(row.api) had an effect with \(acls): \(changed.keys)"
         )
         expectEqual(auditedChanges, audited, "\(row.api) was audited as a change with \(acls)")
@@ -219,7 +223,7 @@ private struct MatrixRun {
         let label: Comment = "\(row.api), the right ACLs: \(reply.text)"
         expectEqual(reply.errors, row.expected, label)
         if row.needs.contains(where: { $0.error == nil }) {
-            expectTrue(reply.text.contains("-real"), label)
+            expectContains(reply.text, "-real", label)
         }
         expectEqual(
             (try secured.logRanges() != before),

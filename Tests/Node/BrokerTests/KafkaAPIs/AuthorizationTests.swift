@@ -344,7 +344,8 @@ struct AuthorizationTests {
                 )
                 .operations(on: .topic, "t").contains(.read)
         }
-        expectTrue(mayRead(name) && !mayRead("alice"))
+        expectTrue(mayRead(name))
+        expectTrue(!mayRead("alice"))
     }
 
     // Scenario 50: KAFKA-13649.

@@ -54,8 +54,7 @@ struct ClientAssumptionTests {
         for other in cluster.machines where other.id != asked.id { other.kill() }
         _ = cluster.simulation.run(for: .seconds(10))
         let alone = try cluster.metadata(of: [], by: asked)
-        expectTrue(
-            alone.controllerId == -1 && alone.brokers.contains { $0.nodeId == asked.id.rawValue }
-        )
+        expectTrue(alone.controllerId == -1)
+        expectTrue(alone.brokers.contains { $0.nodeId == asked.id.rawValue })
     }
 }

@@ -140,7 +140,7 @@ struct DelegationTokenTests {
         for node: NodeID in [1, 2, 3] {
             expectTrue(try site.session(tokens[0], at: node) != nil)
             expectTrue(try site.session(tokens[1], at: node) == nil)
-            expectTrue(site.lastRefusal.contains("expired at"))
+            expectContains(site.lastRefusal, "expired at")
         }
         try expectEqual(site.renew(tokens[1]).errors, [.delegationTokenExpired])
         try expectEqual(site.expire(tokens[1], in: 5_000), [.delegationTokenExpired])
@@ -277,7 +277,7 @@ struct DelegationTokenTests {
         machine.changeBroker { $0.delegationTokens.secretKey = key.map(KeyPassword.init) }
         try site.restart()
         expectTrue(try site.session(token) == nil)
-        expectTrue(site.lastRefusal.contains("delegation.token.secret.key"))
+        expectContains(site.lastRefusal, "delegation.token.secret.key")
         expectEqual(warnings(), ["token_key_differs"])
         try expectEqual(site.create().errors, key == nil ? [.delegationTokenAuthDisabled] : [])
     }

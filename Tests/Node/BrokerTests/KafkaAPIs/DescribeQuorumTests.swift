@@ -80,7 +80,8 @@ struct DescribeQuorumTests {
         let cluster = try NodeCluster(1, seed: 3) { $0.cluster = nil }
         let response = try cluster.ask(Self.request, version: 2)
         let quorum = response.topics[0].partitions[0]
-        expectTrue(quorum.leaderId == 1 && quorum.highWatermark > 0)
+        expectTrue(quorum.leaderId == 1)
+        expectTrue(quorum.highWatermark > 0)
         expectEqual(quorum.currentVoters.map(\.logEndOffset), [quorum.highWatermark])
         expectEqual(response.nodes.map(\.listeners), [[]])
         let others = [

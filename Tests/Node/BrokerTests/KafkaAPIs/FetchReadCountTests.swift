@@ -131,7 +131,8 @@ struct FetchReadCountTests {
             let request = Self.request([0], from: 1, waitMs: waitMs)
             try await expectEqual(consumer.call(request, version: 11).sizes, [0])
             let late = loop.clock.monotonicNanoseconds - began - .milliseconds(Int64(waitMs))
-            expectTrue(late >= 0 && late < .milliseconds(50))
+            expectTrue(late >= 0)
+            expectTrue(late < .milliseconds(50))
         }
         try expectEqual(counts(), Counts(reads: 3))
     }
@@ -163,7 +164,8 @@ struct FetchReadCountTests {
         fetches.changed()
         fetches.add(PartitionWatch(slot: 0, serial: 1), for: list, after: seen)
         list.notify(signal)
-        expectTrue(signal.hasFired && fetches.watchCount == 0)
+        expectTrue(signal.hasFired)
+        expectTrue(fetches.watchCount == 0)
     }
 
     @Test func `a commit or a removal between a read and the wait ends the wait at once`() throws {
@@ -186,7 +188,8 @@ struct FetchReadCountTests {
         expectTrue(!first.hasFired)
         try withClients { _, producer, _ in try await Self.produce(to: 0, by: producer) }
         let second = try register()
-        expectTrue(first.hasFired && !second.hasFired)
+        expectTrue(first.hasFired)
+        expectTrue(!second.hasFired)
         try cluster.keepNothingForUndo()
         try cluster.deleteTopic(Self.topic)
         try cluster.eventually("its files are gone") {

@@ -131,7 +131,8 @@ struct FetchSessionChangeTests {
         let cluster = try start(partitions: 2_000)
         let few = try work(in: cluster, partitions: 20, inSession: true)
         let many = try work(in: cluster, partitions: 2_000, inSession: true)
-        expectTrue(few > 0 && many <= 2 * few)
+        expectTrue(few > 0)
+        expectTrue(many <= 2 * few)
         // The count does see a fetch that looks at every partition.
         expectTrue(try work(in: cluster, partitions: 200, inSession: false) > 20 * few)
     }
@@ -197,7 +198,8 @@ struct FetchSessionChangeTests {
         try secured.setAcls([])
         try produce(to: 0, in: secured.cluster)
         let refused = try consumer.fetch()
-        expectTrue(refused.count == 2 && !refused.contains(where: \.hasRecords))
+        expectTrue(refused.count == 2)
+        expectTrue(!refused.contains(where: \.hasRecords))
         expectTrue(
             refused.allSatisfy { $0.errorCode == ErrorCode.topicAuthorizationFailed.rawValue }
         )

@@ -178,7 +178,9 @@ struct FetchSessionsTests {
 
     @Test func `a fetch without a session leaves none behind`() async throws {
         let plan = try await open(request(epoch: -1, [("t", 0, 5)]))
-        expectTrue(plan.sessionID == 0 && !plan.isIncremental && names(plan) == ["t-0@5"])
+        expectTrue(plan.sessionID == 0)
+        expectTrue(!plan.isIncremental)
+        expectTrue(names(plan) == ["t-0@5"])
         let response = close(plan, [result(9)])
         expectEqual(response.sessionId, 0)
         expectEqual(included(response), ["t-0"])
@@ -186,7 +188,8 @@ struct FetchSessionsTests {
 
     @Test func `an incremental fetch names what changed and returns what changed`() async throws {
         let full = try await open(request(epoch: 0, [("t", 0, 0), ("t", 1, 0), ("u", 0, 0)]))
-        expectTrue(full.sessionID != 0 && !full.isIncremental)
+        expectTrue(full.sessionID != 0)
+        expectTrue(!full.isIncremental)
         let first = close(full, [result(5), result(5), result(5)])
         expectEqual(included(first), ["t-0", "t-1", "u-0"])
         // Partitions of a topic that follow one another share its entry.
@@ -194,7 +197,8 @@ struct FetchSessionsTests {
 
         let id = full.sessionID
         let second = try await open(request(session: id, epoch: 1, [("t", 1, 3)]))
-        expectTrue(second.isIncremental && names(second) == ["t-0@0", "t-1@3", "u-0@0"])
+        expectTrue(second.isIncremental)
+        expectTrue(names(second) == ["t-0@0", "t-1@3", "u-0@0"])
         let response = close(
             second,
             [result(5), result(5, records: "x"), result(6)]
@@ -334,7 +338,8 @@ struct FetchSessionsTests {
         await expectEqual(rejection(request(session: id, epoch: 1)), .fetchSessionIdNotFound)
         let first = try await open(request(epoch: 0)).sessionID
         let second = try await open(request(session: first, epoch: 0)).sessionID
-        expectTrue(second != 0 && second != first)
+        expectTrue(second != 0)
+        expectTrue(second != first)
         await expectEqual(rejection(request(session: first, epoch: 1)), .fetchSessionIdNotFound)
     }
 
@@ -344,7 +349,8 @@ struct FetchSessionsTests {
         let first = try await open(request(epoch: 0)).sessionID
         clock.now = .seconds(60)
         let second = try await open(request(epoch: 0)).sessionID
-        expectTrue(first != 0 && second != 0)
+        expectTrue(first != 0)
+        expectTrue(second != 0)
         try await expectEqual(open(request(epoch: 0, [("t", 0, 0)])).sessionID, 0)
         clock.now = .seconds(121)
         let third = try await open(request(epoch: 0)).sessionID

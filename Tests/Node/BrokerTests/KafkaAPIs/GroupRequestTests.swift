@@ -241,7 +241,8 @@ struct GroupRequestTests {
         let first = try cluster.ask(fetch, version: 1)
         expectEqual(first.topics.flatMap(\.partitions).map(\.errorCode), [16])
         let second = try cluster.ask(fetch, version: 2)
-        expectTrue(second.errorCode == 16 && second.topics.isEmpty)
+        expectTrue(second.errorCode == 16)
+        expectTrue(second.topics.isEmpty)
         try expectEqual(cluster.ask(HeartbeatRequest(), version: 4).errorCode, 24)
         try expectEqual(cluster.commit("g", 5), [3])
     }

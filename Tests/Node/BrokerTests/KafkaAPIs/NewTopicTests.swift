@@ -65,7 +65,8 @@ struct NewTopicTests {
         var question = DescribeConfigsRequest()
         question.resources = [resource]
         let described = try cluster.ask(question, version: 0).results.flatMap(\.configs)
-        expectTrue(described.map(\.name) == ["retention.ms"] && described.allSatisfy(\.isDefault))
+        expectTrue(described.map(\.name) == ["retention.ms"])
+        expectTrue(described.allSatisfy(\.isDefault))
         var deletion = DeleteTopicsRequest()
         deletion.topicNames = ["t"]
         try expectEqual(cluster.ask(deletion, version: 0).responses.map(\.errorCode), [0])

@@ -75,7 +75,8 @@ struct ReadCommittedTests {
         let partitions = responses.compactMap { $0.responses.first?.partitions.first }
         expectEqual(partitions.map(\.lastStableOffset), [0, 2])
         expectEqual(partitions.map { $0.records?.isEmpty }, [true, false])
-        expectTrue(waited >= .milliseconds(300) && waited < .milliseconds(900))
+        expectTrue(waited >= .milliseconds(300))
+        expectTrue(waited < .milliseconds(900))
     }
 
     // KAFKA-5522

@@ -170,7 +170,8 @@ struct TopicChangeTests {
         var request = Self.reassignment([(0, [1]), (1, [2, 3]), (2, [9]), (3, nil), (4, [1])])
         request.allowReplicationFactorChange = false
         let response = try cluster.ask(request, version: 1)
-        expectTrue(!response.allowReplicationFactorChange && response.errorMessage == nil)
+        expectTrue(!response.allowReplicationFactorChange)
+        expectTrue(response.errorMessage == nil)
         let expected: [ErrorCode] = [
             .invalidReplicationFactor, .none, .invalidReplicaAssignment, .noReassignmentInProgress,
             .unknownTopicOrPartition,
@@ -204,7 +205,8 @@ struct TopicChangeTests {
         try cluster.makeTopics(["t", "u"], on: [[1]])
         let names = ["t"] + (0..<MetadataChanges.maxItems).map { "n\($0)" }
         func check(_ outcomes: [(code: Int16, message: String?)], count: Int) {
-            expectTrue(outcomes.count == count && outcomes.allSatisfy { $0.code == Self.excessive })
+            expectTrue(outcomes.count == count)
+            expectTrue(outcomes.allSatisfy { $0.code == Self.excessive })
             expectEqual(outcomes.compactMap(\.message).count, 1)
         }
         let made = try Self.create(names.map { Self.topic($0) }, validateOnly: true, in: cluster)

@@ -84,7 +84,8 @@ struct ClusterQuotaTests {
         try expectEqual(set(Self.mutations, 0.2, in: cluster), 0)
         let begun = cluster.simulation.clock.monotonicNanoseconds
         let made = try cluster.ask(creation(["a": 3, "b": 1]), version: 4)
-        expectTrue(made.topics.map(\.errorCode) == [0, 0] && made.throttleTimeMs > 0)
+        expectTrue(made.topics.map(\.errorCode) == [0, 0])
+        expectTrue(made.throttleTimeMs > 0)
         try expectEqual(cluster.ask(creation(["c": 1]), version: 4).topics[0].errorCode, 0)
         #expect(cluster.simulation.clock.monotonicNanoseconds - begun >= .seconds(9))
     }

@@ -76,7 +76,8 @@ struct FrameReaderTests {
 
     @Test func `an empty stream has no frames`() async {
         let (frames, failure) = await read([])
-        expectTrue(frames.isEmpty && failure == nil)
+        expectTrue(frames.isEmpty)
+        expectTrue(failure == nil)
     }
 
     @Test func `a stream that ends within a frame is cut short`() async {

@@ -114,8 +114,9 @@ struct QuotaTests {
             #expect((1_000...1_200).contains(response.throttleTimeMs), "\(id)")
         }
         let text = try unwrap(rig.machine.node).metrics.prometheusText()
-        expectTrue(
-            text.contains("chronik_quota_throttle_seconds_count{quota=\"producer_byte_rate\"} 3\n")
+        expectContains(
+            text,
+            "chronik_quota_throttle_seconds_count{quota=\"producer_byte_rate\"} 3\n"
         )
     }
 
@@ -135,7 +136,8 @@ struct QuotaTests {
             }
             return sizes
         }
-        expectTrue(sizes.count == 3 && sizes.allSatisfy { $0 > Self.value.count })
+        expectTrue(sizes.count == 3)
+        expectTrue(sizes.allSatisfy { $0 > Self.value.count })
     }
 
     @Test(arguments: [nil, 1e6])
@@ -194,7 +196,7 @@ struct QuotaTests {
         try expectEqual(rig.throttledConnections(), 1)
         let metrics = try unwrap(rig.machine.node).metrics
         _ = try rig.machine.stop()
-        expectTrue(metrics.prometheusText().contains("chronik_quota_throttled_connections 0\n"))
+        expectContains(metrics.prometheusText(), "chronik_quota_throttled_connections 0\n")
     }
 
     @Test func `a proxied produce counts where it enters`() throws {

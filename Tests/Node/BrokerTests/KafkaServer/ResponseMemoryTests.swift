@@ -79,7 +79,9 @@ struct ResponseMemoryTests {
         let size = try cluster.perform { _ in
             try await client.response(to: FetchRequest.self, version: 11).sizes[0]
         }
-        expectTrue(size > 3_000_000 && budget.responses.bytes == 0 && closedCount == 0)
+        expectTrue(size > 3_000_000)
+        expectTrue(budget.responses.bytes == 0)
+        expectTrue(closedCount == 0)
         #expect(held - budget.heldBytes > 3_000_000)
     }
 
@@ -92,13 +94,15 @@ struct ResponseMemoryTests {
         let clients = try stall(60, with: waiting, times: requests)
         // Each of the two loops may pass the limit by a batch.
         #expect(peak(seconds: 1) <= budget.responses.limit + 2 * 510_000)
-        expectTrue(budget.responses.isFull && !budget.isExhausted)
+        expectTrue(budget.responses.isFull)
+        expectTrue(!budget.isExhausted)
         let read = try cluster.perform { [address] loop in
             let client = try await TestClient.open(address, on: loop)
             _ = try await client.produce(Self.value, to: "t")
             return try await client.values(of: "t")?.count
         }
-        expectTrue(read == Self.batches + 1 && closedCount > 0)
+        expectTrue(read == Self.batches + 1)
+        expectTrue(closedCount > 0)
         #expect(peak(seconds: 10) <= budget.responses.limit + 2 * 510_000)
         expectTrue(!budget.responses.isShort)
         try cluster.perform { _ in for client in clients { client.socket.close() } }
@@ -148,7 +152,8 @@ struct ResponseMemoryTests {
         }
         // Ten seconds of reading: it was not taken for a stalled reader.
         #expect(total > 2_500_000)
-        expectTrue(total < 4_000_000 && closedCount == 1)
+        expectTrue(total < 4_000_000)
+        expectTrue(closedCount == 1)
     }
 
     @Test func `a consumer of many partitions is not closed while producers fill the memory`()

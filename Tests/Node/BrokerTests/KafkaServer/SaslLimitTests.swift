@@ -60,7 +60,8 @@ struct SaslLimitTests {
                 if sendsMore { try await client.socket.write(Self.prefix(100)) }
                 expectTrue(await client.isClosed())
                 let waited = loop.clock.monotonicNanoseconds - began
-                expectTrue(waited < .seconds(3) && (waited < .seconds(1)) == sendsMore)
+                expectTrue(waited < .seconds(3))
+                expectTrue((waited < .seconds(1)) == sendsMore)
             }
         }
         expectEqual(cluster.metric("login_timeouts_total"), 0)

@@ -69,7 +69,8 @@ struct SaslLoginTests {
         }
         expectEqual(cluster.logins(mechanism.rawValue, "failed"), 3)
         let events = cluster.audit.events
-        expectTrue(events.count == 3 && events.allSatisfy { $0.client.principal == .anonymous })
+        expectTrue(events.count == 3)
+        expectTrue(events.allSatisfy { $0.client.principal == .anonymous })
         expectTrue(!"\(events)".contains("hunter2"))
     }
 
@@ -171,9 +172,8 @@ struct SaslLoginTests {
                 try await client.logIn(.oauthBearer, "", "early")
             }
         }
-        expectTrue(
-            cluster.logins("OAUTHBEARER", "unavailable") == 1 && cluster.audit.events.isEmpty
-        )
+        expectTrue(cluster.logins("OAUTHBEARER", "unavailable") == 1)
+        expectTrue(cluster.audit.events.isEmpty)
     }
 
     @Test func `every node knows a new password, and gives an unknown user the same salt`() throws {

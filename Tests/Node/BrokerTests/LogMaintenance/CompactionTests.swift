@@ -146,7 +146,7 @@ struct CompactionTests {
         try expectEqual(log.read(from: slow), ["key=old", "key", "last=1"])
         try expectEqual(log.read(from: log.cluster.machine(1)), ["key", "last=1"])
         let metrics = try unwrap(slow.node).metrics.prometheusText()
-        expectTrue(metrics.contains("chronik_cleaner_pending_partitions 1\n"))
+        expectContains(metrics, "chronik_cleaner_pending_partitions 1\n")
         expectTrue(!metrics.contains("chronik_cleaner_failures_total 0\n"))
         slow.failRewrites(false)
         try log.expectEverywhere(["last=1"])
@@ -228,8 +228,8 @@ struct CompactionTests {
             for machine in log.cluster.up {
                 expectTrue(!machine.hasFiles(of: Changelog.topic))
                 let metrics = try unwrap(machine.node).metrics.prometheusText()
-                expectTrue(metrics.contains("chronik_cleaner_pending_partitions 0\n"))
-                expectTrue(metrics.contains("chronik_cleaner_failures_total 0\n"))
+                expectContains(metrics, "chronik_cleaner_pending_partitions 0\n")
+                expectContains(metrics, "chronik_cleaner_failures_total 0\n")
             }
         }
     }

@@ -106,7 +106,7 @@ struct DamagedFileMatrixTests {
             expectUntouched(Topic.offsets.directory)
         default:
             let refusal = #expect(throws: (any Error).self) { try stored.restart() }
-            expectTrue("\(try unwrap(refusal))".contains("`chronik-server repair`"))
+            expectContains("\(try unwrap(refusal))", "`chronik-server repair`")
             expectUntouched("/data/topics")
             if case .partition = target { return }
             expectUntouched("/data")

@@ -488,7 +488,8 @@ struct DirectoryRepairTests {
         _ = try cluster.ask(ProduceRequest(ByteSlice([1]), to: "t", 0), version: 9)
         let (machine, disk) = (cluster.machine(1), cluster.machine(1).disk)
         let running = Report(repairing: "/data", files: disk, defaults: .init(), applyingAt: 0)
-        expectTrue(running.status == .failed && running.conclusion.contains("stop the node"))
+        expectTrue(running.status == .failed)
+        expectContains(running.conclusion, "stop the node")
         try machine.stop()
         let process = SimulatedPlatform(cluster.simulation, host: "tool", files: disk)
         defer { process.end() }
@@ -497,7 +498,8 @@ struct DirectoryRepairTests {
             try disk.removeTree(path)
             let before = disk.paths
             let report = Report(repairing: "/data", files: disk, defaults: .init(), applyingAt: 0)
-            expectTrue(report.status == .refused && disk.paths == before, "\(path)")
+            expectTrue(report.status == .refused, "\(path)")
+            expectTrue(disk.paths == before, "\(path)")
         }
     }
 }

@@ -45,7 +45,11 @@ struct GapFetchTests {
                 let part = try cluster.timedFetch(request(from: start, maxBytes: maxBytes)).parts[0]
                 let found = try part.batches().map(\.baseOffset.rawValue)
                 expectTrue(
-                    !found.isEmpty && expected.starts(with: found),
+                    !found.isEmpty,
+                    "from \(start): \(found)"
+                )
+                expectTrue(
+                    expected.starts(with: found),
                     "from \(start): \(found)"
                 )
             }

@@ -104,7 +104,8 @@ struct `Backups that restore` {
         let object = cluster.store.objects.removeValue(forKey: key)
         for node: NodeID in [1, 2, 3] {
             let outcome = "\(try request(cluster, through: node))"
-            expectTrue(outcome.contains("was written, but") && outcome.contains(key), "\(outcome)")
+            expectContains(outcome, "was written, but", "\(outcome)")
+            expectTrue(outcome.contains(key), "\(outcome)")
         }
         expectTrue(try health(cluster).contains("the bucket has lost offsets 0 to"))
         cluster.store.objects[key] = object
@@ -142,7 +143,8 @@ struct `Backups that restore` {
         cluster.store.condition = .slow(.milliseconds(400))
         let steps = try verify(point.id, in: cluster)
         cluster.store.condition = .healthy
-        expectTrue(steps.count > 1 && steps.map(\.byteCount).reduce(0, +) == point.byteCount)
+        expectTrue(steps.count > 1)
+        expectTrue(steps.map(\.byteCount).reduce(0, +) == point.byteCount)
         expectEqual(steps.flatMap(\.defects).flatMap(\.records).map(\.offsets.lowerBound), [0])
         try expectEqual(verify(take(cluster).id, in: cluster).flatMap(\.defects), [])
     }
@@ -176,7 +178,7 @@ struct `Backups that restore` {
         try take(cluster)
         try #require(try cluster.alter("archive", ["remote.log.copy.disable": "true"]) == nil)
         cluster[3].kill()
-        expectTrue("\(try request(cluster))".contains("no recovery point was written: archive-0"))
+        expectContains("\(try request(cluster))", "no recovery point was written: archive-0")
     }
 
     @Test func `a partition with 131,072 extents goes on uploading`() throws {

@@ -67,7 +67,8 @@ struct RemoteFetchTests {
         let budget = try unwrap(cluster[1].node).admin.shards[0].memory.budget
 
         var (parts, time) = try cluster.timedFetch(mixed)
-        expectTrue(parts.map(\.errorCode) == [0, 0, 0] && time < .milliseconds(50))
+        expectTrue(parts.map(\.errorCode) == [0, 0, 0])
+        expectTrue(time < .milliseconds(50))
         expectEqual(parts.map { $0.records?.isEmpty }, [true, false, false])
         expectEqual(parts[0].highWatermark, 200)
 
@@ -187,7 +188,8 @@ struct RemoteFetchTests {
         cluster[1].removeObjectStore()
         try cluster.start([cluster[1]])
         let read = try cluster.consume(from: 0, on: 1)
-        expectTrue(read.error == .kafkaStorageError && read.values.isEmpty)
+        expectTrue(read.error == .kafkaStorageError)
+        expectTrue(read.values.isEmpty)
         try expectEqual(cluster.listOffset(0).errorCode, ErrorCode.kafkaStorageError.rawValue)
         try expectEqual(cluster.consume(from: 200, on: 1).values.count, 1)
     }
@@ -204,7 +206,8 @@ struct RemoteFetchTests {
             expectEqual(read.error, .none)
             values += read.values.prefix(25)
         }
-        expectTrue(values.count > 250 && cluster.produced().starts(with: values))
+        expectTrue(values.count > 250)
+        expectTrue(cluster.produced().starts(with: values))
     }
 
     // MARK: Offsets
@@ -227,7 +230,8 @@ struct RemoteFetchTests {
             for time: Int64 in [0, 1_195, 1_500, 2_125, 2_190, 8_500, 9_001] {
                 let found = try cluster.listOffset(time)
                 let expected = times[start...].firstIndex { $0 >= time }
-                expectTrue(found.errorCode == 0 && found.offset == Int64(expected ?? -1), "\(time)")
+                expectTrue(found.errorCode == 0, "\(time)")
+                expectTrue(found.offset == Int64(expected ?? -1), "\(time)")
                 expectEqual(found.timestamp, expected.map { times[$0] } ?? -1)
             }
             let newest = try cluster.listOffset(-3)
@@ -251,9 +255,8 @@ struct RemoteFetchTests {
         cluster.store.condition = .slow(.seconds(1))
         let found = try cluster.listOffsets(0, partitions: 12, timeout: 4_500)
         expectEqual(found.map(\.errorCode), Array(repeating: 0, count: 12))
-        expectTrue(
-            found.map(\.partitionIndex) == Array(0..<12) && found.allSatisfy { $0.offset == 0 }
-        )
+        expectTrue(found.map(\.partitionIndex) == Array(0..<12))
+        expectTrue(found.allSatisfy { $0.offset == 0 })
     }
 
     @Test func `the special timestamps name the ends of the disk and of the bucket`() throws {

@@ -52,9 +52,8 @@ struct RepackingTests {
     func `a deleted topic leaves the objects that it shares`(nodes: Int) throws {
         let (cluster, shared) = try sharing(nodes: nodes)
         cluster.run(seconds: 8)
-        expectTrue(
-            shared.allSatisfy { cluster.store.objects[$0] != nil } && holdsDeletedBytes(cluster)
-        )
+        expectTrue(shared.allSatisfy { cluster.store.objects[$0] != nil })
+        expectTrue(holdsDeletedBytes(cluster))
         let times = try cluster.remote("kept").extents.map(\.uploaded)
         try cluster.nodes.deleteTopic("deleted")
         cluster.store.condition = .flaky(percent: 10)

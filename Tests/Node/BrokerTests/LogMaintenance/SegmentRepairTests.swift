@@ -246,7 +246,8 @@ struct SegmentRepairTests {
         cluster[2].disk.damage(segment.files.logPath) { $0[70] ^= 1 }
         try cluster.wait(2, for: \.segmentsRepaired, toReach: 1)
         try cluster.restart()
-        expectTrue(cluster[2].topic("orders") != nil && cluster.counter(2, \.damageFound) == 0)
+        expectTrue(cluster[2].topic("orders") != nil)
+        expectTrue(cluster.counter(2, \.damageFound) == 0)
     }
 
     @Test func `damage ends when the device reads again`() throws {

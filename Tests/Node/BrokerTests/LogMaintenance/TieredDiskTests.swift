@@ -127,12 +127,14 @@ struct TieredDiskTests {
         let report = Self.onDisk(cluster) {
             Report(inspecting: "/data", files: $0, defaults: .init())
         }
-        expectTrue(
-            report.text.contains("remote: \(Self.topic)-0: offsets 0 to 39,"),
+        expectContains(
+            report.text,
+            "remote: \(Self.topic)-0: offsets 0 to 39,",
             "\(report.text)"
         )
         let plan = try Self.repair(cluster)
-        expectTrue(plan.losses.isEmpty && plan.steps.joined().contains("from the object store"))
+        expectTrue(plan.losses.isEmpty)
+        expectContains(plan.steps.joined(), "from the object store")
         let stored = try Self.onDisk(cluster) {
             try Checkpoint.read(from: PartitionDirectory(path: Self.directory, files: $0))
         }

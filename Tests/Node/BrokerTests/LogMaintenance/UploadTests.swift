@@ -79,12 +79,12 @@ struct UploadTests {
             let (start, bytes) = try cluster.on(machine.id) {
                 ($0.log.logStartOffset, $0.log.byteCount)
             }
-            expectTrue(start == .zero && bytes < 12_000)
+            expectTrue(start == .zero)
+            expectTrue(bytes < 12_000)
         }
         let uploaded = try cluster.uploaded()
-        expectTrue(
-            uploaded.count > 95 && uploaded == Array(cluster.produced().prefix(uploaded.count))
-        )
+        expectTrue(uploaded.count > 95)
+        expectTrue(uploaded == Array(cluster.produced().prefix(uploaded.count)))
         try expectNil(cluster.requestUpload())
         try expectEqual(cluster.uploaded(), cluster.produced())
         for machine in cluster.nodes.up {
@@ -146,11 +146,14 @@ struct UploadTests {
 
     @Test func `every loop may hold one object, and shares the further ones`() {
         let slots = UploadSlots(shared: 1, loops: 2)
-        expectTrue(slots.acquire(holding: 0) && slots.acquire(holding: 1))
-        expectTrue(slots.acquire(holding: 0) && !slots.acquire(holding: 1))
+        expectTrue(slots.acquire(holding: 0))
+        expectTrue(slots.acquire(holding: 1))
+        expectTrue(slots.acquire(holding: 0))
+        expectTrue(!slots.acquire(holding: 1))
         slots.release(holding: 2)
         slots.release(holding: 1)
-        expectTrue(slots.acquire(holding: 1) && !slots.acquire(holding: 2))
+        expectTrue(slots.acquire(holding: 1))
+        expectTrue(!slots.acquire(holding: 2))
     }
 
     // Redpanda #15003, KAFKA-16511
@@ -300,7 +303,8 @@ struct UploadTests {
             return
         }
         let metrics = UploadMetrics(in: try unwrap(cluster[1].node).metrics)
-        expectTrue(metrics.pendingBytes.current > 40_000 && metrics.failures.current > 0)
+        expectTrue(metrics.pendingBytes.current > 40_000)
+        expectTrue(metrics.failures.current > 0)
         cluster.store.condition = .healthy
         try cluster.waitUploaded()
         try expectEqual(cluster.uploaded(), cluster.produced())

@@ -41,8 +41,8 @@ struct AuditLogTests {
             [AuditEvent(loud, .suppressed(.refused, count: 480))]
         )
         let text = metrics.prometheusText()
-        expectTrue(text.contains("chronik_audit_events_total{event=\"refused\"} 502\n"))
-        expectTrue(text.contains("chronik_audit_suppressed_events_total 480\n"))
+        expectContains(text, "chronik_audit_events_total{event=\"refused\"} 502\n")
+        expectContains(text, "chronik_audit_suppressed_events_total 480\n")
         refuse(loud)
         expectEqual(sink.events.count, AuditLog.linesPerWindow + 5)
     }

@@ -27,19 +27,22 @@ import Testing
     @Test func `a new directory gets an id of its own and keeps it`() throws {
         do {
             let made = try open()
-            expectTrue(made.isNew && made.directoryID == KafkaUUID(high: 0, low: 2))
+            expectTrue(made.isNew)
+            expectTrue(made.directoryID == KafkaUUID(high: 0, low: 2))
         }
         let again = try open(ids: [])
-        expectTrue(!again.isNew && again.directoryID == KafkaUUID(high: 0, low: 2))
+        expectTrue(!again.isNew)
+        expectTrue(again.directoryID == KafkaUUID(high: 0, low: 2))
         expectEqual(again.clusterID, "\(KafkaUUID(high: 0, low: 1))")
-        expectTrue(meta.contains("directory.id=\(KafkaUUID(high: 0, low: 2))\n"))
+        expectContains(meta, "directory.id=\(KafkaUUID(high: 0, low: 2))\n")
     }
 
     @Test func `a disk that was emptied comes back with another id`() throws {
         let first = try open().directoryID
         try files.removeTree("/data")
         let second = try open(ids: [1, 3])
-        expectTrue(second.isNew && second.directoryID != first)
+        expectTrue(second.isNew)
+        expectTrue(second.directoryID != first)
     }
 
     @Test func `a directory from before there were ids gets one`() throws {
@@ -53,7 +56,8 @@ import Testing
         }
         do {
             let opened = try open(ids: [9])
-            expectTrue(!opened.isNew && opened.directoryID == KafkaUUID(high: 0, low: 9))
+            expectTrue(!opened.isNew)
+            expectTrue(opened.directoryID == KafkaUUID(high: 0, low: 9))
         }
         try expectEqual(open(ids: []).directoryID, KafkaUUID(high: 0, low: 9))
     }

@@ -11,11 +11,13 @@ import Testing
 
     @Test func `what is added and taken is counted`() {
         budget.add(60)
-        expectTrue(budget.heldBytes == 60 && !budget.isExhausted)
+        expectTrue(budget.heldBytes == 60)
+        expectTrue(!budget.isExhausted)
         budget.add(40)
         expectTrue(budget.isExhausted)
         budget.add(-1)
-        expectTrue(budget.heldBytes == 99 && !budget.isExhausted)
+        expectTrue(budget.heldBytes == 99)
+        expectTrue(!budget.isExhausted)
     }
 
     @Test func `with free memory nobody waits`() async {
@@ -40,7 +42,8 @@ import Testing
                 while begun.current < 10 { await loop.sleep(nanoseconds: 0) }
                 await loop.sleep(nanoseconds: 0)
                 budget.add(-40)
-                expectTrue(budget.isExhausted && passed.current == 0)
+                expectTrue(budget.isExhausted)
+                expectTrue(passed.current == 0)
                 budget.add(-20)
             }
         }

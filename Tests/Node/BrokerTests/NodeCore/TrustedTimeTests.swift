@@ -52,13 +52,16 @@ struct TrustedTimeTests {
         for _ in 0..<3 {
             try restart(after: 20 * Self.minute)
             run(for: 500 * Self.day)
-            expectTrue(trusted.hasJumped && trusted.time == now)
+            expectTrue(trusted.hasJumped)
+            expectTrue(trusted.time == now)
         }
         var stopped = self
         try stopped.restart(error: 0)
-        expectTrue(stopped.trusted.isSettled && stopped.trusted.time == stopped.now)
+        expectTrue(stopped.trusted.isSettled)
+        expectTrue(stopped.trusted.time == stopped.now)
         run(for: 1_000, error: 0)
-        expectTrue(trusted.isSettled && trusted.time == now)
+        expectTrue(trusted.isSettled)
+        expectTrue(trusted.time == now)
         // What was stamped meanwhile seems older than it is only if the clock was behind.
         expectEqual((trusted.agesFrom == now), (jump < 0))
     }
@@ -66,7 +69,8 @@ struct TrustedTimeTests {
     @Test mutating func `a small jump ahead ages nothing by more than a tenth`() {
         run(for: 0, error: 30 * Self.minute)
         run(for: 10 * Self.minute)
-        expectTrue(trusted.isSettled && trusted.time == now + Self.minute)
+        expectTrue(trusted.isSettled)
+        expectTrue(trusted.time == now + Self.minute)
         run(for: 5 * Self.hour)
         expectEqual(trusted.time, now + error)
     }
@@ -99,7 +103,8 @@ struct TrustedTimeTests {
         run(for: Self.minute)
         expectEqual(trusted.isSettled, (jump == 10 * Self.hour))
         run(for: 1_000, error: 0)
-        expectTrue(trusted.isSettled && trusted.time == now)
+        expectTrue(trusted.isSettled)
+        expectTrue(trusted.time == now)
     }
 
     @Test mutating func `an acceptance counts once, and only for the time that it names`() {
@@ -107,12 +112,14 @@ struct TrustedTimeTests {
         let (right, wrong) = (wall, wall + error)
         let outcomes = [trusted.accept(right), trusted.hasJumped, trusted.accept(wrong)]
         expectEqual(outcomes, [false, true, true])
-        expectTrue(
-            trusted.isSettled && trusted.time == now + error && trusted.agesFrom == now + error
-        )
+        expectTrue(trusted.isSettled)
+        expectTrue(trusted.time == now + error)
+        expectTrue(trusted.agesFrom == now + error)
         // The operator was mistaken.
         run(for: 1_000, error: 0)
-        expectTrue(trusted.isSettled && trusted.time == now && trusted.agesFrom == now)
+        expectTrue(trusted.isSettled)
+        expectTrue(trusted.time == now)
+        expectTrue(trusted.agesFrom == now)
         run(for: 1_000, error: 400 * Self.day)
         _ = trusted.accept(wrong)
         expectTrue(trusted.hasJumped)

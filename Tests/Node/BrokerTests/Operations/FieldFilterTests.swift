@@ -92,7 +92,7 @@ struct FieldFilterTests {
             ("key matches [", "13: the pattern is not"), ("value.a b = 1", "9: expected one of"),
         ]
         for (text, expected) in cases {
-            expectTrue(failure(text).contains("at character \(expected)"), "\(failure(text))")
+            expectContains(failure(text), "at character \(expected)", "\(failure(text))")
         }
     }
 
@@ -104,9 +104,9 @@ struct FieldFilterTests {
             Array(repeating: condition, count: count).joined(separator: " or ")
         }
         #expect(failure(nested(16)).isEmpty)
-        expectTrue(failure(nested(17)).contains("more than 16 levels"))
+        expectContains(failure(nested(17)), "more than 16 levels")
         #expect(failure(joined(32, "key = a")).isEmpty)
-        expectTrue(failure(joined(33, "key = a")).contains("more than 32 conditions"))
-        expectTrue(failure(joined(5, "key matches a")).contains("more than 4 patterns"))
+        expectContains(failure(joined(33, "key = a")), "more than 32 conditions")
+        expectContains(failure(joined(5, "key matches a")), "more than 4 patterns")
     }
 }

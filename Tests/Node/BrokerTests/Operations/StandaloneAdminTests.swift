@@ -93,7 +93,7 @@ import Testing
         expectEqual(found.map(\.leader), [1, 1, nil])
         await ask(second) { await $0.sampleMetrics() }
         let text = second.node.metrics.prometheusText()
-        expectTrue(text.contains("\nchronik_leaderless_partitions 1\n"))
+        expectContains(text, "\nchronik_leaderless_partitions 1\n")
         let activeGroups = ["chronik_raft_active_groups", "chronik_raft_awake_groups"].map { name in
             text.split(separator: "\n").first { $0.hasPrefix(name) }?.dropFirst(name.count)
         }

@@ -61,7 +61,8 @@ struct StatisticsTests {
         let all = GroupPage(coordinatorPartitions: 2, groups: groups)
         let first = try GroupPage(decoding: all.page(after: nil).encoded())
         let second = all.page(after: first.groups.last?.summary.id)
-        expectTrue(!first.isLast && second.isLast)
+        expectTrue(!first.isLast)
+        expectTrue(second.isLast)
         expectEqual(first.groups + second.groups, groups)
     }
 

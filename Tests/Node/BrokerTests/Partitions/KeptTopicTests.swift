@@ -119,7 +119,8 @@ struct KeptTopicTests {
         let node = try unwrap(machine.node)
         try cluster.perform { _ in await node.admin.sampleMetrics() }
         let metrics = node.metrics.prometheusText()
-        expectTrue(!metrics.contains("topic=\"~") && metrics.contains("\nchronik_partitions 0\n"))
+        expectTrue(!metrics.contains("topic=\"~"))
+        expectContains(metrics, "\nchronik_partitions 0\n")
         expectTrue(machine.hasFiles(of: "t"))
     }
 
@@ -143,7 +144,8 @@ struct KeptTopicTests {
         }
         let new = try unwrap(cluster.machine(3).topic("t"))
         for machine in cluster.machines {
-            expectTrue(machine.hasFiles(of: "t") && machine.hasFiles(of: "t~\(new.id)"))
+            expectTrue(machine.hasFiles(of: "t"))
+            expectTrue(machine.hasFiles(of: "t~\(new.id)"))
             expectTrue(!machine.disk.paths.contains { $0.contains("quarantine") })
         }
     }
@@ -183,9 +185,8 @@ struct KeptTopicTests {
             (try? cluster.perform { _ in await admin.replaceNode(3) }) == .done
         }
         let health = try cluster.perform { _ in await admin.health() }
-        expectTrue(
-            "\(health.warnings)".contains("deleted topic") && !"\(health.issues)".contains("~")
-        )
+        expectContains("\(health.warnings)", "deleted topic")
+        expectTrue(!"\(health.issues)".contains("~"))
         third.start()
         try third.waitReady()
         try waitInSync(cluster, on: [1, 2, 3])

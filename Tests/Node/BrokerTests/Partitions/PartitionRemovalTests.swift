@@ -147,7 +147,8 @@ struct PartitionRemovalTests {
         expectTrue(cluster.run(10_000) { one.membership?.voters.count == 2 })
         for number in 20..<30 { try expectEqual(one.produce(.of("\(number)")).error, .none) }
         expectTrue(cluster.run(10_000) { two.logEnd == 30 })
-        expectTrue(two.epoch == nil && one.epoch != nil)
+        expectTrue(two.epoch == nil)
+        expectTrue(one.epoch != nil)
         try expectEqual(two.content(), one.content())
     }
 
@@ -287,7 +288,7 @@ struct PartitionRemovalTests {
         only.cutPower()
         only.damage = { try $0.removeTree("/data/topics/orders-0") }
         let failure = #expect(throws: PartitionStartError.self) { try only.start() }
-        expectTrue("\(try unwrap(failure))".contains("no other replica has them"))
+        expectContains("\(try unwrap(failure))", "no other replica has them")
         expectTrue(!only.isOn)
     }
 

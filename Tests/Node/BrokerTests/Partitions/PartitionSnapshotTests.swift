@@ -141,7 +141,8 @@ struct PartitionSnapshotTests {
         giveBack()
         try cluster.settle()
         expectEqual(late.partition?.log.logStartOffset.rawValue, 55)
-        expectTrue(cluster.wire.snapshotBytes > 0 && cluster.wire.snapshotBytes < 10_000)
+        expectTrue(cluster.wire.snapshotBytes > 0)
+        expectTrue(cluster.wire.snapshotBytes < 10_000)
         try Self.expectSameLog(late, leader)
     }
 
@@ -170,7 +171,8 @@ struct PartitionSnapshotTests {
         try leader.flush()
         try late.start()
         try cluster.settle()
-        expectTrue(cluster.wire.snapshotBytes > 25 * 380 && cluster.wire.snapshotBytes < 60 * 380)
+        expectTrue(cluster.wire.snapshotBytes > 25 * 380)
+        expectTrue(cluster.wire.snapshotBytes < 60 * 380)
         try Self.expectSameLog(late, leader)
         try Self.fill(leader, 20, from: 105)
         try cluster.settle()
@@ -207,7 +209,8 @@ struct PartitionSnapshotTests {
             late.partition?.log.appliedRaftIndex == leader.partition?.log.appliedRaftIndex
         }
         // One piece: the header, and what came with it.
-        expectTrue(cluster.wire.snapshotBytes > 0 && cluster.wire.snapshotBytes <= 4 << 10)
+        expectTrue(cluster.wire.snapshotBytes > 0)
+        expectTrue(cluster.wire.snapshotBytes <= 4 << 10)
         try Self.expectSameLog(late, leader)
         expectEqual(late.partition?.log.appliedRaftIndex, leader.partition?.log.appliedRaftIndex)
     }
@@ -228,7 +231,8 @@ struct PartitionSnapshotTests {
         #expect(lost.value?.error != ErrorCode.none)
         cluster.wire.heal()
         try cluster.settle()
-        expectTrue(cluster.wire.snapshotBytes > 0 && cluster.wire.snapshotBytes < 85 * 380)
+        expectTrue(cluster.wire.snapshotBytes > 0)
+        expectTrue(cluster.wire.snapshotBytes < 85 * 380)
         #expect(lost.value?.error != ErrorCode.none)
         try Self.expectSameLog(old, leader)
     }
@@ -285,7 +289,8 @@ struct PartitionSnapshotTests {
         for _ in 0..<6 {
             try late.start()
             let end = late.logEnd
-            expectTrue(end >= 10 && end <= 90)
+            expectTrue(end >= 10)
+            expectTrue(end <= 90)
             cluster.run(Int64(50 + generator.below(900))) { late.logEnd == 90 }
             late.cutPower()
         }
@@ -351,7 +356,8 @@ struct PartitionSnapshotTests {
         cluster.wire.heal()
         cluster.run(20_000) { late.logEnd == 75 }
         late.disk.failure = nil
-        expectTrue(isReplaced && cluster.wire.snapshotBytes > 0)
+        expectTrue(isReplaced)
+        expectTrue(cluster.wire.snapshotBytes > 0)
         expectEqual(late.logEnd, 75)
         expectEqual(late.partition?.replica.hasFailed, false)
         try late.flush()
@@ -372,7 +378,8 @@ struct PartitionSnapshotTests {
         }
         let limits = try unwrap(late.snapshotLimits)
         cluster.run(20_000)
-        expectTrue(limits.takeReceiving() && !limits.takeReceiving())
+        expectTrue(limits.takeReceiving())
+        expectTrue(!limits.takeReceiving())
         let group = PartitionCluster.group
         if isRetired { try late.retire() } else { try late.on { await $0.remove(group) } }
         late.disk.failure = nil
@@ -407,7 +414,8 @@ struct PartitionSnapshotTests {
         cluster.run(5_000) { late.partition?.log.logStartOffset.rawValue == 95 }
         try expectEqual(late.content(), leader.content())
         // All of it was sent, and once.
-        expectTrue(cluster.wire.snapshotBytes > 36_000 && cluster.wire.snapshotBytes < 50_000)
+        expectTrue(cluster.wire.snapshotBytes > 36_000)
+        expectTrue(cluster.wire.snapshotBytes < 50_000)
         // And once it is sent, it goes.
         cluster.run(5_000)
         let left = try leader.disk.list("/data/topics/orders-0").filter { $0.hasSuffix(".log") }

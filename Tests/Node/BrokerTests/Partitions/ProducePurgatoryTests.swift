@@ -44,7 +44,8 @@ struct ProducePurgatoryTests {
         purgatory.committed(below: 1)
         expectEqual(responses.all, ["0", "0"])
         purgatory.committed(below: 3)
-        expectTrue(responses.all == ["0", "0", "1", "2"] && purgatory.isEmpty)
+        expectTrue(responses.all == ["0", "0", "1", "2"])
+        expectTrue(purgatory.isEmpty)
     }
 
     @Test func `each produce waits for its own condition`() {
@@ -57,7 +58,8 @@ struct ProducePurgatoryTests {
         purgatory.committed(below: 3)
         expectEqual(responses.all, ["1", "2"])
         purgatory.replicated(through: LogIndex(13), committedBelow: 3)
-        expectTrue(responses.all == ["1", "2", "0"] && purgatory.awaitsReplicas)
+        expectTrue(responses.all == ["1", "2", "0"])
+        expectTrue(purgatory.awaitsReplicas)
     }
 
     @Test func `only produces past their deadline expire`() {
@@ -81,7 +83,8 @@ struct ProducePurgatoryTests {
         purgatory.committed(below: 2)
         expectEqual(responses.all, ["0", "1"])
         purgatory.failAll(with: .notLeaderOrFollower)
-        expectTrue(responses.all == ["0", "1", "2 failed"] && purgatory.isEmpty)
+        expectTrue(responses.all == ["0", "1", "2 failed"])
+        expectTrue(purgatory.isEmpty)
     }
 
     @Test(arguments: [(1, AppendPoint.written), (1, .committed), (3, .written)])

@@ -35,7 +35,8 @@ struct StaleLeaderTests {
         }
         let found = try unwrap(response.responses.first?.partitionResponses.first)
         expectEqual(found.errorCode, ErrorCode.notLeaderOrFollower.rawValue)
-        expectTrue(found.currentLeader.leaderId == -1 && response.nodeEndpoints.isEmpty)
+        expectTrue(found.currentLeader.leaderId == -1)
+        expectTrue(response.nodeEndpoints.isEmpty)
     }
 
     @Test func `one that is cut off does not name a log start that another may have moved`() throws

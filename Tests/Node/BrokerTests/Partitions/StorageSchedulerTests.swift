@@ -83,7 +83,8 @@ struct StorageSchedulerTests {
         )
         scheduler.flush([], isPaced: true) { _ in }
         let later = platform.clock.monotonic + .seconds(1)
-        expectTrue(scheduler.isStalled(at: later) && !scheduler.areWritesStalled(at: later))
+        expectTrue(scheduler.isStalled(at: later))
+        expectTrue(!scheduler.areWritesStalled(at: later))
         worker.execute {}
         expectTrue(scheduler.areWritesStalled(at: later))
     }

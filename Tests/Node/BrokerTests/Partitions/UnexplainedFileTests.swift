@@ -61,7 +61,8 @@ struct UnexplainedFileTests {
         }
         try stored.restart()
         try stored.waitWhole()
-        expectTrue(failures >= 3 && quarantined(stored).isEmpty != lasts)
+        expectTrue(failures >= 3)
+        expectTrue(quarantined(stored).isEmpty != lasts)
         stored.victim.disk.failure = nil
     }
 
@@ -81,7 +82,7 @@ struct UnexplainedFileTests {
         expectTrue(isKept)
         let bytes = before.values.reduce(0) { $0 + $1.count }
         let metrics = try unwrap(stored.victim.node).metrics.prometheusText()
-        expectTrue(metrics.contains("\nchronik_quarantine_bytes \(bytes)\n"))
+        expectContains(metrics, "\nchronik_quarantine_bytes \(bytes)\n")
     }
 
     @Test

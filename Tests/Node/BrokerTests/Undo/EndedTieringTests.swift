@@ -162,7 +162,7 @@ struct EndedTieringTests {
         try expectTrue(purge(acts[0], in: cluster, seconds: 1) != .done)
         try cluster.start([cluster[3]])
         let progress = try purge(acts[0], in: cluster, seconds: 30)
-        expectTrue("\(progress)".contains("while the later act \(acts[1]) can be undone"))
+        expectContains("\(progress)", "while the later act \(acts[1]) can be undone")
         try expectEqual(purge(acts[1], in: cluster), .done)
         try expectEqual(cluster.on(3) { $0.log.logStartOffset }, start)
     }

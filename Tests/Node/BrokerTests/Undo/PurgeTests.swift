@@ -231,7 +231,8 @@ struct PurgeTests {
             return
         }
         expectTrue(awaited.count == 1 && awaited[0].contains(unnamed))
-        expectTrue(!disk.exists(own) && disk.exists(unnamed))
+        expectTrue(!disk.exists(own))
+        expectTrue(disk.exists(unnamed))
         try disk.removeTree(unnamed)
         try cluster.wait("the purge ends") { cluster[1].image.undo[act] == nil }
         expectEqual(files(withSecretOn: cluster[1]), [])

@@ -39,7 +39,8 @@ struct SavedPositionsTests {
         let new = try cluster.coordinator()
         let undo = try unwrap(cluster.up.first { $0 !== new }?.node).undo
         let (acts, isComplete) = try cluster.perform { _ in await undo.list(of: .group("g")) }
-        expectTrue(isComplete && acts.map(\.kind) == [.resetOffsets, .deleteGroup])
+        expectTrue(isComplete)
+        expectTrue(acts.map(\.kind) == [.resetOffsets, .deleteGroup])
         expectTrue(acts.allSatisfy { $0.principal == "User:ANONYMOUS" })
         for (act, before) in zip(acts, [10, 90] as [Int64]).reversed() {
             try cluster.undo(.group("g"), act: act.id, through: undo)

@@ -38,7 +38,8 @@ struct CachedEntryScenarios {
         for id in 1...max(1, voters / 2) { try restart(id, of: cluster, keeping: 2) }
         cluster.run(ticks: 300)
         expectEqual(notices(of: try unwrap(cluster.leader)), [])
-        expectTrue(!cluster.node(1).isAbstaining && cluster.terms(1) == cluster.terms(voters))
+        expectTrue(!cluster.node(1).isAbstaining)
+        expectTrue(cluster.terms(1) == cluster.terms(voters))
         cluster.checkClients()
         expectEqual(cluster.invariants.violations, [])
     }
@@ -56,7 +57,8 @@ struct CachedEntryScenarios {
         cluster.run(ticks: 200)
         expectEqual(cluster.leader?.id, cluster[longest].id)
         for id in 1...3 {
-            expectTrue(notices(of: cluster[id]) == [6] && !cluster.node(id).isAbstaining)
+            expectTrue(notices(of: cluster[id]) == [6])
+            expectTrue(!cluster.node(id).isAbstaining)
         }
     }
 
@@ -80,7 +82,8 @@ struct CachedEntryScenarios {
         let cluster = try written(voters: 1)
         try restart(1, of: cluster, keeping: 4)
         cluster.elect(1)
-        expectTrue(notices(of: cluster[1]) == [5] && !cluster.node(1).isAbstaining)
+        expectTrue(notices(of: cluster[1]) == [5])
+        expectTrue(!cluster.node(1).isAbstaining)
     }
 
     @Test func `of two voters the one that lost only cached entries announces the other's damage`()

@@ -74,7 +74,9 @@ struct DurabilityScenarios {
         node.onPersisted(third.number)
         expectEqual(node.status.stableIndex, LogIndex(3))
         // Each acknowledgement went with its own write.
-        expectTrue(first.messages.isEmpty && second.messages.isEmpty && third.messages.isEmpty)
+        expectTrue(first.messages.isEmpty)
+        expectTrue(second.messages.isEmpty)
+        expectTrue(third.messages.isEmpty)
         expectEqual(third.persistedMessages.count, 1)
     }
 
@@ -217,7 +219,8 @@ struct DurabilityScenarios {
         try cluster[2].start(abstainUntilTerm: fence)
         cluster.invariants.forget(cluster[2])
         cluster.run(ticks: 100)
-        expectTrue(cluster.leader == nil && cluster.node(2).isAbstaining)
+        expectTrue(cluster.leader == nil)
+        expectTrue(cluster.node(2).isAbstaining)
         try cluster.restart(1)
         cluster.run(ticks: 200)
         expectEqual(cluster.leader?.id, ReplicaID(1))
@@ -233,7 +236,8 @@ struct DurabilityScenarios {
         try cluster[2].start(abstainUntilTerm: fence, votingFor: ReplicaID(1))
         cluster.invariants.forget(cluster[2])
         cluster.run(ticks: 100)
-        expectTrue(cluster.leader == nil && cluster.node(2).isAbstaining)
+        expectTrue(cluster.leader == nil)
+        expectTrue(cluster.node(2).isAbstaining)
         cluster.isolate(3)
         try cluster.restart(1)
         cluster.run(ticks: 200)

@@ -150,7 +150,8 @@ struct SnapshotScenarios {
             }
         }
         let pauses = zip(sent, sent.dropFirst()).map { $1 - $0 }
-        expectTrue(sent.count >= 5 && sent.count <= 12, "\(sent)")
+        expectTrue(sent.count >= 5, "\(sent)")
+        expectTrue(sent.count <= 12, "\(sent)")
         expectEqual(pauses, pauses.sorted(), "\(pauses)")
         cluster.run(ticks: 300)
         expectEqual(cluster[3].machine, cluster[1].machine)

@@ -191,7 +191,8 @@ final class LogFixture {
             }
             while !rest.isEmpty {
                 let batch = try RecordBatch.framed(rest)
-                expectTrue(batch.isIntact && batch.lastOffset.rawValue >= next)
+                expectTrue(batch.isIntact)
+                expectTrue(batch.lastOffset.rawValue >= next)
                 next = batch.nextOffset.rawValue
                 rest = rest.dropFirst(batch.bytes.count)
             }
