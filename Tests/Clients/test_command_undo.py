@@ -136,7 +136,8 @@ def test_deleted_records_and_shortened_retention_print_their_undo(chronik):
 
 
 def test_the_end_of_tiering_is_planned_by_the_node_and_undone(start, tmp_path):
-    node = start(f"object.store.url=file://{tmp_path}/bucket", "object.store.upload.interval.ms=100",
+    store = f"object.store.url=file://{tmp_path}/bucket"
+    node = start(store, "object.store.upload.interval.ms=100",
                  "log.local.retention.bytes=1")
     chronik = Chronik(CHRONIK_BROKERS=node.address)
     chronik.run("topic", "create", "cold", "-c", "remote.storage.enable=true")
@@ -147,7 +148,8 @@ def test_the_end_of_tiering_is_planned_by_the_node_and_undone(start, tmp_path):
               "remote.log.delete.on.disable=true"]
     assert "--yes" in chronik.run(*ending, code=1).stderr
     done = chronik.run(*ending, "--yes")
-    assert "can delete records. About 2 records would go. It can be undone for 1 day." in done.stderr
+    plan = "can delete records. About 2 records would go. It can be undone for 1 day."
+    assert plan in done.stderr
     wait_for(lambda: read(chronik, "cold") == "c\n")
     assert [act["kind"] for act in chronik.json("undo", "list")] == ["end_tiering"]
     undo(chronik, done)

@@ -215,6 +215,9 @@ def test_jobs_that_fail_while_they_are_hidden_wait_for_the_end_of_the_act(cluste
         group = chronik.json("group", "describe", name)
         return group["owed_letters"], group["discarded"]
 
+    def wait_figures(name, expected, what):
+        eventually(lambda: figures(name) == expected, f"{what} in {name}")
+
     for name, (outcome, config) in cases.items():
         if config is not None:
             queues.create_topic(f"dlq.{name}", share_groups.DEAD_LETTER_TOPIC)
@@ -230,13 +233,12 @@ def test_jobs_that_fail_while_they_are_hidden_wait_for_the_end_of_the_act(cluste
                 work(worker, 1, lambda _: RELEASE)
             held = receive(worker)
             chronik.run("topic", "truncate", name, "--all", "--yes")
-            assert acknowledge(worker, held, lambda _: outcome) == []
+            assert acknowledge(worker, held, lambda _, outcome=outcome: outcome) == []
             # A later job fails as usual, which shows that the writer has passed the hidden ones.
             queues.add(name, [b"later"])
             work(worker, 1, lambda _: REJECT)
         cases[name] = [job.value() for job in held]
-        waiting = (len(held), int(config is None))
-        eventually(lambda: figures(name) == waiting, f"only the later job of {name} is settled")
+        wait_figures(name, (len(held), int(config is None)), "only the later job is settled")
 
     old = site.cluster.wait_leader("rejected")
     old.kill()
@@ -247,7 +249,7 @@ def test_jobs_that_fail_while_they_are_hidden_wait_for_the_end_of_the_act(cluste
     chronik.run("undo", "purge", "--topic", "purged", "--yes")
     for name, held in cases.items():
         settled = (0, len(held) + 1 if name == "discarded" else 0)
-        eventually(lambda: figures(name) == settled, f"the jobs of {name} are settled")
+        wait_figures(name, settled, "the jobs are settled")
     for name in "rejected", "exhausted":
         assert values(site.read(f"dlq.{name}")) == [b"later", *cases[name]]
     assert values(site.read("dlq.purged")) == [b"later"] + [None] * len(cases["purged"])

@@ -67,7 +67,8 @@ const columns = (done) => [
     { title: "Kind", cell: (act) => format.words(act.kind) },
     {
         title: "By",
-        cell: (act) => (act.principals.length ? name(act.principals.join(", ")) : muted(format.UNKNOWN)),
+        cell: (act) =>
+            act.principals.length ? name(act.principals.join(", ")) : muted(format.UNKNOWN),
     },
     { title: "When", cell: (act) => format.dateTime(act.time_ms) },
     {
