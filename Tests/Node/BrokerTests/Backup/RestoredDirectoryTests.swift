@@ -10,7 +10,8 @@ import Testing
 struct RestoredDirectoryTests {
     @Test func `inspect finds no damage, and a repair keeps the restored records`() throws {
         let old = try TieredCluster.takingPoints(1)
-        try old.createTopic()
+        // A replica that fills its local retention writes a checkpoint.
+        try old.createTopic(TieredCluster.topic, ["local.retention.bytes": "0"])
         try old.produce(20)
         _ = try old.nextPoint()
         let new = try TieredCluster.empty(1, objects: old.store.objects)
