@@ -165,6 +165,8 @@ package final class LogSnapshotIntake: @unchecked Sendable {
         return true
     }
 
+    /// Whether the replica joins without the segments that the bucket has.
+    ///
     /// A compaction state describes all of the sender's segments, and the cleaner needs them. A log
     /// that does not upload would not fill.
     private func skipsUploaded(of checkpoint: Checkpoint) -> Bool {

@@ -148,6 +148,8 @@ struct FillAttempt: Sendable {
         }
     }
 
+    /// Moves the log's start past missing records that have expired on the other replicas.
+    ///
     /// Each replica of a log that is not tiered applies retention by itself, which this one cannot
     /// do for records that it lacks. All have responded, and none has the first of those.
     private func followRetention(ofPeers start: Offset) async {

@@ -38,7 +38,7 @@ package enum DirectoryLayout {
 
     /// Whether a node or a repair writes this entry of the data directory or of `wal`.
     ///
-    /// - Parameter path: Relative to the data directory.
+    /// `path` is relative to the data directory.
     package static func isOwn(_ path: String) -> Bool {
         // A crash leaves the next version of a file beside it.
         for suffix in [".tmp", StagedFiles.path(for: "")] where path.hasSuffix(suffix) {

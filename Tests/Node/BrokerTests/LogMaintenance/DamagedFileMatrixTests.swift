@@ -42,6 +42,7 @@ struct DamagedFileMatrixTests {
         }
 
         /// At the small size the targets take turns, so each topic and the WAL still meet each fault.
+        ///
         /// Three consecutive seeds of commits play the whole matrix.
         var faults: [Fault] {
             let turn = Self.all.prefix { $0 != self }.count

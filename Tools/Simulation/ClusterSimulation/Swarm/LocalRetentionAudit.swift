@@ -17,7 +17,7 @@ struct LocalRetentionAudit {
 
     init(of site: SwarmSite) { self.site = site }
 
-    /// The faults must be over, and no act may hide records. Returns once no replica is filling.
+    /// Returns once no replica is filling; the faults must be over, and no act may hide records.
     func check() async throws(Abandoned) {
         var lastNamed = site.now
         try await site.eventually(.replicaIncomplete) {

@@ -18,7 +18,9 @@ package struct OffsetReader: Sendable {
     }
 
     /// Replies once the group's earlier commits have their outcome, and the fences that this fetch
-    /// ends have left the log. The member would not fetch again at the next coordinator.
+    /// ends have left the log.
+    ///
+    /// The member would not fetch again at the next coordinator.
     package func begin(
         in shard: GroupCoordinatorShard,
         token: ReplyToken,
