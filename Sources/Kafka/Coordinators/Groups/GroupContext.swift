@@ -24,7 +24,7 @@ final class GroupContext {
     let memory: MemberMemory
     let writes = Writes()
     let decisions: DecisionQueue
-    let departed = DepartedMembers()
+    private(set) lazy var departed = DepartedMembers(self)
     /// Set while the shard fails its writes because it has lost leadership.
     var isUnloading = false
     var names: GroupNames

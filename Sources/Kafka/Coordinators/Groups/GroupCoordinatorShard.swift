@@ -94,8 +94,8 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         case .act(let id, let number, let act): history.replay(act, number: number, of: id)
         case .kept(let change): history.kept.replay(change)
         case .overtaken(let change): history.overtaken.replay(change)
-        case .removedMember(let group, let id, let member):
-            history.fences.replay(member, id: id, of: group)
+        case .removedMember(let stage, let group, let id, let member):
+            history.removedMembers(stage).replay(member, id: id, of: group)
         case .unknown, nil: unknownRecords += 1
         }
     }
@@ -161,7 +161,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         classicGroups.lead(now: now, &effects)
         for groups in reconciled { groups.lead(now: now, &effects) }
         shareGroups.lead(epoch: epoch, now: now, &effects)
-        history.fences.lead(now: now)
+        history.lead(now: now)
         // Topics may have been deleted while nobody led.
         let kept = history.kept.keepAll()
         if !kept.isEmpty { context.write(kept, &effects) }

@@ -15,7 +15,7 @@ enum GroupRecords {
         case act(group: String, number: Int64, PositionAct?)
         case kept(KeptOffsetChange)
         case overtaken(OvertakenChange)
-        case removedMember(group: String, id: String, RemovedMember?)
+        case removedMember(RemovedMember.Stage, group: String, id: String, RemovedMember?)
         /// A record type that this version does not know.
         case unknown
     }
@@ -141,10 +141,14 @@ enum GroupRecords {
             return .kept(try KeptOffsetChange(key: &reader, value: record.value))
         case OvertakenChange.keyType:
             return .overtaken(try OvertakenChange(key: &reader, value: record.value))
-        case RemovedMember.keyType:
-            let (group, id, member) = try RemovedMember.decode(key: &reader, value: record.value)
-            return .removedMember(group: group, id: id, member)
         case let number:
+            if let stage = RemovedMember.Stage(rawValue: number) {
+                let (group, id, member) = try RemovedMember.decode(
+                    key: &reader,
+                    value: record.value
+                )
+                return .removedMember(stage, group: group, id: id, member)
+            }
             if let type = ShareChange.KeyType(rawValue: number) {
                 let (group, change) = try ShareChange.decode(
                     type,

@@ -256,9 +256,9 @@ struct OffsetFetchHandler: RequestHandler {
             client: reader.client
         )
         // The client may have sent a commit right before, and not waited for the response.
-        _ = await groups.request(key: group) { sender.begin(in: $0, token: $1, now: $2) }
+        let begun = await groups.request(key: group) { sender.begin(in: $0, token: $1, now: $2) }
         // Another node may coordinate the group by now, and have later commits.
-        guard await groups.confirmsLead(key: group),
+        guard begun != nil, await groups.confirmsLead(key: group),
             let result = await groups.read(key: group, { Self.read($0, reader, requested) })
         else { throw Refusal(code: await groups.refusal(key: group)) }
         return try result.get()

@@ -104,7 +104,8 @@ struct PositionPlanner {
         plan.unreachedGroups += unreached
         plan.details.append(
             "No member of \(names(of: unreached)) reads the topic. A running consumer that assigns"
-                + " its own partitions would keep and commit its present position: stop it first."
+                + " its own partitions, or that has dropped out of its group, may keep and commit its"
+                + " present position: stop it first."
         )
     }
 

@@ -18,7 +18,11 @@ struct RewindFenceTests {
 
     /// Returns the member's epoch.
     @discardableResult
-    private func join(_ member: String = "m", as type: GroupType = .consumer) -> Int32? {
+    private func join(
+        _ member: String = "m",
+        as type: GroupType = .consumer,
+        reading topic: String = "t"
+    ) -> Int32? {
         let reply: GroupReply?
         switch type {
         case .streams:
@@ -40,7 +44,7 @@ struct RewindFenceTests {
         default:
             var request = ConsumerGroupHeartbeatRequest()
             (request.groupId, request.memberId, request.instanceId) = ("g", member, member)
-            (request.subscribedTopicNames, request.topicPartitions) = (["t"], [])
+            (request.subscribedTopicNames, request.topicPartitions) = ([topic], [])
             request.rebalanceTimeoutMs = 300_000
             reply = log.run { $0.consumerHeartbeat(request, Self.client, token: $1, now: 0) }
         }
@@ -101,7 +105,8 @@ struct RewindFenceTests {
         log = PositionLog(level: .level5)
         remove("m", as: type)
         expectEqual(log.commit(120, memberEpoch: -1), .unknownMemberId)
-        expectEqual(log.shard.history.fences.recordCount, 0)
+        expectEqual(log.shard.history.fences.table.recordCount, 0)
+        expectEqual(log.shard.context.departed.table.recordCount, 0)
     }
 
     @Test(arguments: [true, false])
@@ -128,12 +133,16 @@ struct RewindFenceTests {
         expectEqual(log.commit(120, member: "slow", memberEpoch: -1), .unknownMemberId)
     }
 
-    @Test(arguments: [true, false])
-    func `a member that timed out before the rewind is fenced too`(wasAlone: Bool) throws {
+    @Test(arguments: [true, false], [true, false])
+    func `a member that timed out before the rewind is fenced too`(
+        wasAlone: Bool,
+        hasCoordinatorMoved: Bool
+    ) throws {
         log.commit(30)
         join()
         let scope = hide()
         advance(to: 45_000)
+        if hasCoordinatorMoved { log.failOver() }
         if !wasAlone { join("other") }
         expectEqual(GroupRewind(log.shard).pendingGroups(in: scope).map(\.group), ["g"])
         expectEqual(rewind(scope), .undo(nil))
@@ -146,15 +155,74 @@ struct RewindFenceTests {
         expectEqual(log.commit(31, memberEpoch: epoch), ErrorCode.none)
     }
 
-    @Test func `only the latest departed members are remembered`() {
-        let departed = DepartedMembers()
-        for number in 0...4_096 {
-            let member = RemovedMember(classic: "\(number)", sessionTimeoutMs: 10_000)
-            departed.note(member, of: number == 0 ? "first" : "g", now: Uptime(Int64(number)))
+    @Test func `a departed member is fenced although its group has no offset yet`() {
+        let scope = hide()
+        join()
+        advance(to: 45_000)
+        expectEqual(GroupRewind(log.shard).plan(scope), [])
+        expectEqual(GroupRewind(log.shard).pendingGroups(in: scope).map(\.group), ["g"])
+        expectEqual(rewind(scope), .undo(nil))
+        expectEqual(GroupRewind(log.shard).pendingGroups(in: scope), [])
+        log.failOver()
+        expectEqual(log.commit(120, memberEpoch: -1), .unknownMemberId)
+    }
+
+    @Test func `members of other topics go on, and the one that has departed is fenced`() throws {
+        log.create("other")
+        log.commit(30)
+        for member in ["m", "back"] { join(member) }
+        let scope = hide()
+        advance(to: 45_000)
+        let epoch = try unwrap(join("back", reading: "other"))
+        expectEqual(rewind(scope), .undo(nil))
+        expectEqual(log.commit(30, member: "back", memberEpoch: epoch), ErrorCode.none)
+        expectEqual(log.commit(120, memberEpoch: try unwrap(join())), .unknownMemberId)
+    }
+
+    @Test(arguments: [GroupType.consumer, .classic])
+    func `a fence reaches the log although its member departs between two attempts`(
+        type: GroupType
+    ) {
+        log.commit(30)
+        let (_, scope) = (join(as: type), hide())
+        log.commitsAtOnce = false
+        expectNil(log.commit(30, producer: 1))
+        log.commitsAtOnce = true
+        expectEqual(rewind(scope), .commitsEnded)
+        var leave = LeaveGroupRequest()
+        (leave.groupId, leave.members) = ("g", [.init()])
+        leave.members[0].groupInstanceId = "m"
+        log.run { $0.leave(leave, version: 5, token: $1, now: 0) }
+        expectEqual(log.shard.summary(of: "g")?.members, 0)
+        expectEqual(rewind(scope), .undo(nil))
+        log.failOver()
+        expectEqual(log.commit(120, memberEpoch: -1), .unknownMemberId)
+    }
+
+    @Test func `a departed member commits as in Kafka without a rewind, and leaves no state`() {
+        join()
+        advance(to: 45_000)
+        expectEqual(log.commit(120, memberEpoch: -1), ErrorCode.none)
+        for (now, count) in [(45_000 + Self.fenceEnd.rawValue - 1, 1), (500_000, 0)] {
+            log.run { shard, _ in shard.removeExpired(image: log.image, now: Uptime(now)) }
+            expectEqual(log.shard.context.departed.table.recordCount, count)
         }
+    }
+
+    @Test func `only the latest departed members are remembered, in the log too`() {
+        let departed = log.shard.context.departed
+        for number in 1_000..<9_000 {
+            let member = RemovedMember(classic: "\(number)", sessionTimeoutMs: 10_000)
+            let group = number == 1_000 ? "first" : "g"
+            for record in departed.note([member], of: group, now: Uptime(Int64(number))) {
+                log.shard.replay(record, from: RecordOrigin(offset: 0), isLoading: true)
+            }
+        }
+        let remembered = departed.members(of: "g", now: 9_000)
         expectEqual(departed.hasAny(of: "first"), false)
-        expectEqual(departed.members(of: "g", now: 10_000).count, 4_096)
-        expectEqual(departed.members(of: "g", now: 14_095).map(\.id), ["4096"])
+        expectTrue((4_600...5_400).contains(remembered.count))
+        expectEqual(departed.table.recordCount, remembered.count)
+        expectEqual(departed.members(of: "g", now: 18_998).map(\.id), ["8999"])
     }
 
     @Test func `a transaction that names no member waits only for those that had partitions`()
@@ -173,7 +241,7 @@ struct RewindFenceTests {
         expectEqual(log.commit(120, memberEpoch: -1), .unknownMemberId)
         advance(to: Self.fenceEnd)
         expectEqual(log.commit(120, memberEpoch: -1), ErrorCode.none)
-        expectEqual(log.shard.history.fences.recordCount, 0)
+        expectEqual(log.shard.history.fences.table.recordCount, 0)
     }
 
     @Test func `classic members are fenced for their own session, whatever the clock says`() {

@@ -6,9 +6,9 @@ extension GroupRecords.Decoded {
     /// `nil` for a group's members, which rejoin after every event that ends their coordinator.
     var kind: StateKind? {
         switch self {
-        case .offset, .act, .kept, .overtaken, .removedMember: .positions
+        case .offset, .act, .kept, .overtaken, .removedMember(.fenced, _, _, _): .positions
         case .share: .deliveryState
-        case .group, .consumer, .streams, .unknown: nil
+        case .group, .consumer, .streams, .removedMember(.departed, _, _, _), .unknown: nil
         }
     }
 }

@@ -101,12 +101,15 @@ extension ReconciledGroups {
             return followUp(id, now: now, &effects)
         }
         let subjects = changes.map(\.subject)
+        var departing: [String: RemovedMember] = [:]
         for case .member(let member) in subjects where draft.group.members[member] == nil {
-            // The fence of a classic member would also refuse tools, after every orderly stop.
-            guard let removed = asRemoved(member, of: id), !removed.isClassic else { continue }
-            context.departed.note(removed, of: id, now: now)
+            departing[member] = asRemoved(member, of: id)
         }
-        context.decisions.write(changes.map { $0.record(group: id) }, of: id, &effects) {
+        // The fence of a classic member would also refuse tools, after every orderly stop.
+        let departed = departing.values.filter { !$0.isClassic }.sorted { $0.id < $1.id }
+        let records =
+            context.departed.note(departed, of: id, now: now) + changes.map { $0.record(group: id) }
+        context.decisions.write(records, of: id, &effects) {
             [unowned self] code, effects, now in
             // A write that timed out may have been replayed anyway.
             for subject in subjects { updateTimers(of: subject, in: id, code == .none, now: now) }

@@ -1,51 +1,44 @@
+import KafkaMessages
 import Platform
 
-/// The members of consumer and streams groups that have just left or timed out; only the leader
-/// knows them.
+/// The members of consumer and streams groups that have just left or timed out.
 ///
 /// Java's client commits its positions after that too, so a rewind fences them with the present members.
-final class DepartedMembers {
-    private static let maxCount = 4_096
+struct DepartedMembers {
+    private static let maxBytes = 1 << 20
 
-    /// By group and member id, the time until which the member may commit; no level is empty.
-    private var deadlines: [String: [String: Uptime]] = [:]
-    private var count = 0
+    let table: RemovedMemberTable
 
-    /// Beyond the limit, it forgets the member whose time ends first.
-    func note(_ member: RemovedMember, of group: String, now: Uptime) {
-        let deadline = now + member.fenceMs
-        guard deadlines[group, default: [:]].updateValue(deadline, forKey: member.id) == nil else {
-            return
+    init(_ context: GroupContext) { table = RemovedMemberTable(.departed, context) }
+
+    /// Beyond the limit, it forgets the members whose time ends first.
+    ///
+    /// - Returns: The records that must precede the members' removal in the log.
+    func note(_ members: [RemovedMember], of group: String, now: Uptime) -> [CoordinatorRecord] {
+        let records = table.add(members, of: group, now: now)
+        guard table.byteCount > Self.maxBytes else { return records }
+        let entries = table.active.flatMap { group, members in
+            members.map { (deadline: $1.deadline, group: group, id: $0) }
         }
-        count += 1
-        if count > Self.maxCount { forgetFirst() }
+        // Freeing an eighth spares the next departures this scan.
+        var tombstones: [CoordinatorRecord] = []
+        for entry in entries.sorted(by: <) where table.byteCount > Self.maxBytes / 8 * 7 {
+            tombstones += table.remove([entry.id], of: entry.group)
+        }
+        return records + tombstones
     }
 
-    private func forgetFirst() {
-        var first = (deadline: Uptime.max, group: "", id: "")
-        for (group, members) in deadlines {
-            for (id, deadline) in members where (deadline, group, id) < first {
-                first = (deadline, group, id)
-            }
-        }
-        deadlines[first.group]?[first.id] = nil
-        if deadlines[first.group]?.isEmpty == true { deadlines[first.group] = nil }
-        count -= 1
-    }
-
-    /// Those whose time is not over, sorted.
+    /// Those whose time is not over, sorted, each with the time that remains.
     func members(of group: String, now: Uptime) -> [RemovedMember] {
-        (deadlines[group] ?? [:]).filter { $1 > now }.sorted { $0.key < $1.key }.map {
-            RemovedMember(id: $0, isClassic: false, ownsPartitions: false, fenceMs: $1 - now)
+        (table.active[group] ?? [:]).filter { $1.deadline > now }.sorted { $0.key < $1.key }.map {
+            RemovedMember(
+                id: $0,
+                isClassic: false,
+                ownsPartitions: false,
+                fenceMs: $1.deadline - now
+            )
         }
     }
 
-    func hasAny(of group: String) -> Bool { deadlines[group] != nil }
-
-    func removeExpired(now: Uptime) {
-        deadlines = deadlines.mapValues { $0.filter { $1 > now } }.filter { !$1.isEmpty }
-        count = deadlines.values.reduce(0) { $0 + $1.count }
-    }
-
-    func unload() { removeExpired(now: .max) }
+    func hasAny(of group: String) -> Bool { table.active[group] != nil }
 }

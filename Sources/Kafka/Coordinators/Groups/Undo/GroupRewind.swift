@@ -37,6 +37,7 @@ package struct GroupRewind {
 
     private var context: GroupContext { shard.context }
     private var overtaken: OvertakenOffsets { shard.history.overtaken }
+    private var fences: RewindFences { shard.history.fences }
 
     // MARK: Requests
 
@@ -73,13 +74,24 @@ package struct GroupRewind {
 
     /// The groups that are still to be rewound, sorted.
     package func pendingGroups(in scope: RewindScope) -> [RewindSummary] {
-        changes(in: scope).filter { $0.removesMembers || !$0.records.isEmpty }.map(\.summary)
+        changes(in: scope).filter {
+            $0.removesMembers || !$0.records.isEmpty || lacksFences($0.summary.group)
+        }.map(\.summary)
+    }
+
+    /// Nobody knows which topics a departed member has read, so every undo fences it.
+    private func lacksFences(_ group: String) -> Bool {
+        fences.hasUnlogged(in: group)
+            || context.departed.hasAny(of: group)
+                && fences.lacksDeparted(of: group, present: members(of: group))
     }
 
     private func changes(in scope: RewindScope) -> [Change] {
         guard let act = scope.acts.first, overtaken.closures[act] != .rewound else { return [] }
         let groups = Set(context.names.sorted + shard.history.kept.groups(in: scope.topicID))
-        return groups.sorted().map { change(of: $0, in: scope) }
+        return groups.union(context.departed.table.active.keys).sorted().map {
+            change(of: $0, in: scope)
+        }
     }
 
     package func hasLostOffsets(in scope: RewindScope) -> Bool {
@@ -106,12 +118,18 @@ package struct GroupRewind {
             #if CHRONIK_PLANT
             if PlantedMistake.inForce == .membersKeepPositions { return commit(&effects, now) }
             #endif
-            guard change(of: group, in: scope).removesMembers else { return commit(&effects, now) }
-            let fences = shard.history.fences.fence(members(of: group), of: group, now: now)
+            let present = members(of: group)
+            // Members that an earlier attempt has fenced notice that only by their removal.
+            guard change(of: group, in: scope).removesMembers || fences.hasUnlogged(in: group)
+            else {
+                let records = fences.fenceDeparted(of: group, present: present, now: now)
+                return write(records, of: group, for: caller, now: now, &effects, then: commit)
+            }
+            let records = fences.fence(present, of: group, now: now)
             guard !shard.offsets.hasCommitsUnderWay(of: group) else {
                 return effects.replies += shard.awaitCommits(of: group, token: token).replies
             }
-            write(fences, of: group, for: caller, now: now, &effects) { effects, now in
+            write(records, of: group, for: caller, now: now, &effects) { effects, now in
                 delayJoins(to: group, in: scope, now: now)
                 removeMembers(of: group, for: caller, now: now, &effects, then: commit)
             }

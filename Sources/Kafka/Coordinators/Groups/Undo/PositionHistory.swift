@@ -34,23 +34,40 @@ final class PositionHistory {
         acts.replay(act, number: number, of: group, offsets: offsets.table)
     }
 
+    func removedMembers(_ stage: RemovedMember.Stage) -> RemovedMemberTable {
+        switch stage {
+        case .fenced: fences.table
+        case .departed: context.departed.table
+        }
+    }
+
+    private var memberTables: [RemovedMemberTable] {
+        RemovedMember.Stage.allCases.map(removedMembers)
+    }
+
     var recordCount: Int {
-        acts.recordCount + kept.recordCount + overtaken.recordCount + fences.recordCount
+        acts.recordCount + kept.recordCount + overtaken.recordCount
+            + memberTables.reduce(0) { $0 + $1.recordCount }
     }
 
     var snapshotKeys: [String] {
-        Array(acts.groups.keys) + kept.snapshotKeys + overtaken.snapshotKeys + fences.snapshotKeys
+        Array(acts.groups.keys) + kept.snapshotKeys + overtaken.snapshotKeys
+            + memberTables.flatMap(\.loggedGroups)
     }
 
     func records(of group: String) -> [CoordinatorRecord] {
         acts[group].flatMap(\.records) + kept.records(of: group) + overtaken.records(of: group)
-            + fences.records(of: group)
+            + memberTables.flatMap { $0.records(of: group) }
+    }
+
+    func lead(now: Uptime) {
+        fences.lead(now: now)
+        context.departed.table.lead(now: now)
     }
 
     func unload() {
         outsideCommits = OutsideCommits()
-        fences.unload()
-        context.departed.unload()
+        for table in memberTables { table.unload() }
     }
 
     // MARK: Records that precede a change
@@ -125,8 +142,8 @@ final class PositionHistory {
     /// Drops what has expired or is final; only while the clock can be trusted.
     func removeExpired(now: Uptime, _ effects: inout GroupEffects) {
         outsideCommits.removeIdleRuns(now: now)
-        fences.removeEnded(&effects)
-        context.departed.removeExpired(now: now)
+        let members = memberTables.flatMap { $0.removeExpired(now: now) }
+        if !members.isEmpty { context.write(members, &effects) }
         let records =
             kept.keepAll() + kept.finalRecords + overtaken.finalRecords + acts.expiredTombstones
         guard !records.isEmpty else { return yieldMemory(&effects) }

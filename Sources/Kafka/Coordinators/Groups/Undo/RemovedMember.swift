@@ -1,9 +1,16 @@
 import Bytes
 import KafkaMessages
 
-/// A member that a rewind has removed; from feature level 6 on, a record of `__consumer_offsets`.
+/// A former member that may still commit; from feature level 6 on, a record of `__consumer_offsets`.
 struct RemovedMember: Sendable, Equatable {
-    static let keyType: Int16 = 109
+    /// The raw value is the type of the record's key.
+    enum Stage: Int16, CaseIterable {
+        /// A rewind has removed it, or has followed its departure; see ``RewindFences``.
+        case fenced = 109
+        /// It has left or timed out; see ``DepartedMembers``.
+        case departed = 110
+    }
+
     /// A client may ask for a rebalance timeout of weeks.
     private static let maxFenceMs: Int64 = 3_600_000
 
@@ -11,7 +18,7 @@ struct RemovedMember: Sendable, Equatable {
     /// It joins again under another id, and may commit without any before that.
     let isClassic: Bool
     /// A transaction that names no member may commit its positions.
-    let ownsPartitions: Bool
+    var ownsPartitions: Bool
     /// For how long its commits are refused at most.
     let fenceMs: Int64
 }
@@ -38,12 +45,15 @@ extension RemovedMember {
         )
     }
 
-    func record(group: String) -> CoordinatorRecord {
-        CoordinatorRecord(key: Self.key(id, of: group), value: Self.valueLayout(id).encode(self))
+    func record(_ stage: Stage, group: String) -> CoordinatorRecord {
+        CoordinatorRecord(
+            key: Self.key(stage, id, of: group),
+            value: Self.valueLayout(id).encode(self)
+        )
     }
 
-    static func tombstone(_ id: String, of group: String) -> CoordinatorRecord {
-        CoordinatorRecord(key: key(id, of: group), value: nil)
+    static func tombstone(_ stage: Stage, _ id: String, of group: String) -> CoordinatorRecord {
+        CoordinatorRecord(key: key(stage, id, of: group), value: nil)
     }
 
     /// Reads a record whose key, after its type, is in `key`; a tombstone has no member.
@@ -56,8 +66,8 @@ extension RemovedMember {
         return (group, id, try valueLayout(id).decode(value))
     }
 
-    private static func key(_ id: String, of group: String) -> ByteSlice {
-        Layout.pair(Int16.layout, keyLayout).encode((keyType, (group, id)))
+    private static func key(_ stage: Stage, _ id: String, of group: String) -> ByteSlice {
+        Layout.pair(Int16.layout, keyLayout).encode((stage.rawValue, (group, id)))
     }
 
     /// The group and the member's id.
@@ -99,7 +109,7 @@ package struct SavedFence: Sendable {
     package var encoded: ByteSlice { Self.layout.encode(members) }
 
     package func records(of group: String) -> [CoordinatorRecord] {
-        members.map { $0.record(group: group) }
+        members.map { $0.record(.fenced, group: group) }
     }
 }
 

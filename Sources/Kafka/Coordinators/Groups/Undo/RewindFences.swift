@@ -1,4 +1,3 @@
-import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import Platform
@@ -9,9 +8,7 @@ import Platform
 /// Joining again does not end the danger: a consumer without a rebalance listener does that in the
 /// background, while its application works on an old batch. So a fence lasts until its member has
 /// joined again and asks for the committed offsets, or until its time is over.
-///
-/// Below feature level 6 the log has no fences, so they end with the leadership.
-final class RewindFences {
+struct RewindFences {
     /// A present member of a group.
     struct Member {
         let id: String
@@ -20,89 +17,82 @@ final class RewindFences {
         let host: String
     }
 
-    private struct Fence {
-        let isClassic: Bool
-        let ownsPartitions: Bool
-        let deadline: Uptime
-    }
-
     private unowned let context: GroupContext
-    /// By group and member id; it changes only by replay, and no level is empty.
-    private var logged: [String: [String: RemovedMember]] = [:]
-    private(set) var recordCount = 0
-    /// Like `logged`, but only the leader has it, and it changes before the log does.
-    private var active: [String: [String: Fence]] = [:]
+    let table: RemovedMemberTable
 
-    init(_ context: GroupContext) { self.context = context }
-
-    private var isLogged: Bool { context.featureLevel >= .level6 }
-
-    // MARK: The log
-
-    func replay(_ member: RemovedMember?, id: String, of group: String) {
-        recordCount += (member == nil ? 0 : 1) - (logged[group]?[id] == nil ? 0 : 1)
-        logged[group, default: [:]][id] = member
-        if logged[group]?.isEmpty == true { logged[group] = nil }
-    }
-
-    var snapshotKeys: [String] { Array(logged.keys) }
-
-    func records(of group: String) -> [CoordinatorRecord] {
-        saved(of: group).records(of: group)
+    init(_ context: GroupContext) {
+        self.context = context
+        table = RemovedMemberTable(.fenced, context)
     }
 
     /// By group.
     var savedFences: [String: SavedFence] {
-        Dictionary(uniqueKeysWithValues: logged.keys.map { ($0, saved(of: $0)) })
+        Dictionary(
+            uniqueKeysWithValues: table.loggedGroups.map {
+                ($0, SavedFence(members: table.loggedMembers(of: $0)))
+            }
+        )
     }
 
-    private func saved(of group: String) -> SavedFence {
-        SavedFence(members: (logged[group] ?? [:]).values.sorted { $0.id < $1.id })
+    /// Whether an attempt at a rewind has ended before the group's fences were in the log.
+    func hasUnlogged(in group: String) -> Bool { !table.unloggedMembers(of: group).isEmpty }
+
+    /// Whether a member has departed from the group, and has neither a fence nor joined again.
+    func lacksDeparted(of group: String, present: [RemovedMember]) -> Bool {
+        Set((context.departed.table.active[group] ?? [:]).keys).subtracting(present.map(\.id))
+            .contains { table.active[group]?[$0] == nil }
     }
-
-    // MARK: Leadership
-
-    /// Like a session, a fence gets its full time at a new coordinator, so no clock is trusted.
-    func lead(now: Uptime) {
-        for (group, members) in logged { activate(members.values, of: group, now: now) }
-    }
-
-    func unload() { active = [:] }
-
-    // MARK: Decisions
 
     /// Refuses the members' commits from now on, and those of the members that have just departed.
     ///
     /// - Returns: The records that must be committed before the members are removed.
     func fence(_ members: [RemovedMember], of group: String, now: Uptime) -> [CoordinatorRecord] {
-        let present = Set(members.map(\.id))
-        // One that an earlier rewind has removed keeps the fence that it has.
-        let departed = context.departed.members(of: group, now: now).filter {
-            !present.contains($0.id) && active[group]?[$0.id]?.ownsPartitions != true
-        }
-        let all = members + departed
-        activate(all, of: group, now: now)
-        return isLogged ? all.map { $0.record(group: group) } : []
+        let all = members + departed(from: group, present: members, now: now)
+        let ids = Set(all.map(\.id))
+        let earlier = table.unloggedMembers(of: group).filter { !ids.contains($0.id) }
+        return add(all + earlier.sorted { $0.id < $1.id }, of: group, now: now)
     }
 
-    private func activate(_ members: some Sequence<RemovedMember>, of group: String, now: Uptime) {
-        for member in members {
-            let fence = Fence(
-                isClassic: member.isClassic,
-                ownsPartitions: member.ownsPartitions,
-                deadline: now + member.fenceMs
-            )
-            active[group, default: [:]][member.id] = fence
-            context.earliest.note(fence.deadline)
-        }
+    /// Like ``fence(_:of:now:)``, for a group whose present members stay.
+    func fenceDeparted(
+        of group: String,
+        present: [RemovedMember],
+        now: Uptime
+    ) -> [CoordinatorRecord] {
+        add(departed(from: group, present: present, now: now), of: group, now: now)
     }
 
-    func hasAny(of group: String) -> Bool { active[group] != nil }
+    private func departed(
+        from group: String,
+        present: [RemovedMember],
+        now: Uptime
+    ) -> [RemovedMember] {
+        let ids = Set(present.map(\.id))
+        return context.departed.members(of: group, now: now).filter { !ids.contains($0.id) }
+    }
+
+    private func add(
+        _ members: [RemovedMember],
+        of group: String,
+        now: Uptime
+    ) -> [CoordinatorRecord] {
+        var members = members
+        for (index, member) in members.enumerated() {
+            context.earliest.note(now + member.fenceMs)
+            // One that an earlier rewind has removed still has the positions of that time.
+            if table.active[group]?[member.id]?.member.ownsPartitions == true {
+                members[index].ownsPartitions = true
+            }
+        }
+        return table.add(members, of: group, now: now)
+    }
+
+    func hasAny(of group: String) -> Bool { table.active[group] != nil }
 
     func refuses(_ committer: Committer) -> Bool {
-        guard let fences = active[committer.group] else { return false }
+        guard let fences = table.active[committer.group] else { return false }
         // aiokafka forgets its id with its generation, and then commits as a tool does.
-        if committer.epoch < 0, fences.values.contains(where: \.isClassic) { return true }
+        if committer.epoch < 0, fences.values.contains(where: \.member.isClassic) { return true }
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .rewindNotFenced,
             committer.epoch < 0 || !context.decisions.isWriting(committer.group)
@@ -111,7 +101,8 @@ final class RewindFences {
         }
         #endif
         return fences[committer.memberID] != nil
-            || committer.isAnonymousProducer && fences.values.contains(where: \.ownsPartitions)
+            || committer.isAnonymousProducer
+                && fences.values.contains(where: \.member.ownsPartitions)
     }
 
     /// Ends the fences that a fetch of the group's offsets makes needless.
@@ -126,43 +117,35 @@ final class RewindFences {
         fetchedBy reader: String,
         _ client: GroupClient
     ) -> [CoordinatorRecord] {
-        let fences = active[group] ?? [:]
+        let fences = table.active[group] ?? [:]
         var lifted = members.filter { member in
-            guard fences[member.id]?.isClassic == false else { return false }
+            guard fences[member.id]?.member.isClassic == false else { return false }
             return reader.isEmpty
                 ? member.clientID == client.clientID && member.host == client.host
                 : member.id == reader
         }.map(\.id)
-        let classic = fences.filter(\.value.isClassic).keys
+        let classic = fences.filter(\.value.member.isClassic).keys
         if members.count(where: { $0.isClassic && fences[$0.id] == nil }) >= classic.count {
             lifted += classic
         }
-        return end(lifted, of: group)
+        return table.remove(lifted, of: group)
     }
 
     /// Ends the fences whose time is over, and notes the deadlines that remain.
     func expire(now: Uptime, _ effects: inout GroupEffects) {
-        var records: [CoordinatorRecord] = []
-        for (group, fences) in active.sorted(by: { $0.key < $1.key }) {
-            for fence in fences.values where fence.deadline > now {
-                context.earliest.note(fence.deadline)
-            }
-            records += end(Array(fences.filter { $1.deadline <= now }.keys), of: group)
-        }
+        let records = table.removeExpired(now: now)
         if !records.isEmpty { context.write(records, &effects) }
+        noteDeadlines()
     }
 
-    /// Writes again the ends of fences whose write has failed.
-    func removeEnded(_ effects: inout GroupEffects) {
-        let records = logged.sorted { $0.key < $1.key }.flatMap { group, members in
-            end(members.keys.filter { active[group]?[$0] == nil }, of: group)
-        }
-        if !records.isEmpty { context.write(records, &effects) }
+    func lead(now: Uptime) {
+        table.lead(now: now)
+        noteDeadlines()
     }
 
-    private func end(_ ids: [String], of group: String) -> [CoordinatorRecord] {
-        for id in ids { active[group]?[id] = nil }
-        if active[group]?.isEmpty == true { active[group] = nil }
-        return isLogged ? ids.sorted().map { RemovedMember.tombstone($0, of: group) } : []
+    private func noteDeadlines() {
+        for fence in table.active.values.lazy.flatMap(\.values) {
+            context.earliest.note(fence.deadline)
+        }
     }
 }
