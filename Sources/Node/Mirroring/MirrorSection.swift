@@ -50,12 +50,6 @@ extension PartitionLog {
     package var mirror: MirrorCheckpoint? { features[MirrorSection.self].checkpoint }
 }
 
-extension PartitionCommand {
-    package static func mirror(_ checkpoint: MirrorCheckpoint) -> Self {
-        .feature(checkpoint.entry)
-    }
-}
-
 extension AppendError {
     /// Creates the error for a write to a partition that only its link may change; `nil` if others
     /// may write.

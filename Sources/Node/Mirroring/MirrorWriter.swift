@@ -10,8 +10,9 @@ import RaftRuntime
 /// Proposes another log's batches at their own offsets, during one term of a partition's leader;
 /// confined to the partition's loop.
 ///
-/// It is the partition's only writer, and the log's end is its only cursor: a new leader continues
-/// where the previous leader's entries end.
+/// The log's end is its only cursor: a new leader continues where the previous leader's entries end.
+/// The partition tracks what is proposed and not yet committed, because one term may have several
+/// writers, as when a mirror is deleted and then promoted.
 package final class MirrorWriter: @unchecked Sendable {
     // Unchecked: confined to the partition's loop.
     package let partition: Partition
@@ -19,9 +20,6 @@ package final class MirrorWriter: @unchecked Sendable {
     package internal(set) var linkID: KafkaUUID
     private let epoch: LeaderEpoch
     private let clock: any Clock
-    /// These three include entries that are proposed and not yet committed.
-    private var proposed: MirrorCheckpoint?
-    private var proposedEnd: Offset = 0
     private var proposedStart: Offset = 0
 
     package init(_ partition: Partition, linkID: KafkaUUID, epoch: LeaderEpoch, clock: any Clock) {
@@ -29,22 +27,27 @@ package final class MirrorWriter: @unchecked Sendable {
         self.linkID = linkID
         self.epoch = epoch
         self.clock = clock
-        proposed = partition.log.mirror
     }
 
     // MARK: Position
 
     private var log: PartitionLog { partition.log }
 
+    private var proposed: MirrorCheckpoint? {
+        partition.lastProposed(MirrorCheckpoint.self) ?? log.mirror
+    }
+
     package var leads: Bool { partition.leaderEpoch == epoch }
 
     /// This link's checkpoint; that of an earlier link says nothing about this link's source.
-    package var checkpoint: MirrorCheckpoint? { proposed?.linkID == linkID ? proposed : nil }
+    package var checkpoint: MirrorCheckpoint? {
+        proposed.flatMap { $0.linkID == linkID ? $0 : nil }
+    }
 
     /// The first offset that clients see.
     var start: Offset { max(proposedStart, log.visibleStartOffset) }
 
-    package var end: Offset { max(proposedEnd, partition.nextOffset) }
+    package var end: Offset { partition.nextOffset }
 
     var hasBegun: Bool { checkpoint != nil }
 
@@ -92,8 +95,8 @@ package final class MirrorWriter: @unchecked Sendable {
                 "\(partition.id): \(checkpoint) after \(old)"
             )
         }
-        try propose(.mirror(checkpoint))
-        proposed = checkpoint
+        try checkLead()
+        try partition.propose(command: checkpoint)
     }
 
     /// The batch gets this leader's term as its epoch, by which a replica recognizes it in its
@@ -114,7 +117,7 @@ package final class MirrorWriter: @unchecked Sendable {
         } else {
             try partition.replica.propose(RaftPayload(batch.bytes))
         }
-        proposedEnd = batch.nextOffset
+        partition.advanceNextOffset(over: batch)
     }
 
     /// Returns once everything that this leader has proposed is applied.

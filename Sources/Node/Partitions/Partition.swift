@@ -46,6 +46,8 @@ package final class Partition: @unchecked Sendable {
 
     /// The offset of the next batch; it is ahead of the log end by the uncommitted records.
     package private(set) var nextOffset: Offset
+    /// By tag, the last command of each feature that ``propose(command:)`` has taken in this term.
+    private var proposedCommands: [UInt8: any FeatureCommand] = [:]
     /// The term this replica leads in; `nil` while it does not lead.
     package private(set) var leaderEpoch: LeaderEpoch? { didSet { fetches.changed() } }
     /// The replica serves only above this epoch, because clients ignore a leader below an epoch
@@ -308,6 +310,25 @@ package final class Partition: @unchecked Sendable {
     /// Fails all waiting produces because the log is unwritable; their batches may still commit.
     func refuseProduces() { purgatory.failAll(with: .kafkaStorageError) }
 
+    // MARK: Other writers
+
+    /// Counts a batch that the leader has proposed at its own offsets, as a mirror does.
+    package func advanceNextOffset(over batch: RecordBatch) {
+        precondition(batch.baseOffset == nextOffset, "\(batch.baseOffset) after \(nextOffset)")
+        nextOffset = batch.nextOffset
+    }
+
+    /// Proposes a command that replaces its feature's state.
+    package func propose<Command: FeatureCommand>(command: Command) throws(RaftError) {
+        try replica.propose(RaftPayload(PartitionCommand.feature(command.entry).encoded()))
+        proposedCommands[Command.tag] = command
+    }
+
+    /// It may be committed by now; `nil` if this leader has proposed none.
+    package func lastProposed<Command: FeatureCommand>(_ type: Command.Type) -> Command? {
+        proposedCommands[Command.tag] as? Command
+    }
+
     // MARK: More replicas than a majority
 
     private func updateRequiredReplicas() {
@@ -409,7 +430,7 @@ package final class Partition: @unchecked Sendable {
         loop.preconditionInEventLoop()
         leaderEpoch = epoch
         log.producers.dropStaged()
-        nextOffset = log.logEndOffset
+        (nextOffset, proposedCommands) = (log.logEndOffset, [:])
         if epoch == nil {
             // An idempotent producer may resend these batches: the next leader knows which of them
             // are in the log before it accepts any.

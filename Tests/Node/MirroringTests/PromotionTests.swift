@@ -78,6 +78,29 @@ struct PromotionTests {
         try expectEqual(cluster.produce(.records()).error, .notEnoughReplicas)
     }
 
+    @Test func `a second writer of the term promotes after the first one's uncommitted entries`()
+        throws
+    {
+        let cluster = try mirrored()
+        cluster.state = nil
+        let (leader, link) = (try cluster.leader(), cluster.linkID)
+        let promotion = try leader.on { shard, _ in
+            let partition = try unwrap(leader.partitions["a"])
+            let (epoch, clock) = (try unwrap(partition.leaderEpoch), shard.loop.clock)
+            let first = MirrorWriter(partition, linkID: link, epoch: epoch, clock: clock)
+            var checkpoint = try unwrap(first.checkpoint)
+            checkpoint.sourceEpoch = 77
+            try first.save(checkpoint)
+            try first.propose(.marker(.commit, of: 6, at: 5))
+            let second = MirrorWriter(partition, linkID: link, epoch: epoch, clock: clock)
+            return try await second.promote()
+        }
+        expectEqual(promotion.offset, 6)
+        expectEqual(promotion.aborted.map(\.producerID), [5])
+        try cluster.waitFor(0..<7)
+        expectEqual(leader.partitions["a"]?.log.mirror?.sourceEpoch, 77)
+    }
+
     @Test(arguments: [0, 100, 400, 1_500, 5_000] as [Int64])
     func `a promotion whose leader is killed is finished by the next`(microseconds: Int64) throws {
         let cluster = try mirrored()

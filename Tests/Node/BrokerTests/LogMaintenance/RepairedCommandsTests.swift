@@ -75,7 +75,9 @@ struct RepairedCommandsTests {
         if isPromoted {
             mirror.stage = .promoted(MirrorPromotion(offset: 1, highestProducerID: 7, aborted: []))
         }
-        let (_, kept, producers) = try repaired(after: [.mirror(copying), .mirror(mirror)])
+        let (_, kept, producers) = try repaired(
+            after: [copying, mirror].map { .feature($0.entry) }
+        )
         expectEqual(kept[MirrorSection.self].encoded(), mirror.entry.dropFirst(1))
         expectEqual(producers, (isPromoted ? 0 : 1))
     }
