@@ -10,11 +10,15 @@ extension PartitionLog {
     ///
     /// - Returns: `nil` if the log is not tiered.
     package func startAfterTiering(bytes: Int64, milliseconds: Int64) -> Offset? {
-        guard let start = remote.start, let last = remote.extents.last else { return remote.start }
+        // A restore appends a gap for the records after the last upload, with the time of its point.
+        guard let start = remote.start,
+            let position = remote.extents.lastIndex(where: { $0.content != nil })
+        else { return remote.start }
+        let last = remote.extents[position]
         var limits = configuration
         limits.retentionMilliseconds = milliseconds
         var left = remote.byteCount
-        for extent in remote.extents.dropLast() {
+        for extent in remote.extents[..<position] {
             left -= extent.byteCount
             let isTooOld = Retention.isTooOld(
                 extent.maxTimestamp,

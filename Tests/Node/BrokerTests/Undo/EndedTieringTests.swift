@@ -236,6 +236,23 @@ struct EndedTieringTests {
         )
     }
 
+    @Test func `a restore during the end keeps the records that clients saw in the bucket`() throws
+    {
+        let cluster = try TieredCluster.takingPoints(1)
+        try fill(cluster, localBytes: nil)
+        try expectNil(cluster.alter(Self.topic, ["local.retention.ms": "20000"]))
+        let start = try end(in: cluster)
+        let uploaded = try cluster.remote().end
+        cluster.run(seconds: 30)
+        try cluster.produce(3)
+        for _ in 0..<2 { try cluster.nextPoint() }
+        let restored = try TieredCluster.empty(1, objects: cluster.store.objects)
+        try restored.restore()
+        restored.run(seconds: 30)
+        #expect(start < uploaded)
+        try expectEqual(restored.on(1) { $0.log.logStartOffset }, start)
+    }
+
     @Test func `a partition can hide records for every act that the metadata keeps`() {
         #expect(UndoState.maxActsPerTopic < HiddenRecords.maxActs)
     }
