@@ -29,6 +29,8 @@ package enum NodeOperation: UInt8, Sendable {
     case clock = 190
     /// How much of its log a replica has on its disk; releases up to 0.5.0 refuse it.
     case replicaFill = 192
+    /// What a planned configuration would delete from led partitions; releases up to 0.5.0 refuse it.
+    case plannedLoss = 130
 
     // MARK: Since feature level 2
 
@@ -139,9 +141,4 @@ package enum NodeOperation: UInt8, Sendable {
     case diskUsage = 251
     /// Where a follower's appends are in the bucket, and their key.
     case replicationObject = 245
-
-    // MARK: Since feature level 6
-
-    /// The records that a planned configuration would delete from the partitions that the node leads.
-    case plannedLoss = 130
 }

@@ -67,6 +67,11 @@ package struct ActTrial: Sendable {
         default:
             reductions = Reduction.all(by: decision.records, from: before, to: after)
                 .filter { !$0.new.isKept }
+            if case .alterEntityConfigs(.broker(let node), _, _) = request {
+                reductions += after.sortedTopics.compactMap {
+                    Reduction(of: $0, on: node, from: before, to: after)
+                }
+            }
             topics = reductions.map(\.new)
         }
         deletions = topics.enumerated().map { index, topic in

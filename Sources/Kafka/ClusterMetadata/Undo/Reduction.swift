@@ -1,4 +1,6 @@
+import KafkaProtocol
 import KafkaWire
+import Platform
 
 /// The keys whose values decide what is deleted; an ``ActTrial`` says whether a change does delete.
 package enum DeletingKeys {
@@ -47,6 +49,14 @@ package struct Reduction: Sendable {
     package let beginsCompaction: Bool
     /// A compacted topic loses tombstones or superseded records earlier; no act keeps those.
     package let hastensCompaction: Bool
+    /// Set if only this node's own retention falls, which no act keeps.
+    private var trimmingNode: NodeID?
+
+    /// Those that lose records.
+    package var partitions: [MetadataImage.Partition] {
+        guard let trimmingNode else { return Array(new.partitions) }
+        return new.partitions.filter { $0.replicas == [trimmingNode] }
+    }
 
     package var lowersRetention: Bool { retention != .unlimited }
 
@@ -66,6 +76,24 @@ package struct Reduction: Sendable {
         hastensCompaction =
             was.compaction.flatMap { now.compaction?.removesSooner(than: $0) } == true
         guard movesStart || beginsCompaction || hastensCompaction else { return nil }
+    }
+
+    /// A node's own retention deletes from the untiered partitions that have no other replica.
+    init?(
+        of topic: MetadataImage.Topic,
+        on node: NodeID,
+        from before: MetadataImage,
+        to after: MetadataImage
+    ) {
+        guard !topic.isInternal, topic.partitions.contains(where: { $0.replicas == [node] }),
+            let own = after.ownRetention(of: topic, on: node)
+        else { return nil }
+        let common = after.clusterConfiguration(of: topic).retention
+        retention = own.lowered(from: before.ownRetention(of: topic, on: node) ?? common)
+            .lowered(from: common)
+        (old, new, trimmingNode) = (topic, topic, node)
+        (tieringEnd, beginsCompaction, hastensCompaction) = (nil, false, false)
+        guard lowersRetention else { return nil }
     }
 
     /// The reductions that the records of one decision make, in topics or through defaults.
@@ -109,8 +137,26 @@ package struct Reduction: Sendable {
 
     /// Why an undo would not bring back all that the change deletes, even if it makes an act.
     func reasonForIncompleteUndo(at level: FeatureLevel) -> String? {
+        if let trimmingNode {
+            return "node \(trimmingNode) has the only replica, and a node's own retention is final"
+        }
         if tieringEnd != nil, level < .level6 { return Self.needsLevel6 }
         return hastensCompaction ? "what compaction removes does not return" : nil
+    }
+}
+
+extension MetadataImage {
+    /// The limits by which a node trims its replicas of the topic; `nil` if it uses the cluster's.
+    fileprivate func ownRetention(of topic: Topic, on node: NodeID) -> RetentionLimits? {
+        var declared = clusterValues
+        for (key, value) in policies[node: node].wanted.retention {
+            declared[key.brokerKey] = value
+        }
+        let configuration = configuration(of: topic, on: node, staticBroker: declared)
+        guard configuration.tiering.mode != .uploading else { return nil }
+        return configuration.ownRetention.map {
+            RetentionLimits(bytes: $0.bytes, milliseconds: $0.milliseconds)
+        }
     }
 }
 

@@ -49,12 +49,12 @@ struct LossSurvey: NodeCallHandler {
         [Self.call.route { queries, _ in await respond(to: queries) }]
     }
 
-    /// The responses, by Raft group; below feature level 6 only this node gives any.
+    /// The responses, by Raft group; a node of release 0.5.0 gives none.
     func ask(about reductions: [Reduction]) async -> [UInt64: Split] {
         let (image, leaders) = (cluster.image, cluster.localNode.leaders)
         var byNode: [NodeID: [Query]] = [:]
         for reduction in reductions {
-            for partition in reduction.new.partitions {
+            for partition in reduction.partitions {
                 guard let node = leaders.leader(of: partition, in: image) else { continue }
                 byNode[node, default: []].append(
                     Query(
@@ -86,7 +86,7 @@ struct LossSurvey: NodeCallHandler {
 
     private func send(_ queries: [Query], to node: NodeID) async -> [Split?]? {
         guard node != cluster.nodeID else { return await respond(to: queries) }
-        guard cluster.isLive(node), cluster.image.featureLevel >= .level6 else { return nil }
+        guard cluster.isLive(node) else { return nil }
         return try? await cluster.network?.send(Self.call, queries, to: node, within: Self.timeout)
     }
 

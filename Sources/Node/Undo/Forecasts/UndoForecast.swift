@@ -89,7 +89,7 @@ package struct UndoForecast: Sendable {
             OffsetBounds(start: offsets.lowerBound.rawValue, end: offsets.upperBound.rawValue)
         }
         for reduction in reductions {
-            for partition in reduction.new.partitions {
+            for partition in reduction.partitions {
                 guard let split = splits[partition.groupID] else {
                     loss.add(nil)
                     continue

@@ -7,6 +7,7 @@ import TestSupport
 import Testing
 
 @testable import Broker
+@testable import NodeCore
 @testable import Operations
 @testable import Undo
 
@@ -66,6 +67,27 @@ struct ForecastTests {
             forecast(.deleteTopics(["small"]), in: cluster).worst,
             .unknown("node 3, which may be low on disk space, does not respond")
         )
+    }
+
+    @Test func `a node's own retention is final where it has the only replica, at any level`()
+        throws
+    {
+        let cluster = try TieredCluster(3) { $0.broker.maxFeatureLevel = .level5 }
+        try cluster.wait("level 5") {
+            cluster.nodes.up.allSatisfy { $0.image.featureLevel == .level5 }
+        }
+        try cluster.nodes.makeTopics(["alone"], on: [[2]])
+        try cluster.createTopic("replicated", ["remote.storage.enable": "false"])
+        for topic in ["alone", "replicated"] { try cluster.produce(5, to: topic) }
+        let changes = [MetadataCommand.ConfigAlteration("log.retention.bytes", .set("0"))]
+        try expectEqual(forecast(.configureBrokers(3, changes), in: cluster).deletes, false)
+        let plan = try forecast(.configureBrokers(2, changes), in: cluster)
+        expectEqual(plan.outcomes.map(\.subject), [.topic("alone")])
+        expectEqual(
+            plan.worst,
+            .final("node 2 has the only replica, and a node's own retention is final")
+        )
+        expectEqual(plan.offsets.map(\.offsets), [0..<5])
     }
 
     @Test func `produces wait while the measurement of a nearly full disk is late`() throws {
