@@ -89,8 +89,7 @@ package final class NodeAdmin: AdminView {
 
     /// The committed metadata as this node has it.
     package var image: MetadataImage { cluster.image }
-    /// False until the node has compared its clock with a majority's, after its start.
-    package var hasComparedClock: Bool { !cluster.localNode.clusterClock.isStarting }
+    package var clusterClock: ClusterClock { cluster.localNode.clusterClock }
     package var reasonToRestart: String? { healthCheck.reasonToRestart }
     package func readiness() async -> Readiness { await healthCheck.readiness() }
     package func health() async -> ClusterHealth { await healthCheck.health() }

@@ -123,9 +123,20 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
         return worst
     }
 
+    /// With a ``clockError``, a node measures the majority's time over the network, which is inexact.
+    ///
+    /// An error beyond the clock's precision excuses nothing.
+    var measurementError: ClockError {
+        var error = ClockError()
+        guard clockError != 0, let time = node?.admin.clusterClock.present else { return error }
+        let offset = time.rawValue - simulation.clock.wallMilliseconds
+        if abs(offset) <= ClusterClock.precision { error.note(offset: offset) }
+        return error
+    }
+
     /// At its start, a node cannot distinguish a wrong clock from a long downtime.
     func noteElection() {
-        guard clockError != 0, node?.admin.hasComparedClock != true else { return }
+        guard clockError != 0, node?.admin.clusterClock.isStarting != false else { return }
         hasLedByWrongClock = true
         pastClock.note(offset: clockError)
     }

@@ -38,7 +38,10 @@ final class SimulatedShareGroup: @unchecked Sendable {
         history.epoch = clock.wallMilliseconds - clock.monotonicNanoseconds / 1_000_000
         history.spaceShortUntil = max(history.spaceShortUntil, world.diskFullUntil ?? .min)
         history.jobsDroppedAt.merge(world.jobsDroppedAt) { $1 }
-        for node in world.reachableNodes { history.clocks.include(node.worstClock) }
+        for node in world.reachableNodes {
+            history.clocks.include(node.worstClock)
+            history.clocks.include(node.measurementError)
+        }
     }
 }
 
