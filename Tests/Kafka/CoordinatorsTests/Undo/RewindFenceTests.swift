@@ -220,7 +220,8 @@ struct RewindFenceTests {
         }
         let remembered = departed.members(of: "g", now: 9_000)
         expectEqual(departed.hasAny(of: "first"), false)
-        expectTrue((4_600...5_400).contains(remembered.count))
+        // 4,657 of 197 bytes are seven eighths of the limit, and 13 have departed since that trim.
+        expectEqual(remembered.count, 4_670)
         expectEqual(departed.table.recordCount, remembered.count)
         expectEqual(departed.members(of: "g", now: 18_998).map(\.id), ["8999"])
     }

@@ -46,8 +46,9 @@ final class PositionHistory {
     }
 
     var recordCount: Int {
-        acts.recordCount + kept.recordCount + overtaken.recordCount
-            + memberTables.reduce(0) { $0 + $1.recordCount }
+        // Every request reads this, so it must not allocate `memberTables`.
+        acts.recordCount + kept.recordCount + overtaken.recordCount + fences.table.recordCount
+            + context.departed.table.recordCount
     }
 
     var snapshotKeys: [String] {
