@@ -188,11 +188,8 @@ let package = Package(
         module("Backup", in: .node, ["Coordination", "LogMaintenance"]),
         module("Undo", in: .node, ["Backup", "Mirroring"]),
         module("RecordAPIs", in: .node, ["KafkaServer", "ControlPlane"]),
-        module(
-            "KafkaAPIs",
-            in: .node,
-            ["ClientMetrics", "RecordAPIs", "Coordination", "Balancing"]
-        ),
+        module("ClientWorkarounds", in: .node, ["RecordAPIs", "Coordination", "KafkaClient"]),
+        module("KafkaAPIs", in: .node, ["ClientMetrics", "ClientWorkarounds", "Balancing"]),
         module(
             "Operations",
             in: .node,

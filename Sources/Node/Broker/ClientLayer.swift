@@ -1,4 +1,5 @@
 import ClientMetrics
+import ClientWorkarounds
 import ControlPlane
 import KafkaAPIs
 import KafkaMessages
@@ -98,6 +99,9 @@ struct ClientLayer: Sendable {
             published: boot.published,
             log: boot.log,
             metrics: metrics
+        )
+        boot.calls.register(
+            ForwardedGroupRequests(router: router, listeners: listeners, on: boot.loop)
         )
         boot.calls.register(
             apis.forwardedProduces(

@@ -1,5 +1,6 @@
 import Balancing
 import ClientMetrics
+import ClientWorkarounds
 import ClusterMetadata
 import ControlPlane
 import Coordination
@@ -67,6 +68,7 @@ package struct SupportedAPIs {
     let firstElections: FirstElections?
     /// `nil` on a standalone node.
     let isolation: NodeIsolation?
+    let workarounds: Workarounds
 
     package init(
         settings: BrokerSettings,
@@ -156,6 +158,12 @@ package struct SupportedAPIs {
         isolation = network.map {
             NodeIsolation(nodeID: cache.nodeID, network: $0, published: published)
         }
+        workarounds = Workarounds(
+            cache: cache,
+            groups: groups,
+            network: network,
+            metrics: metrics
+        )
     }
 
     package var handlers: [AnyRequestHandler] { Self.all.map { $0.makeHandler(self) } }

@@ -31,6 +31,8 @@ package enum NodeOperation: UInt8, Sendable {
     case replicaFill = 192
     /// What a planned configuration would delete from led partitions; releases up to 0.5.0 refuse it.
     case plannedLoss = 130
+    /// A client's request that has reached a former coordinator; releases up to 0.5.0 refuse it.
+    case forwardGroupRequest = 42
 
     // MARK: Since feature level 2
 

@@ -33,6 +33,7 @@ extension CoverageMark {
     package static let partitionRemoved = Self("partition-removed")
     package static let partitionRetired = Self("partition-retired")
     package static let replicaQuarantined = Self("replica-quarantined")
+    package static let groupRequestForwarded = Self("group-request-forwarded")
     package static let coordinatorLoaded = Self("coordinator-loaded")
     package static let coordinatorUnloaded = Self("coordinator-unloaded")
     package static let coordinatorStartedOver = Self("coordinator-started-over")
@@ -145,5 +146,7 @@ extension PlantedMistake {
     package static let compactionBeforeCopy = Self()
     /// The end of tiering deletes the remote log at once, at the leader's local start, whatever acts keep.
     package static let tieringEndsAtOnce = Self()
+    /// A former coordinator refuses librdkafka's OffsetFetch, as Kafka does.
+    package static let offsetFetchRefused = Self()
 }
 #endif

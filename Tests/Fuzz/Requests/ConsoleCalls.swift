@@ -9,6 +9,7 @@ import Security
 import ShareDelivery
 
 @testable import Broker
+@testable import ClientWorkarounds
 @testable import Links
 @testable import NodeCore
 @testable import Operations
@@ -23,6 +24,10 @@ enum ConsoleCalls {
         guard payload.count < 20_000 else { return }
         if let request = try? ForwardedRequest(decoding: payload) {
             require((try? ForwardedRequest(decoding: request.encoded())) == request, "\(request)")
+        }
+        if let request = try? ForwardedGroupRequest(decoding: payload) {
+            let again = try? ForwardedGroupRequest(decoding: request.encoded())
+            require(again == request, "\(request)")
         }
         if let (client, request) = try? ForwardedClient.split(payload), let client {
             let again = try? ForwardedClient.split(client.prepended(to: request))
@@ -87,6 +92,12 @@ enum ConsoleCalls {
     static var seeds: [FuzzProgram.Seed] {
         let client = ClientIdentity(principal: Principal(user: "u"), host: "::1", listener: "admin")
         let request = ForwardedRequest(from: client, frame: ByteSlice([0, 1, 0, 12]))
+        let groupRequest = ForwardedGroupRequest(
+            principal: client.principal,
+            peer: "[::1]:1",
+            listener: "PLAINTEXT",
+            frame: ByteSlice([0, 9, 0, 8])
+        )
         var activity = NodeActivity()
         activity.samples = [
             .init(time: 5_000, bytesIn: 1, bytesOut: 2, recordsIn: 3, median: 4, p99: 5)
@@ -115,6 +126,7 @@ enum ConsoleCalls {
             ("forwarded-command", [kind] + forwarded.array),
             ("forwarded-promotion", [kind] + cancellation.array),
             ("link-difference", [kind] + difference.json.text.utf8),
+            ("group-request", [kind] + groupRequest.encoded().array),
             ("console-request", [kind] + request.encoded().array),
             ("console-filter", [kind] + "value.a.0 >= 1 and key ~ 'b c'\n{\"a\":[2]}".utf8),
             (

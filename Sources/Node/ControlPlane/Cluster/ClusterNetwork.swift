@@ -169,6 +169,11 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
         return incarnation.map { NodeIncarnation.id(of: $0) } == broker.registration.incarnation
     }
 
+    /// The nanoseconds since another node's last heartbeat; `nil` if none has arrived.
+    package func silence(of node: NodeID) -> Int64? {
+        dispatcher.withLock { $0 }?.silence(of: ReplicaID(node: node))
+    }
+
     package func call(
         _ node: NodeID,
         _ operation: NodeOperation,

@@ -38,6 +38,9 @@ package final class CoordinatorService<Driver: CoordinatorDriver>: Sendable {
         locate(key).flatMap { leaders.leader(of: $0.partition, in: published.current) }
     }
 
+    /// The leader epoch of the partition of `key`, as the metadata has it.
+    package func epoch(of key: String) -> LeaderEpoch? { locate(key)?.partition.leadership.epoch }
+
     /// Returns the error for a client whose request was not accepted.
     package func refusal(key: String) async -> ErrorCode {
         guard let location = locate(key) else { return .notCoordinator }

@@ -1,3 +1,4 @@
+import ClientWorkarounds
 import ClusterMetadata
 import ControlPlane
 import Coordination
@@ -21,6 +22,7 @@ struct FindCoordinatorHandler: RequestHandler {
     let levels: FeatureLevels
     let creator: TopicCreator
     let isolation: NodeIsolation?
+    let lookups: CoordinatorLookups
 
     func handle(
         _ request: FindCoordinatorRequest,
@@ -29,6 +31,10 @@ struct FindCoordinatorHandler: RequestHandler {
         try isolation?.admitLookup(from: context.client)
         var response = FindCoordinatorResponse()
         let topic = await topic(keyType: request.keyType, version: context.apiVersion)
+        let keys = context.apiVersion >= 4 ? request.coordinatorKeys : [request.key]
+        if case .success(let topic) = topic, keys.count == 1 {
+            await lookups.hold(context.client) { coordinator(of: keys[0], in: topic) }
+        }
         let addresses = ClientAddresses(for: context.client, in: cache)
         if context.apiVersion >= 4 {
             response.coordinators = request.coordinatorKeys.distinct(by: \.self).map { key in
@@ -75,9 +81,7 @@ struct FindCoordinatorHandler: RequestHandler {
         let coordinator: NodeID?
         switch topic {
         case .failure(let failure): return .failure(failure)
-        case .success(.transactionState):
-            coordinator = verifier.coordinator(of: key)
-        case .success: coordinator = groups.coordinator(of: key)
+        case .success(let topic): coordinator = self.coordinator(of: key, in: topic)
         }
         guard let id = coordinator else {
             return .failure(.init(.coordinatorNotAvailable, "the coordinator is being elected"))
@@ -89,7 +93,11 @@ struct FindCoordinatorHandler: RequestHandler {
         return .success(Place(id: id, host: address.host, port: Int32(address.port)))
     }
 
-    /// The topic whose leaders coordinate keys of this type, once it exists.
+    private func coordinator(of key: String, in topic: InternalTopic) -> NodeID? {
+        topic == .transactionState ? verifier.coordinator(of: key) : groups.coordinator(of: key)
+    }
+
+    /// The topic whose leaders coordinate keys of this type, once the cluster has it.
     private func topic(
         keyType: Int8,
         version: Int16
@@ -129,9 +137,9 @@ struct FindCoordinatorHandler: RequestHandler {
             try await creator.createOnDemand(topic.rawValue)
             return .success(topic)
         } catch {
-            let message =
-                error.code == .topicAlreadyExists ? "the coordinators are loading" : error.message
-            return .failure(.init(.coordinatorNotAvailable, message))
+            // Another request was first, and this node's metadata will show the topic soon.
+            if error.code == .topicAlreadyExists { return .success(topic) }
+            return .failure(.init(.coordinatorNotAvailable, error.message))
         }
     }
 }

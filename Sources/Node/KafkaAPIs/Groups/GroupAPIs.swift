@@ -1,3 +1,4 @@
+import ClientWorkarounds
 import ControlPlane
 import RecordAPIs
 import ShareDelivery
@@ -11,7 +12,7 @@ extension SupportedAPIs {
                 authorizer: $0.metadata.authorizer
             )
         },
-        API { ConsumerGroupDescribeHandler(groups: $0.groups) },
+        API { $0.workarounds.forwarding(ConsumerGroupDescribeHandler(groups: $0.groups)) },
         API {
             StreamsGroupHeartbeatHandler(
                 groups: $0.groups,
@@ -27,7 +28,8 @@ extension SupportedAPIs {
                 verifier: $0.verifier,
                 levels: $0.levels,
                 creator: $0.creator,
-                isolation: $0.isolation
+                isolation: $0.isolation,
+                lookups: $0.workarounds.lookups
             )
         },
         API { ShareGroupHeartbeatHandler(groups: $0.groups, levels: $0.levels) },
@@ -42,14 +44,24 @@ extension SupportedAPIs {
         API { AlterShareGroupOffsetsHandler(groups: $0.groups, levels: $0.levels) },
         API { DeleteShareGroupOffsetsHandler(groups: $0.groups) },
         API { ListGroupsHandler(groups: $0.groups) },
-        API { DescribeGroupsHandler(groups: $0.groups) },
-        API { DeleteGroupsHandler(groups: $0.groups) },
+        API { $0.workarounds.forwarding(DescribeGroupsHandler(groups: $0.groups)) },
+        API { $0.workarounds.forwarding(DeleteGroupsHandler(groups: $0.groups)) },
         API { JoinGroupHandler(cache: $0.cache, groups: $0.groups) },
-        API { SyncGroupHandler(groups: $0.groups) },
+        API { SyncGroupHandler(groups: $0.groups, assignments: $0.workarounds.assignments) },
         API { HeartbeatHandler(groups: $0.groups) },
         API { LeaveGroupHandler(groups: $0.groups) },
-        API { OffsetCommitHandler(cache: $0.cache, groups: $0.groups) },
-        API { OffsetDeleteHandler(cache: $0.cache, groups: $0.groups) },
-        API { OffsetFetchHandler(cache: $0.cache, metadata: $0.metadata, groups: $0.groups) },
+        API { $0.workarounds.forwarding(OffsetCommitHandler(cache: $0.cache, groups: $0.groups)) },
+        API { $0.workarounds.forwarding(OffsetDeleteHandler(cache: $0.cache, groups: $0.groups)) },
+        API {
+            OffsetFetchHandler(
+                cache: $0.cache,
+                offsets: CommittedOffsets(
+                    cache: $0.cache,
+                    metadata: $0.metadata,
+                    groups: $0.groups
+                ),
+                forwarder: $0.workarounds.forwarder
+            )
+        },
     ]
 }

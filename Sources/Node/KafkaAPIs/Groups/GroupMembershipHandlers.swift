@@ -1,3 +1,4 @@
+import ClientWorkarounds
 import ClusterMetadata
 import ControlPlane
 import Coordination
@@ -55,9 +56,15 @@ struct JoinGroupHandler: RequestHandler {
 struct SyncGroupHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...5
     let groups: GroupService
+    let assignments: EmptyAssignments
 
     func handle(_ request: SyncGroupRequest, _ context: RequestContext) async -> SyncGroupResponse?
     {
+        var response = SyncGroupResponse()
+        if assignments.refuses(request, from: context.client) {
+            response.errorCode = ErrorCode.rebalanceInProgress.rawValue
+            return response
+        }
         let reply = await groups.request(
             key: request.groupId,
             of: context.client
@@ -66,7 +73,6 @@ struct SyncGroupHandler: RequestHandler {
         }
         if case .sync(let response) = reply { return response }
         let refusal = await groups.refusal(ofMemberIn: request.groupId)
-        var response = SyncGroupResponse()
         // Old clients do not expect a loading error here; they join again at the same node.
         response.errorCode =
             (refusal == .coordinatorLoadInProgress ? .rebalanceInProgress : refusal).rawValue

@@ -1,3 +1,4 @@
+import ClientWorkarounds
 import ClusterMetadata
 import ControlPlane
 import KafkaMessages
@@ -18,6 +19,7 @@ struct MetadataHandler: RequestHandler {
     let creator: TopicCreator
     let quotas: ClientQuotas
     let isolation: NodeIsolation?
+    let listing: NodeListing
     let firstElections: FirstElections?
     let autoCreatesTopics: Bool
 
@@ -65,13 +67,15 @@ struct MetadataHandler: RequestHandler {
             on: context.client.loop
         )
         if hasWaited == true { addresses = ClientAddresses(for: context.client, in: cache) }
-        response.brokers = cache.brokersForClients(isolation).compactMap {
-            Self.node($0, at: addresses)
-        }
+        let running = cache.brokersForClients(isolation)
+        response.brokers =
+            listing
+            .brokers(besides: running, for: context.client, namesTopics: !named.isEmpty)
+            .compactMap { Self.node($0, at: addresses) }
         response.controllerId =
             cache.controller(
-                among: response.brokers.map { NodeID($0.nodeId) },
-                leader: leader,
+                among: running.map(\.id).filter { addresses.address(of: $0) != nil },
+                leader: listing.controller(leader, for: context.client),
                 isolation
             ).rawValue
         response.clusterId = cache.clusterID

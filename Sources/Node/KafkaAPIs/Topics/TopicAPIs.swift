@@ -1,3 +1,4 @@
+import ClientWorkarounds
 import NodeCore
 import RecordAPIs
 import ServerDefaults
@@ -36,6 +37,7 @@ extension SupportedAPIs {
                 creator: $0.creator,
                 quotas: $0.quotas,
                 isolation: $0.isolation,
+                listing: $0.workarounds.listing,
                 firstElections: $0.firstElections,
                 autoCreatesTopics: $0.settings.options.autoCreateTopics
             )

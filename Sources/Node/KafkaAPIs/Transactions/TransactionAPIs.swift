@@ -1,3 +1,4 @@
+import ClientWorkarounds
 import RecordAPIs
 
 extension SupportedAPIs {
@@ -17,10 +18,11 @@ extension SupportedAPIs {
             AddOffsetsToTxnHandler(
                 cache: $0.cache,
                 transactions: $0.transactions,
-                creator: $0.creator
+                creator: $0.creator,
+                stalls: $0.workarounds.transactions
             )
         },
-        API { EndTxnHandler(transactions: $0.transactions) },
+        API { EndTxnHandler(transactions: $0.transactions, stalls: $0.workarounds.transactions) },
         API { TxnOffsetCommitHandler(cache: $0.cache, groups: $0.groups, levels: $0.levels) },
         API { WriteTxnMarkersHandler(cache: $0.cache) },
     ]

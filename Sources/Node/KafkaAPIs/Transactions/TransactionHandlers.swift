@@ -1,3 +1,4 @@
+import ClientWorkarounds
 import ClusterMetadata
 import ControlPlane
 import Coordination
@@ -123,14 +124,22 @@ struct AddOffsetsToTxnHandler: RequestHandler {
     let cache: MetadataCache
     let transactions: TransactionService
     let creator: TopicCreator
+    let stalls: StalledTransactions
 
     func handle(
         _ request: AddOffsetsToTxnRequest,
         _ context: RequestContext
     ) async -> AddOffsetsToTxnResponse? {
+        let code = await add(request)
+        if code == .none {
+            stalls.offsetsAdded(
+                of: request.groupId,
+                to: request.transactionalId,
+                by: context.client
+            )
+        }
         var response = AddOffsetsToTxnResponse()
-        response.errorCode = await add(request)
-            .wireValue(knowsProducerFenced: context.apiVersion >= 2)
+        response.errorCode = code.wireValue(knowsProducerFenced: context.apiVersion >= 2)
         return response
     }
 
@@ -157,8 +166,10 @@ struct AddOffsetsToTxnHandler: RequestHandler {
 struct EndTxnHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...5
     let transactions: TransactionService
+    let stalls: StalledTransactions
 
     func handle(_ request: EndTxnRequest, _ context: RequestContext) async -> EndTxnResponse? {
+        stalls.transactionEnds(on: context.client)
         let reply = await transactions.submit(
             .end(
                 request.committed ? .commit : .abort,

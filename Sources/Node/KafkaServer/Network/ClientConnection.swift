@@ -1,3 +1,4 @@
+import KafkaMessages
 import NodeCore
 import Platform
 import Security
@@ -26,6 +27,13 @@ package final class ClientConnection: RequestOrigin {
     private let login = Mutex<(mechanism: String?, credential: CredentialKind)>((nil, .other))
     private let waits = Mutex(Waits())
     private let states = Mutex<[any ConnectionState]>([])
+    private let previousAPI = Atomic<Int16>(-1)
+    private let nextAPI = Atomic<Int16>(-1)
+    private let served = Mutex(Served())
+
+    private struct Served {
+        weak var connection: Connection?
+    }
 
     private struct Waits {
         var hasEnded = false
@@ -101,7 +109,30 @@ package final class ClientConnection: RequestOrigin {
 
     func isIdle(since moment: MonotonicTime) -> Bool { lastActiveTime < moment }
 
+    // MARK: The order of requests
+
+    /// Whether only ApiVersions and a login came before the requests of the current API.
+    package var isAtFirstAPI: Bool {
+        APIKey(rawValue: previousAPI.load(ordering: .relaxed)) ?? .apiVersions == .apiVersions
+    }
+
+    /// The API of the request that has arrived, and waits for those in progress.
+    package var waitingAPI: APIKey? { APIKey(rawValue: nextAPI.load(ordering: .relaxed)) }
+
+    func apiChanged(from api: Int16) { previousAPI.store(api, ordering: .relaxed) }
+
+    func setWaiting(_ api: Int16?) { nextAPI.store(api ?? -1, ordering: .relaxed) }
+
     // MARK: Closing
+
+    func attach(to connection: Connection) { served.withLock { $0.connection = connection } }
+
+    /// Closes the connection and logs why; requests in progress get no response.
+    package func close(because reason: String) {
+        guard let connection = served.withLock({ $0.connection }) else { return }
+        reportBadInput(reason)
+        Task.immediate(executorPreference: loop) { await connection.close() }
+    }
 
     package var hasEnded: Bool { waits.withLock { $0.hasEnded } }
 

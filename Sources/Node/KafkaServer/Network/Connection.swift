@@ -88,6 +88,7 @@ actor Connection: LoopActor, ResponseOwner {
 
     /// Serves the connection until either side ends it.
     func serve() async {
+        client.attach(to: self)
         socket.limitUnsentBytes(to: ConnectionLimits.socketQueueBytes)
         let writer = Task.immediate(executorPreference: loop) { await self.writeResponses() }
         var burst = (poll: loop.pollCount, requests: 0)
@@ -182,6 +183,7 @@ actor Connection: LoopActor, ResponseOwner {
             response.turn = .later
         }
         slots.append(response)
+        if api != activeAPI { client.apiChanged(from: activeAPI) }
         activeAPI = api
         inFlightBytes += frame.count
         router.budget.add(frame.count)
@@ -335,7 +337,9 @@ actor Connection: LoopActor, ResponseOwner {
         router.budget.add(frame.count)
         waitingBytes = frame.count
         if holdsLargeRequests { watchForStall(after: slots[firstSlot]) }
+        client.setWaiting(api)
         await pauseReader(while: !mayStart(api), before: api)
+        client.setWaiting(nil)
         waitingBytes = 0
         router.budget.add(-frame.count)
     }

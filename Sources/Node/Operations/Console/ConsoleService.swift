@@ -13,12 +13,6 @@ import Security
 /// A request goes through the router like one from a connection, so the same code authorizes,
 /// audits and handles it.
 package final class ConsoleService: NodeCallHandler {
-    private final class Waiter: ResponseOwner {
-        let done = Signal()
-
-        func ended(_ response: PendingResponse) { done.fire() }
-    }
-
     static let requestCall = NodeCall(
         .consoleRequest,
         request: ForwardedRequest.layout,
@@ -109,22 +103,10 @@ package final class ConsoleService: NodeCallHandler {
             log: log,
             limiter: limiter
         )
-        let waiter = Waiter()
-        let pending = PendingResponse(requestBytes: 0, arrived: 0, owner: waiter)
-        Task(executorPreference: loop) { [router] in
-            client.authenticate(as: request.principal)
-            if let api = request.api, router.mustPassGate(api.rawValue) {
-                pending.isAdmitted = await router.admit(request.frame, from: client)
-            }
-            do {
-                try router.begin(request.frame, from: client, pending)
-            } catch {
-                pending.end(.close("\(error)"))
-            }
+        client.authenticate(as: request.principal)
+        guard let rope = await router.respond(to: request.frame, from: client) else {
+            return ByteSlice()
         }
-        await waiter.done.wait()
-        loop.execute { client.end() }
-        guard case .response(let rope)? = pending.outcome else { return ByteSlice() }
         if let whole = rope.contiguous { return whole.dropFirst(4) }
         return await reader.run { Self.read(rope)?.dropFirst(4) ?? ByteSlice() }
     }

@@ -20,7 +20,8 @@ package final class RaftDispatcher: RaftTransportDelegate {
     private let home: HomeState
     private let livePeers = Mutex<[ReplicaID: UInt64]>([:])
     private let restarted = Mutex<Set<ReplicaID>>([])
-    private let lastHeartbeats = Mutex<[ReplicaID: (incarnation: UInt64, time: Int64)]>([:])
+    /// The incarnation is `nil` once the transport has reported a failure.
+    private let lastHeartbeats = Mutex<[ReplicaID: (incarnation: UInt64?, time: Int64)]>([:])
 
     /// - Parameters:
     ///   - managers: One per loop, all with the same settings.
@@ -106,6 +107,11 @@ package final class RaftDispatcher: RaftTransportDelegate {
         return age <= nanoseconds ? last.incarnation : nil
     }
 
+    /// Returns the age of a node's last heartbeat, even if it has failed since; callable on any loop.
+    package func silence(of peer: ReplicaID) -> Int64? {
+        lastHeartbeats.withLock { $0[peer]?.time }.map { homeLoop.clock.monotonicNanoseconds - $0 }
+    }
+
     /// Returns whether the peer has restarted since this node started; callable on any loop.
     package func hasRestarted(_ peer: ReplicaID) -> Bool {
         restarted.withLock { $0.contains(peer) }
@@ -177,7 +183,7 @@ package final class RaftDispatcher: RaftTransportDelegate {
     }
 
     package func peerIsUnreachable(_ peer: ReplicaID) {
-        lastHeartbeats.withLock { $0[peer] = nil }
+        lastHeartbeats.withLock { $0[peer]?.incarnation = nil }
         onHome { [self] in home.liveness.isUnreachable(peer) }
         calls?.peerIsUnreachable(peer)
         for manager in managers { on(manager.loop) { manager.peerIsUnreachable(peer) } }

@@ -20,6 +20,8 @@ final class SimulatedClient: @unchecked Sendable {
     /// The highest leader epoch seen per partition.
     private var epochs: [TopicPartition: Int32] = [:]
     let world: ClusterWorld
+    /// The client software that new connections name; by default they send no ApiVersions.
+    var software: String?
 
     init(_ name: String, in world: ClusterWorld) {
         self.name = name
@@ -65,6 +67,11 @@ final class SimulatedClient: @unchecked Sendable {
         if let known = connections[node], !known.isClosed { return known }
         guard let address = addresses.first(where: { $0.id == node })?.address else { return nil }
         let fresh = await connect(to: address)
+        if let fresh, let software {
+            var request = ApiVersionsRequest()
+            (request.clientSoftwareName, request.clientSoftwareVersion) = (software, "1")
+            guard await ask(fresh, of: node, request, version: 3) != nil else { return nil }
+        }
         // Another task of this client may have connected in the meantime.
         if let known = connections[node], !known.isClosed {
             fresh?.close()

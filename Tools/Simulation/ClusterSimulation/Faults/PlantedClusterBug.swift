@@ -168,6 +168,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case positionsNotRewound = "positions-not-rewound"
     case membersKeepPositions = "members-keep-positions"
     case rewindNotFenced = "rewind-not-fenced"
+    case offsetFetchRefused = "offset-fetch-refused"
     case hiddenJobSettled = "hidden-job-settled"
     case holdEndsWithGroup = "hold-ends-with-group"
     case smallActsYield = "small-acts-yield"
@@ -355,6 +356,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .positionsNotRewound: .positionsNotRewound
         case .membersKeepPositions: .membersKeepPositions
         case .rewindNotFenced: .rewindNotFenced
+        case .offsetFetchRefused: .offsetFetchRefused
         case .hiddenJobSettled: .hiddenJobSettled
         case .holdEndsWithGroup: .holdEndsWithGroup
         case .smallActsYield: .smallActsYield

@@ -8,6 +8,7 @@ import KafkaProtocol
 import KafkaWire
 import Links
 import Mirroring
+import NodeCore
 import Operations
 import Platform
 import Simulator
@@ -292,7 +293,6 @@ extension CoverageMark {
     static let guaranteeChecked = Self("guarantee-checked")
     static let topicReplaced = Self("topic-replaced")
     static let consumerReset = Self("consumer-out-of-range")
-    static let consumerHung = Self("consumer-hung")
     static let removedMemberCommitted = Self("removed-member-committed")
     static let heldJobsRejected = Self("held-jobs-rejected")
     static let fillingNamed = Self("filling-named")
@@ -303,7 +303,8 @@ extension CoverageMark {
         SwarmFeature.allCases.map(\.mark) + balancerMarks + [
             lossNamed, actUndone, topicReplaced, consumerReset, missingAccepted, lossAccepted,
             guaranteeChecked, mirrorUndoFollowed, mirrorPassedLoss, mirrorCopiedAnew,
-            mirrorSourceReturned, ledInRack, fallbackNamed, consumerHung, removedMemberCommitted,
+            mirrorSourceReturned, ledInRack, fallbackNamed, groupRequestForwarded,
+            removedMemberCommitted,
             heldJobsRejected, fillingNamed,
         ]
 }

@@ -1,5 +1,3 @@
-import KafkaProtocol
-
 /// The real client whose behaviour a simulated application copies.
 enum ClientLibrary {
     case java, librdkafka, aiokafka
@@ -7,10 +5,8 @@ enum ClientLibrary {
     /// Java's automatic commits repeat positions that have not changed.
     var repeatsUnchangedOffsets: Bool { self != .librdkafka }
 
-    /// librdkafka never repeats an OffsetFetch that a former coordinator has refused.
-    func repeatsOffsetFetch(after error: ErrorCode?) -> Bool {
-        self != .librdkafka || error != .notCoordinator
-    }
+    /// The name by which a broker knows to avoid the library's bugs.
+    var software: String? { self == .librdkafka ? "librdkafka" : nil }
 }
 
 /// The member id and the generation or epoch in a request.

@@ -1,4 +1,5 @@
 import KafkaClient
+import KafkaHistory
 import KafkaMessages
 import KafkaProtocol
 import KafkaWire
@@ -13,8 +14,6 @@ struct SwarmConsumer: SwarmProcess {
         case polling
         /// It was removed, and the application has not noticed yet.
         case removed(committingAs: MemberIdentity, until: Int64)
-        /// The library has stopped fetching; the application is restarted at this time.
-        case hung(until: Int64)
     }
 
     private static let session = Int64.milliseconds(Int64(SwarmPlan.sessionTimeout))
@@ -50,6 +49,7 @@ struct SwarmConsumer: SwarmProcess {
         }
         rejoinsInBackground =
             group == SwarmPlan.consumerGroup && library == .java && client.site.chance(oneIn: 3)
+        client.coordinators.client.software = library.software
         client.site.world.onNarrate?("\(group) starts with the client \(library)")
     }
 
@@ -59,10 +59,6 @@ struct SwarmConsumer: SwarmProcess {
             if rejoinsInBackground { _ = await membership.heartbeat() }
             await commitAfterRemoval(as: membership.identity ?? identity)
             if site.now >= until { (state, positions) = (.polling, [:]) }
-        case .hung(let until) where site.now >= until:
-            await close()
-            self = SwarmConsumer(of: group, client)
-        case .hung: await heartbeat()
         case .polling:
             if membership.assigned.isEmpty || site.chance(oneIn: 2) { await heartbeat() }
             for partition in membership.assigned.keys.sorted() where !isStalled {
@@ -110,11 +106,8 @@ struct SwarmConsumer: SwarmProcess {
     private mutating func firstPosition(in partition: TopicPartition) async -> Int64? {
         let request = OffsetFetchRequest(group: group, [partition])
         let response = await client.askCoordinator(of: group, request, version: 5) { $0.errorCode }
-        if let response, !library.repeatsOffsetFetch(after: ErrorCode(rawValue: response.errorCode))
-        {
-            site.world.narrate("\(group) hangs after a refused OffsetFetch")
-            CoverageMark.consumerHung.hit()
-            state = .hung(until: site.now + Self.session)
+        if library == .librdkafka, response?.errorCode == ErrorCode.notCoordinator.rawValue {
+            site.world.report(.wrongResponse, "\(group) hangs: librdkafka got NOT_COORDINATOR")
         }
         guard response?.errorCode == 0, let found = response?.topics.first?.partitions.first,
             found.errorCode == 0

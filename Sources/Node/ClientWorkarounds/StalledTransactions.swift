@@ -1,0 +1,88 @@
+import Coordination
+import KafkaProtocol
+import KafkaServer
+import Platform
+import Synchronization
+
+/// Closes the connection of a librdkafka producer that may never send its transaction's offsets.
+///
+/// After AddOffsetsToTxn, librdkafka can wait for the group's coordinator without looking for it.
+/// It looks again when any of its connections closes. It then reconnects, and its transaction goes on.
+package final class StalledTransactions: Sendable {
+    private static let silence = Int64.seconds(2)
+    /// For a producer whose connection was closed under the same coordinator: it is probably just
+    /// slow to commit. This is still well within the default timeout of a transaction.
+    private static let repeatedSilence = Int64.seconds(20)
+    private static let checkInterval = Int64.milliseconds(500)
+    private static let maxRemembered = 10_000
+
+    private final class Watch: ConnectionState, @unchecked Sendable {
+        // Unchecked: confined to the connection's loop.
+        var timer: LoopTimer?
+    }
+
+    private struct Transaction {
+        /// A hash of the transactional id, which may be long; a collision only delays a close.
+        let key: Int
+        let group: String
+        let offsetsAdded: MonotonicTime
+    }
+
+    private let groups: GroupService
+    private let nodes: RunningNodes
+    private let metrics: WorkaroundMetrics
+    /// The epoch of the group's coordinator when each producer's connection was last closed.
+    private let closed = Mutex<[Int: LeaderEpoch]>([:])
+
+    init(groups: GroupService, nodes: RunningNodes, metrics: WorkaroundMetrics) {
+        self.groups = groups
+        self.nodes = nodes
+        self.metrics = metrics
+    }
+
+    /// Called on the connection's loop when an AddOffsetsToTxn has succeeded.
+    package func offsetsAdded(of group: String, to id: String, by client: ClientConnection) {
+        guard ClientLibrary(of: client) == .librdkafka else { return }
+        let now = client.loop.clock.monotonic
+        let transaction = Transaction(key: id.hashValue, group: group, offsetsAdded: now)
+        check(transaction, of: client, after: Self.silence)
+    }
+
+    /// Called on the connection's loop for each EndTxn.
+    package func transactionEnds(on client: ClientConnection) {
+        client.state(Watch.self).timer.take()?.cancel()
+    }
+
+    private func check(_ transaction: Transaction, of client: ClientConnection, after delay: Int64)
+    {
+        let watch = client.state(Watch.self)
+        watch.timer?.cancel()
+        watch.timer = client.loop.schedule(after: delay) { [self, weak client] in
+            guard let client, !client.hasEnded else { return }
+            guard isDue(transaction, at: client.loop.clock.monotonic) else {
+                return check(transaction, of: client, after: Self.checkInterval)
+            }
+            metrics.closedTransactions.increment()
+            client.close(
+                because: "its transaction has been silent since AddOffsetsToTxn; librdkafka"
+                    + " reconnects, and looks for the group's coordinator again"
+            )
+        }
+    }
+
+    /// Whether to close the connection now; if so, that is remembered.
+    private func isDue(_ transaction: Transaction, at now: MonotonicTime) -> Bool {
+        // The client looks only once, so there must be a coordinator to find.
+        guard groups.coordinator(of: transaction.group).map(nodes.contains) == true,
+            let epoch = groups.epoch(of: transaction.group)
+        else { return false }
+        return closed.withLock { closed in
+            if closed[transaction.key] == epoch {
+                return now - transaction.offsetsAdded >= Self.repeatedSilence
+            }
+            if closed.count >= Self.maxRemembered { closed = [:] }
+            closed[transaction.key] = epoch
+            return true
+        }
+    }
+}
