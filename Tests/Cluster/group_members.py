@@ -15,8 +15,6 @@ import time
 
 from confluent_kafka import Consumer
 
-from subscription import subscribe
-
 
 def append_event(path, event, member, partitions=()):
     line = json.dumps([time.monotonic(), event, member, list(partitions)]) + "\n"
@@ -29,18 +27,9 @@ def consume(path, topic, config, member, stopping):
     def callback(event):
         return lambda _, places: append_event(path, event, member, [p.partition for p in places])
 
-    def assign(consumer, places):
-        callback("assigned")(consumer, places)
-        # With a given offset, librdkafka sends no OffsetFetch. If the coordinator moves during
-        # one, it never completes another revocation (confluentinc/librdkafka#5586).
-        for place in places:
-            place.offset = 0
-        is_eager = config.get("partition.assignment.strategy") == "range"
-        (consumer.assign if is_eager else consumer.incremental_assign)(places)
-
     consumer = Consumer({**config, "client.id": member})
-    subscribe(consumer, [topic], on_assign=assign, on_revoke=callback("revoked"),
-              on_lost=callback("lost"))
+    consumer.subscribe([topic], on_assign=callback("assigned"), on_revoke=callback("revoked"),
+                       on_lost=callback("lost"))
     while not stopping.is_set():
         message = consumer.poll(0.2)
         if message is not None and message.error() and message.error().fatal():

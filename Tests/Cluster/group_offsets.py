@@ -1,6 +1,6 @@
 """Committed offsets, asked of whichever node coordinates the group at the moment.
 
-librdkafka's admin client stops looking for a coordinator after 300 ms, which an election may take.
+It needs no client library, and works with the servers of earlier releases too.
 """
 
 import struct

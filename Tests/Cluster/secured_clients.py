@@ -15,7 +15,6 @@ import kafka.net.sasl.oauth
 
 from cluster import SECONDS, eventually
 from oidc_provider import Provider
-from subscription import subscribe
 
 
 @dataclasses.dataclass(frozen=True)
@@ -132,7 +131,7 @@ class Confluent:
     def consume(self, topic, count):
         consumer = confluent_kafka.Consumer(
             self.config | {"group.id": topic, "auto.offset.reset": "earliest"})
-        subscribe(consumer, [topic])
+        consumer.subscribe([topic])
         messages = consumer.consume(count, SECONDS)
         assert [message.error() for message in messages] == [None] * count
         consumer.commit(asynchronous=False)

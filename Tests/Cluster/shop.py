@@ -23,7 +23,6 @@ from browser import Browser
 from cluster import SECONDS
 from ports import free_port
 from secured import ADMIN, SecuredCluster
-from subscription import subscribe
 from tiering import as_options
 
 LIMITED = "checkout"
@@ -101,7 +100,7 @@ class Shop(SecuredCluster):
             "group.id": group, "client.id": client_id, "auto.offset.reset": "earliest",
             "auto.commit.interval.ms": 500,
         })
-        subscribe(consumer, topics)
+        consumer.subscribe(topics)
         self.consumers.append(consumer)
 
     def start(self):

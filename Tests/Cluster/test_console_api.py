@@ -20,7 +20,6 @@ from certificates import Authority
 from cluster import SECONDS, Cluster, eventually
 from console_api import CHANGES, DOCUMENT, OPERATIONS, Caller
 from ports import free_address
-from subscription import subscribe
 
 GROUP = "shop/../<b>é"
 EPOCH = 1_700_000_000_000
@@ -284,7 +283,7 @@ def test_offsets_are_reset_only_in_a_group_without_members(shop, protocol):
     settings = {"group.id": group, "group.protocol": protocol, "client.id": "<i>",
                 "enable.auto.commit": False}
     with contextlib.closing(Consumer(shop.kafka | settings)) as consumer:
-        subscribe(consumer, ["shop.orders"])
+        consumer.subscribe(["shop.orders"])
         eventually(lambda: consumer.poll(0.1), "a record")
         member, = caller.get("group", id=group)["members"]
         assert member["client_id"] == "<i>"

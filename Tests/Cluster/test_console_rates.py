@@ -19,7 +19,6 @@ from command import Chronik
 from console_api import Caller
 from ports import free_address
 from sizes import sized
-from subscription import subscribe
 
 pytestmark = pytest.mark.xdist_group("console-rates")
 
@@ -45,7 +44,7 @@ def steady_load(bootstrap, topics, group):
         consumer = Consumer(kafka | {"group.id": group, "auto.offset.reset": "earliest",
                                      "auto.commit.interval.ms": sized(200, full=100),
                                      "fetch.wait.max.ms": sized(200, full=50)})
-        subscribe(consumer, topics)
+        consumer.subscribe(topics)
         began, sent = time.monotonic(), 0
         while not stop.is_set():
             while sent < (time.monotonic() - began) * RATE:

@@ -14,7 +14,7 @@ import manual
 from allowance import Allowance
 from broker import ROOT
 from cluster import METADATA, SECONDS, eventually
-from load import ProducerLoad, SteadyConsumerLoad, create_topic
+from load import ConsumerLoad, ProducerLoad, create_topic
 from sizes import sized
 
 PARTITIONS = sized(5, full=10)
@@ -91,7 +91,7 @@ def test_three_nodes_grow_to_five_and_shrink_to_three_under_load(
         ProducerLoad(cluster, history, topic, PARTITIONS, rate=50, sizes=sizes, ahead=50).start()
         for sizes in ((100,), (100, 5_000))
     ]
-    consumer = SteadyConsumerLoad(cluster, history, topic, PARTITIONS).start()
+    consumer = ConsumerLoad(cluster, history, topic, PARTITIONS).start()
     committer = Committer(home, history, topic)
     # These are written once, so only a move that copies them keeps them.
     resting = {f"resting-{number}": number + 1 for number in range(30)}

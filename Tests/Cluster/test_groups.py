@@ -7,7 +7,6 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
 from cluster import eventually
 from load import ProducerLoad, create_topic
-from subscription import subscribe
 
 OFFSETS = "__consumer_offsets"
 PARTITIONS = 3
@@ -37,7 +36,7 @@ def test_a_group_survives_the_loss_of_its_coordinator(cluster, history, topic, v
     load = ProducerLoad(cluster, history, topic, PARTITIONS).start()
     group = f"group-of-{topic}"
     consumer = make_consumer(cluster, group)
-    subscribe(consumer, [topic])
+    consumer.subscribe([topic])
     read, committed = {}, {}
 
     def consume(count):
@@ -119,7 +118,7 @@ def test_a_new_group_reads_everything_while_a_leader_is_dead_and_once_it_is_back
 
     def read_all(group):
         consumer = make_consumer(cluster, group)
-        subscribe(consumer, [topic])
+        consumer.subscribe([topic])
         found = set()
 
         def enough():
@@ -147,7 +146,7 @@ def test_members_of_a_group_share_and_take_over_across_nodes(cluster, history, t
     consumers = [make_consumer(cluster, group) for _ in range(3)]
     turns = itertools.cycle(consumers)
     for consumer in consumers:
-        subscribe(consumer, [topic])
+        consumer.subscribe([topic])
 
     def shared(members):
         def fair():

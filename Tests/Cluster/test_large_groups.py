@@ -73,12 +73,7 @@ class Group:
 
     def wait_for_type(self, wanted):
         def has_type():
-            described = self.describe()
-            if described.exception(SECONDS):
-                # Its coordinator has moved, and librdkafka's admin client keeps the old one.
-                self.admin = AdminClient(self.connection)
-                return False
-            found = described.result()
+            found = self.describe().result(SECONDS)
             return found.type == wanted and len(found.members) == len(self.ownership.owned)
 
         self.wait(has_type, f"the group and its members are described as {wanted}")

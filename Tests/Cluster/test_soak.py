@@ -38,12 +38,7 @@ def test_the_soak_ends_without_a_finding_or_growth(
 
 
 def test_a_stream_goes_on_if_its_coordinator_moves_before_it_fetches_its_offsets(cluster_factory):
-    # The first consumer's leave may miss the coordinator, and its successor waits out the session.
-    timeouts = {"session.timeout.ms": "4s", "heartbeat.interval.ms": "1s"}
-    settings = [f"group.consumer.{bound}{name}={value}"
-                for name, value in timeouts.items() for bound in ("min.", "")]
-    options = as_options(["offsets.topic.num.partitions=1", *settings])
-    cluster = cluster_factory(options=options).start()
+    cluster = cluster_factory(options=as_options(["offsets.topic.num.partitions=1"])).start()
     moves = []
 
     class Moving(Stream):

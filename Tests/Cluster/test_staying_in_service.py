@@ -14,7 +14,6 @@ from kafka import KafkaProducer
 import record_batches
 from cluster import FEW_COORDINATORS, SECONDS, eventually
 from load import create_topic
-from subscription import subscribe
 
 BATCH = record_batches.encode(0, [b"x"])
 
@@ -25,7 +24,7 @@ def defaults(bootstrap):
 
 def consumer_of(topic, settings):
     consumer = Consumer({**settings, "group.id": topic, "auto.offset.reset": "earliest"})
-    subscribe(consumer, [topic])
+    consumer.subscribe([topic])
     return consumer
 
 

@@ -13,7 +13,6 @@ from confluent_kafka.admin import (
     NewTopic,
 )
 
-import group_offsets
 import record_batches
 from allowance import resume_loads
 from cluster import eventually
@@ -91,11 +90,9 @@ class Operator:
         assert not any(one.error for one in result.topic_partitions)
 
     def positions(self, group):
-        # librdkafka's admin client crashes if the coordinator that it knows has moved.
-        committed = group_offsets.committed(self.cluster.node(1).address, group)
-        places = {name: name.rpartition("-") for name in committed}
-        return {(topic, int(index)): committed[name][0]
-                for name, (topic, _, index) in places.items()}
+        [listed] = wait(self.admin.list_consumer_group_offsets(
+            [ConsumerGroupTopicPartitions(group)]))
+        return {(one.topic, one.partition): one.offset for one in listed.topic_partitions}
 
 
 def held_by(node, topic):
@@ -130,9 +127,6 @@ def test_every_act_is_undone_after_a_disk_is_replaced(clusters, history, verify)
 
     positions = {"reader": at(2, "deleted", "reused"), "reset": at(4, "truncated"),
                  "dropped": at(6, "truncated")}
-    # librdkafka's admin client stops looking for a coordinator after three attempts.
-    assert group_offsets.committed(cluster.node(1).address, "reader") == {}
-    cluster.wait_healthy()
     for group, offsets in positions.items():
         operator.seek(group, offsets)
     load.wait_acknowledged(20)

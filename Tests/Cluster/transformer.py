@@ -14,7 +14,6 @@ import re
 import select
 import subprocess
 import sys
-import threading
 
 # Each transformer's transactions span all partitions of the output.
 PARTITIONS = 4
@@ -50,8 +49,6 @@ class ConfluentKafka:
     def __init__(self, bootstrap, source, sink, slot):
         import confluent_kafka
 
-        from subscription import subscribe
-
         self.library, self.source, self.sink = confluent_kafka, source, sink
         common = {"bootstrap.servers": bootstrap, "reconnect.backoff.max.ms": 200,
                   "retry.backoff.ms": 20, "retry.backoff.max.ms": 200}
@@ -67,7 +64,7 @@ class ConfluentKafka:
             "isolation.level": "read_committed", "fetch.error.backoff.ms": 50,
         })
         self.batch = []
-        subscribe(self.consumer, [source], on_revoke=lambda *_: self.batch.clear())
+        self.consumer.subscribe([source], on_revoke=lambda *_: self.batch.clear())
 
     def poll(self):
         self.batch = []
@@ -80,9 +77,6 @@ class ConfluentKafka:
                     (message.partition(), message.offset(), message.key(), message.value()))
             elif message.error().fatal():
                 raise self.library.KafkaException(message.error())
-            elif message.error().code() == self.library.KafkaError.NOT_COORDINATOR:
-                # librdkafka never repeats that OffsetFetch (confluentinc/librdkafka#5586).
-                fail(STALE_COORDINATOR)
         return self.batch
 
     def write(self, records, offsets):
@@ -91,13 +85,8 @@ class ConfluentKafka:
             self.producer.produce(self.sink, value, key, partition)
         self.producer.flush()
         positions = [self.library.TopicPartition(self.source, *item) for item in offsets.items()]
-        # librdkafka waits forever, whatever the call's timeout, if the group coordinator that it
-        # has cached drops out of the metadata (confluentinc/librdkafka#5511).
-        watchdog = threading.Timer(5, fail, [STALE_COORDINATOR])
-        watchdog.start()
         self.retrying(self.producer.send_offsets_to_transaction, positions,
                       self.consumer.consumer_group_metadata())
-        watchdog.cancel()
 
     def end(self, commit):
         producer = self.producer
@@ -130,9 +119,6 @@ class KafkaPython:
             source, **common, group_id=source, group_instance_id=str(slot),
             session_timeout_ms=SESSION_MS, heartbeat_interval_ms=200, enable_auto_commit=False,
             auto_offset_reset="earliest", isolation_level="read_committed")
-        # A group leader that assigns before it has the topic's metadata assigns nothing, for good.
-        while not self.consumer.partitions_for_topic(source):
-            pass
 
     @staticmethod
     def fail_on_dropped_request(record):

@@ -30,7 +30,6 @@ from soak.checks import (
     require,
     stream_value,
 )
-from subscription import subscribe
 
 PARTITIONS = 3
 SECONDS = 180
@@ -128,13 +127,6 @@ def records(messages):
             say(f"a consumer got {error}")
 
 
-def is_abandoned_offset_fetch(message):
-    """After this error librdkafka reads nothing until a restart (confluentinc/librdkafka#5586)."""
-    error = message.error()
-    return (error and error.code() == KafkaError.NOT_COORDINATOR
-            and error.str().startswith("Failed to fetch committed offsets"))
-
-
 class Stream(Load):
     """An idempotent producer, and a group's consumer that commits and stays `lag` behind."""
 
@@ -144,17 +136,13 @@ class Stream(Load):
         self.lag, self.sent, self.committed_at = lag, 0, time.monotonic()
         self.checks = [StreamCheck(name, partition) for partition in range(PARTITIONS)]
         self.producer = self.make_producer(**{"compression.type": codec})
-        self.protocol = protocol
-        self.join()
-        self.repeat(self.write, self.writing, 0.1)
-        self.repeat(self.read, self.reading, 0.05)
-
-    def join(self):
         self.consumer = self.make_consumer(**{
-            "group.protocol": self.protocol, "queued.max.messages.kbytes": 256,
+            "group.protocol": protocol, "queued.max.messages.kbytes": 256,
             "max.partition.fetch.bytes": 128 << 10,
         })
-        subscribe(self.consumer, [self.name], on_assign=self.assigned)
+        self.consumer.subscribe([self.name], on_assign=self.assigned)
+        self.repeat(self.write, self.writing, 0.1)
+        self.repeat(self.read, self.reading, 0.05)
 
     def write(self):
         self.producer.poll(0)
@@ -178,14 +166,10 @@ class Stream(Load):
         count = min(500, behind - min(self.lag, self.done)) if self.lag else 500
         # A member that does not poll leaves its group.
         if count > 0 or time.monotonic() > self.committed_at + 10:
-            messages = self.consumer.consume(max(1, count), 0.05)
-            for message in records(messages):
+            for message in records(self.consumer.consume(max(1, count), 0.05)):
                 self.checks[message.partition()].consume(message.offset(), message.value())
             self.done = sum(check.read for check in self.checks)
-            if any(map(is_abandoned_offset_fetch, messages)):
-                self.consumer.close()
-                self.join()
-            elif time.monotonic() > self.committed_at + 0.1:
+            if time.monotonic() > self.committed_at + 0.1:
                 self.commit()
 
     def commit(self):
@@ -260,8 +244,6 @@ class Transactions(Load):
         producer = self.make_producer(**{
             "transactional.id": self.name, "transaction.timeout.ms": 60_000,
             "message.timeout.ms": 60_000,
-            # Against librdkafka's issue 5511: docs/use/transactions.md.
-            "metadata.max.age.ms": 5_000, "connections.max.idle.ms": 5_000,
         })
         producer.init_transactions(SECONDS)
         producer.list_topics(self.name, SECONDS)
