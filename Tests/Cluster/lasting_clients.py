@@ -109,10 +109,15 @@ def monitor(config, group):
             listed = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)])
             assert [one.offset for one in listed[group].result().topic_partitions] == [offset]
             assert admin.describe_consumer_groups([group])[group].result().group_id == group
-            assert "app-orders" in admin.list_topics().topics
-            report("done")
         except KafkaException as error:
             report("failed", error.args[0].name())
+            continue
+        try:
+            # If its node dies meanwhile, this call waits for that node, and by default forever.
+            assert "app-orders" in admin.list_topics(timeout=3).topics
+            report("done")
+        except KafkaException as error:
+            report("unlisted", error.args[0].name())
 
 
 class Application:

@@ -274,8 +274,8 @@ class ConsumerLoad:
 class SteadyConsumerLoad:
     """Reads all partitions of a topic from the start, whatever happens to the nodes.
 
-    With another library than `ConsumerLoad`: in librdkafka a consumer can deadlock when a node goes
-    while it asks for the end of an epoch, and with it the whole process.
+    With another library than `ConsumerLoad`: in librdkafka a consumer can deadlock when it drops a
+    node, as it does when all nodes go at once or an older release stops listing one.
     """
 
     def __init__(self, cluster, history, topic, partitions):

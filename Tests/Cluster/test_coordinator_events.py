@@ -233,7 +233,7 @@ def test_clients_with_default_settings_last_through_moves_drains_restarts_and_ki
         source.close()
         wanted = collections.Counter(itertools.product(names, range(source.count)))
         assert copies(config, wanted.keys()) == wanted
-        # A call fails with the connection that it was sent on, and for no other reason.
+        # A call about a group fails with the connection that it was sent on, and for no other reason.
         failures = collections.Counter(error for _, error in admin.steps("failed"))
         assert failures.keys() <= {"_TRANSPORT"}, failures
 
@@ -241,4 +241,6 @@ def test_clients_with_default_settings_last_through_moves_drains_restarts_and_ki
         aborts = sum(len(copier.steps("failed")) for copier in copiers)
         pauses = {kind: round(max(seconds), 1) for kind, seconds in events.pauses.items()}
         say(f"longest pauses {pauses}; slowest of {len(groups)} consumers {slowest:.1f} s; "
-            f"{aborts} aborts; failed admin calls {dict(failures)}")
+            f"{aborts} aborts; of {len(admin.times())} rounds of the admin client, "
+            f"{failures.total()} lost a connection, "
+            f"and {len(admin.steps('unlisted'))} got no list of topics")

@@ -180,17 +180,6 @@ def test_committed_offsets_survive_a_power_cut(cluster, history, topic):
     cluster.start()
     cluster.wait_leader()
     consumer = make_consumer(cluster, group)
-    found = eventually(lambda: committed(consumer, topic), "the offset is there", SECONDS)
+    found = consumer.committed([TopicPartition(topic, 0)], SECONDS)[0].offset
     assert found == 42
     consumer.close()
-
-
-def committed(consumer, topic):
-    """The offset, or nothing while the coordinator moves: the client says so and may ask again."""
-    try:
-        (found,) = consumer.committed([TopicPartition(topic, 0)], SECONDS)
-    except KafkaException as error:
-        code = error.args[0].code()
-        assert error.args[0].retriable() or code == KafkaError.NOT_COORDINATOR, error
-        return None
-    return found.offset

@@ -2,21 +2,24 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import Platform
+import RecordAPIs
 import Synchronization
 
 /// Holds a FindCoordinator whose immediate response would lead its client into a hang.
 ///
-/// A hold ends when a request of another API waits behind it, so it delays no fetch or produce.
+/// A hold ends as soon as it would delay another kind of request.
 package struct CoordinatorLookups: Sendable {
     private static let longestGap = Int64.seconds(10)
+    /// A client that lacks its coordinator asks more often; after a longer pause, a new gap begins.
+    private static let longestPause = Int64.seconds(2)
     private static let firstLookupDelay = Int64.milliseconds(500)
 
     private final class History: ConnectionState {
         enum LastLookup {
             case none
             case found
-            /// No lookup on the connection has found a running coordinator since then.
-            case missed(since: MonotonicTime)
+            /// No lookup on the connection has found a running coordinator in this time.
+            case missed(ClosedRange<MonotonicTime>)
         }
 
         let last = Mutex(LastLookup.none)
@@ -26,23 +29,33 @@ package struct CoordinatorLookups: Sendable {
     let metrics: WorkaroundMetrics
 
     /// Returns once the response should be made; `coordinator` gives the node that it would name.
-    package func hold(_ client: ClientConnection, for coordinator: () -> NodeID?) async {
+    package func hold(
+        _ client: ClientConnection,
+        isForGroup: Bool,
+        coordinator: () throws(ConnectionEnd) -> NodeID?
+    ) async throws(ConnectionEnd) {
         guard let library = ClientLibrary(of: client) else { return }
-        let history = client.state(History.self)
+        let (history, clock) = (client.state(History.self), client.loop.clock)
         let last = history.last.withLock { $0 }
-        if case .none = last, library == .librdkafka, client.isAtFirstAPI {
+        if isForGroup { client.state(GroupUse.self).note() }
+        if case .none = last, isForGroup, library == .librdkafka, client.isAtFirstAPI {
             await awaitMetadataElsewhere(client)
         }
 
         // librdkafka gives up after three refusals in 300 ms, and kafka-python's admin client after
-        // one. Its producer loses a request for a coordinator that it cannot connect to.
-        func isFound() -> Bool { coordinator().map(nodes.contains) ?? false }
-        var since = client.loop.clock.monotonic
-        if case .missed(let earlier) = last { since = earlier }
-        if await wait(client, until: since + Self.longestGap, or: isFound) {
-            metrics.heldLookups.increment()
+        // one. kafka-python's producer loses a request for a coordinator that is down.
+        var since = clock.monotonic
+        if case .missed(let gap) = last, since - gap.upperBound < Self.longestPause {
+            since = gap.lowerBound
         }
-        let outcome: History.LastLookup = isFound() ? .found : .missed(since: since)
+        var isFound = try coordinator().map(nodes.contains) ?? false
+        let deadline = since + Self.longestGap
+        if !isFound, mayHold(client, until: deadline) { metrics.heldLookups.increment() }
+        while !isFound, mayHold(client, until: deadline) {
+            await client.loop.sleep(nanoseconds: RunningNodes.pollInterval)
+            isFound = try coordinator().map(nodes.contains) ?? false
+        }
+        let outcome: History.LastLookup = isFound ? .found : .missed(since...clock.monotonic)
         history.last.withLock { $0 = outcome }
     }
 
@@ -53,24 +66,16 @@ package struct CoordinatorLookups: Sendable {
     /// then has asked for its topics on one of them, and does not ask again for five minutes.
     private func awaitMetadataElsewhere(_ client: ClientConnection) async {
         let deadline = client.loop.clock.monotonic + Self.firstLookupDelay
-        if await wait(client, until: deadline, or: { false }) {
-            metrics.heldFirstLookups.increment()
+        metrics.heldFirstLookups.increment()
+        while mayHold(client, until: deadline) {
+            await client.loop.sleep(nanoseconds: RunningNodes.pollInterval)
         }
     }
 
-    /// Returns whether it has waited at all.
-    private func wait(
-        _ client: ClientConnection,
-        until deadline: MonotonicTime,
-        or isOver: () -> Bool
-    ) async -> Bool {
-        var hasWaited = false
-        while !isOver(), !client.hasEnded, client.loop.clock.monotonic < deadline,
-            client.waitingAPI ?? .findCoordinator == .findCoordinator
-        {
-            hasWaited = true
-            await client.loop.sleep(nanoseconds: RunningNodes.pollInterval)
-        }
-        return hasWaited
+    private func mayHold(_ client: ClientConnection, until deadline: MonotonicTime) -> Bool {
+        guard !client.hasEnded, client.loop.clock.monotonic < deadline else { return false }
+        guard let waiting = client.waitingAPI else { return true }
+        // Only one waiting request is visible, and a fetch or a produce may be behind it.
+        return waiting == .findCoordinator && !client.carriesRecords
     }
 }

@@ -1,15 +1,17 @@
 import ClusterMetadata
 import ControlPlane
+import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import Platform
+import Synchronization
 
 /// Adapts the brokers and the controller in a Metadata response to a node that has just stopped.
 package struct NodeListing: Sendable {
     /// Long enough for a busy client to notice the stop, and to find the next coordinator.
     private static let brieflyListed = Int64.seconds(5)
     /// Long enough for a restart, and for a monitor that asks once a minute.
-    private static let listedWithTopics = Int64.seconds(120)
+    private static let longListed = Int64.seconds(120)
 
     let nodes: RunningNodes
     let metrics: WorkaroundMetrics
@@ -19,18 +21,19 @@ package struct NodeListing: Sendable {
     /// librdkafka ends the thread of a broker that is not listed. It then waits forever for a group
     /// coordinator that it remembers there, and a consumer with partitions there can deadlock.
     ///
-    /// A request that names no topic may come from a program that asks which nodes run, so it
-    /// learns of the stop much sooner.
+    /// A program that names neither topics nor groups may be asking which nodes run, so it learns
+    /// of the stop much sooner.
     package func brokers(
         besides running: [MetadataImage.Broker],
-        for client: ClientConnection,
-        namesTopics: Bool
+        for request: MetadataRequest,
+        of client: ClientConnection
     ) -> [MetadataImage.Broker] {
         let all = nodes.cache.image.brokers
         guard running.count < all.count, ClientLibrary(of: client) == .librdkafka else {
             return running
         }
-        let time = namesTopics ? Self.listedWithTopics : Self.brieflyListed
+        let isAtRisk = request.namesTopics || client.state(GroupUse.self).isNoted
+        let time = isAtRisk ? Self.longListed : Self.brieflyListed
         let listed = all.filter { broker in
             running.contains { $0.id == broker.id } || nodes.hasRun(broker.id, within: time)
         }
@@ -38,14 +41,34 @@ package struct NodeListing: Sendable {
         return listed
     }
 
-    /// The metadata's leader, unless it has stopped and the client would keep it as its controller.
+    /// The metadata's leader, or `nil` if this node is to name itself as the controller.
     ///
-    /// Both libraries ask again as soon as they lose a connection, which is before the election.
-    package func controller(_ leader: NodeID?, for client: ClientConnection) -> NodeID? {
-        guard let leader, !nodes.contains(leader), ClientLibrary(of: client) != nil else {
-            return leader
-        }
+    /// Both libraries keep a controller that has stopped. librdkafka asks for its topics as soon as
+    /// it loses a connection, which may be before this node has noticed the stop.
+    package func controller(
+        _ leader: NodeID?,
+        for request: MetadataRequest,
+        of client: ClientConnection
+    ) -> NodeID? {
+        guard let leader, leader != nodes.cache.nodeID, let library = ClientLibrary(of: client)
+        else { return leader }
+        // An admin client's program allows the creation of a topic that it asks about.
+        let isRefresh = request.namesTopics && !request.allowAutoTopicCreation
+        guard library == .librdkafka && isRefresh || !nodes.contains(leader) else { return leader }
         metrics.replacedControllers.increment()
         return nil
     }
+}
+
+/// Whether a connection has asked about a group, so that its client may remember a coordinator.
+final class GroupUse: ConnectionState {
+    private let hasAsked = Atomic(false)
+
+    var isNoted: Bool { hasAsked.load(ordering: .relaxed) }
+
+    func note() { hasAsked.store(true, ordering: .relaxed) }
+}
+
+extension MetadataRequest {
+    fileprivate var namesTopics: Bool { topics?.isEmpty == false }
 }

@@ -30,22 +30,27 @@ package final class GroupRequestForwarder: Sendable {
         case impossible
     }
 
-    /// The requests on a connection that could be forwarded; only commits overlap.
+    /// A connection's requests in progress, by group; only commits overlap.
     private final class Requests: ConnectionState {
-        private let counts = Mutex((begun: 0, inProgress: 0))
+        private let groups = Mutex<[String: (count: Int, haveOverlapped: Bool)]>([:])
 
-        /// Returns the request's number; `nil` if an earlier one is in progress.
-        func begin() -> Int? {
-            counts.withLock { counts in
-                counts.begun += 1
-                counts.inProgress += 1
-                return counts.inProgress == 1 ? counts.begun : nil
+        func begin(_ group: String) {
+            groups.withLock { groups in
+                let earlier = groups[group]?.count ?? 0
+                groups[group] = (earlier + 1, earlier > 0)
             }
         }
 
-        func end() { counts.withLock { $0.inProgress -= 1 } }
+        func end(_ group: String) {
+            groups.withLock { groups in
+                groups[group]?.count -= 1
+                if groups[group]?.count == 0 { groups[group] = nil }
+            }
+        }
 
-        var latest: Int { counts.withLock { $0.begun } }
+        func haveOverlapped(_ group: String) -> Bool {
+            groups.withLock { $0[group]?.haveOverlapped ?? false }
+        }
     }
 
     private let groups: GroupService
@@ -76,19 +81,25 @@ package final class GroupRequestForwarder: Sendable {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .offsetFetchRefused { return try await locally() }
         #endif
+        client.state(GroupUse.self).note()
         let requests = client.state(Requests.self)
-        let number = requests.begin()
-        defer { requests.end() }
+        requests.begin(group)
+        defer { requests.end(group) }
         let deadline = client.loop.clock.monotonic + Self.timeout
         var response = try await locally()
-        var delay: Int64 = 0
-        // A commit that overlaps with another could overtake it. Those come from consumers, which
-        // find their coordinator after a refusal.
+        var isRetry = false
         attempts: while Request.lacksCoordinator(response) {
-            if delay > 0 { await client.loop.sleep(nanoseconds: delay) }
-            delay = RunningNodes.pollInterval
+            if isRetry {
+                await client.loop.sleep(nanoseconds: RunningNodes.pollInterval)
+                // A waiting request hides the connection's end, and its client may have committed
+                // elsewhere by now.
+                if Request.apiKey == .offsetCommit, client.waitingAPI != nil { break }
+            }
+            isRetry = true
+            // One of a group's overlapping commits could overtake another. A consumer sends those,
+            // and finds its coordinator after a refusal.
             let timeLeft = deadline - client.loop.clock.monotonic
-            guard timeLeft > 0, !client.hasEnded, number == requests.latest else { break }
+            guard timeLeft > 0, !client.hasEnded, !requests.haveOverlapped(group) else { break }
             guard let node = groups.coordinator(of: group), nodes.contains(node) else { continue }
             guard node != nodes.cache.nodeID else {
                 response = try await locally()

@@ -33,7 +33,11 @@ struct FindCoordinatorHandler: RequestHandler {
         let topic = await topic(keyType: request.keyType, version: context.apiVersion)
         let keys = context.apiVersion >= 4 ? request.coordinatorKeys : [request.key]
         if case .success(let topic) = topic, keys.count == 1 {
-            await lookups.hold(context.client) { coordinator(of: keys[0], in: topic) }
+            try await lookups.hold(context.client, isForGroup: topic == .consumerOffsets) {
+                () throws(ConnectionEnd) in
+                try isolation?.admitLookup(from: context.client)
+                return coordinator(of: keys[0], in: topic)
+            }
         }
         let addresses = ClientAddresses(for: context.client, in: cache)
         if context.apiVersion >= 4 {

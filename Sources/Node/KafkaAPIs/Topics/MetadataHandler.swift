@@ -68,14 +68,12 @@ struct MetadataHandler: RequestHandler {
         )
         if hasWaited == true { addresses = ClientAddresses(for: context.client, in: cache) }
         let running = cache.brokersForClients(isolation)
-        response.brokers =
-            listing
-            .brokers(besides: running, for: context.client, namesTopics: !named.isEmpty)
+        response.brokers = listing.brokers(besides: running, for: request, of: context.client)
             .compactMap { Self.node($0, at: addresses) }
         response.controllerId =
             cache.controller(
                 among: running.map(\.id).filter { addresses.address(of: $0) != nil },
-                leader: listing.controller(leader, for: context.client),
+                leader: listing.controller(leader, for: request, of: context.client),
                 isolation
             ).rawValue
         response.clusterId = cache.clusterID

@@ -29,6 +29,7 @@ package final class ClientConnection: RequestOrigin {
     private let states = Mutex<[any ConnectionState]>([])
     private let previousAPI = Atomic<Int16>(-1)
     private let nextAPI = Atomic<Int16>(-1)
+    private let hasCarriedRecords = Atomic(false)
     private let served = Mutex(Served())
 
     private struct Served {
@@ -119,7 +120,16 @@ package final class ClientConnection: RequestOrigin {
     /// The API of the request that has arrived, and waits for those in progress.
     package var waitingAPI: APIKey? { APIKey(rawValue: nextAPI.load(ordering: .relaxed)) }
 
-    func apiChanged(from api: Int16) { previousAPI.store(api, ordering: .relaxed) }
+    /// Whether a produce or a fetch came before the requests of the current API.
+    package var carriesRecords: Bool { hasCarriedRecords.load(ordering: .relaxed) }
+
+    func apiChanged(from api: Int16) {
+        previousAPI.store(api, ordering: .relaxed)
+        switch APIKey(rawValue: api) {
+        case .produce, .fetch, .shareFetch: hasCarriedRecords.store(true, ordering: .relaxed)
+        default: break
+        }
+    }
 
     func setWaiting(_ api: Int16?) { nextAPI.store(api ?? -1, ordering: .relaxed) }
 

@@ -7,6 +7,8 @@ extension RequestRouter {
     ///
     /// - Returns: The response with its length; `nil` if a connection would get none.
     package func respond(to frame: ByteSlice, from client: ClientConnection) async -> ByteRope? {
+        budget.add(frame.count)
+        defer { budget.add(-frame.count) }
         let waiter = ResponseWaiter()
         let pending = PendingResponse(requestBytes: 0, arrived: 0, owner: waiter)
         Task(executorPreference: client.loop) { [self] in

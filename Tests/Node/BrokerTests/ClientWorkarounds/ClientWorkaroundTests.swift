@@ -74,7 +74,20 @@ struct ClientWorkaroundTests {
             }
         }
         expectEqual(behindLookup, 0)
-        for expected in [10, 0] as [Int64] {
+        let behindTwo = try seconds {
+            try nodes.perform { _ in
+                _ = try await busy.response(to: FetchRequest.self, version: 11)
+                for _ in 1...2 { try await busy.post(CoordinatedCluster.lookup, version: 2) }
+                try await busy.post(FetchRequest("a", 0, from: 0), version: 11)
+                for _ in 1...2 {
+                    _ = try await busy.response(to: FindCoordinatorRequest.self, version: 2)
+                }
+            }
+        }
+        expectEqual(behindTwo, 0)
+        // After a pause, the client may have found its coordinator elsewhere, and lost it again.
+        for (pause, expected) in [(0, 10), (500, 0), (3_000, 10)] as [(Int64, Int64)] {
+            cluster.run(milliseconds: pause)
             let waited = try seconds {
                 let response = try cluster.ask(CoordinatedCluster.lookup, version: 2, over: idle)
                 expectEqual(response.errors, [.coordinatorNotAvailable])
@@ -104,9 +117,11 @@ struct ClientWorkaroundTests {
         let cluster = try CoordinatedCluster(seed: 4)
         let client = try cluster.connect(to: cluster.other)
         let java = try cluster.connect(to: cluster.other, software: "apache-kafka-java")
+        let monitor = try cluster.connect(to: cluster.other)
+        _ = try cluster.offsets(over: monitor)
         func listed() throws -> [Int] {
             let asked: [(TestClient, [String]?)] = [
-                (java, ["a"]), (client, nil), (client, []), (client, ["a"]),
+                (java, ["a"]), (client, nil), (client, []), (client, ["a"]), (monitor, nil),
             ]
             return try asked.map {
                 try cluster.ask(MetadataRequest(topics: $1), version: 12, over: $0).brokers.count
@@ -114,24 +129,29 @@ struct ClientWorkaroundTests {
         }
         if isKilled { cluster.third.kill() } else { try cluster.third.stop() }
         cluster.run(milliseconds: 4_000)
-        expectEqual(try listed(), [2, 3, 3, 3])
+        expectEqual(try listed(), [2, 3, 3, 3, 3])
         cluster.run(milliseconds: 2_000)
-        expectEqual(try listed(), [2, 2, 2, 3])
+        expectEqual(try listed(), [2, 2, 2, 3, 3])
         cluster.run(milliseconds: 115_000)
-        expectEqual(try listed(), [2, 2, 2, 2])
+        expectEqual(try listed(), [2, 2, 2, 2, 2])
     }
 
-    @Test func `a controller that has just died is not named`() throws {
+    @Test func `a client is not left with a controller that has died`() throws {
         let cluster = try CoordinatedCluster(seed: 5)
-        let request = MetadataRequest(topics: [])
-        let leader = NodeID(try cluster.nodes.ask(request, version: 12).controllerId)
+        let leader = NodeID(try cluster.nodes.ask(MetadataRequest(), version: 12).controllerId)
         let survivor = try unwrap(cluster.nodes.machines.first { $0.id != leader })
         let client = try cluster.connect(to: survivor)
+        func controller(asking topics: [String], creating: Bool = false) throws -> NodeID {
+            let request = MetadataRequest(topics: topics, creating: creating)
+            return NodeID(try cluster.ask(request, version: 12, over: client).controllerId)
+        }
+        expectEqual(try controller(asking: []), leader)
+        expectEqual(try controller(asking: ["a"], creating: true), leader)
+        expectEqual(try controller(asking: ["a"]), survivor.id)
         cluster.nodes.machine(leader).kill()
         cluster.run(milliseconds: 150)
-        let named = try cluster.ask(request, version: 12, over: client).controllerId
-        expectEqual(NodeID(named), survivor.id)
-        expectEqual(survivor.count(ofWorkaround: "controller_replaced"), 1)
+        expectEqual(try controller(asking: []), survivor.id)
+        expectEqual(survivor.count(ofWorkaround: "controller_replaced"), 2)
     }
 
     // MARK: Transactions

@@ -142,6 +142,25 @@ struct ForwardedGroupRequestTests {
         expectEqual(try cluster.ask(Self.fetch, version: 7, over: python).errors, [.notCoordinator])
     }
 
+    @Test func `commits for different groups are forwarded together`() throws {
+        let cluster = try CoordinatedCluster(seed: 6)
+        let client = try cluster.connect(to: cluster.other)
+        let errors = try cluster.nodes.perform { _ in
+            for group in ["g", "h", "i"] {
+                let commit = OffsetCommitRequest(offset: 2, of: ["a"], in: group)
+                try await client.post(commit, version: 8)
+            }
+            var errors: Set<ErrorCode> = []
+            for _ in 1...3 {
+                let response = try await client.response(to: OffsetCommitRequest.self, version: 8)
+                errors.formUnion(response.errors)
+            }
+            return errors
+        }
+        expectEqual(errors, [])
+        expectEqual(cluster.other.count(ofWorkaround: "request_forwarded"), 3)
+    }
+
     @Test(arguments: 1...4 as ClosedRange<UInt64>)
     func `overlapping commits never overtake each other`(seed: UInt64) throws {
         let cluster = try CoordinatedCluster(seed: seed)
