@@ -17,8 +17,8 @@ final class LinkCredentialFiles: LinkCredentials {
     private let environment: [String: String]
     private let platform: RealPlatform
     private let worker: Worker
-    /// A KDC that does not respond must not hold up the links that need none.
-    private let kerberosWorker: Worker
+    /// By path: a KDC that does not respond blocks a worker, and must hold up only its own links.
+    private let kerberosWorkers = Mutex<[String: Worker]>([:])
     private let nonces: SecureRandom
     /// The token sources by path: all connections share a file's token while the file is unchanged.
     private let tokens = Mutex<[String: (properties: TokenProperties, source: any TokenSource)]>([:]
@@ -29,7 +29,6 @@ final class LinkCredentialFiles: LinkCredentials {
         self.environment = environment
         self.platform = platform
         worker = platform.makeWorker(name: "link-credentials")
-        kerberosWorker = platform.makeWorker(name: "link-kerberos")
         nonces = SecureRandom(platform)
     }
 
@@ -63,7 +62,8 @@ final class LinkCredentialFiles: LinkCredentials {
                 tls: try ClientTLS(settings, fileSystem: platform.files, worker: worker)
             )
         }
-        let sasl = try file.tokens.map { try login(with: $0, of: path) } ?? login(in: file)
+        let sasl =
+            try file.tokens.map { try login(with: $0, of: path) } ?? login(in: file, at: path)
         return SourceLogin(allowedAddresses: addresses, tls: tls, sasl: sasl)
     }
 
@@ -82,7 +82,7 @@ final class LinkCredentialFiles: LinkCredentials {
         return .oauthBearer(source)
     }
 
-    private func login(in file: ClientProperties) throws -> SaslLogin? {
+    private func login(in file: ClientProperties, at path: String) throws -> SaslLogin? {
         guard let name = file.values[.saslMechanism] else { return nil }
         guard let mechanism = SaslMechanism(rawValue: name) else {
             throw LinkError(
@@ -92,7 +92,7 @@ final class LinkCredentialFiles: LinkCredentials {
         if mechanism == .gssapi {
             if let error = file.mechanismError { throw LinkError(error) }
             let identity = KerberosIdentity { file.values[$0] }
-            return .gssapi(try KerberosInitiator(identity, worker: kerberosWorker))
+            return .gssapi(try KerberosInitiator(identity, worker: kerberosWorker(of: path)))
         }
         let token = file.values[.saslDelegationToken]
         guard let user = token ?? file.values[.saslUser], let text = file.values[.saslPassword]
@@ -106,5 +106,13 @@ final class LinkCredentialFiles: LinkCredentials {
             mechanism: mechanism,
             nonces: nonces
         )
+    }
+
+    private func kerberosWorker(of path: String) -> Worker {
+        kerberosWorkers.withLock { workers in
+            let worker = workers[path] ?? platform.makeWorker(name: "link-kerberos")
+            workers[path] = worker
+            return worker
+        }
     }
 }
