@@ -1,6 +1,8 @@
 """SASL against one real broker: sessions, wrong protocols, and what reaches its log."""
 
+import base64
 import contextlib
+import http.client
 import subprocess
 import time
 import urllib.request
@@ -124,6 +126,22 @@ def test_a_fleet_behind_one_address_logs_in_beside_guesses_and_clients_that_left
             client.socket.close()
         assert [client.receive().take("h") for client in clients[:200]] == [58] * 70 + [0] * 130
     until(lambda: "the client left while" in secured.log, lambda: secured.read_log(1))
+
+
+@pytest.mark.parametrize(("guesses", "user"), [(24, "admin"), (56, "other")])
+def test_wrong_passwords_keep_no_right_one_out_of_the_admin_port(secured, guesses, user):
+    with contextlib.ExitStack() as stack:
+
+        def send(login):
+            connection = http.client.HTTPConnection(secured.admin_address, timeout=SECONDS)
+            stack.callback(connection.close)
+            header = "Basic " + base64.b64encode(login.encode()).decode()
+            connection.request("GET", "/admin/links", headers={"Authorization": header})
+            return connection
+
+        wrong = [send(f"{user}:guess {number}") for number in range(guesses)]
+        assert send(f"admin:{PASSWORD}").getresponse().status == 200
+        assert {connection.getresponse().status for connection in wrong} <= {401, 503}
 
 
 @pytest.mark.parametrize(

@@ -265,14 +265,4 @@ struct `The admin routes with users` {
             ["User:reader 192.0.2.1", "User:operator 192.0.2.1", "Token:admin 192.0.2.1"]
         )
     }
-
-    @Test func `pending logins are bounded per address and in all`() {
-        let logins = PendingLogins()
-        expectEqual((0..<100).count { _ in logins.begin("a") }, PendingLogins.limitPerHost)
-        let others = (0..<100).count { logins.begin("\($0)") }
-        expectEqual(others, PendingLogins.limit - PendingLogins.limitPerHost)
-        logins.end("a")
-        expectTrue(logins.begin("a"))
-        expectTrue(!logins.begin("b"))
-    }
 }
