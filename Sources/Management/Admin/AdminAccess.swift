@@ -45,4 +45,9 @@ package enum AdminLogin: Sendable, Equatable {
     case rejected
     /// Too many checks are waiting; nothing is known about the password.
     case busy
+    /// The password matches none that the node has, but the node may lack the newest.
+    case unconfirmed
+
+    static let unconfirmedMessage =
+        "the password is wrong or very new, and this node cannot reach the metadata's leader; retry"
 }

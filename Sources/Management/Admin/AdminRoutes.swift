@@ -247,6 +247,7 @@ package final class AdminRoutes: Sendable {
         guard let access = node?.access else { return .now(unpublished) }
         switch await logins.check(user, password, of: request.identity(.anonymous), with: access) {
         case .busy: return .now(.error(503, "too many passwords are being checked; retry"))
+        case .unconfirmed: return .now(.error(503, AdminLogin.unconfirmedMessage))
         case .rejected: return .now(authentication.challenge)
         case .accepted(let principal):
             let caller = AdminCaller(identity: request.identity(principal), acls: access)

@@ -111,6 +111,7 @@ package final class RegistryRoutes: HTTPRoutes {
         case .password(let user, let password):
             return switch await logins.check(user, password, of: client, with: access) {
             case .busy: .refused(busy)
+            case .unconfirmed: .refused(error(503, AdminLogin.unconfirmedMessage))
             case .rejected: .refused(challenge)
             case .accepted(let user): .user(user)
             }

@@ -78,6 +78,7 @@ struct ClientLayer: Sendable {
                 tickets: boot.settings.ticketAcceptors,
                 users: StoredUsers(boot.published),
                 delegationTokens: apis.delegationTokens,
+                catchUp: control.loginCatchUp,
                 audit: audit,
                 metrics: metrics,
                 on: platform

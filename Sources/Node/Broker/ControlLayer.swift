@@ -18,6 +18,7 @@ struct ControlLayer: Sendable {
     let cache: MetadataCache
     let cluster: ClusterState
     let moves: LeadershipMoves
+    let loginCatchUp: LoginCatchUp
     /// For administrative work that would hold up a loop.
     let worker: Worker
     let clock: ClockKeeper
@@ -45,6 +46,7 @@ struct ControlLayer: Sendable {
             network: boot.network
         )
         moves = LeadershipMoves(cluster: cluster)
+        loginCatchUp = LoginCatchUp(metadata, isStandalone: boot.network == nil)
         worker = boot.platform.makeWorker(name: "admin")
         clock = ClockKeeper(cluster, worker: boot.platform.makeWorker(name: "clock"))
         balancer = BalancerService(

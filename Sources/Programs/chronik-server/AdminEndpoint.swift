@@ -98,6 +98,7 @@ struct AdminEndpoint: Sendable {
             authorizer: node.authorizer,
             audit: node.audit,
             passwordWorker: passwordWorker,
+            catchUp: node.loginCatchUp,
             listed: plainUsers,
             loop: loop
         )

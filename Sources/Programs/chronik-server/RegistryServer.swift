@@ -82,6 +82,7 @@ struct RegistryServer: Sendable {
             authorizer: node.authorizer,
             audit: node.audit,
             passwordWorker: passwordWorker,
+            catchUp: node.loginCatchUp,
             listed: plainUsers,
             loop: loop
         )

@@ -13,21 +13,33 @@ package final class PasswordVerifier: Sendable {
         case accepted
         /// The reason is for the audit log, never for the client.
         case rejected(reason: String)
+        /// Rejected by a node that may lack the user's newest credentials.
+        case unconfirmed(reason: String)
         /// The client has left; nothing is known about the password.
         case abandoned
     }
 
+    /// `tried` has the user's credentials if the verdict is that none of them matches.
+    private typealias Check = (verdict: Verdict, tried: [ScramCredential]?)
+
     private let users: any CredentialSource
     private let worker: Worker
+    private let catchUp: (any CredentialCatchUp)?
     /// With a second check, the worker does not wait for the next one's event loop.
     private let queue = FairQueue(width: 2)
 
-    package init(users: any CredentialSource, worker: Worker) {
+    /// Without `catchUp`, `users` counts as always current.
+    package init(
+        users: any CredentialSource,
+        worker: Worker,
+        catchUp: (any CredentialCatchUp)? = nil
+    ) {
         self.users = users
         self.worker = worker
+        self.catchUp = catchUp
     }
 
-    /// Accepts a password that matches either of the user's credentials.
+    /// Accepts a password that matches either of the user's credentials, or one of `listed`.
     ///
     /// `user` has the form of a decoded protocol string; see `String(wireBytes:)`.
     ///
@@ -37,14 +49,37 @@ package final class PasswordVerifier: Sendable {
         user: String,
         password: [UInt8],
         from host: String,
+        orListedIn listed: [PlainUsers] = [],
         hasLeft: () -> Bool = { false }
     ) async -> Verdict {
+        let (verdict, tried) = await checkInTurn(user, password, from: host, hasLeft: hasLeft)
+        guard case .rejected(let reason) = verdict else { return verdict }
+        // Listed users are checked after the queue, so that their passwords are as slow to guess.
+        if listed.contains(where: { $0.verify(user: user, password: password) == .accepted }) {
+            return .accepted
+        }
+        guard let catchUp, let tried else { return verdict }
+        // A known user waits like an unknown one, and neither holds a place in the queue.
+        guard await catchUp.catchUp() else {
+            return .unconfirmed(reason: catchUp.unconfirmed(reason))
+        }
+        let current = ScramMechanism.allCases.compactMap { users.credential(of: user, $0) }
+        if current == tried { return verdict }
+        return await checkInTurn(user, password, from: host, hasLeft: hasLeft).verdict
+    }
+
+    private func checkInTurn(
+        _ user: String,
+        _ password: [UInt8],
+        from host: String,
+        hasLeft: () -> Bool
+    ) async -> Check {
         // HMAC pads its key with zeros, so a password would also match with NUL appended.
         guard !password.isEmpty, !password.contains(0) else {
-            return .rejected(reason: "the password is empty or contains NUL")
+            return (.rejected(reason: "the password is empty or contains NUL"), nil)
         }
-        return await queue.run(for: host) {
-            if hasLeft() { return .abandoned }
+        return await queue.run(for: host) { () -> Check in
+            if hasLeft() { return (.abandoned, nil) }
             return await worker.run { [users] in Self.check(user, password, in: users) }
         }
     }
@@ -54,8 +89,8 @@ package final class PasswordVerifier: Sendable {
         _ user: String,
         _ password: [UInt8],
         in users: any CredentialSource
-    ) -> Verdict {
-        var isKnown = false
+    ) -> Check {
+        var tried: [ScramCredential] = []
         for mechanism in ScramMechanism.allCases {
             let lookup = CredentialLookup(user: user, mechanism, in: users)
             let derived = Scram.credential(
@@ -64,10 +99,10 @@ package final class PasswordVerifier: Sendable {
                 iterations: lookup.credential.iterations,
                 mechanism: mechanism
             )
-            if lookup.matches(storedKey: derived.storedKey) { return .accepted }
-            if !lookup.isDecoy { isKnown = true }
+            if lookup.matches(storedKey: derived.storedKey) { return (.accepted, nil) }
+            if !lookup.isDecoy { tried.append(lookup.credential) }
         }
-        return .rejected(reason: isKnown ? "wrong password" : "unknown user")
+        return (.rejected(reason: tried.isEmpty ? "unknown user" : "wrong password"), tried)
     }
 }
 

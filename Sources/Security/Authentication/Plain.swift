@@ -77,6 +77,7 @@ package struct PlainServer: SaslExchange {
             // Kafka's text, which applications match.
             let message = "Authentication failed: Invalid username or password"
             return .failed(SaslFailure(user: login.user, reason: reason, message: message))
+        case .unconfirmed(let reason): return .failed(.passing(user: login.user, reason: reason))
         case .abandoned: return .unavailable(reason: "the client left while its password waited")
         }
     }

@@ -24,6 +24,8 @@ package struct SaslFailure: Error, Equatable, Sendable {
     package var message: String?
     /// Sent as a challenge, which the client acknowledges before it gets the error (RFC 7628, 3.2.2).
     package var challenge: [UInt8]?
+    /// Whether the next attempt may succeed; the connection is then closed without an error.
+    package var mayPass = false
 
     package init(
         user: String? = nil,
@@ -35,6 +37,13 @@ package struct SaslFailure: Error, Equatable, Sendable {
         self.reason = reason
         self.message = message
         self.challenge = challenge
+    }
+
+    /// A failure that is audited and delayed like any other, and that the client retries.
+    package static func passing(user: String? = nil, reason: String) -> SaslFailure {
+        var failure = SaslFailure(user: user, reason: reason)
+        failure.mayPass = true
+        return failure
     }
 
     static func malformed(_ error: MalformedSaslMessage, user: String? = nil) -> SaslFailure {

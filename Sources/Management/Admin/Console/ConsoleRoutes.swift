@@ -209,6 +209,7 @@ final class ConsoleRoutes: Sendable {
                 return ConsoleCaller(.user, request.identity(principal), node.access)
             case .rejected: throw ConsoleError(401, "wrong user name or password")
             case .busy: throw ConsoleError(503, "too many passwords are being checked; retry")
+            case .unconfirmed: throw ConsoleError(503, AdminLogin.unconfirmedMessage)
             }
         }
     }
@@ -237,20 +238,28 @@ final class ConsoleRoutes: Sendable {
         _ node: Node
     ) async throws(ConsoleError) -> AdminResponse {
         var credentials = AdminAuthentication.Credentials.token
-        var fingerprint: [UInt8] = []
         if !parameters.has("token") {
             let user = Array(try parameters.text("user").utf8)
             credentials = .password(
                 user: user,
                 password: Array(try parameters.text("password").utf8)
             )
-            fingerprint = node.backend.credentialFingerprint(of: String(wireBytes: user))
         } else if authentication.token?.admits("Bearer " + (try parameters.text("token"))) != true {
             credentials = .invalid(mechanism: Self.mechanism, reason: "wrong token")
         }
-        guard let caller = try await check(credentials, request, node) else {
-            preconditionFailure("a login without credentials")
+        func currentFingerprint() -> [UInt8] {
+            guard case .password(let user, _) = credentials else { return [] }
+            return node.backend.credentialFingerprint(of: String(wireBytes: user))
         }
+        var fingerprint = currentFingerprint()
+        var checked = try await check(credentials, request, node)
+        // The node may have learned of the password during the check. A session with the earlier
+        // fingerprint would end at once, and the later one may be of yet another password.
+        if case let later = currentFingerprint(), later != fingerprint {
+            fingerprint = later
+            checked = try await check(credentials, request, node)
+        }
+        guard let caller = checked else { preconditionFailure("a login without credentials") }
         node.access.audit.login(caller.identity, mechanism: Self.mechanism)
         if let earlier = Self.secrets(in: request) { sessions.end(earlier) }
         let session = ConsoleSessions.Session(

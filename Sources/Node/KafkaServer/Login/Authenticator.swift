@@ -11,6 +11,7 @@ package final class Authenticator: Sendable {
     let memory = LoginMemory()
     let users: StoredUsers
     let delegationTokens: StoredTokens
+    private let catchUp: any CredentialCatchUp
     private let random: SecureRandom
     private let passwords: PasswordVerifier
     private let tokens: (any TokenValidator)?
@@ -25,6 +26,7 @@ package final class Authenticator: Sendable {
         tickets: [String: any TicketAcceptor],
         users: StoredUsers,
         delegationTokens: StoredTokens,
+        catchUp: any CredentialCatchUp,
         audit: AuditLog,
         metrics registry: MetricsRegistry,
         on platform: any HostPlatform
@@ -34,7 +36,12 @@ package final class Authenticator: Sendable {
         self.audit = audit
         metrics = LoginMetrics(in: registry)
         random = SecureRandom(platform)
-        passwords = PasswordVerifier(users: users, worker: platform.makeWorker(name: "passwords"))
+        passwords = PasswordVerifier(
+            users: users,
+            worker: platform.makeWorker(name: "passwords"),
+            catchUp: catchUp
+        )
+        self.catchUp = catchUp
         self.tokens = tokens
         self.tickets = tickets
         self.delegationTokens = delegationTokens
@@ -61,12 +68,13 @@ package final class Authenticator: Sendable {
         }
     }
 
-    private func scram(_ mechanism: ScramMechanism) -> ScramServer {
-        ScramServer(
+    private func scram(_ mechanism: ScramMechanism) -> CatchingUpScramServer {
+        let server = ScramServer(
             mechanism,
             users: users,
             tokens: delegationTokens,
             nonce: Scram.nonce(from: random)
         )
+        return CatchingUpScramServer(server, catchUp: catchUp)
     }
 }

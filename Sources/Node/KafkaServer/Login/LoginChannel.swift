@@ -33,7 +33,7 @@ enum LoginError: Error {
     case closed
     /// Authentication failed; the error response is sent and the audit log is written.
     case failed
-    /// Like `failed`, for a client that sends bare tokens: closing the connection is its only
+    /// Like `failed`, for a client that is to retry, or whose bare tokens have no way to carry an
     /// error.
     case failedWithoutResponse
     /// The client sent invalid input; the reason goes to the broker's log.

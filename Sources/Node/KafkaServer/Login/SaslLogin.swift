@@ -175,6 +175,7 @@ struct SaslLogin {
                 )
             case .failed(let failure):
                 await report(failure, mechanism, named: mechanism.rawValue)
+                if failure.mayPass { throw .failedWithoutResponse }
                 var request = request
                 if let challenge = failure.challenge {
                     try await tokens.write(challenge, to: request)

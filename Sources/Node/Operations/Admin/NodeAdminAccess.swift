@@ -17,18 +17,19 @@ package final class NodeAdminAccess: AdminAccess {
     private let listed: [PlainUsers]
     private let loop: EventLoop
 
-    /// `passwordWorker` hashes passwords; without one, no stored user can log in.
+    /// `passwordWorker` hashes passwords; without one, no user can log in.
     package init(
         authorizer: Authorizer,
         audit: AuditLog,
         passwordWorker: Worker?,
+        catchUp: any CredentialCatchUp,
         listed: [PlainUsers] = [],
         loop: EventLoop
     ) {
         self.audit = audit
         self.authorizer = authorizer
         passwords = passwordWorker.map {
-            PasswordVerifier(users: StoredUsers(authorizer.published), worker: $0)
+            PasswordVerifier(users: StoredUsers(authorizer.published), worker: $0, catchUp: catchUp)
         }
         self.listed = listed
         self.loop = loop
@@ -40,18 +41,22 @@ package final class NodeAdminAccess: AdminAccess {
         from client: ClientIdentity
     ) async -> AdminLogin {
         let user = String(wireBytes: bytes)
-        let verdict = await passwords?.verify(user: user, password: password, from: client.host)
-        // Listed users are checked after the queue, so that their passwords are as slow to guess.
-        if listed.contains(where: { $0.verify(user: user, password: password) == .accepted }) {
-            return .accepted(Principal(user: user))
+        let verdict = await passwords?.verify(
+            user: user,
+            password: password,
+            from: client.host,
+            orListedIn: listed
+        )
+        func refuse(_ reason: String, as login: AdminLogin) async -> AdminLogin {
+            audit.loginFailed(client, user: user, mechanism: "Basic", reason: reason)
+            await delayRejection()
+            return login
         }
         switch verdict ?? .rejected(reason: "the admin port takes no passwords") {
         case .accepted: return .accepted(Principal(user: user))
         case .abandoned: preconditionFailure("a password check without `hasLeft` was abandoned")
-        case .rejected(let reason):
-            audit.loginFailed(client, user: user, mechanism: "Basic", reason: reason)
-            await delayRejection()
-            return .rejected
+        case .rejected(let reason): return await refuse(reason, as: .rejected)
+        case .unconfirmed(let reason): return await refuse(reason, as: .unconfirmed)
         }
     }
 

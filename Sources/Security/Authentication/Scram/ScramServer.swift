@@ -12,6 +12,9 @@ package struct ScramServer: SaslExchange {
     private enum State {
         case awaitingFirst
         case awaitingFinal(Challenge)
+        /// Newer metadata may overturn these two failures.
+        case refusedToken(ScramClientFirst)
+        case refusedPassword(Challenge)
         case ended
     }
 
@@ -50,7 +53,33 @@ package struct ScramServer: SaslExchange {
             } catch {
                 return .failed(.malformed(error, user: challenge.clientFirst.user))
             }
-        case .ended: return .failed(SaslFailure(reason: "a message after the end of the exchange"))
+        case .refusedToken, .refusedPassword, .ended:
+            return .failed(SaslFailure(reason: "a message after the end of the exchange"))
+        }
+    }
+
+    /// Decides again on the `failure` that the last message got, once the node has caught up.
+    fileprivate mutating func reconsider(
+        _ failure: SaslFailure,
+        after catchUp: any CredentialCatchUp
+    ) async -> SaslStep {
+        let refused = state
+        state = .ended
+        func retry(_ reason: String) -> SaslStep {
+            .failed(.passing(user: failure.user, reason: reason))
+        }
+        switch refused {
+        case .refusedToken(let first):
+            guard await catchUp.catchUp() else { return retry(catchUp.unconfirmed(failure.reason)) }
+            return challenge(first)
+        case .refusedPassword(let challenge):
+            // A wait before the challenge would either delay every login, or show who is unknown.
+            guard await catchUp.catchUp() else { return retry(catchUp.unconfirmed(failure.reason)) }
+            let current = users.credential(of: challenge.clientFirst.user, mechanism)
+            if current == nil || current == challenge.lookup.credential { return .failed(failure) }
+            // The proof is for the salt of the challenge, so the client must begin again.
+            return retry("the user's credential changed during the login; the client may retry")
+        case .awaitingFirst, .awaitingFinal, .ended: return .failed(failure)
         }
     }
 
@@ -63,7 +92,9 @@ package struct ScramServer: SaslExchange {
             // Nobody can guess an id, so an unknown token needs no decoy.
             switch tokens.login(withToken: first.user, mechanism) {
             case .success(let found): token = found
-            case .failure(let failure): return .failed(failure)
+            case .failure(let failure):
+                state = .refusedToken(first)
+                return .failed(failure)
             }
         }
         let lookup =
@@ -80,7 +111,7 @@ package struct ScramServer: SaslExchange {
         return .challenge(serverFirst.bytes)
     }
 
-    private func verify(_ final: ScramClientFinal, of challenge: Challenge) -> SaslStep {
+    private mutating func verify(_ final: ScramClientFinal, of challenge: Challenge) -> SaslStep {
         let (first, credential) = (challenge.clientFirst, challenge.lookup.credential)
         func failure(_ reason: String) -> SaslStep {
             .failed(SaslFailure(user: first.user, reason: reason))
@@ -101,6 +132,7 @@ package struct ScramServer: SaslExchange {
         )
         let clientKey = Scram.xor(final.proof, mechanism.hmac(signed, key: credential.storedKey))
         guard challenge.lookup.matches(storedKey: mechanism.hash(clientKey)) else {
+            if challenge.token == nil { state = .refusedPassword(challenge) }
             return failure(
                 challenge.lookup.isDecoy ? "no credential for this mechanism" : "wrong password"
             )
@@ -112,5 +144,22 @@ package struct ScramServer: SaslExchange {
             expiresAt: challenge.token?.expiresAt,
             token: challenge.token == nil ? nil : first.user
         )
+    }
+}
+
+/// SCRAM on a node whose users and tokens may lag behind the cluster's.
+package struct CatchingUpScramServer: SaslExchange {
+    private var server: ScramServer
+    private let catchUp: any CredentialCatchUp
+
+    package init(_ server: ScramServer, catchUp: any CredentialCatchUp) {
+        self.server = server
+        self.catchUp = catchUp
+    }
+
+    package mutating func respond(to message: [UInt8]) async -> SaslStep {
+        let step: SaslStep = server.respond(to: message)
+        guard case .failed(let failure) = step else { return step }
+        return await server.reconsider(failure, after: catchUp)
     }
 }

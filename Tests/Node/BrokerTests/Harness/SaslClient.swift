@@ -5,6 +5,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Security
+import Simulator
 import TestSupport
 import Testing
 
@@ -82,16 +83,31 @@ extension TestClient {
 }
 
 extension NodeCluster {
-    /// Stores a credential for each SCRAM mechanism, and waits until every node that is up has them.
-    func setUser(_ name: String, password: String) throws {
-        let credentials = ScramMechanism.allCases.map { mechanism in
+    /// Makes one follower get everything from the metadata's leader 100 ms late.
+    func delayMetadata() throws -> (leader: Machine, slow: Machine) {
+        let admin = try unwrap(up.first?.node).admin
+        let leader = machine(try unwrap(try perform { _ in await admin.metadataLeader() }))
+        let slow = try unwrap(up.last { $0.id != leader.id })
+        let (source, target) = ("node\(leader.id)", "node\(slow.id)")
+        simulation.network.clog(from: source, to: target, by: .milliseconds(100))
+        return (leader, slow)
+    }
+
+    /// A credential for each SCRAM mechanism.
+    static func credentials(_ password: String, salt: String) -> [ScramCredential] {
+        ScramMechanism.allCases.map { mechanism in
             Scram.credential(
                 password: Array(password.utf8),
-                salt: Array("salt of \(name)".utf8),
+                salt: Array(salt.utf8),
                 iterations: ScramCredential.allowedIterations.lowerBound,
                 mechanism: mechanism
             )
         }
+    }
+
+    /// Stores a credential for each SCRAM mechanism, and waits until every node that is up has them.
+    func setUser(_ name: String, password: String) throws {
+        let credentials = Self.credentials(password, salt: "salt of \(name)")
         try alterSecurity(credentials.map { .credential(user: name, $0) })
         try eventually("every node has the user \(name)") {
             up.allSatisfy { $0.image.users.credentials(of: name) == credentials }

@@ -122,6 +122,15 @@ struct DelegationTokenTests {
         var lastRefusal: String { "\(secured.audit.events.last.map(\.details) as Any)" }
     }
 
+    @Test func `a node that lags takes a new token at once`() throws {
+        let site = try Site(3)
+        let (leader, slow) = try site.cluster.delayMetadata()
+        let driver = try site.secured.connect(to: leader.id)
+        let token = try site.secured.ask(CreateDelegationTokenRequest(), version: 2, over: driver)
+        expectTrue(slow.image.delegationTokens.all().isEmpty)
+        expectTrue(try site.isServed(unwrap(site.session(token, at: slow.id))))
+    }
+
     @Test func `a token works on every node and after a restart, until it expires`() throws {
         let site = try Site(3)
         let tokens = try [1, 2, 3].map { try site.create(at: $0) }

@@ -35,6 +35,7 @@ struct `A login on the admin port` {
             authorizer: node.admin.metadata.authorizer,
             audit: node.audit,
             passwordWorker: platform.makeWorker(name: "admin-passwords"),
+            catchUp: node.loginCatchUp,
             loop: platform.loops[0]
         )
         let client = ClientIdentity(principal: .anonymous, host: "192.0.2.1", listener: "admin")
