@@ -58,7 +58,7 @@ extension MetadataImage {
             .epochFloor,
             .producerIDs, .leaderships, .assignment, .counters, .removedTopics, .snapshot,
             .featureLevel, .entityConfig, .bucketClaim, .bucketGenerations, .restore, .security,
-            .clusterIdentity:
+            .clusterIdentity, .firstLevel:
             preconditionFailure("\(record) is not of a broker")
         }
     }

@@ -90,6 +90,8 @@ package struct MetadataImage: Sendable {
     package private(set) var removedTopics: [KafkaUUID] = []
     /// `nil` below feature level 3.
     package private(set) var identity: ClusterIdentity?
+    /// The level at which the cluster began; `nil` if that was below level 6.
+    package private(set) var firstLevel: FeatureLevel?
     /// The finalized level: every node reads its formats.
     package private(set) var featureLevel = FeatureLevel.initial
     /// `nil` until a node with an object store has proposed one.
@@ -223,6 +225,7 @@ package struct MetadataImage: Sendable {
             for id in ids { remember(removed: id) }
             removedNames.addUnknown(nextProducerID: nextProducerID)
         case .clusterIdentity(let new): identity = identity ?? new
+        case .firstLevel(let level): firstLevel = firstLevel ?? level
         case .featureLevel(let level): featureLevel = max(featureLevel, level)
         case .bucketClaim(let claim): bucketClaim = claim
         case .bucketGenerations(let generations): bucketGenerations = generations

@@ -60,6 +60,8 @@ package enum MetadataRecord: Equatable, Sendable {
 
     /// Only the first counts.
     case clusterIdentity(ClusterIdentity)
+    /// The level at which the cluster registered its first node; only the first counts.
+    case firstLevel(FeatureLevel)
 
     /// A piece of a ``MetadataSnapshot`` of all earlier records in the log; all pieces are in one
     /// batch. It has an effect only if the log begins with it.
@@ -81,6 +83,7 @@ package enum MetadataRecord: Equatable, Sendable {
         case .epochFloor, .bucketGenerations, .policy, .link, .clusterIdentity: .level3
         case .undo(.positions), .undo(.remains), .balancer, .delegationToken: .level5
         case .undo: .level4
+        case .firstLevel: .level6
         }
     }
 }

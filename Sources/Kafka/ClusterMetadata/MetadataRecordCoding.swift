@@ -97,6 +97,7 @@ extension MetadataRecord: BinaryCodable {
         Case(150, Self.delegationToken) {
             if case .delegationToken(let record) = $0 { record } else { nil }
         },
+        Case(160, Self.firstLevel) { if case .firstLevel(let level) = $0 { level } else { nil } },
     ]
 
     private static func assignment(_ tag: UInt8, hasElection: Bool) -> Case<Self> {

@@ -146,6 +146,7 @@ package struct MetadataSnapshotWriter: Sendable {
             records.append(.featureLevel(image.featureLevel))
         }
         if let identity = image.identity { records.append(.clusterIdentity(identity)) }
+        if let level = image.firstLevel { records.append(.firstLevel(level)) }
         // These precede the counters, because replaying each of them increments the broker epoch.
         records += image.removedNodes.map { .removedNode($0) }
         records.append(

@@ -47,7 +47,7 @@ struct MetadataRecordTests {
         ),
         .counters(nextGroupID: 4, nextProducerID: 5, nextBrokerEpoch: 6),
         .removedTopics([id, .zero]),
-        .featureLevel(.level2),
+        .featureLevel(.level2), .firstLevel(.level6),
         .snapshot(piece: ByteSlice("a piece")),
     ]
 

@@ -22,7 +22,7 @@ extension MetadataRecord {
         case .broker, .brokerRegistration, .brokerState, .brokerReplacement, .removeBroker,
             .brokerListeners, .brokerStatus, .brokerSnapshot, .removedNode, .recovery, .leaderships,
             .assignment, .featureLevel, .bucketClaim, .bucketGenerations, .restore, .policy(.node),
-            .clusterIdentity, .snapshot, .balancer:
+            .clusterIdentity, .firstLevel, .snapshot, .balancer:
             nil
         }
     }

@@ -50,6 +50,9 @@ enum FeatureFinalization {
         if isNewCluster, draft.image.featureLevel >= .level5 {
             draft.add([.balancer(.onByDefault)])
         }
+        if isNewCluster, draft.image.featureLevel >= .level6 {
+            draft.add([.firstLevel(draft.image.featureLevel)])
+        }
     }
 
     /// Fences the earlier incarnation of a node that has a new address, unless it still sends heartbeats.
