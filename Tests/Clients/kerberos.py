@@ -15,7 +15,8 @@ PATH = f"{os.environ['PATH']}:/usr/sbin"
 class Realm:
     """Nothing of the machine's own Kerberos configuration is read."""
 
-    def __init__(self, folder, name="SHOP.EXAMPLE"):
+    def __init__(self, folder, name="SHOP.EXAMPLE", padding=0):
+        """The tickets of principals that need preauthentication grow by `padding` kB."""
         folder.mkdir()
         self.folder, self.name, self.port = folder, name, free_port()
         self.variables = {"KRB5_CONFIG": str(self.configure("krb5.conf"))}
@@ -23,8 +24,9 @@ class Realm:
             # The harness holds the UDP port of that number.
             f'[kdcdefaults]\nkdc_listen = ""\nkdc_tcp_listen = 127.0.0.1:{self.port}\n'
             f"[realms]\n{name} = {{\ndatabase_name = {folder}/principals\n"
-            f"key_stash_file = {folder}/stash\nsupported_enctypes = aes256-cts:normal\n}}\n"
-            f"[logging]\nkdc = FILE:{folder}/kdc.log\n"
+            f"key_stash_file = {folder}/stash\nsupported_enctypes = aes256-cts:normal\n"
+            + "".join(f"spake_preauth_indicator = {number:x<1000}\n" for number in range(padding))
+            + f"}}\n[logging]\nkdc = FILE:{folder}/kdc.log\n"
         )
         self.own = self.variables | {"KRB5_KDC_PROFILE": str(folder / "kdc.conf"), "PATH": PATH}
         self.run("kdb5_util", "create", "-s", "-P", "master")
@@ -35,7 +37,7 @@ class Realm:
         (self.folder / file).write_text(
             f"[libdefaults]\ndefault_realm = {self.name}\ndns_canonicalize_hostname = false\n"
             'qualify_shortname = ""\ndns_lookup_kdc = false\ndns_uri_lookup = false\n'
-            "udp_preference_limit = 1\n"
+            "udp_preference_limit = 1\nspake_preauth_groups = edwards25519\n"
             + "".join(f"{line}\n" for line in lines)
             + f"[realms]\n{self.name} = {{\nkdc = 127.0.0.1:{self.port}\n}}\n"
         )
@@ -59,6 +61,14 @@ class Realm:
         keytab = self.folder / f"{principal.replace('/', '-')}.keytab"
         self.run("kadmin.local", "addprinc", "-randkey", *options, principal)
         self.run("kadmin.local", "ktadd", "-k", keytab, "-norandkey", principal)
+        return keytab
+
+    def write_keytab(self, principal, password, version):
+        """Returns a keytab that is made by hand, without the KDC."""
+        keytab = self.folder / f"by-hand-{version}.keytab"
+        entry = f"addent -password -p {principal} -k {version} -e aes256-cts"
+        script = f"{entry}\n{password}\nwkt {keytab}\n".encode()
+        subprocess.run(["ktutil"], input=script, env=self.own, check=True, capture_output=True)
         return keytab
 
     def kinit(self, principal, keytab, *options):

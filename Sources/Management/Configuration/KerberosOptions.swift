@@ -41,7 +41,8 @@ package struct KerberosListener {
     package let identity: KerberosIdentity
     package let rules: KerberosRules
 
-    fileprivate init(_ name: String, _ own: ServerConfiguration) throws(ConfigurationError) {
+    package init(_ name: String, of whole: ServerConfiguration) throws(ConfigurationError) {
+        let own = whole.forListener(name)
         self.name = name
         do {
             rules = try KerberosRules(own.kerberos.rules ?? "DEFAULT")
@@ -76,6 +77,14 @@ extension KerberosIdentity {
 
     /// Reads the options of Java's `Krb5LoginModule`.
     init(_ module: LoginModule?, service: String?) throws(ConfigurationError) {
+        for option in LoginModule.kerberosOptions {
+            guard let reference = JavaOptions.firstReference(in: (module?[option] ?? "")[...])
+            else { continue }
+            throw ConfigurationError(
+                "\(option) holds \(reference), which is not expanded; write the value itself, or"
+                    + " use a JAAS file and give the property with -D in KAFKA_OPTS"
+            )
+        }
         let named = module?["serviceName"]
         guard named == nil || service == nil || named == service else {
             throw ConfigurationError(
@@ -99,8 +108,20 @@ extension KerberosIdentity {
 extension ServerConfiguration {
     package func kerberosListeners() throws(ConfigurationError) -> [KerberosListener] {
         try listeners.filter(\.takesTickets).map { (listener) throws(ConfigurationError) in
-            try KerberosListener(listener.name, forListener(listener.name))
+            try KerberosListener(listener.name, of: self)
         }
+    }
+
+    /// Whether the listener names GSSAPI, or has a keytab and names no mechanisms.
+    ///
+    /// GSSAPI is Kafka's default. Only the node knows whether its cluster follows that default.
+    package func mayTakeTickets(_ listener: ListenerSettings) -> Bool {
+        if listener.takesTickets { return true }
+        let own = forListener(listener.name)
+        guard listener.securityProtocol.usesSASL, !own.isGiven("sasl.enabled.mechanisms"),
+            let modules = try? own.sasl.modules(on: listener.name, given: own.kerberos.jaas)
+        else { return false }
+        return modules.first { $0.kind == .kerberos }?.usesKeytab == true
     }
 
     var kerberosErrors: [String] {
@@ -108,10 +129,9 @@ extension ServerConfiguration {
         return []
     }
 
-    /// Kafka offers GSSAPI by default, so its files need not name it.
     var kerberosWarnings: [String] {
         let sasl = listeners.filter(\.securityProtocol.usesSASL)
-        guard !sasl.contains(where: \.takesTickets) else { return [] }
+        guard !sasl.contains(where: mayTakeTickets) else { return [] }
         let hasModule = sasl.contains {
             let modules = try? forListener($0.name).sasl.modules(on: $0.name, given: nil)
             return modules?.contains { $0.kind == .kerberos } == true

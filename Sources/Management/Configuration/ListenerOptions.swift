@@ -82,6 +82,9 @@ extension ServerConfiguration {
         )
         settings.tls = tlsSettings(of: settings)
         settings.sasl = sasl.resolved(on: settings.name)
+        if isGiven("sasl.server.max.receive.size") {
+            settings.sasl.maxTicketBytes = sasl.maxReceiveBytes
+        }
         return settings
     }
 

@@ -25,7 +25,7 @@ struct SaslOptions: Sendable {
                 "sasl.enabled.mechanisms",
                 \.sasl.mechanisms,
                 mechanismNames,
-                "Mechanisms that clients of SASL listeners may use."
+                "Mechanisms that clients of SASL listeners may use; unset, a new cluster with a keytab also offers GSSAPI."
             ),
             Setting(
                 "connections.max.reauth.ms",
@@ -37,7 +37,7 @@ struct SaslOptions: Sendable {
                 "sasl.server.max.receive.size",
                 \.sasl.maxReceiveBytes,
                 .bytes(1...Int(Int32.max)),
-                "Largest request with a bearer token or a Kerberos ticket; other requests before authentication may have 8 KiB."
+                "Largest request with a bearer token or a Kerberos ticket; unset, a ticket may have 96 KiB. Other requests before authentication may have 8 KiB."
             ),
             Setting(
                 "connection.failed.authentication.delay.ms",
@@ -182,7 +182,7 @@ extension ServerConfiguration {
                     + "to a PlainLoginModule in its JAAS configuration"
             }
             let own = forListener($0.name).sasl
-            let isUnused = own.plainJaas != nil || own.jaasFile != nil && !$0.takesTickets
+            let isUnused = own.plainJaas != nil || own.jaasFile != nil && !mayTakeTickets($0)
             guard $0.sasl.plainUsers == nil, isUnused else {
                 return nil
             }

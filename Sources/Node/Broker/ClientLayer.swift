@@ -26,6 +26,7 @@ struct ClientLayer: Sendable {
         statistics: ClusterStatistics,
         clientMetrics: ClientMetricsReceiver,
         listeners: [ListenerSettings],
+        tickets: TicketListeners,
         gate: ProduceGate
     ) {
         let (platform, metrics, budget) = (
@@ -75,7 +76,7 @@ struct ClientLayer: Sendable {
             authenticator: Authenticator(
                 listeners: broker.listeners,
                 tokens: boot.settings.tokenValidator,
-                tickets: boot.settings.ticketAcceptors,
+                tickets: tickets,
                 users: StoredUsers(boot.published),
                 delegationTokens: apis.delegationTokens,
                 catchUp: control.loginCatchUp,

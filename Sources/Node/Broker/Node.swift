@@ -38,8 +38,7 @@ package final class Node: Sendable {
         package var bootstrapUser: BootstrapUser?
         /// Needed by listeners that offer OAUTHBEARER.
         package var tokenValidator: (any TokenValidator)?
-        /// By name, for the listeners that offer GSSAPI.
-        package var ticketAcceptors: [String: any TicketAcceptor] = [:]
+        package var ticketAcceptors: TicketListeners.Acceptors = [:]
         /// Called before the node proposes a credential, and when it learns of one.
         package var credentialProtection: (any CredentialProtection)?
         package var auditSink: any AuditSink = AuditLogger()
@@ -122,6 +121,7 @@ package final class Node: Sendable {
         coordination = await CoordinationLayer(boot, partitions, control.cluster)
         let entry = ClusterEntry(boot, partitions, control, coordination)
         try await entry.run(listeners: listeners)
+        let tickets = try await Self.prepareKerberos(boot, worker: control.worker)
         clusterID = control.cache.clusterID
         let operations = OperationsLayer(boot, partitions, control, coordination)
         admin = operations.admin
@@ -142,6 +142,7 @@ package final class Node: Sendable {
             statistics: operations.statistics,
             clientMetrics: operations.clientMetrics,
             listeners: listeners,
+            tickets: tickets,
             gate: entry.gate
         )
         links = LinkService(boot, partitions, control, coordination, clients)
@@ -192,6 +193,29 @@ package final class Node: Sendable {
             intervalMilliseconds: broker.options.scrubIntervalMilliseconds
         )
         await scrubber.start()
+    }
+
+    /// Needs the current metadata, which says whether the cluster follows Kafka's defaults.
+    private static func prepareKerberos(
+        _ boot: NodeBoot,
+        worker: Worker
+    ) async throws(KerberosError) -> TicketListeners {
+        let broker = boot.settings.broker
+        let tickets = try TicketListeners(
+            broker.listeners,
+            acceptors: boot.settings.ticketAcceptors,
+            published: boot.published
+        )
+        for condition in tickets.conditions { boot.log.warning(condition.message) }
+        boot.conditions.sampleAll { tickets.conditions }
+        if tickets.isInUse {
+            await ReplayCacheSpace.reserve(
+                in: broker.dataDirectory,
+                on: boot.platform,
+                worker: worker
+            )
+        }
+        return tickets
     }
 
     /// Begins the history that the consoles of all nodes plot; they show `release` as its version.

@@ -35,11 +35,19 @@ struct DryStart: StartChecker {
     /// What the running node has; `nil` on a standalone node.
     private let terms: PeerTerms?
     private let tls: NodeTLS?
+    /// The listeners whose keytabs were usable at the last start, and so must be at the next.
+    private let listenersWithKeys: Set<String>
     private let platform: RealPlatform
     private let worker: Worker
     private let queue: TimedWorkers
 
-    init(terms: PeerTerms?, tls: NodeTLS?, on platform: RealPlatform) {
+    init(
+        terms: PeerTerms?,
+        tls: NodeTLS?,
+        listenersWithKeys: Set<String>,
+        on platform: RealPlatform
+    ) {
+        self.listenersWithKeys = listenersWithKeys
         (self.terms, self.tls, self.platform) = (terms, tls, platform)
         worker = platform.makeWorker(name: "start-check")
         queue = TimedWorkers([worker], loop: platform.loops[0])
@@ -128,7 +136,7 @@ struct DryStart: StartChecker {
         _ configuration: ServerConfiguration,
         nodes: NodeSecurity?
     ) throws -> NodeTLS? {
-        _ = try TicketAcceptors.make(configuration, worker: worker)
+        _ = try TicketAcceptors.make(configuration, required: listenersWithKeys, worker: worker)
         let stores = try ListenerCertificates.stores(configuration, worker: worker, on: platform)
         var ports = configuration.listeners.compactMap { stores?.settings(of: $0) }
         let hasHTTP = [configuration, configuration.forRegistryPort].contains {

@@ -1,5 +1,6 @@
 import Authentication
 import Configuration
+import KafkaServer
 import Kerberos
 import NodeCore
 import Platform
@@ -7,28 +8,54 @@ import Security
 
 /// Makes the acceptors of Kerberos tickets that a configuration names.
 enum TicketAcceptors {
-    /// By listener; without one that offers GSSAPI, no worker is made and no library loaded.
+    /// By listener; without one that may offer GSSAPI, no worker is made and no library loaded.
+    ///
+    /// A failure is thrown if the listener names GSSAPI, or is among `required`. Any other is kept,
+    /// because an older cluster must start despite leftovers from Kafka.
     static func make(
         _ configuration: ServerConfiguration,
+        required: Set<String> = [],
         worker makeWorker: @autoclosure () -> Worker
-    ) throws(ConfigurationError) -> [String: any TicketAcceptor] {
-        let listeners = try configuration.kerberosListeners()
+    ) throws(ConfigurationError) -> TicketListeners.Acceptors {
+        let listeners = configuration.listeners.filter(configuration.mayTakeTickets)
         guard !listeners.isEmpty else { return [:] }
         let worker = makeWorker()
-        var acceptors: [String: any TicketAcceptor] = [:]
+        var acceptors: TicketListeners.Acceptors = [:]
         for listener in listeners {
             do {
-                acceptors[listener.name] = try KerberosAcceptor(
-                    listener.identity,
-                    rules: listener.rules,
-                    replayCache: configuration.dataDirectory + "/"
-                        + DirectoryLayout.replayCacheName,
+                let acceptor = try Self.acceptor(
+                    of: listener.name,
+                    in: configuration,
                     worker: worker
                 )
+                acceptors[listener.name] = .success(acceptor)
             } catch {
-                throw ConfigurationError("GSSAPI on listener \(listener.name): \(error)")
+                guard !listener.takesTickets, !required.contains(listener.name) else {
+                    throw ConfigurationError("GSSAPI on listener \(listener.name): \(error)")
+                }
+                acceptors[listener.name] = .failure(error)
             }
         }
         return acceptors
+    }
+
+    private static func acceptor(
+        of name: String,
+        in configuration: ServerConfiguration,
+        worker: Worker
+    ) throws(KerberosError) -> any TicketAcceptor {
+        let listener: KerberosListener
+        do {
+            listener = try KerberosListener(name, of: configuration)
+        } catch {
+            throw KerberosError(error.message)
+        }
+        return try KerberosAcceptor(
+            listener.identity,
+            rules: listener.rules,
+            javaRealm: JavaOptions.kerberosRealm(in: ProcessEnvironment.variables()),
+            replayCache: configuration.dataDirectory + "/" + DirectoryLayout.replayCacheName,
+            worker: worker
+        )
     }
 }

@@ -2,7 +2,11 @@ import Security
 
 /// Checks the Kerberos tickets of a listener's clients; the program supplies MIT's library.
 package protocol TicketAcceptor: Sendable {
-    func makeExchange() -> any SaslExchange
+    /// The default realm that Java's options name, if it differs from the library's.
+    var javaRealm: String? { get }
+
+    /// With `usesJavaRealm`, the mapping rules take ``javaRealm`` for the default realm.
+    func makeExchange(usesJavaRealm: Bool) -> any SaslExchange
 }
 
 /// Logs a client in with Kerberos tickets; it is called on any event loop.

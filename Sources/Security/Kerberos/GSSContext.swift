@@ -5,6 +5,15 @@ import Security
 /// One side of one authentication, and its session key.
 final class GSSContext: @unchecked Sendable {
     // Unchecked: an exchange makes one call at a time.
+    private static let otherMechanism =
+        "the message is no Kerberos token; the client must not use SPNEGO or NTLM"
+    private static let malformed = "the ticket is malformed, or cut short"
+    /// The library reports a request that it cannot decode as a failure without details.
+    private static let faultsOfTickets = [
+        GSSLibrary.defectiveToken: malformed, GSSLibrary.failure: malformed,
+        GSSLibrary.badMechanism: otherMechanism, GSSLibrary.noCredential: otherMechanism,
+    ]
+
     private let library: GSSLibrary
     private let worker: Worker
     private var handle: gss_ctx_id_t?
@@ -35,7 +44,7 @@ final class GSSContext: @unchecked Sendable {
     ) throws(KerberosError) -> (client: String, reply: [UInt8]) {
         var (name, reply): (gss_name_t?, gss_buffer_desc) = (nil, gss_buffer_desc())
         defer { _ = library.take(&reply) }
-        try library.check { minor in
+        try library.check(meanings: Self.faultsOfTickets) { minor in
             token.withBuffer {
                 library.calls.gss_accept_sec_context(
                     &minor,

@@ -11,9 +11,21 @@ final class GSSLibrary: @unchecked Sendable {
     /// The status of a call that needs another token from the peer.
     static let continueNeeded: OM_uint32 = 1
 
-    private static let fileErrors = [
-        ENOSPC, EDQUOT, EROFS, EIO, EMFILE, ENFILE, EACCES, ENOENT, EISDIR,
+    /// Major statuses (RFC 2744, section 3.9.1), whose macros Swift cannot import.
+    static let badMechanism: OM_uint32 = 1 << 16
+    static let noCredential: OM_uint32 = 7 << 16
+    static let defectiveToken: OM_uint32 = 9 << 16
+    static let failure: OM_uint32 = 13 << 16
+
+    private static let localErrors = [
+        ENOSPC, EDQUOT, EROFS, EIO, EMFILE, ENFILE, EACCES, ENOENT, EISDIR, ENOMEM,
     ]
+    /// As in Kafka: a replay may be a false alarm, and a ticket may be a moment early.
+    private static let passingErrors = [
+        KRB5KRB_AP_ERR_REPEAT, KRB5KRB_AP_ERR_TKT_NYV, KRB5KDC_ERR_CLIENT_NOTYET,
+    ]
+    /// The library renumbers a mechanism's minor status 0 into this range, with the text "Success".
+    private static let renumberedStatuses: Range<OM_uint32> = 100_000..<200_000
 
     let calls: ckerberos_library
 
@@ -32,19 +44,23 @@ final class GSSLibrary: @unchecked Sendable {
 
     /// Runs a call, which gets the minor status to fill in and returns the major one.
     ///
-    /// The library keeps the details of an error per thread, so they are read at once.
+    /// The library keeps the details of an error per thread, so they are read at once. `meanings`
+    /// explains major statuses that come without details.
     func check(
         allowing other: OM_uint32 = 0,
+        meanings: [OM_uint32: String] = [:],
         _ call: (inout OM_uint32) -> OM_uint32
     ) throws(KerberosError) {
         var minor: OM_uint32 = 0
         let major = call(&minor)
         if major == 0 || major == other { return }
-        let cause = minor == 0 ? text(of: major, GSS_C_GSS_CODE) : text(of: minor, GSS_C_MECH_CODE)
-        let code = Int32(bitPattern: minor)
+        guard minor != 0, !Self.renumberedStatuses.contains(minor) else {
+            throw KerberosError(meanings[major] ?? text(of: major, GSS_C_GSS_CODE))
+        }
+        let (cause, code) = (text(of: minor, GSS_C_MECH_CODE), Int32(bitPattern: minor))
         throw KerberosError(
             Self.remedy(for: Int(code)).map { "\(cause); \($0)" } ?? cause,
-            isLocal: Self.fileErrors.contains(code)
+            kind: Self.kind(of: code)
         )
     }
 
@@ -86,6 +102,11 @@ final class GSSLibrary: @unchecked Sendable {
         _ = calls.gss_display_status(&minor, status, type, nil, &more, &buffer)
         let text = String(decoding: take(&buffer), as: UTF8.self)
         return text.isEmpty ? "GSSAPI status \(status)" : text
+    }
+
+    private static func kind(of code: Int32) -> KerberosError.Kind {
+        if localErrors.contains(code) { return .local }
+        return passingErrors.contains(Int(code)) ? .passing : .lasting
     }
 
     private static func remedy(for code: Int) -> String? {

@@ -9,6 +9,7 @@ import Security
 ///
 /// Each login reads the keytab, so new keys need no restart.
 package final class KerberosAcceptor: TicketAcceptor {
+    package let javaRealm: String?
     private let library: GSSLibrary
     private let identity: KerberosIdentity
     private let rules: KerberosRules
@@ -21,10 +22,13 @@ package final class KerberosAcceptor: TicketAcceptor {
     package init(
         _ identity: KerberosIdentity,
         rules: KerberosRules,
+        javaRealm: String?,
         replayCache: String,
         worker: Worker
     ) throws(KerberosError) {
-        library = try GSSLibrary.load()
+        let library = try GSSLibrary.load()
+        self.library = library
+        self.javaRealm = javaRealm == Self.realm(of: identity, library) ? nil : javaRealm
         self.identity = identity
         self.rules = rules
         self.replayCache = replayCache
@@ -32,40 +36,65 @@ package final class KerberosAcceptor: TicketAcceptor {
         _ = try keys()
     }
 
-    package func makeExchange() -> any SaslExchange {
-        KerberosServer(acceptor: self, context: GSSContext(library, worker: worker))
+    package func makeExchange(usesJavaRealm: Bool) -> any SaslExchange {
+        KerberosServer(
+            acceptor: self,
+            realm: usesJavaRealm ? javaRealm : nil,
+            context: GSSContext(library, worker: worker)
+        )
     }
 
     fileprivate func keys() throws(KerberosError) -> GSSCredential {
         do throws(KerberosError) {
-            let name: GSSName? =
-                switch identity.principal {
-                case "*": nil
-                case let principal?: try GSSName(principal: principal, of: library)
-                case nil: try GSSName(service: identity.service, host: nil, of: library)
-                }
-            let store: KeyValuePairs = [
-                "keytab": identity.keytab, "rcache": "file2:" + replayCache,
-            ]
-            return try GSSCredential(name, usage: GSS_C_ACCEPT, store: store, of: library)
+            switch identity.principal {
+            case "*": return try keys(of: nil, in: identity.keytab)
+            case let principal?:
+                let names = spellings(of: principal)
+                let own = try PrincipalKeys(of: names, in: identity.keytab, library: library)
+                // From then on, the credential keeps the copy alive.
+                defer { withExtendedLifetime(own) {} }
+                return try keys(of: nil, in: own.name)
+            case nil:
+                let service = try GSSName(service: identity.service, host: nil, of: library)
+                return try keys(of: service, in: identity.keytab)
+            }
         } catch {
             throw KerberosError(
                 "the node's keys cannot be read: \(error); check keyTab and principal in the JAAS"
                     + " configuration",
-                isLocal: true
+                kind: .local
             )
         }
     }
 
-    fileprivate func user(of principal: String) throws(UnmappedPrincipal) -> String {
-        // A host without krb5.conf has only the realm of its service.
-        let realm = library.defaultRealm() ?? identity.principal.flatMap { KerberosName($0)?.realm }
+    private func keys(of name: GSSName?, in keytab: String?) throws(KerberosError) -> GSSCredential
+    {
+        let store: KeyValuePairs = ["keytab": keytab, "rcache": "file2:" + replayCache]
+        return try GSSCredential(name, usage: GSS_C_ACCEPT, store: store, of: library)
+    }
+
+    /// A principal without a realm is of the library's default realm, or else of Java's.
+    private func spellings(of principal: String) -> [String] {
+        let name = principal.hasSuffix("@") ? String(principal.dropLast()) : principal
+        guard let javaRealm, !name.contains("@") else { return [name] }
+        return [name, "\(name)@\(javaRealm)"]
+    }
+
+    /// `realm` replaces the library's default realm.
+    fileprivate func user(of principal: String, realm: String?) throws(UnmappedPrincipal) -> String
+    {
+        let realm = realm ?? Self.realm(of: identity, library)
         return String(wireBytes: try rules.user(of: principal, defaultRealm: realm).utf8)
+    }
+
+    private static func realm(of identity: KerberosIdentity, _ library: GSSLibrary) -> String? {
+        // A host without krb5.conf has only the realm of its service.
+        library.defaultRealm() ?? identity.principal.flatMap { KerberosName($0)?.realm }
     }
 }
 
 /// The server's side of GSSAPI (RFC 4752).
-private struct KerberosServer: SaslExchange {
+private struct KerberosServer: SaslExchange, Sendable {
     private enum State {
         case awaitingTicket
         /// The client confirms the reply to its ticket with an empty message.
@@ -75,41 +104,45 @@ private struct KerberosServer: SaslExchange {
     }
 
     private let acceptor: KerberosAcceptor
+    /// Replaces the library's default realm.
+    private let realm: String?
     private let context: GSSContext
     private var state = State.awaitingTicket
 
-    init(acceptor: KerberosAcceptor, context: GSSContext) {
+    init(acceptor: KerberosAcceptor, realm: String?, context: GSSContext) {
+        self.realm = realm
         self.acceptor = acceptor
         self.context = context
     }
 
     mutating func respond(to message: [UInt8]) async -> SaslStep {
-        let (current, acceptor) = (state, acceptor)
+        let server = self
         do {
             let (step, next) = try await context.run { (context) throws(KerberosError) in
-                try Self.advance(from: current, by: message, in: context, of: acceptor)
+                try server.advance(by: message, in: context)
             }
             state = next
             return step
         } catch {
             state = .ended
-            if error.isLocal { return .unavailable(reason: error.description) }
-            return .failed(SaslFailure(reason: error.description))
+            switch error.kind {
+            case .lasting: return .failed(SaslFailure(reason: error.description))
+            case .passing: return .failed(.passing(reason: error.description))
+            case .local: return .unavailable(reason: error.description)
+            }
         }
     }
 
-    private static func advance(
-        from state: State,
+    private func advance(
         by message: [UInt8],
-        in context: GSSContext,
-        of acceptor: KerberosAcceptor
+        in context: GSSContext
     ) throws(KerberosError) -> (SaslStep, State) {
         switch state {
         case .awaitingTicket:
             let (principal, reply) = try context.accept(message, with: acceptor.keys())
             let user: String
             do {
-                user = try acceptor.user(of: principal)
+                user = try acceptor.user(of: principal, realm: realm)
             } catch {
                 let name = String(wireBytes: principal.utf8)
                 return (.failed(SaslFailure(user: name, reason: error.description)), .ended)

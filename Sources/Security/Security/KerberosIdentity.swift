@@ -21,12 +21,19 @@ package struct KerberosIdentity: Equatable, Sendable {
 
 /// Why a Kerberos login fails; it never contains a key.
 package struct KerberosError: Error, Equatable, CustomStringConvertible {
-    package let description: String
-    /// Whether this machine's files have failed, so that nothing is known about the peer.
-    package let isLocal: Bool
+    package enum Kind: Sendable {
+        case lasting
+        /// The peer's next attempt may succeed.
+        case passing
+        /// This machine's files or memory have failed, so nothing is known about the peer.
+        case local
+    }
 
-    package init(_ description: String, isLocal: Bool = false) {
+    package let description: String
+    package let kind: Kind
+
+    package init(_ description: String, kind: Kind = .lasting) {
         self.description = description
-        self.isLocal = isLocal
+        self.kind = kind
     }
 }

@@ -23,6 +23,62 @@ struct KerberosOptionsTests {
     }
 
     @Test(arguments: [
+        (jaas + #"useKeyTab=true keyTab="/k";"#, true), (jaas + "useKeyTab=true;", true),
+        (jaas + #"useKeyTab=false keyTab="/k";"#, false), (jaas + "useTicketCache=true;", false),
+        (jaas + "useKeyTab=true;\nsasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512", false),
+        (
+            jaas + "useKeyTab=true;\nlistener.name.sasl_plaintext.sasl.enabled.mechanisms=PLAIN",
+            false
+        ),
+        ("sasl.kerberos.service.name=kafka", false),
+    ])
+    func `a keytab implies GSSAPI unless the mechanisms are named`(
+        _ lines: String,
+        _ isImplied: Bool
+    ) throws {
+        let parsed = try Parsed(properties: secured + lines)
+        expectEqual(parsed.server.listeners.map(parsed.server.mayTakeTickets), [isImplied])
+        expectEqual(parsed.warnings.contains { $0.contains("Kerberos needs") }, !isImplied)
+    }
+
+    @Test func `a JAAS file takes Java's properties, and an unknown one is named`() throws {
+        func parse(_ options: String) throws -> Parsed {
+            let module =
+                "com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true"
+                + #" keyTab="${user.home}${/}k.keytab" principal="kafka/${host}@${realm}";"#
+            return try Parsed(
+                environment: [
+                    "HOME": "/home/kafka",
+                    "KAFKA_OPTS": "-Djava.security.auth.login.config=/jaas " + options,
+                ],
+                properties: secured + offered,
+                files: ["/jaas": "KafkaServer { \(module) };"]
+            )
+        }
+        try expectEqual(
+            parse("-Dhost=one -Drealm=R").server.kerberosListeners().map(\.identity),
+            [
+                KerberosIdentity(
+                    service: nil,
+                    principal: "kafka/one@R",
+                    keytab: "/home/kafka/k.keytab"
+                )
+            ]
+        )
+        let message = Parsed.refusal { try parse("-Dhost=one") }
+        expectContains(message, "principal holds ${realm}, which is not expanded")
+    }
+
+    @Test(arguments: [("", 96 << 10), ("sasl.server.max.receive.size=32768", 32 << 10)])
+    func `a ticket may be larger than a token, unless a limit is set`(
+        _ line: String,
+        _ limit: Int
+    ) throws {
+        let sasl = try Parsed(properties: secured + offered + line).server.listeners[0].sasl
+        expectEqual([sasl.maxReceiveBytes, sasl.maxTicketBytes], [32 << 10, limit])
+    }
+
+    @Test(arguments: [
         ("sasl.kerberos.principal.to.local.rules=DEFAULT,RULE:[1", "rule 2: expected"),
         (jaas + "serviceName=a;\nsasl.kerberos.service.name=b", "differ; remove one"),
         (jaas.replacing("sun", with: "ibm") + ";", "GSSAPI needs com.sun"),

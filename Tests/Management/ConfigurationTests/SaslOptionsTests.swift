@@ -28,6 +28,7 @@ struct SaslOptionsTests {
         var a = SaslSettings()
         a.mechanisms = [.scramSHA512, .plain]
         (a.maxSessionMilliseconds, a.maxReceiveBytes) = (60_000, 524_288)
+        a.maxTicketBytes = 524_288
         a.failureDelayMilliseconds = 0
         var b = a
         (b.mechanisms, b.timeoutMilliseconds) = ([.scramSHA256], 2_000)

@@ -9,7 +9,12 @@
     ENTRY(gss_init_sec_context) ENTRY(gss_release_buffer) ENTRY(gss_release_cred)            \
     ENTRY(gss_release_name) ENTRY(gss_unwrap) ENTRY(gss_wrap) ENTRY(krb5_cc_destroy)         \
     ENTRY(krb5_cc_resolve) ENTRY(krb5_free_context) ENTRY(krb5_free_default_realm)           \
-    ENTRY(krb5_get_default_realm) ENTRY(krb5_init_context)
+    ENTRY(krb5_get_default_realm) ENTRY(krb5_init_context) ENTRY(krb5_free_error_message)    \
+    ENTRY(krb5_free_keytab_entry_contents) ENTRY(krb5_free_principal)                        \
+    ENTRY(krb5_get_error_message) ENTRY(krb5_kt_add_entry) ENTRY(krb5_kt_close)              \
+    ENTRY(krb5_kt_default) ENTRY(krb5_kt_end_seq_get) ENTRY(krb5_kt_next_entry)              \
+    ENTRY(krb5_kt_resolve) ENTRY(krb5_kt_start_seq_get) ENTRY(krb5_parse_name)               \
+    ENTRY(krb5_principal_compare)
 
 #define CKERBEROS_FIELD(name) __typeof__(name) *name;
 typedef struct {

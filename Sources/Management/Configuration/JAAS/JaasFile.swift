@@ -15,9 +15,16 @@ struct JaasFile: Sendable {
         }
     }
 
-    mutating func load(_ readFile: (String) throws(ConfigurationError) -> String) {
+    /// `environment` has the Java properties that the file may refer to.
+    mutating func load(
+        in environment: [String: String],
+        _ readFile: (String) throws(ConfigurationError) -> String
+    ) {
         do {
-            sections = .success(try JaasParser.sections(in: readFile(path)))
+            let written = try JaasParser.sections(in: readFile(path))
+            sections = .success(
+                written.mapValues { $0.map { $0.expandingProperties(of: environment) } }
+            )
         } catch {
             sections = .failure(error)
         }

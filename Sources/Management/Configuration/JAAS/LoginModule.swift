@@ -22,6 +22,26 @@ struct LoginModule: Sendable {
 
     subscript(name: String) -> String? { options[Array(name.utf8)]?.text }
 
+    /// The options that name a Kerberos identity; none is a secret.
+    static let kerberosOptions = ["principal", "keyTab", "ticketCache", "serviceName"]
+
+    /// Whether it is Kerberos's module, and takes its keys from a keytab.
+    var usesKeytab: Bool {
+        kind == .kerberos
+            && (self["useKeyTab"].map { $0.lowercased() == "true" } ?? (self["keyTab"] != nil))
+    }
+
+    /// The module with Java's properties in the options that name a Kerberos identity.
+    func expandingProperties(of environment: [String: String]) -> LoginModule {
+        guard kind == .kerberos else { return self }
+        var module = self
+        for name in Self.kerberosOptions {
+            guard let value = self[name] else { continue }
+            module.set(name, to: JavaOptions.expanding(value, in: environment))
+        }
+        return module
+    }
+
     /// The options whose names have the prefix, keyed by the rest of their names.
     func options(after prefix: String) -> [String: String] {
         var found: [String: String] = [:]

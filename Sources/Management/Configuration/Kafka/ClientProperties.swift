@@ -78,7 +78,7 @@ package struct ClientProperties {
             } else if given["sasl.username"] == nil,
                 var file = JaasFile.named(in: environment)?.file
             {
-                file.load(TextFile.read)
+                file.load(in: environment, TextFile.read)
                 module = try file.modules(of: "KafkaClient")?.first
             }
         } catch {

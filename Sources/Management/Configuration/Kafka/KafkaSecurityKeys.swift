@@ -113,6 +113,6 @@ struct KafkaSecurityKeys {
                 )
             }
         }
-        configuration.sasl.jaasFile?.load(machine.readFile)
+        configuration.sasl.jaasFile?.load(in: machine.environment, machine.readFile)
     }
 }

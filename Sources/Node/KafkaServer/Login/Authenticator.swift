@@ -11,19 +11,18 @@ package final class Authenticator: Sendable {
     let memory = LoginMemory()
     let users: StoredUsers
     let delegationTokens: StoredTokens
+    let tickets: TicketListeners
     private let catchUp: any CredentialCatchUp
     private let random: SecureRandom
     private let passwords: PasswordVerifier
     private let tokens: (any TokenValidator)?
-    /// By listener.
-    private let tickets: [String: any TicketAcceptor]
 
     /// Returns `nil` for a node without a SASL listener, which thus starts no thread and draws no
     /// random number.
     package init?(
         listeners: [ListenerSettings],
         tokens: (any TokenValidator)?,
-        tickets: [String: any TicketAcceptor],
+        tickets: TicketListeners,
         users: StoredUsers,
         delegationTokens: StoredTokens,
         catchUp: any CredentialCatchUp,
@@ -64,7 +63,7 @@ package final class Authenticator: Sendable {
                 hasLeft: { socket.hasEnded }
             )
         case .oauthBearer: tokens.map { OAuthBearerServer(validator: $0) }
-        case .gssapi: tickets[client.listener.name]?.makeExchange()
+        case .gssapi: tickets.exchange(on: client.listener)
         }
     }
 

@@ -45,6 +45,16 @@ struct SaslLogin {
     private var settings: SaslSettings { client.listener.sasl }
     private var smallFrameLimit: Int { min(Self.maxSmallFrameBytes, settings.maxReceiveBytes) }
 
+    private var takesTickets: Bool { authenticator.tickets.offersTickets(client.listener) }
+
+    private func frameLimit(of mechanism: SaslMechanism) -> Int {
+        switch mechanism {
+        case .gssapi: settings.maxTicketBytes
+        case .oauthBearer: settings.maxReceiveBytes
+        case .plain, .scramSHA256, .scramSHA512: smallFrameLimit
+        }
+    }
+
     /// `first` is the frame with which the login begins, if that is read already.
     func run(from first: ByteSlice?) async throws(LoginError) -> Success {
         let frame = if let first { first } else { try await readUpToHandshake() }
@@ -54,7 +64,7 @@ struct SaslLogin {
             let tokens = TokenFraming(
                 channel: channel,
                 isBare: true,
-                limit: settings.maxReceiveBytes
+                limit: frameLimit(of: .gssapi)
             )
             return try await authenticate(with: exchange, .gssapi, over: tokens, first: frame.array)
         }
@@ -66,9 +76,10 @@ struct SaslLogin {
             versions: SaslVersions.handshake
         )
         var response = SaslHandshakeResponse()
-        response.mechanisms = settings.mechanisms.map(\.rawValue)
+        let offered = authenticator.tickets.mechanisms(of: client.listener)
+        response.mechanisms = offered.map(\.rawValue)
         guard
-            let mechanism = settings.mechanisms.first(where: { $0.rawValue == request.mechanism }),
+            let mechanism = offered.first(where: { $0.rawValue == request.mechanism }),
             let exchange = authenticator.exchange(for: mechanism, with: client, on: channel.socket)
         else {
             let enabled = response.mechanisms.joined(separator: ", ")
@@ -79,11 +90,10 @@ struct SaslLogin {
             throw .failed
         }
         try await channel.write(response, to: header)
-        let hasLargeFrames = mechanism == .oauthBearer || mechanism == .gssapi
         let tokens = TokenFraming(
             channel: channel,
             isBare: header.requestApiVersion == 0,
-            limit: hasLargeFrames ? settings.maxReceiveBytes : smallFrameLimit
+            limit: frameLimit(of: mechanism)
         )
         return try await authenticate(with: exchange, mechanism, over: tokens)
     }
@@ -92,12 +102,12 @@ struct SaslLogin {
 
     /// Some Go clients begin with their ticket and no handshake, which Kafka took until 4.0.
     private func isTicket(_ frame: ByteSlice) -> Bool {
-        client.listener.takesTickets && frame.loadBigEndian(at: 0) == UInt8(0x60)
+        takesTickets && frame.loadBigEndian(at: 0) == UInt8(0x60)
     }
 
     private func readUpToHandshake() async throws(LoginError) -> ByteSlice {
         for responseCount in 0...Self.maxApiVersionsRequests {
-            let limit = client.listener.takesTickets ? settings.maxReceiveBytes : smallFrameLimit
+            let limit = takesTickets ? frameLimit(of: .gssapi) : smallFrameLimit
             let frame = try await channel.readRequest(limit: limit)
             if isTicket(frame) { return frame }
             switch APIKey(rawValue: frame.loadBigEndian(at: 0)) {
