@@ -9,7 +9,13 @@ import time
 
 import kafka
 import pytest
-from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, Producer, TopicPartition
+from confluent_kafka import (
+    Consumer,
+    ConsumerGroupTopicPartitions,
+    KafkaError,
+    Producer,
+    TopicPartition,
+)
 from confluent_kafka.admin import AdminClient, NewTopic
 
 import group_offsets
@@ -104,39 +110,69 @@ def test_clients_that_remember_a_former_coordinator_are_served_by_it(cluster):
     assert applied(cluster, "request_forwarded") >= 6
 
 
+class Job:
+    """A transactional producer that commits offsets of the group "billing"."""
+
+    def __init__(self, bootstrap):
+        self.errors = []
+        self.producer = Producer(
+            settings(bootstrap) | {"transactional.id": "job", "error_cb": self.errors.append})
+        self.producer.init_transactions(SECONDS)
+        with contextlib.closing(Consumer(settings(bootstrap) | {"group.id": "billing"})) as member:
+            self.group = member.consumer_group_metadata()
+
+    def transact(self, offset):
+        self.producer.begin_transaction()
+        self.producer.produce("orders", b"order")
+        self.producer.flush()
+        self.producer.send_offsets_to_transaction([TopicPartition("orders", 0, offset)], self.group)
+        self.producer.commit_transaction()
+
+    def commit(self, offset):
+        # In a thread, because the call that hangs ignores its timeout.
+        thread = threading.Thread(target=self.transact, args=(offset,), daemon=True)
+        thread.start()
+        thread.join(SECONDS)
+        assert not thread.is_alive()
+
+    def has_lost_all_nodes(self):
+        self.producer.poll(0)
+        return any(error.code() == KafkaError._ALL_BROKERS_DOWN for error in self.errors)
+
+
 def test_clients_go_on_long_after_the_node_that_they_remember_has_died(cluster):
     first, _, dead = cluster.nodes
-    config = settings(first.address)
-    producer = Producer(config | {"transactional.id": "job"})
-    producer.init_transactions(SECONDS)
+    job = Job(first.address)
     cluster.wait_healthy()
     for topic, node in ((OFFSETS, dead), (TRANSACTIONS, first), ("orders", first)):
         lead(cluster, topic, node)
-    with contextlib.closing(Consumer(config | {"group.id": "billing"})) as consumer:
-        group = consumer.consumer_group_metadata()
-
-    def commit(offset):
-        producer.begin_transaction()
-        producer.produce("orders", b"order")
-        producer.send_offsets_to_transaction([TopicPartition("orders", 0, offset)], group)
-        producer.commit_transaction()
-
-    commit(5)
-    admin = AdminClient(config)
+    job.commit(5)
+    admin = AdminClient(settings(first.address))
     eventually(lambda: offset_in(admin) == 5, "the commit's marker is written")
     dead.kill()
 
-    # The producer drops the node. The admin client asks only about a topic, and keeps it.
-    eventually(lambda: len(producer.list_topics(timeout=SECONDS).brokers) == 2, "the node is gone")
-    assert len(admin.list_topics("orders", SECONDS).brokers) == 3
+    def listed_to_a_new_client():
+        client = AdminClient(settings(first.address))
+        return client.list_topics(timeout=SECONDS).brokers
+
+    eventually(lambda: dead.number not in listed_to_a_new_client(), "the node is gone")
+    for client in (admin, job.producer):
+        client.list_topics("orders", SECONDS)
     assert offset_in(admin) == 5
-    # The call ignores its timeout.
-    job = threading.Thread(target=commit, args=(6,), daemon=True)
-    job.start()
-    job.join(SECONDS)
-    assert not job.is_alive()
+    job.commit(6)
     eventually(lambda: offset_in(admin) == 6, "the commit's marker is written")
-    assert applied(cluster, "transaction_closed") >= 1
+
+
+def test_a_transaction_goes_on_after_its_producer_has_lost_all_nodes(cluster):
+    job = Job(cluster.bootstrap)
+    job.commit(5)
+    cluster.kill_all()
+    eventually(job.has_lost_all_nodes, "the producer drops its brokers")
+    cluster.start().wait_healthy()
+    job.commit(6)
+    address = cluster.node(1).address
+    eventually(lambda: group_offsets.committed(address, "billing")["orders-0"][0] == 6,
+               "the commit's marker is written")
 
 
 def test_an_admin_client_waits_for_a_coordinator_that_restarts(cluster):
@@ -154,19 +190,6 @@ def test_an_admin_client_waits_for_a_coordinator_that_restarts(cluster):
     time.sleep(1)
     only.start()
     assert listed["billing"].result(SECONDS).topic_partitions[0].offset == 4
-
-
-def test_an_admin_client_does_not_keep_the_controller_that_has_died(cluster):
-    dead = cluster.wait_leader()
-    lead(cluster, OFFSETS, cluster.others(dead)[0])
-    admin = AdminClient(settings(dead.address))
-    admin.create_topics([NewTopic("before", 1, 3)])["before"].result(SECONDS)
-    # With topics and a second connection, it asks again as soon as it loses the first.
-    assert offset_in(admin) == 4
-    assert "orders" in admin.list_topics(timeout=SECONDS).topics
-    dead.kill()
-    cluster.wait_leader()
-    admin.create_topics([NewTopic("after", 1, 1)])["after"].result(SECONDS)
 
 
 class SlowBootstrap(socketserver.ThreadingTCPServer):

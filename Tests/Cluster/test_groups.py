@@ -3,7 +3,7 @@
 import itertools
 
 import pytest
-from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
+from confluent_kafka import Consumer, KafkaException, TopicPartition
 
 from cluster import eventually
 from load import ProducerLoad, create_topic

@@ -32,7 +32,7 @@ package struct NodeListing: Sendable {
         guard running.count < all.count, ClientLibrary(of: client) == .librdkafka else {
             return running
         }
-        let isAtRisk = request.namesTopics || client.state(GroupUse.self).isNoted
+        let isAtRisk = request.topics?.isEmpty == false || client.state(GroupUse.self).isNoted
         let time = isAtRisk ? Self.longListed : Self.brieflyListed
         let listed = all.filter { broker in
             running.contains { $0.id == broker.id } || nodes.hasRun(broker.id, within: time)
@@ -41,20 +41,14 @@ package struct NodeListing: Sendable {
         return listed
     }
 
-    /// The metadata's leader, or `nil` if this node is to name itself as the controller.
+    /// The metadata's leader, or `nil` if it has stopped and this node is to name itself instead.
     ///
-    /// Both libraries keep a controller that has stopped. librdkafka asks for its topics as soon as
-    /// it loses a connection, which may be before this node has noticed the stop.
-    package func controller(
-        _ leader: NodeID?,
-        for request: MetadataRequest,
-        of client: ClientConnection
-    ) -> NodeID? {
-        guard let leader, leader != nodes.cache.nodeID, let library = ClientLibrary(of: client)
-        else { return leader }
-        // An admin client's program allows the creation of a topic that it asks about.
-        let isRefresh = request.namesTopics && !request.allowAutoTopicCreation
-        guard library == .librdkafka && isRefresh || !nodes.contains(leader) else { return leader }
+    /// An admin client that has lost its last connection asks before the election, and keeps the
+    /// controller that it gets.
+    package func controller(_ leader: NodeID?, for client: ClientConnection) -> NodeID? {
+        guard let leader, !nodes.contains(leader), ClientLibrary(of: client) != nil else {
+            return leader
+        }
         metrics.replacedControllers.increment()
         return nil
     }
@@ -67,8 +61,4 @@ final class GroupUse: ConnectionState {
     var isNoted: Bool { hasAsked.load(ordering: .relaxed) }
 
     func note() { hasAsked.store(true, ordering: .relaxed) }
-}
-
-extension MetadataRequest {
-    fileprivate var namesTopics: Bool { topics?.isEmpty == false }
 }

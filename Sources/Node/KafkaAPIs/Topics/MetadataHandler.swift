@@ -73,7 +73,7 @@ struct MetadataHandler: RequestHandler {
         response.controllerId =
             cache.controller(
                 among: running.map(\.id).filter { addresses.address(of: $0) != nil },
-                leader: listing.controller(leader, for: request, of: context.client),
+                leader: listing.controller(leader, for: context.client),
                 isolation
             ).rawValue
         response.clusterId = cache.clusterID

@@ -1,3 +1,4 @@
+import ClusterMetadata
 import KafkaClient
 import KafkaMessages
 import KafkaProtocol
