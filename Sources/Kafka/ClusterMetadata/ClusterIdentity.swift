@@ -17,9 +17,7 @@ extension MetadataImage {
     package var clusterUUID: KafkaUUID? { identity?.uuid }
 
     /// Whether no release before 0.6.0 can have served the cluster's data.
-    ///
-    /// A recovery point does not say at which level its cluster began.
-    package var beganAtLevel6: Bool { firstLevel != nil && restore == nil }
+    package var beganAtLevel6: Bool { firstLevel != nil }
 
     /// The cluster id that clients see, given the cluster's configured name.
     package func clusterID(named name: String) -> String {

@@ -229,7 +229,10 @@ package struct MetadataImage: Sendable {
         case .featureLevel(let level): featureLevel = max(featureLevel, level)
         case .bucketClaim(let claim): bucketClaim = claim
         case .bucketGenerations(let generations): bucketGenerations = generations
-        case .restore(let restore): self.restore = restore
+        case .restore(let restore):
+            // The data began in the saved cluster, whose first level is restored with its settings.
+            if self.restore == nil { firstLevel = nil }
+            self.restore = restore
         case .recovery(let record): recovery.replay(record)
         case .security(let record):
             security.replay(record)

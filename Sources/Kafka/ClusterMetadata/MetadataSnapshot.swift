@@ -146,7 +146,6 @@ package struct MetadataSnapshotWriter: Sendable {
             records.append(.featureLevel(image.featureLevel))
         }
         if let identity = image.identity { records.append(.clusterIdentity(identity)) }
-        if let level = image.firstLevel { records.append(.firstLevel(level)) }
         // These precede the counters, because replaying each of them increments the broker epoch.
         records += image.removedNodes.map { .removedNode($0) }
         records.append(
@@ -187,6 +186,8 @@ package struct MetadataSnapshotWriter: Sendable {
             records.append(.bucketGenerations(image.bucketGenerations))
         }
         if let restore = image.restore { records.append(.restore(restore)) }
+        // After the restore, whose replay clears it.
+        if let level = image.firstLevel { records.append(.firstLevel(level)) }
         records += image.recovery.records.map { .recovery($0) }
         records += image.balancer.records.map { .balancer($0) }
         // The record also says that producers may know a name from an earlier topic, as after an act.

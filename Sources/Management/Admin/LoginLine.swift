@@ -8,7 +8,8 @@ struct LoginClaim: Hashable, Sendable {
 ///
 /// A wrong password keeps its turn while its rejection is delayed, so the turns of an address limit
 /// its rate of guesses. When the line is full, the address and then the name with the most logins
-/// lose a place, so that their wrong passwords keep nobody else out.
+/// lose a place. So wrong passwords keep out no other address, and no other name unless each has a
+/// name of its own.
 struct LoginLine<Request: Sendable>: Sendable {
     static var limit: Int { 48 }
     /// Below ``limit``, so that a full line always has a login that can lose its place.

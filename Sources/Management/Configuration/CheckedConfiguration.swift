@@ -19,7 +19,9 @@ enum CheckedConfiguration {
             text += "\(text.isEmpty ? "" : "\n")# \(group.heading)\n"
             for setting in group.settings {
                 let origin = configuration.origins[setting.key].map { "\($0)" } ?? "default"
-                guard let value = setting.text(configuration) else {
+                guard let value = setting.text(configuration),
+                    !differsIfGiven(setting.key, in: configuration)
+                else {
                     text += "# \(setting.key) is not set\n"
                     continue
                 }
@@ -54,6 +56,14 @@ enum CheckedConfiguration {
             for case (let key, let value?) in lines { text += "\(key) = \(literal(value))\n" }
         }
         return text
+    }
+
+    /// Whether the key is unset, and giving its default would change what Kerberos clients get.
+    private static func differsIfGiven(_ key: String, in configuration: ServerConfiguration) -> Bool
+    {
+        ["sasl.enabled.mechanisms", "sasl.server.max.receive.size"].contains(key)
+            && !configuration.isGiven(key)
+            && configuration.listeners.contains(where: configuration.mayTakeTickets)
     }
 
     private static let names = Set(ServerSettings.names)

@@ -77,14 +77,6 @@ extension KerberosIdentity {
 
     /// Reads the options of Java's `Krb5LoginModule`.
     init(_ module: LoginModule?, service: String?) throws(ConfigurationError) {
-        for option in LoginModule.kerberosOptions {
-            guard let reference = JavaOptions.firstReference(in: (module?[option] ?? "")[...])
-            else { continue }
-            throw ConfigurationError(
-                "\(option) holds \(reference), which is not expanded; write the value itself, or"
-                    + " use a JAAS file and give the property with -D in KAFKA_OPTS"
-            )
-        }
         let named = module?["serviceName"]
         guard named == nil || service == nil || named == service else {
             throw ConfigurationError(
@@ -102,6 +94,16 @@ extension KerberosIdentity {
             keytab: module?["useKeyTab"]?.lowercased() == "false" ? nil : path("keyTab"),
             ticketCache: path("ticketCache")
         )
+        // The other options are often unused, and files with leftovers in them must still work.
+        for (option, value) in [("principal", principal), ("keyTab", keytab)] {
+            guard let reference = JavaOptions.firstReference(in: (value ?? "")[...]) else {
+                continue
+            }
+            throw ConfigurationError(
+                "\(option) holds \(reference), which is not expanded; write the value itself, or"
+                    + " use a JAAS file and give the property with -D in KAFKA_OPTS"
+            )
+        }
     }
 }
 
@@ -131,7 +133,17 @@ extension ServerConfiguration {
 
     var kerberosWarnings: [String] {
         let sasl = listeners.filter(\.securityProtocol.usesSASL)
-        guard !sasl.contains(where: mayTakeTickets) else { return [] }
+        guard !sasl.contains(where: mayTakeTickets) else {
+            return sasl.filter { !$0.takesTickets && mayTakeTickets($0) }.compactMap { listener in
+                do throws(ConfigurationError) {
+                    _ = try KerberosListener(listener.name, of: self)
+                    return nil
+                } catch {
+                    return "a new cluster offers GSSAPI by default, and does not start with this: "
+                        + error.message
+                }
+            }
+        }
         let hasModule = sasl.contains {
             let modules = try? forListener($0.name).sasl.modules(on: $0.name, given: nil)
             return modules?.contains { $0.kind == .kerberos } == true

@@ -158,9 +158,6 @@ enum ChronikServer {
         settings.startChecker = DryStart(
             terms: terms,
             tls: settings.cluster?.stage as? NodeTLS,
-            listenersWithKeys: Set(
-                settings.ticketAcceptors.compactMapValues { try? $0.get() }.keys
-            ),
             on: platform
         )
         // A follower has a credential in its log before it learns of the commit.

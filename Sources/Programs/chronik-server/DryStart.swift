@@ -35,27 +35,19 @@ struct DryStart: StartChecker {
     /// What the running node has; `nil` on a standalone node.
     private let terms: PeerTerms?
     private let tls: NodeTLS?
-    /// The listeners whose keytabs were usable at the last start, and so must be at the next.
-    private let listenersWithKeys: Set<String>
     private let platform: RealPlatform
     private let worker: Worker
     private let queue: TimedWorkers
 
-    init(
-        terms: PeerTerms?,
-        tls: NodeTLS?,
-        listenersWithKeys: Set<String>,
-        on platform: RealPlatform
-    ) {
-        self.listenersWithKeys = listenersWithKeys
+    init(terms: PeerTerms?, tls: NodeTLS?, on platform: RealPlatform) {
         (self.terms, self.tls, self.platform) = (terms, tls, platform)
         worker = platform.makeWorker(name: "start-check")
         queue = TimedWorkers([worker], loop: platform.loops[0])
     }
 
-    func report(within nanoseconds: Int64) async -> StartReport {
+    func report(within nanoseconds: Int64, beganAtLevel6: Bool) async -> StartReport {
         let read = await queue.run(timeout: nanoseconds) {
-            var report = run()
+            var report = run(beganAtLevel6: beganAtLevel6)
             report.running = tls.map(Self.certificates)
             return report
         }
@@ -73,7 +65,7 @@ struct DryStart: StartChecker {
         return StartReport.Certificates(chain: chain, authorities: authorities)
     }
 
-    private func run() -> StartReport {
+    private func run(beganAtLevel6: Bool) -> StartReport {
         var readsPipe = false
         let invocation = Result {
             try ChronikServer.invocation { (path) throws(ConfigurationError) in
@@ -84,7 +76,7 @@ struct DryStart: StartChecker {
         }
         if readsPipe { return StartReport(.unknown(reason: "its configuration comes from a pipe")) }
         do {
-            return try check(invocation.get())
+            return try check(invocation.get(), beganAtLevel6: beganAtLevel6)
         } catch {
             let text = "\(error)".split(separator: "\n").joined(separator: "; ")
             let reason = String(decoding: text.utf8.prefix(Self.maxReasonBytes), as: UTF8.self)
@@ -98,17 +90,25 @@ struct DryStart: StartChecker {
         return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFIFO
     }
 
-    private func check(_ invocation: CommandLineParser.Invocation) throws -> StartReport {
+    private func check(
+        _ invocation: CommandLineParser.Invocation,
+        beganAtLevel6: Bool
+    ) throws -> StartReport {
+        func checkKeytabs(_ configuration: ServerConfiguration) throws {
+            _ = try TicketAcceptors.make(configuration, requiresAll: beganAtLevel6, worker: worker)
+        }
         switch invocation {
         case .standalone(let configuration, _):
             guard terms == nil else {
                 throw ConfigurationError("the configuration names no cluster; set peers or join")
             }
             try checkDirectory(NodeSettings.make(configuration))
+            try checkKeytabs(configuration)
             _ = try checkCertificates(configuration, nodes: nil)
             return StartReport(.passed)
         case .cluster(let configuration, _):
             try checkDirectory(NodeSettings.make(configuration))
+            try checkKeytabs(configuration.server)
             let next = try checkCertificates(
                 configuration.server,
                 nodes: NodeSecurity(configuration)
@@ -131,12 +131,11 @@ struct DryStart: StartChecker {
         )
     }
 
-    /// Also reads the keytabs, and returns the TLS between nodes that a start would use.
+    /// Returns the TLS between nodes that a start would use.
     private func checkCertificates(
         _ configuration: ServerConfiguration,
         nodes: NodeSecurity?
     ) throws -> NodeTLS? {
-        _ = try TicketAcceptors.make(configuration, required: listenersWithKeys, worker: worker)
         let stores = try ListenerCertificates.stores(configuration, worker: worker, on: platform)
         var ports = configuration.listeners.compactMap { stores?.settings(of: $0) }
         let hasHTTP = [configuration, configuration.forRegistryPort].contains {

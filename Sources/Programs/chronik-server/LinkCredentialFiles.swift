@@ -17,8 +17,9 @@ final class LinkCredentialFiles: LinkCredentials {
     private let environment: [String: String]
     private let platform: RealPlatform
     private let worker: Worker
-    /// By path: a KDC that does not respond blocks a worker, and must hold up only its own links.
-    private let kerberosWorkers = Mutex<[String: Worker]>([:])
+    /// A KDC that does not respond blocks a worker, and must hold up only its own links. Links with
+    /// one identity share their tickets, and so their worker.
+    private let kerberosWorkers = Mutex<[[String?]: Worker]>([:])
     private let nonces: SecureRandom
     /// The token sources by path: all connections share a file's token while the file is unchanged.
     private let tokens = Mutex<[String: (properties: TokenProperties, source: any TokenSource)]>([:]
@@ -63,7 +64,7 @@ final class LinkCredentialFiles: LinkCredentials {
             )
         }
         let sasl =
-            try file.tokens.map { try login(with: $0, of: path) } ?? login(in: file, at: path)
+            try file.tokens.map { try login(with: $0, of: path) } ?? login(in: file)
         return SourceLogin(allowedAddresses: addresses, tls: tls, sasl: sasl)
     }
 
@@ -82,7 +83,7 @@ final class LinkCredentialFiles: LinkCredentials {
         return .oauthBearer(source)
     }
 
-    private func login(in file: ClientProperties, at path: String) throws -> SaslLogin? {
+    private func login(in file: ClientProperties) throws -> SaslLogin? {
         guard let name = file.values[.saslMechanism] else { return nil }
         guard let mechanism = SaslMechanism(rawValue: name) else {
             throw LinkError(
@@ -92,7 +93,7 @@ final class LinkCredentialFiles: LinkCredentials {
         if mechanism == .gssapi {
             if let error = file.mechanismError { throw LinkError(error) }
             let identity = KerberosIdentity { file.values[$0] }
-            return .gssapi(try KerberosInitiator(identity, worker: kerberosWorker(of: path)))
+            return .gssapi(try KerberosInitiator(identity, worker: kerberosWorker(of: identity)))
         }
         let token = file.values[.saslDelegationToken]
         guard let user = token ?? file.values[.saslUser], let text = file.values[.saslPassword]
@@ -108,10 +109,11 @@ final class LinkCredentialFiles: LinkCredentials {
         )
     }
 
-    private func kerberosWorker(of path: String) -> Worker {
-        kerberosWorkers.withLock { workers in
-            let worker = workers[path] ?? platform.makeWorker(name: "link-kerberos")
-            workers[path] = worker
+    private func kerberosWorker(of identity: KerberosIdentity) -> Worker {
+        let key = [identity.principal, identity.keytab, identity.ticketCache]
+        return kerberosWorkers.withLock { workers in
+            let worker = workers[key] ?? platform.makeWorker(name: "link-kerberos")
+            workers[key] = worker
             return worker
         }
     }

@@ -135,7 +135,7 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
             if ServiceManager.isPresent { await supervise(node) }
         } catch {
             Self.log.error("the broker cannot start: \(Self.describe(error))")
-            end(1)
+            end(error is KerberosError ? ConfigurationError.exitCode : 1)
         }
     }
 

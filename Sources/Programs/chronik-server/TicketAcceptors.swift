@@ -10,11 +10,11 @@ import Security
 enum TicketAcceptors {
     /// By listener; without one that may offer GSSAPI, no worker is made and no library loaded.
     ///
-    /// A failure is thrown if the listener names GSSAPI, or is among `required`. Any other is kept,
+    /// A failure is thrown if the listener names GSSAPI, or with `requiresAll`. Any other is kept,
     /// because an older cluster must start despite leftovers from Kafka.
     static func make(
         _ configuration: ServerConfiguration,
-        required: Set<String> = [],
+        requiresAll: Bool = false,
         worker makeWorker: @autoclosure () -> Worker
     ) throws(ConfigurationError) -> TicketListeners.Acceptors {
         let listeners = configuration.listeners.filter(configuration.mayTakeTickets)
@@ -30,7 +30,7 @@ enum TicketAcceptors {
                 )
                 acceptors[listener.name] = .success(acceptor)
             } catch {
-                guard !listener.takesTickets, !required.contains(listener.name) else {
+                guard !listener.takesTickets, !requiresAll else {
                     throw ConfigurationError("GSSAPI on listener \(listener.name): \(error)")
                 }
                 acceptors[listener.name] = .failure(error)

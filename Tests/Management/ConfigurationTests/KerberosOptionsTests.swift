@@ -69,6 +69,29 @@ struct KerberosOptionsTests {
         expectContains(message, "principal holds ${realm}, which is not expanded")
     }
 
+    @Test func `a property in an option that the node does not use is no error`() throws {
+        let module = Self.jaas + #"useKeyTab=true keyTab="/k" ticketCache="/tmp/krb5cc_${uid}";"#
+        let parsed = try Parsed(properties: secured + offered + module)
+        try expectEqual(parsed.server.kerberosListeners().map(\.identity.keytab), ["/k"])
+    }
+
+    @Test func `an error that would stop only a new cluster is a warning`() throws {
+        let rules = "sasl.kerberos.principal.to.local.rules=RULE:[1"
+        let parsed = try Parsed(properties: secured + Self.jaas + "useKeyTab=true;\n" + rules)
+        expectTrue(parsed.warnings.contains { $0.contains("does not start with this") })
+    }
+
+    @Test func `the checked configuration keeps what unset keys mean for Kerberos`() throws {
+        let parsed = try Parsed(properties: secured + Self.jaas + "useKeyTab=true;")
+        let text = CheckedConfiguration.effective(
+            parsed.server,
+            [],
+            scopes: ServerSettings.groups.map(\.scope)
+        )
+        expectContains(text, "# sasl.enabled.mechanisms is not set")
+        expectContains(text, "# sasl.server.max.receive.size is not set")
+    }
+
     @Test(arguments: [("", 96 << 10), ("sasl.server.max.receive.size=32768", 32 << 10)])
     func `a ticket may be larger than a token, unless a limit is set`(
         _ line: String,

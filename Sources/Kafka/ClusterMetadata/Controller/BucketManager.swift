@@ -115,6 +115,8 @@ package enum BucketManager {
             case .security(let saved):
                 if image.security.stored(for: saved) != saved { missing.append(record) }
             case .link(let saved): missing.append(.link(try LinkManager.restored(saved, in: image)))
+            case .firstLevel:
+                if image.firstLevel == nil, image.featureLevel >= .level6 { missing.append(record) }
             default: throw .init(.invalidRequest, "a restored record is not a configuration")
             }
         }

@@ -23,7 +23,7 @@ struct LoginModule: Sendable {
     subscript(name: String) -> String? { options[Array(name.utf8)]?.text }
 
     /// The options that name a Kerberos identity; none is a secret.
-    static let kerberosOptions = ["principal", "keyTab", "ticketCache", "serviceName"]
+    private static let kerberosOptions = ["principal", "keyTab", "ticketCache", "serviceName"]
 
     /// Whether it is Kerberos's module, and takes its keys from a keytab.
     var usesKeytab: Bool {

@@ -183,6 +183,9 @@ package struct MetadataRestorer: Sendable {
         if policy != ClusterPolicy(), published.current.featureLevel >= .level3 {
             try await write(.restoreConfigs([.policy(.cluster(policy))]))
         }
+        if let first = cluster.image.firstLevel, published.current.featureLevel >= .level6 {
+            try await write(.restoreConfigs([.firstLevel(first)]))
+        }
     }
 
     private static func failure(_ error: ObjectStoreError, isPermanent: Bool) -> Failure {

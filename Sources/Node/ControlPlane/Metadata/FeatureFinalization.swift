@@ -31,10 +31,17 @@ enum FeatureFinalization {
         if isNew, running[broker.id] == nil {
             running[broker.id] = broker.incarnation.low
         }
+        // A repair can leave the data of any release without its nodes.
+        let isEmpty =
+            isNew && controller.decided.featureLevel == .initial
+            && controller.decided.allTopics.isEmpty
         let fenced = controller.decide { fencePredecessor(of: broker, running: running, in: &$0) }
         var decision = controller.handle(command)
         let finalized = controller.decide {
             finalize(running: running, isNewCluster: isNew, in: &$0)
+            if isEmpty, $0.image.featureLevel >= .level6 {
+                $0.add([.firstLevel($0.image.featureLevel)])
+            }
         }
         decision.records = fenced.records + decision.records + finalized.records
         return decision
@@ -49,9 +56,6 @@ enum FeatureFinalization {
         FeatureManager.identifyCluster(isNew: isNewCluster, in: &draft)
         if isNewCluster, draft.image.featureLevel >= .level5 {
             draft.add([.balancer(.onByDefault)])
-        }
-        if isNewCluster, draft.image.featureLevel >= .level6 {
-            draft.add([.firstLevel(draft.image.featureLevel)])
         }
     }
 

@@ -11,7 +11,7 @@ package struct TicketListeners: Sendable {
     /// By listener, for each that names GSSAPI, or has a keytab and names no mechanisms.
     package typealias Acceptors = [String: Result<any TicketAcceptor, KerberosError>]
 
-    private static let olderCluster = "the cluster was restored, or began below feature level 6"
+    private static let olderCluster = "the cluster is not known to have begun at feature level 6"
 
     private let listeners: [ListenerSettings]
     private let acceptors: Acceptors

@@ -9,7 +9,9 @@ import Platform
 /// Repeats the checks of a start while the node runs; the program supplies it.
 package protocol StartChecker: Sendable {
     /// Changes nothing; the result is unknown if it takes longer than `nanoseconds`.
-    func report(within nanoseconds: Int64) async -> StartReport
+    ///
+    /// Only a cluster that began at level 6 needs the keytabs that no setting asks for.
+    func report(within nanoseconds: Int64, beganAtLevel6: Bool) async -> StartReport
     /// False if a node with these authorities is sure to refuse the chain; verifies signatures.
     func isTrusted(_ chain: ByteSlice, by authorities: ByteSlice) -> Bool
 }
@@ -91,7 +93,7 @@ struct StartChecks: NodeCallHandler {
     }
 
     private func ownReport() async -> StartReport {
-        await checker?.report(within: Self.timeout)
+        await checker?.report(within: Self.timeout, beganAtLevel6: cluster.image.beganAtLevel6)
             ?? StartReport(.unknown(reason: "it has no files"))
     }
 }

@@ -91,9 +91,8 @@ struct SecurityRestoreTests {
             )
             return new.nodes.up.count == 3
         }
-        // The point may be of an earlier release, whose listeners offered no GSSAPI by default.
         expectTrue(image.beganAtLevel6)
-        expectTrue(new.nodes.up.allSatisfy { !$0.image.beganAtLevel6 })
+        expectTrue(new.nodes.up.allSatisfy { $0.image.beganAtLevel6 })
     }
 
     @Test(arguments: [true, false])

@@ -366,6 +366,8 @@ struct DirectoryRepairTests {
         node.machine.start()
         try node.machine.waitReady()
         expectEqual(node.machine.topic("t")?.configs["retention.ms"], "-1")
+        // The data may be of a release that offered no GSSAPI by default.
+        expectTrue(!node.machine.image.beganAtLevel6)
     }
 
     @Test func `without metadata, both topics that had one name come back`() throws {
