@@ -175,6 +175,17 @@ final class SwarmSite: @unchecked Sendable {
         try await eventually { await seek(group, to: starts) ? nil : "\(group) does not seek" }
     }
 
+    /// Gives offsets to a group that has never committed; the reset that creates a group is no act.
+    func createGroupIfMissing(_ group: String) async throws(Abandoned) {
+        guard group != SwarmPlan.shareGroup else { return }
+        let offsets = try await obtain("the offsets of \(group)") { () -> OffsetFetchResponse? in
+            let request = OffsetFetchRequest(group: group, nil)
+            let response = await requests.askCoordinator(of: group, request, 5)
+            return response?.errorCode == 0 ? response : nil
+        }
+        if offsets.topics.isEmpty { try await seekToStart(group, in: SwarmPlan.orders) }
+    }
+
     func moveReplica() async {
         let partition = choose(plan.topics.flatMap(plan.partitions(of:)))
         let replicas = Array(world.nodes.map(\.id).shuffled(using: &client.generator).prefix(3))

@@ -25,6 +25,8 @@ struct SwarmConsumer: SwarmProcess {
     private let group: String
     private let client: SwarmClient
     private let library: ClientLibrary
+    /// librdkafka's admin client, which keeps the coordinator that it has found.
+    private let lagMonitor: SwarmClient
     /// Java's consumer without a rebalance listener does so, while the application works on its batch.
     private let rejoinsInBackground: Bool
     private var membership: any SwarmMembership
@@ -38,6 +40,8 @@ struct SwarmConsumer: SwarmProcess {
 
     init(of group: String, _ client: SwarmClient) {
         (self.group, self.client) = (group, client)
+        lagMonitor = SwarmClient("\(group)-monitor", of: client.site)
+        lagMonitor.coordinators.client.software = ClientLibrary.librdkafka.software
         switch group {
         case SwarmPlan.classicGroup:
             library = client.site.choose([.java, .librdkafka, .aiokafka])
@@ -69,6 +73,7 @@ struct SwarmConsumer: SwarmProcess {
                 positions == committed
                 ? library.repeatsUnchangedOffsets && site.chance(oneIn: 12) : site.chance(oneIn: 2)
             if isDue { await commit() }
+            if site.chance(oneIn: 4) { _ = await fetchOffsets(nil, with: lagMonitor) }
         }
     }
 
@@ -79,6 +84,7 @@ struct SwarmConsumer: SwarmProcess {
             await commit()
         }
         await membership.leave()
+        lagMonitor.close()
     }
 
     // MARK: Records
@@ -104,17 +110,27 @@ struct SwarmConsumer: SwarmProcess {
     }
 
     private mutating func firstPosition(in partition: TopicPartition) async -> Int64? {
-        let request = OffsetFetchRequest(group: group, [partition])
-        let response = await client.askCoordinator(of: group, request, version: 5) { $0.errorCode }
-        if library == .librdkafka, response?.errorCode == ErrorCode.notCoordinator.rawValue {
-            site.world.report(.wrongResponse, "\(group) hangs: librdkafka got NOT_COORDINATOR")
-        }
+        let response = await fetchOffsets([partition], with: client)
         guard response?.errorCode == 0, let found = response?.topics.first?.partitions.first,
             found.errorCode == 0
         else { return nil }
         site.world.onNarrate?("\(group) finds offset \(found.committedOffset) for \(partition)")
         return found.committedOffset < 0
             ? await client.offset(.earliest, of: partition) : found.committedOffset
+    }
+
+    private func fetchOffsets(
+        _ partitions: [TopicPartition]?,
+        with client: SwarmClient
+    ) async -> OffsetFetchResponse? {
+        let request = OffsetFetchRequest(group: group, partitions)
+        let response = await client.askCoordinator(of: group, request, version: 5) { $0.errorCode }
+        if client.coordinators.client.software == ClientLibrary.librdkafka.software,
+            response?.errorCode == ErrorCode.notCoordinator.rawValue
+        {
+            site.world.report(.wrongResponse, "librdkafka hangs on NOT_COORDINATOR for \(group)")
+        }
+        return response
     }
 
     // MARK: Commits

@@ -95,6 +95,7 @@ final class SwarmMistake: @unchecked Sendable {
         default:
             let reader = site.choose(applications.readers + applications.readers.suffix(1))
             try await reader.stop()
+            if kind == .resetOffsets { try await site.createGroupIfMissing(reader.name) }
             let ends = try await site.offsets(.latest, in: SwarmPlan.orders)
             return GroupChange(site: site, kind: kind, group: reader.name, ends: ends)
         }
