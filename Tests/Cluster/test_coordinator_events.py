@@ -233,7 +233,7 @@ def test_clients_with_default_settings_last_through_moves_drains_restarts_and_ki
         source.close()
         wanted = collections.Counter(itertools.product(names, range(source.count)))
         assert copies(config, wanted.keys()) == wanted
-        # A call about a group fails with the connection that it was sent on, and for no other reason.
+        # A call about a group fails only with the connection that it was sent on.
         failures = collections.Counter(error for _, error in admin.steps("failed"))
         assert failures.keys() <= {"_TRANSPORT"}, failures
 

@@ -9,16 +9,24 @@ import Synchronization
 /// After AddOffsetsToTxn, librdkafka can wait for the group's coordinator without looking for it.
 /// It looks again when any of its connections closes. It then reconnects, and its transaction goes on.
 package final class StalledTransactions: Sendable {
-    private static let silence = Int64.seconds(2)
-    /// For a producer whose connection was closed under the same coordinator: it is probably just
-    /// slow to commit. This is still well within the default timeout of a transaction.
-    private static let repeatedSilence = Int64.seconds(20)
+    private static let timeout = Int64.seconds(2)
+    /// For a producer whose connection was closed under the same coordinator before.
+    ///
+    /// It is probably just slow to commit. This is still well within a transaction's default timeout.
+    private static let repeatedTimeout = Int64.seconds(20)
     private static let checkInterval = Int64.milliseconds(500)
     private static let maxRemembered = 10_000
 
     private final class Watch: ConnectionState, @unchecked Sendable {
         // Unchecked: confined to the connection's loop.
-        var timer: LoopTimer?
+        private var timer: LoopTimer?
+
+        /// Cancels the earlier timer.
+        func replaceTimer(with next: LoopTimer?, on loop: EventLoop) {
+            loop.preconditionInEventLoop()
+            timer?.cancel()
+            timer = next
+        }
     }
 
     private struct Transaction {
@@ -45,29 +53,28 @@ package final class StalledTransactions: Sendable {
         guard ClientLibrary(of: client) == .librdkafka else { return }
         let now = client.loop.clock.monotonic
         let transaction = Transaction(key: id.hashValue, group: group, offsetsAdded: now)
-        check(transaction, of: client, after: Self.silence)
+        check(transaction, of: client, after: Self.timeout)
     }
 
     /// Called on the connection's loop for each EndTxn.
     package func transactionEnds(on client: ClientConnection) {
-        client.state(Watch.self).timer.take()?.cancel()
+        client.state(Watch.self).replaceTimer(with: nil, on: client.loop)
     }
 
     private func check(_ transaction: Transaction, of client: ClientConnection, after delay: Int64)
     {
-        let watch = client.state(Watch.self)
-        watch.timer?.cancel()
-        watch.timer = client.loop.schedule(after: delay) { [self, weak client] in
+        let timer = client.loop.schedule(after: delay) { [self, weak client] in
             guard let client, !client.hasEnded else { return }
             guard isDue(transaction, at: client.loop.clock.monotonic) else {
                 return check(transaction, of: client, after: Self.checkInterval)
             }
             metrics.closedTransactions.increment()
             client.close(
-                because: "its transaction has been silent since AddOffsetsToTxn; librdkafka"
+                because: "its transaction has not ended soon after AddOffsetsToTxn; librdkafka"
                     + " reconnects, and looks for the group's coordinator again"
             )
         }
+        client.state(Watch.self).replaceTimer(with: timer, on: client.loop)
     }
 
     /// Whether to close the connection now; if so, that is remembered.
@@ -78,7 +85,7 @@ package final class StalledTransactions: Sendable {
         else { return false }
         return closed.withLock { closed in
             if closed[transaction.key] == epoch {
-                return now - transaction.offsetsAdded >= Self.repeatedSilence
+                return now - transaction.offsetsAdded >= Self.repeatedTimeout
             }
             if closed.count >= Self.maxRemembered { closed = [:] }
             closed[transaction.key] = epoch

@@ -17,8 +17,9 @@ final class LinkCredentialFiles: LinkCredentials {
     private let environment: [String: String]
     private let platform: RealPlatform
     private let worker: Worker
-    /// A KDC that does not respond blocks a worker, and must hold up only its own links. Links with
-    /// one identity share their tickets, and so their worker.
+    /// A KDC that does not respond blocks a worker, and must hold up only its own links.
+    ///
+    /// Links with one identity share their tickets, and so their worker.
     private let kerberosWorkers = Mutex<[[String?]: Worker]>([:])
     private let nonces: SecureRandom
     /// The token sources by path: all connections share a file's token while the file is unchanged.

@@ -56,7 +56,7 @@ extension ForwardedGroupRequest {
 /// So this node authorizes each request once more. The request names no client software here, and
 /// is therefore never forwarded again.
 package struct ForwardedGroupRequests: NodeCallHandler {
-    /// The response is the Kafka response without its length.
+    /// The response is the Kafka response without its length; empty if this node will not give one.
     static let call = NodeCall(
         .forwardGroupRequest,
         request: ForwardedGroupRequest.layout,
@@ -76,7 +76,7 @@ package struct ForwardedGroupRequests: NodeCallHandler {
     }
 
     package var routes: [any NodeCallRoute] {
-        [Self.call.route { request, _ in await respond(to: request) }]
+        [Self.call.route { request, _ in await respond(to: request) ?? ByteSlice() }]
     }
 
     private func respond(to request: ForwardedGroupRequest) async -> ByteSlice? {

@@ -1,4 +1,5 @@
 import Bytes
+import ClusterMetadata
 import ControlPlane
 import Coordination
 import KafkaClient
@@ -18,7 +19,7 @@ import Synchronization
 package final class GroupRequestForwarder: Sendable {
     /// How long a request waits for a coordinator, as during an election.
     private static let timeout = Int64.seconds(5)
-    /// A quarter of the calls that a node serves for one peer, so that others find room.
+    /// A quarter of the calls that a node serves for one peer, which leaves capacity for others.
     private static let maxCalls = 64
 
     private enum Attempt<Response> {
@@ -145,7 +146,10 @@ package final class GroupRequestForwarder: Sendable {
             switch error {
             case .failed(.timedOut), .failed(.unreachable), .failed(.overloaded):
                 return .unavailable
-            case .failed(.refused), .failed(.tooLarge), .malformedResponse: return .impossible
+            case .failed(.refused):
+                // From level 6 on every node knows the call, so this one is starting or busy.
+                return nodes.cache.image.featureLevel >= .level6 ? .unavailable : .impossible
+            case .failed(.tooLarge), .malformedResponse: return .impossible
             }
         }
         let id = context.correlationID

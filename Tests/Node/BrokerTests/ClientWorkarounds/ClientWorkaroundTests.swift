@@ -154,7 +154,7 @@ struct ClientWorkaroundTests {
 
     // MARK: Transactions
 
-    @Test func `a transaction that stays silent after AddOffsetsToTxn loses its connection`() throws
+    @Test func `a transaction that does not end after AddOffsetsToTxn loses its connection`() throws
     {
         let cluster = try CoordinatedCluster(seed: 6)
         let producer = try TransactionalProducer(cluster.nodes, bumpsEpoch: false)
