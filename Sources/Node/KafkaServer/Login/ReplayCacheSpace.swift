@@ -10,7 +10,7 @@ import Platform
 package enum ReplayCacheSpace {
     private static let bytes = 2 << 20
     private static let seedBytes = 16
-    private static let log = Logger("kerberos")
+    private static let log = Logger("broker")
 
     /// Call it before the first login; a failure is only logged, since the file can still grow.
     package static func reserve(
