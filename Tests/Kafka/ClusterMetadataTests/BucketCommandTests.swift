@@ -150,6 +150,15 @@ struct BucketCommandTests {
         expectTrue(new.image.restore != nil)
     }
 
+    @Test func `a restore inherits no delegation token`() {
+        var used = cluster()
+        var image = used.image
+        image.replay(.delegationToken(.token(DelegationTokenManagerTests.token(1, of: "alice"))))
+        used.controller.reset(to: image)
+        expectContains(refusal(used.run(.bucket(Self.steps[0]))), "has delegation tokens already")
+        expectNil(used.image.restore)
+    }
+
     @Test func `only a new cluster is restored, from one point`() {
         var used = cluster()
         used.create("t")

@@ -9,7 +9,7 @@ import Testing
 @testable import ClusterMetadata
 
 struct DelegationTokenManagerTests {
-    private static func token(
+    static func token(
         _ number: Int,
         of owner: String,
         at time: ClusterTime = 0

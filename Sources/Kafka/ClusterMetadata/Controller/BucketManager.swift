@@ -77,13 +77,7 @@ package enum BucketManager {
                     + " `chronik-server restore --point \(begun.point)`"
             )
         }
-        // A node that was not prepared has served clients without the saved ACLs, and the rights
-        // that those clients granted themselves would apply to the restored topics.
-        let users = draft.image.users
-        let hasAccessRules =
-            !draft.image.security.rules.isEmpty || !users.names.allSatisfy(users.isBootstrapUser)
-        guard draft.image.topicCount == 0, !hasAccessRules else {
-            let found = draft.image.topicCount > 0 ? "topics" : "users, ACLs or quotas"
+        if let found = createdByClients(in: draft.image) {
             throw .init(
                 .invalidRequest,
                 "the cluster has \(found) already, and only a new one can be restored; stop all its"
@@ -93,6 +87,19 @@ package enum BucketManager {
         draft.add([
             .bucketClaim(claim), .restore(restore), .producerIDs(next: restore.firstProducerID),
         ])
+    }
+
+    /// Names what clients have created, which keeps a restore from beginning.
+    ///
+    /// A node that was not prepared has served clients without the saved ACLs, and the rights that
+    /// those clients granted themselves would apply to the restored topics.
+    private static func createdByClients(in image: MetadataImage) -> String? {
+        if image.topicCount > 0 { return "topics" }
+        let users = image.users
+        if !image.security.rules.isEmpty || !users.names.allSatisfy(users.isBootstrapUser) {
+            return "users, ACLs or quotas"
+        }
+        return image.delegationTokens.count > 0 ? "delegation tokens" : nil
     }
 
     /// The records that restore those of the saved configurations that the image lacks.

@@ -22,13 +22,14 @@ final class SaslSession {
     private enum Credential {
         case storedUser(SessionUser)
         case delegationToken(SessionToken)
+        case ticket(SessionDefaults)
         case other
 
         var kind: CredentialKind {
             switch self {
             case .storedUser: .storedUser
             case .delegationToken: .delegationToken
-            case .other: .other
+            case .ticket, .other: .other
             }
         }
 
@@ -41,6 +42,9 @@ final class SaslSession {
             case .delegationToken(var token):
                 defer { self = .delegationToken(token) }
                 return token.isValid() ? nil : "the session's delegation token has ended"
+            case .ticket(var defaults):
+                defer { self = .ticket(defaults) }
+                return defaults.stillApply() ? nil : "the session began before a restore"
             case .other: return nil
             }
         }
@@ -98,8 +102,9 @@ final class SaslSession {
         )
         do {
             let users = authenticator.users.published.read { $0.users }
+            let defaults = SessionDefaults(in: authenticator.users.published)
             let success = try await attempt.run(from: handshake)
-            credential = credential(of: success, beforeLogin: users)
+            credential = credential(of: success, beforeLogin: users, defaults)
             begin(success)
             return true
         } catch {
@@ -151,12 +156,17 @@ final class SaslSession {
         authenticator.audit.login(client.identity, mechanism: method)
     }
 
-    private func credential(of login: SaslLogin.Success, beforeLogin: UserTable) -> Credential {
+    private func credential(
+        of login: SaslLogin.Success,
+        beforeLogin: UserTable,
+        _ defaults: SessionDefaults?
+    ) -> Credential {
         if let id = login.token {
             return .delegationToken(SessionToken(id, in: authenticator.delegationTokens))
         }
         switch login.mechanism {
-        case .oauthBearer, .gssapi: return .other
+        case .gssapi: return defaults.map(Credential.ticket) ?? .other
+        case .oauthBearer: return .other
         case .plain where client.listener.sasl.plainUsers != nil: return .other
         case .plain, .scramSHA256, .scramSHA512:
             let published = authenticator.users.published

@@ -2,8 +2,10 @@ import Authentication
 import Bytes
 import ClusterMetadata
 import KafkaMessages
+import ObjectStorage
 import Platform
 import Security
+import Simulator
 import TestSupport
 import Testing
 
@@ -22,13 +24,17 @@ struct DefaultMechanismTests {
         }
     }
 
+    private func addKeytab(to settings: inout Node.Settings) {
+        let listener = ListenerSettings(.saslPlaintext, address: settings.broker.listen)
+        settings.broker.listeners = [listener]
+        settings.ticketAcceptors = [listener.name: .success(Keytab())]
+    }
+
     private func cluster(beginningAt level: FeatureLevel) throws -> NodeCluster {
         try NodeCluster(3, seed: 96) { settings in
-            let listener = ListenerSettings(.saslPlaintext, address: settings.broker.listen)
-            settings.broker.listeners = [listener]
+            addKeytab(to: &settings)
             settings.broker.maxFeatureLevel = level
             settings.broker.metadataSnapshotRecords = 5
-            settings.ticketAcceptors = [listener.name: .success(Keytab())]
         }
     }
 
@@ -62,5 +68,34 @@ struct DefaultMechanismTests {
             let kinds = try unwrap(machine.node).conditions.all.map(\.kind)
             expectEqual(kinds.contains("kerberos_ignored"), !isNew)
         }
+    }
+
+    /// Nodes that were not prepared are a new cluster until the prepared one has read the store.
+    @Test(arguments: [FeatureLevel.level5, .level6])
+    func `a session from before a restore lasts exactly if the saved cluster offered GSSAPI`(
+        first: FeatureLevel
+    ) throws {
+        let old = try TieredCluster(1) {
+            $0.objectStorage?.recoveryIntervalMilliseconds = 2_000
+            $0.broker.maxFeatureLevel = first
+        }
+        try old.nextPoint()
+        let new = try TieredCluster(3, change: addKeytab)
+        try new.destroy()
+        new.store.objects = old.store.objects
+        try new.prepare(new[1])
+        new.store.condition = .down
+        new[1].start()
+        try new.start([new[2], new[3]])
+        let address = new[2].address
+        let client = try new.nodes.perform { loop in
+            let client = try await TestClient.open(address, on: loop)
+            try await client.send(ByteSlice([UInt8](repeating: 0x60, count: 20)))
+            return client
+        }
+        expectTrue(try new.nodes.perform { _ in await client.isServed() })
+        new.store.condition = .healthy
+        try new.waitRestored()
+        expectEqual(try new.nodes.perform { _ in await client.isServed() }, first == .level6)
     }
 }
