@@ -14,9 +14,12 @@ struct ReserveTests {
 
     private static let reserveBlocks = 8
 
-    private static func open() throws -> (LogHarness, GroupCommitWAL) {
+    private static func open(
+        reserveBlocks: Int = reserveBlocks
+    ) throws -> (LogHarness, GroupCommitWAL) {
         let harness = LogHarness()
         harness.configuration.reserveFileBytes = reserveBlocks * WALBlock.size
+        harness.configuration.totalBytes = 8 * harness.configuration.reserveFileBytes
         let log = try harness.open()
         harness.submitSmall()
         harness.machine.drain()
@@ -110,6 +113,37 @@ struct ReserveTests {
         let last = harness.submitted.last
         try harness.open()
         expectEqual(harness.found.last, last)
+    }
+
+    @Test func `a refused burst does not make the log leave its reserve for a smaller file`() throws
+    {
+        let (harness, log) = try Self.open(reserveBlocks: 64)
+        // Of the files that are released later, one becomes the reserve and one the next file.
+        harness.files.capacity = .max
+        for _ in 0..<20 {
+            harness.submitSmall()
+            harness.machine.drain()
+        }
+        harness.files.capacity = 0
+        var last = 0
+        for _ in 0..<200 where !harness.sizes(FileName.reserve).isEmpty {
+            last = harness.submitSmall()
+            harness.machine.drain()
+        }
+        log.release(before: try unwrap(harness.positions[last]).file)
+        harness.machine.drain()
+        let outcomes = Outcomes()
+        for _ in 0..<2 {
+            harness.machine.clock.now += .seconds(1)
+            Self.submit(1 << 20, in: WALLane(), isDeferrable: true, to: harness, outcomes)
+            harness.machine.drain()
+        }
+        expectEqual(outcomes.errors, [.refused, .refused])
+        for _ in 0..<55 {
+            harness.submitSmall()
+            harness.machine.drain()
+        }
+        expectEqual(harness.acknowledged, harness.submitted.count)
     }
 
     @Test func `the log takes a quarter of a small disk, and its own limit of a large one`() {

@@ -320,11 +320,13 @@ final class FileInventory: Sendable {
         }
         guard shallRefill else { return }
         preparer.execute { [self] in
+            let before = reserve.bytes
             do throws(FileError) { try reserve.refill() } catch {
                 if error.reason != .noSpace { warn("allocate its reserve", error) }
             }
             state.withLock { $0.isRefilling = false }
-            if !reserve.isLacking { notifyAvailable() }
+            // A notified writer asks for a refill again, so a refill in vain must not notify it.
+            if reserve.bytes > before, !reserve.isLacking { notifyAvailable() }
         }
     }
 
