@@ -65,6 +65,18 @@ struct ThrottlingTests {
         expectNil(pacer.throttling)
     }
 
+    @Test func `a request waits only for those that came before it`() throws {
+        try startReaders(forSeconds: 600)
+        world.store.condition = .throttling(percent: 100)
+        try world.pass(seconds: 2)
+        let store = makeStore(attempts: 1)
+        for _ in 0..<5 {
+            let before = world.store.requests.count
+            _ = try? world.run { try await store.get("key", .range(0..<1)) }
+            expectTrue(world.store.requests.count - before <= 101)
+        }
+    }
+
     @Test func `no request is sent after its time limit`() throws {
         world.store.condition = .throttling(percent: 100)
         let store = makeStore(attempts: 100, timeLimit: .seconds(1))
