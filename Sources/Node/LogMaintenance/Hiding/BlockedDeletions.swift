@@ -43,8 +43,7 @@ final class BlockedDeletions: PartitionObserver, @unchecked Sendable {
     }
 
     func retentionIsDue(in partition: Partition) {
-        guard !isRunning, let shard, shard.assumeIsolated({ $0.status.isDiskFull }),
-            shard.localNode.published.read({ $0.featureLevel }) >= .level6
+        guard !isRunning, let shard, shard.localNode.published.read({ $0.featureLevel }) >= .level6
         else { return }
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .deletionWaitsForEntries { return }
@@ -60,6 +59,12 @@ final class BlockedDeletions: PartitionObserver, @unchecked Sendable {
 
     func stop() { shard = nil }
 
+    /// A replica may still write to allocated space, while a majority of its group cannot.
+    private func isFull(_ shard: isolated PartitionShard) async -> Bool {
+        guard !shard.status.isDiskFull else { return true }
+        return await DiskSpace.measure(in: shard.dataDisk, on: shard.dataDisk.coldReader).free == 0
+    }
+
     private func run(on shard: isolated PartitionShard) async {
         let partitions = shard.partitions.values
             .filter { !$0.isInternal && (!$0.log.segments.isEmpty || $0.log.hasWrittenAhead) }
@@ -67,7 +72,7 @@ final class BlockedDeletions: PartitionObserver, @unchecked Sendable {
         // A leader that does not respond must not delay the partitions of the others.
         var unresponsive: Set<NodeID> = []
         for partition in partitions {
-            guard self.shard != nil, shard.status.isDiskFull else { return }
+            guard self.shard != nil, await isFull(shard) else { return }
             var offsets = DeletedOffsets(of: partition)
             if partition.leaderEpoch == nil, let leader = partition.knownLeader?.id,
                 !unresponsive.contains(leader)
@@ -79,20 +84,18 @@ final class BlockedDeletions: PartitionObserver, @unchecked Sendable {
                     unresponsive.insert(leader)
                 }
             }
-            guard let offsets, self.shard != nil, !partition.isRemoved else { continue }
-            drop(offsets, in: partition, on: shard)
+            guard let offsets, await isFull(shard), self.shard != nil, !partition.isRemoved else {
+                continue
+            }
+            drop(offsets, in: partition)
         }
     }
 
-    private func drop(
-        _ offsets: DeletedOffsets,
-        in partition: Partition,
-        on shard: isolated PartitionShard
-    ) {
+    private func drop(_ offsets: DeletedOffsets, in partition: Partition) {
         let (log, before) = (partition.log, partition.log.logStartOffset)
         log.deleteRecords(before: min(offsets.deleted, log.logEndOffset))
         let requested = min(offsets.requested, log.logEndOffset)
-        if shard.status.isDiskFull, log.freedByteCount(before: requested) > 0 {
+        if log.freedByteCount(before: requested) > 0 {
             drops.drop(in: partition, before: requested)
         }
         guard log.logStartOffset > before else { return }

@@ -86,11 +86,12 @@ package actor DiskWarning: LoopActor {
         return soonest
     }
 
-    /// Applies retention whenever an almost full disk has lost another eighth of its free space.
+    /// Applies retention whenever an almost full disk has lost another eighth of its free space, and
+    /// at each check while it has none.
     private func applyRetentionIfShort() async {
         guard topics.level == .almostFull else { return freeSinceRetention = nil }
         let (free, most) = (topics.space.free, freeSinceRetention ?? 0)
-        guard free < most / 8 * 7 else { return freeSinceRetention = max(most, free) }
+        guard free < most / 8 * 7 || free == 0 else { return freeSinceRetention = max(most, free) }
         freeSinceRetention = free
         for shard in cluster.shards { await shard.requestEarlyRetention() }
     }
