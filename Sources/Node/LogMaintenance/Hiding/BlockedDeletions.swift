@@ -62,7 +62,9 @@ final class BlockedDeletions: PartitionObserver, @unchecked Sendable {
     /// A replica may still write to allocated space, while a majority of its group cannot.
     private func isFull(_ shard: isolated PartitionShard) async -> Bool {
         guard !shard.status.isDiskFull else { return true }
-        return await DiskSpace.measure(in: shard.dataDisk, on: shard.dataDisk.coldReader).free == 0
+        let space = await DiskSpace.measure(in: shard.dataDisk, on: shard.dataDisk.coldReader)
+        // Some file systems report zero for both figures.
+        return space.total > 0 && space.free == 0
     }
 
     private func run(on shard: isolated PartitionShard) async {
