@@ -44,6 +44,11 @@ package final class ReplicaMessenger {
             if message.term >= replica.node.term { leaderCommit = append.commit }
             // An empty append is dropped too: the response would make the leader send entries.
             if dropsAppends(replica, under: pressure) { return }
+        case .preVote where cannotWriteVote(replica),
+            .preVoteResponse where cannotWriteVote(replica):
+            // Each lost election would use up some of the other replicas' reserves.
+            replica.node.wake()
+            return replica.markDirty()
         default: break
         }
         if isLateHeartbeatResponse(message, to: replica.node) { return }
@@ -166,6 +171,11 @@ package final class ReplicaMessenger {
         }
         return replica.scheduling.waitsForFreeSpace
             && (replica.walStorage?.staged.payloadBytes ?? 0) >= Self.maxWaitingBytes
+    }
+
+    /// Whether a vote would wait behind records that the full disk does not take.
+    private func cannotWriteVote(_ replica: PartitionReplica) -> Bool {
+        replica.scheduling.waitsForFreeSpace && replica.walStorage?.hasPending == true
     }
 
     /// Whether the replica's own flushes fail, or its node is overloaded.

@@ -1,4 +1,6 @@
+import Bytes
 import ClusterMetadata
+import KafkaMessages
 import KafkaProtocol
 import LogStorage
 import NodeCore
@@ -83,11 +85,31 @@ struct FullClusterTests {
         }
         cluster[leader].kill()
         cluster.run(seconds: 120)
-        for node in others { try expectTrue(cluster.on(node) { $0.replica.status.term } < 5) }
+        for node in others {
+            try expectTrue(cluster.on(node) { $0.replica.status.term.rawValue } < 5)
+        }
         for node in others { try expectEqual(shard(of: node).dataDisk.wal.state, .short) }
         try expectNil(cluster.alter(Self.topic, ["retention.ms": "86400000"]))
         for node in others { cluster[node].disk.isKeptFull = false }
         try expectContains(others, cluster.leader())
+    }
+
+    @Test func `followers that cannot write a vote invite no elections`() throws {
+        let leader = try cluster.leader()
+        let others = ([1, 2, 3] as [NodeID]).filter { $0 != leader }
+        for node in others { cluster[node].disk.isKeptFull = true }
+        // More than the followers have allocated, or may take from their reserves.
+        let value = ByteSlice([UInt8](repeating: 7, count: 900 << 10))
+        let request = ProduceRequest(value, to: Self.topic, 0)
+        _ = try cluster.nodes.ask(request, version: 9, of: cluster[leader])
+        let term = try cluster.on(leader) { $0.replica.status.term }
+        cluster[leader].kill()
+        cluster.run(seconds: 1)
+        cluster[leader].start()
+        cluster.run(seconds: 60)
+        try expectEqual(cluster.on(leader) { $0.replica.status.term }, term)
+        for node in others { cluster[node].disk.isKeptFull = false }
+        _ = try cluster.leader()
     }
 
     @Test func `the health warns while a reserve is used up`() throws {
