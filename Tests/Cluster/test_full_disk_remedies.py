@@ -158,12 +158,17 @@ def test_each_remedy_frees_space_on_a_disk_without_a_free_block(
                   for node in full]
         # More than the WAL has allocated, so that deletions follow unwritten entries.
         produce(cluster, topics, (24 << 20) // len(topics), seconds=5)
-        for number, names in enumerate(rounds):
-            if number == ROUNDS // 2:
+        steps = [dict(zip(REMEDIES, names, strict=True)) for names in rounds]
+        before, after = steps[:ROUNDS // 2], steps[ROUNDS // 2:]
+        if layout == "all":
+            # Deleting records needs a leader, and a majority that cannot write may elect none.
+            before += [{"purge": step.pop("purge")} for step in after]
+        for number, step in enumerate(before + after):
+            if number == len(before):
                 full[-1].kill()
                 full[-1].start().wait_ready()
             for done in [pool.submit(free, chronik, remedy, topic, full)
-                         for remedy, topic in zip(REMEDIES, names, strict=True)]:
+                         for remedy, topic in step.items()]:
                 done.result()
         eventually(lambda: all(other.size - other.first_size > len(topics) * TOPIC_BYTES // 2
                                for other in others), "the other program has got the space")
