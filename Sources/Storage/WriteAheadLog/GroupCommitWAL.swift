@@ -422,7 +422,11 @@ package final class GroupCommitWAL: CommitDelaySource {
 
     /// The bytes that may be rewritten at the limit so that files can be released; the log may grow
     /// to twice its limit.
-    package var bytesLeftToMove: Int { max(0, 2 * configuration.totalBytes - inventory.liveBytes) }
+    ///
+    /// The growth of the oldest file does not count, since only a rewrite can release it.
+    package var bytesLeftToMove: Int {
+        max(0, 2 * configuration.totalBytes - inventory.liveBytes + inventory.growthOfOldest)
+    }
 
     /// The bytes that the disk allows to be rewritten at once.
     ///

@@ -146,6 +146,35 @@ struct WALReclaimerTests {
         expectEqual(wal.oldestFile, 2)
     }
 
+    /// A file grows while the next one is not ready, and for a commit that is larger than a file.
+    @Test(arguments: [(entries: 12, isOldestGrown: true), (entries: 1, isOldestGrown: false)])
+    func `entries that cannot be flushed are moved after a file outgrew twice the limit`(
+        entries: Int,
+        isOldestGrown: Bool
+    ) throws {
+        let (blocked, busy) = try (replicas.start(1), replicas.start(2))
+        blocked.flushPressure = .flushFailing
+        busy.script.onReleaseWanted = { [unowned busy] in flush(busy) }
+        func commit(_ bytes: Int, to replica: PartitionReplica) throws {
+            let value = String(repeating: "v", count: bytes)
+            let command = MemoryStateMachine.Command.set(key: "k", value: value)
+            try replica.propose(RaftPayload(command.encoded))
+            repeat { machine.loop.turn() } while machine.writing.run()
+        }
+        for _ in 0..<entries { try commit(10_000, to: blocked) }
+        // Past half of a file, the next one is prepared.
+        if !isOldestGrown { for _ in 0..<2 { try write(to: busy) } }
+        try commit(1_100_000, to: busy)
+        machine.settle()
+        while isOldestGrown, try write(to: busy) == 1 {}
+        expectEqual(wal.pressure, .walOverLimit)
+
+        let (reclaimer, owner) = (makeReclaimer(), Owner())
+        reclaimer.start(delegate: owner)
+        machine.settle()
+        withExtendedLifetime(reclaimer) { expectEqual(wal.pressure, .normal) }
+    }
+
     @Test func `under steady load a group is flushed about once per third of the WAL`() throws {
         let groups = try (1...5).map { try replicas.start($0) }
         var flushes: [UInt64: Int] = [:]

@@ -133,10 +133,9 @@ final class ReclaimBacklog: @unchecked Sendable {
 
     private func moveEntries(of storage: WALRaftStorage) {
         let (wal, managers) = (manager.wal, manager.managerCount)
+        let usual = WALReclaimer.movableBytes(in: wal) / managers - movedBytes
         // At the WAL's limit all other writes wait for these entries, so the budget is larger.
-        let budget =
-            wal.pressure >= .walAtLimit
-            ? wal.bytesLeftToMove : WALReclaimer.movableBytes(in: wal) / managers - movedBytes
+        let budget = wal.pressure >= .walAtLimit ? max(usual, wal.bytesLeftToMove) : usual
         let limit = min(budget, wal.freeSpaceForMoves / managers)
         // A replica that waits for free space keeps its files, so a move would waste the reserve.
         guard limit > 0, wal.pressure < .diskLow || manager.waitingForFreeSpace.isEmpty else {

@@ -132,6 +132,11 @@ final class FileInventory: Sendable {
 
     var oldestSequence: UInt64 { state.withLock { $0.live[0].sequence } }
 
+    /// The bytes by which the oldest file is larger than the configured size.
+    var growthOfOldest: Int {
+        state.withLock { max(0, $0.live[0].capacity - configuration.fileBytes) }
+    }
+
     /// The file of that sequence while it is in use.
     func file(_ sequence: UInt64) -> WALFile? {
         state.withLock { state in
