@@ -99,6 +99,9 @@ package final class Partition: @unchecked Sendable {
         updateRules()
     }
 
+    /// Whether consumers are expected to read this replica's segments.
+    var servesConsumers: Bool { leaderEpoch != nil && !isInternal }
+
     /// False for internal topics, whose owners truncate them whatever the cleanup policy says.
     package var isCompacted: Bool { configuration.compaction != nil && !isInternal }
 
@@ -271,7 +274,10 @@ package final class Partition: @unchecked Sendable {
         batch.assign(baseOffset: nextOffset, leaderEpoch: epoch)
         let index: LogIndex
         do {
-            index = try replica.propose(RaftPayload(batch.bytes))
+            index = try replica.propose(
+                RaftPayload(batch.bytes),
+                announcesCommit: isInternal || fetches.haveUsedFollowers
+            )
         } catch {
             log.producers.refuse(batch)
             throw AppendError(proposing: error)

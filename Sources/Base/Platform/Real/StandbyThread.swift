@@ -11,7 +11,9 @@ final class StandbyThread: @unchecked Sendable {
     // Unchecked: the semaphore is the C library's; `isStarted` is confined to the loop.
 
     /// The standby takes over when it sees the same call at two checks in a row.
-    static let checkMicroseconds: UInt32 = 2000
+    ///
+    /// Each check is a wake-up, so under a light load it should span several calls.
+    static let checkMicroseconds: UInt32 = 8000
 
     private let loopIndex: Int
     /// Counts the starts and ends of blocking calls, so it is odd during one.

@@ -11,6 +11,8 @@ final class PartitionFetches {
     private(set) var changeCount = 0
     /// How often a fetch has read the partition.
     private(set) var readCount = 0
+    /// Whether a consumer was sent to a follower, which should then learn of commits promptly.
+    var haveUsedFollowers = false
     private var watches: [(list: ChangedPartitions, watch: PartitionWatch)] = []
 
     var watchCount: Int { watches.count }

@@ -243,6 +243,11 @@ final class PartitionReader {
                 && nodes.contains(peer.id.node)
         }
         outcome.preferredReplica = near.map(\.id.node).min()
+        if !near.isEmpty, !partition.fetches.haveUsedFollowers {
+            partition.fetches.haveUsedFollowers = true
+            // The heartbeats of a read carry the commits that no append has announced.
+            partition.replica.readIndex { _ in }
+        }
         outcome.awaitsNearReplica =
             near.isEmpty && status.peers.contains { nodes.contains($0.id.node) }
     }

@@ -73,6 +73,8 @@ public struct RaftNode: ~Copyable {
     package var pacesLearners = false
     /// Whether the same applies to replicas that have not yet been sent all committed entries.
     package var pacesCatchUp = false
+    /// The latest consecutive entries whose commit no follower waits for.
+    var unannounced = LogIndex.zero..<LogIndex.zero
     /// Multiplies `maxInflightMessages`, for a transport with a long round trip.
     package var inflightMessagesFactor = 1 {
         didSet { for slot in progress.replicas.indices { progress[slot].resize(to: newWindow()) } }
@@ -282,6 +284,7 @@ public struct RaftNode: ~Copyable {
     /// Starts a term, or another role in the same one.
     mutating func reset(to term: Term) {
         precondition(term >= self.term, "term \(term) after \(self.term)")
+        unannounced = .zero..<LogIndex.zero
         if term != self.term {
             self.term = term
             vote = nil

@@ -63,9 +63,7 @@ extension RaftNode {
         }
         if advanceCommit() {
             broadcastAppends()
-        } else if configuration.broadcastsCommit && !configuration.batchesAppends
-            && progress[slot].canLearnCommit(log.commit)
-        {
+        } else if !configuration.batchesAppends && announcesCommit(to: slot) {
             sendAppend(to: slot, evenIfEmpty: true)
         }
         if configuration.batchesAppends {
@@ -135,10 +133,21 @@ extension RaftNode {
         guard role == .leader else { return }
         for slot in progress.replicas.indices where progress[slot].id != id {
             while sendAppend(to: slot, evenIfEmpty: false) {}
-            if configuration.broadcastsCommit && progress[slot].canLearnCommit(log.commit) {
-                sendAppend(to: slot, evenIfEmpty: true)
-            }
+            if announcesCommit(to: slot) { sendAppend(to: slot, evenIfEmpty: true) }
         }
+    }
+
+    /// Leaves the commit of the log's last entry to the next append or heartbeat.
+    package mutating func deferCommitOfLastEntry() {
+        let last = log.lastIndex
+        unannounced = (unannounced.upperBound == last ? unannounced.lowerBound : last)..<last + 1
+    }
+
+    /// Whether the commit index is worth an append without entries.
+    private mutating func announcesCommit(to slot: Int) -> Bool {
+        configuration.broadcastsCommit && progress[slot].canLearnCommit(log.commit)
+            && !(unannounced.contains(progress[slot].sentCommit + 1)
+                && unannounced.contains(log.commit))
     }
 
     /// Sends one append, or the snapshot if the log does not reach back far enough.

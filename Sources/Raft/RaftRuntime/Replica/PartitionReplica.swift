@@ -124,14 +124,21 @@ public final class PartitionReplica: @unchecked Sendable {
 
     /// Appends an entry to the leader's log, without waiting.
     ///
+    /// Unless `announcesCommit`, followers learn of its commit with the next append or heartbeat,
+    /// which saves half of the messages of a lone entry.
+    ///
     /// - Returns: The entry's index. The entry is committed once the state machine has applied that
     ///   index with the term of the proposal.
     /// - Throws: ``RaftError`` when nothing was appended.
     @discardableResult
-    package func propose(_ payload: RaftPayload) throws(RaftError) -> LogIndex {
+    package func propose(
+        _ payload: RaftPayload,
+        announcesCommit: Bool = true
+    ) throws(RaftError) -> LogIndex {
         try checkUsable()
         let index: LogIndex
         do { index = try node.propose(payload).first } catch { throw RaftError(error) }
+        if !announcesCommit { node.deferCommitOfLastEntry() }
         proposals &+= 1
         markDirty()
         return index
