@@ -29,6 +29,8 @@ KILLS_PER_TOPIC = 4
 PARTITIONS = 24
 # They keep 2 MB in flight, twice the backlog that begins rounds.
 WRITERS_PER_NODE = 6
+# Of the batches. Rounds of the larger ones overlap.
+SIZES = [(16 << 10, 16 << 10, 24 << 10, 200), (24 << 10, 32 << 10, 48 << 10, 200)]
 # Three nodes on two busy cores must still saturate their volumes.
 SLOWDOWN = 12
 OPTIONS = [*FEW_COORDINATORS, "--set", "undo.retention.ms=0", "--set", "wal.file.bytes=4MiB"]
@@ -40,10 +42,11 @@ TOPIC_CONFIG = {"retention.ms": "-1", "segment.bytes": str(1 << 20)}
 class KeyedWriter(threading.Thread):
     """Sends one node requests with a batch for each partition that it leads."""
 
-    def __init__(self, node, topic, rng):
+    def __init__(self, node, topic, rng, sizes):
         super().__init__(daemon=True)
+        self.sizes = sizes
         self.node, self.topic, self.rng = node, topic, random.Random(rng.getrandbits(64))
-        self.filler = self.rng.randbytes(24 << 10)
+        self.filler = self.rng.randbytes(max(sizes))
         # By partition, the base offset and the digest of each batch.
         self.acknowledged = collections.defaultdict(list)
         self.errors, self.is_stopped = set(), False
@@ -88,7 +91,7 @@ class KeyedWriter(threading.Thread):
         return not errors
 
     def make_batch(self):
-        size = self.rng.choice([16 << 10, 16 << 10, 24 << 10, 200])
+        size = self.rng.choice(self.sizes)
         return record_batches.encode(0, [self.rng.randbytes(16) + self.filler[:size]])
 
 
@@ -100,7 +103,8 @@ def progress(node):
 def kill_during_rounds(cluster, topic, kills_all, rng):
     """Returns the writers; the killed nodes are running again."""
     before = {node: progress(node) for node in cluster.nodes}
-    writers = [KeyedWriter(node, topic, rng) for node in cluster.nodes * WRITERS_PER_NODE]
+    sizes = rng.choice(SIZES)
+    writers = [KeyedWriter(node, topic, rng, sizes) for node in cluster.nodes * WRITERS_PER_NODE]
     try:
         for writer in writers:
             writer.start()

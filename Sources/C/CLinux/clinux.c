@@ -39,6 +39,12 @@ int clinux_peer_has_closed(int socket) {
     struct pollfd request = {.fd = socket, .events = POLLRDHUP};
     return poll(&request, 1, 0) > 0;
 }
+void clinux_fallocate_keep_size(int fd, off_t offset, off_t length) {
+    fallocate(fd, FALLOC_FL_KEEP_SIZE, offset, length);
+}
+void clinux_start_write_back(int fd, off_t offset, off_t length) {
+    sync_file_range(fd, offset, length, SYNC_FILE_RANGE_WRITE);
+}
 int clinux_sync_file_system(int fd) {
     struct statfs volume;
     if (syncfs(fd) != 0 || fstatfs(fd, &volume) != 0) return -1;

@@ -327,6 +327,7 @@ package enum ServerSettings {
                 "How large batches reach their segments: past the page cache, through it, or over"
                     + " files that retention has dropped. With auto the node measures its disk."
                     + " The rounds on a saturated disk always use the page cache."
+                    + " With auto and buffered, a backlog stays in it."
             ),
             Setting(
                 "log.scrub.interval.ms",

@@ -1,6 +1,7 @@
 import Platform
 
 extension CoverageMark {
+    package static let roundsOverlap = Self("rounds-overlap")
     package static let directWritten = Self("direct-written")
     package static let referenceRecovered = Self("reference-recovered")
     package static let referenceLost = Self("reference-lost")
@@ -67,7 +68,8 @@ extension CoverageMark {
     package static let restoredOffsetClamped = Self("restored-offset-clamped")
 
     package static let nodeMarks: [Self] = [
-        directWritten, referenceRecovered, referenceLost, staleReadRefused, scrubPassFinished,
+        directWritten, roundsOverlap, referenceRecovered, referenceLost, staleReadRefused,
+        scrubPassFinished,
         segmentDamageFound, damageSurveyed, damagedLeaderHandedOver, rangeRepaired, repairWidened,
         repairFoundNoCopy, damageExpired, indexRebuilt, partitionFileRestored, batchCheckedOnWorker,
         duplicateAcknowledged, duplicatePendingAcknowledged, abortedReadFromSegment,

@@ -9,10 +9,11 @@ import Platform
 /// | rename the checkpoints; sync | either checkpoint of each partition, then the new ones |
 /// | remove retired segments | files that the next start removes |
 ///
-/// A round of few partitions syncs file by file at each step: the volume's sync also waits for the
-/// unsynced writes of other programs (docs/decisions/0006-segments-are-written-later.md).
+/// The volume's sync also waits for the unsynced writes of other programs. So a round syncs file by
+/// file at each step if it has few partitions, or if there are many such writes
+/// (docs/decisions/0006-segments-are-written-later.md).
 package struct FlushRound: Sendable {
-    /// The most partitions that are synced file by file.
+    /// Up to this many partitions are always synced file by file.
     package static let mostSyncedAlone = 8
 
     /// How the partitions that go through the steps together share their syncs.
@@ -62,9 +63,17 @@ package struct FlushRound: Sendable {
             }
         }
         for index in others { perform([index], .alone, pacer, into: &results) }
-        if let volume {
-            let isMany = shared.count > Self.mostSyncedAlone
-            perform(shared, isMany ? .many(volume) : .few(volume), pacer, into: &results)
+        guard let volume else { return results }
+        // Each partition syncs a segment, a checkpoint and its directory.
+        if shared.count > Self.mostSyncedAlone,
+            work[0].directory.files.isVolumeSyncQuicker(thanSyncsOf: 3 * shared.count)
+        {
+            perform(shared, .many(volume), pacer, into: &results)
+            return results
+        }
+        for first in stride(from: 0, to: shared.count, by: DeferredSyncs.mostPartitions) {
+            let part = Array(shared[first...].prefix(DeferredSyncs.mostPartitions))
+            perform(part, .few(volume), pacer, into: &results)
         }
         return results
     }

@@ -22,6 +22,7 @@ package struct FlushWork: Sendable {
     var sealsNewest = false
     /// Whether direct writes may run concurrently, so that the flush must not write a batch.
     var onlyAdopts = false
+    var cache = PageCacheUse.bypass
     var end: SegmentWriter.SegmentEnd?
     /// Files to remove once a durable checkpoint does not name them.
     let retired: [SegmentFiles]
@@ -113,6 +114,7 @@ package struct FlushWork: Sendable {
             configuration: configuration,
             scope: scope,
             pacer: pacer,
+            cache: cache,
             spares: directory.spares,
             created: now
         )

@@ -30,6 +30,7 @@ extension PartitionLog {
         minOneBatch: Bool
     ) -> ReadResult {
         guard offset >= logStartOffset, offset <= logEndOffset else { return .offsetOutOfRange }
+        backlogReaders.noteRead()
         if offset >= end ?? logEndOffset { return .bytes(ReadBatches(ByteRope(), end: offset)) }
         if isInMemory(offset) {
             let offsets = offset..<(end ?? logEndOffset)
@@ -41,6 +42,7 @@ extension PartitionLog {
             return .offsetOutOfRange
         }
         CoverageMark.coldRead.hit()
+        backlogReaders.noteSegmentRead(at: offset)
         return .cold(
             ColdRead(
                 segment: segment,

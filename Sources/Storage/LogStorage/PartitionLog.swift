@@ -60,6 +60,7 @@ package final class PartitionLog: @unchecked Sendable {
     private var rewrite: SegmentRewrite?
     private var lastGeneration: UInt32
     var retention = LogRetention()
+    var backlogReaders = BacklogReaders()
     private var needsCheckpoint = false
     /// The last Raft entry whose reference in the write-ahead log may name a retired file.
     private var abandonedThrough: UInt64 = 0
@@ -301,7 +302,8 @@ package final class PartitionLog: @unchecked Sendable {
         now: ClusterTime,
         membership: @autoclosure () -> ByteSlice,
         format: LogFormat = .level2,
-        besideWrites: Bool = false
+        besideWrites: Bool = false,
+        servesConsumers: Bool = false
     ) -> FlushWork? {
         let onlyAdopts = besideWrites && lifecycle == .open && canFlushBesideWrites
         guard mayFlush || onlyAdopts, appliedRaftIndex > flushedRaftIndex || needsCheckpoint else {
@@ -321,6 +323,7 @@ package final class PartitionLog: @unchecked Sendable {
         work.places = writtenAhead.planFlush(of: work.batches, checkpoint)
         work.remains = writtenAhead.remains(newest: segments.last)
         work.sealsNewest = manifest.isNewestSealed
+        work.cache = keepsInPageCache(servesConsumers: servesConsumers, now: now) ? .keep : .bypass
         return work
     }
 
@@ -420,6 +423,7 @@ package final class PartitionLog: @unchecked Sendable {
     package func beginDirectWrite(
         unappliedNewestFirst: some Sequence<RecordBatch>,
         reserveBytes: Int,
+        servesConsumers: Bool = false,
         now: ClusterTime
     ) -> DirectWrite? {
         let newest = segments.last
@@ -434,7 +438,8 @@ package final class PartitionLog: @unchecked Sendable {
             )
         else { return nil }
         writers.beginDirectWrite()
-        return DirectWrite(batches, to: self, reserveBytes: reserveBytes, now: now)
+        let keeps = keepsInPageCache(servesConsumers: servesConsumers, now: now)
+        return DirectWrite(batches, to: self, reserveBytes: reserveBytes, keeps: keeps, now: now)
     }
 
     /// Applies the result of a direct write; after an error none of its batches is in place.

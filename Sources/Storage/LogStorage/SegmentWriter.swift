@@ -19,10 +19,7 @@ final class SegmentWriter {
         /// Writes batches and their indexes.
         case complete
         /// Leaves the indexes to the flush that adopts, and the file open for the next write.
-        case directWrite(isBuffered: Bool)
-        /// A direct write in a ``DirectWriteRound``. Even a reused file is written through the page
-        /// cache, so that the partitions do not wait for the disk one after the other.
-        case inRound
+        case directWrite
     }
 
     /// The same size as the write-ahead log's writes, so that on a busy disk the two take turns.
@@ -46,7 +43,8 @@ final class SegmentWriter {
     private let configuration: LogConfiguration
     let scope: SyncScope
     private let pacer: WritePacer?
-    let role: Role
+    private let role: Role
+    private let cache: PageCacheUse
     private let spares: SpareSegments?
     private var open: OpenSegment?
 
@@ -57,6 +55,7 @@ final class SegmentWriter {
         scope: SyncScope = .file,
         pacer: WritePacer? = nil,
         role: Role = .complete,
+        cache: PageCacheUse = .bypass,
         spares: SpareSegments? = nil,
         created: ClusterTime
     ) {
@@ -66,6 +65,7 @@ final class SegmentWriter {
         self.scope = scope
         self.pacer = pacer
         self.role = role
+        self.cache = cache
         self.spares = spares
         self.created = created
     }
@@ -111,14 +111,38 @@ final class SegmentWriter {
         )
     }
 
-    private var isBuffered: Bool { role == .directWrite(isBuffered: true) || role == .inRound }
+    /// A flush copies its batches even for the page cache, since it writes them in paced pieces.
+    private var writesWithoutCopy: Bool { role == .directWrite && cache != .bypass }
+
+    /// A lone write overwrites a reused file directly unless its bytes are to stay in the page cache,
+    /// but a round must not wait for each file.
+    private var isAlignedOutputDirect: Bool {
+        if case .file = scope, cache == .passThrough { return true }
+        return cache == .bypass
+    }
+
+    private func alignedOutput(
+        _ log: File,
+        ofSize size: Int,
+        at position: Int = 0,
+        partialBlock: [UInt8] = []
+    ) -> AlignedOutput {
+        AlignedOutput(
+            log,
+            ofSize: size,
+            at: position,
+            partialBlock: partialBlock,
+            isDirect: isAlignedOutputDirect,
+            pacer: pacer
+        )
+    }
 
     private func output(
         continuing segment: Segment,
         partialBlock known: [UInt8]?
     ) throws(FileError) -> (any SegmentOutput)? {
         // Through the page cache, an unaligned write over old bytes would first read them.
-        if isBuffered, segment.files.oldBytes == nil {
+        if writesWithoutCopy, segment.files.oldBytes == nil {
             let log = try segment.files.logForAppending(direct: false)
             if (segment.size...AlignedOutput.padded(segment.size)).contains(try log.size()) {
                 return BufferedOutput(log, at: segment.size)
@@ -127,8 +151,8 @@ final class SegmentWriter {
         let files = directory.files
         let log =
             try role == .complete
-            ? files.open(segment.files.logPath, .readWrite, direct: true)
-            : segment.files.logForAppending(direct: role != .inRound)
+            ? files.open(segment.files.logPath, .readWrite, direct: isAlignedOutputDirect)
+            : segment.files.logForAppending(direct: isAlignedOutputDirect)
         var size = try log.size()
         guard size >= segment.size else { return nil }
         // A startup that found damage has left these bytes, which may be old bytes of a reused
@@ -150,7 +174,7 @@ final class SegmentWriter {
                 return nil
             }
         }
-        return AlignedOutput(log, ofSize: size, at: segment.size, partialBlock: block, pacer: pacer)
+        return alignedOutput(log, ofSize: size, at: segment.size, partialBlock: block)
     }
 
     private func output(beginning segment: SegmentFiles) throws(FileError) -> any SegmentOutput {
@@ -160,9 +184,15 @@ final class SegmentWriter {
         if !isReused, spares != nil, files.exists(segment.reusedSizePath) {
             try files.remove(segment.reusedSizePath)
         }
-        if isBuffered, !isReused { return BufferedOutput(try files.open(path, .replace), at: 0) }
-        let log = try files.open(path, isReused ? .readWrite : .replace, direct: role != .inRound)
-        return AlignedOutput(log, ofSize: try log.size(), at: 0, partialBlock: [], pacer: pacer)
+        if writesWithoutCopy, !isReused {
+            return BufferedOutput(try files.open(path, .replace), at: 0)
+        }
+        let log = try files.open(
+            path,
+            isReused ? .readWrite : .replace,
+            direct: isAlignedOutputDirect
+        )
+        return alignedOutput(log, ofSize: try log.size())
     }
 
     /// Appends a batch, to a new segment where the current one cannot take it.
@@ -204,7 +234,7 @@ final class SegmentWriter {
         guard let current = open else { return }
         _ = try current.output.writeRest()
         try current.output.file.truncate(to: current.segment.size)
-        try current.output.sync(scope)
+        try scope.sync(current.output.file)
         current.segment.files.oldBytes = nil
         current.segment.files.closeForAppending()
         if role == .complete { try current.writeIndexes(syncing: scope) }
@@ -232,12 +262,9 @@ final class SegmentWriter {
             open = nil
             #if CHRONIK_PLANT
             if PlantedMistake.inForce == .checkpointBeforeSync { return end }
+            if PlantedMistake.inForce == .bufferedNotSynced, mode == .buffered { return end }
             #endif
-            if role == .complete {
-                try scope.syncLater(current.output.file)
-            } else {
-                try current.output.sync(scope)
-            }
+            try scope.syncLater(current.output.file)
         }
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .reusedNameNotSynced, begun.last?.oldBytes != nil {
@@ -248,10 +275,22 @@ final class SegmentWriter {
         return end
     }
 
-    /// Drops the new bytes from the page cache, once the volume's sync has written them.
+    /// Drops the new bytes from the page cache unless they are to stay; call it after their sync.
     func dropCache() {
         let units = PageCache.units(completedBy: appended)
-        if !units.isEmpty { try? segments.last?.files.log().dropCache(units) }
+        guard cache == .passThrough, !units.isEmpty else { return }
+        try? segments.last?.files.log().dropCache(units)
+    }
+
+    /// Allocates the next 2 MiB of the last segment whenever it has grown by that much.
+    ///
+    /// Otherwise each small append allocates by itself, which costs the disk another write or two, and
+    /// scatters the file. Sealing or trimming frees what is left.
+    func allocateAhead() {
+        let units = PageCache.units(completedBy: appended)
+        guard !units.isEmpty else { return }
+        try? segments.last?.files.logForAppending(direct: false)
+            .adviseAppends(units.upperBound..<units.upperBound + PageCache.unitBytes)
     }
 
     /// Fails unless `bytes` can be written without using the reserve for checkpoints.
@@ -264,7 +303,7 @@ final class SegmentWriter {
     /// Removes the segments that this writer began, which no checkpoint may name.
     func abandon() {
         // Their space is free only once no descriptor is open.
-        open = nil
+        (open, appended) = (nil, 0..<0)
         // The write reports its own error. A file that remains is overwritten, or is a leftover.
         for files in begun { try? files.remove() }
     }
@@ -279,7 +318,11 @@ final class SegmentWriter {
     static func truncate(_ segment: Segment) throws(FileError) {
         do {
             let file = try segment.files.directory.files.open(segment.files.logPath, .readWrite)
-            if try file.size() > segment.size { try file.truncate(to: segment.size) }
+            let size = try file.size()
+            // Truncating to the same size frees the blocks that were allocated ahead.
+            if size > segment.size || size == segment.size && size >= PageCache.unitBytes {
+                try file.truncate(to: segment.size)
+            }
             segment.files.oldBytes = nil
         } catch {
             guard error.reason == .notFound else { throw error }

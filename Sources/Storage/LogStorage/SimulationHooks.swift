@@ -7,6 +7,7 @@ extension CoverageMark {
     package static let indexEntriesHeld = Self("index-entries-held")
     package static let flushSyncShared = Self("flush-sync-shared")
     package static let writeSyncShared = Self("write-sync-shared")
+    package static let writeSyncedByFile = Self("write-synced-by-file")
     package static let retentionDropped = Self("retention-dropped")
     package static let snapshotBehindLogStart = Self("snapshot-behind-log-start")
     package static let writtenAheadCut = Self("written-ahead-cut")
@@ -40,7 +41,7 @@ extension CoverageMark {
         snapshotSkipsRemote, prefixDownloaded, writtenUnbuffered, writtenBuffered,
         writtenOverOldBytes, adoptedBesideWrite, segmentFileReused, spareExpired, oldBytesExpired,
         segmentFreedInSteps, retentionHidden, hiddenRecordsDeleted, indexEntriesHeld,
-        writeSyncShared,
+        writeSyncShared, writeSyncedByFile,
     ]
 }
 
@@ -62,6 +63,12 @@ extension PlantedMistake {
     package static let roundSyncedEarly = Self()
     /// A round of direct writes counts as durable although its sync has failed.
     package static let roundErrorIgnored = Self()
+    /// A round makes no sync if another round has begun one since it was written.
+    package static let otherRoundsSyncTrusted = Self()
+    /// A round opens the volume only for its sync, and misses errors that were reported before.
+    package static let volumeOpenedAfterWrites = Self()
+    /// A round that syncs file by file only starts their write-back.
+    package static let writeBackTakenForSync = Self()
     /// A flush adopts the batch that is written ahead at its offset, whatever its leader epoch.
     package static let adoptedByOffset = Self()
     /// Startup treats the files that only references name as leftovers.

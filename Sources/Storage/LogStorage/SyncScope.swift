@@ -4,7 +4,7 @@ import Platform
 enum SyncScope {
     /// Each file and directory is synced by itself, at once.
     case file
-    /// Like `file`, but the syncs that end a flush wait until its round has written all partitions.
+    /// Like `file`, but the syncs that end a write wait until its round has written all partitions.
     ///
     /// On a file system with a journal, the first sync then commits the journal for all of them.
     case deferred(DeferredSyncs)
@@ -33,8 +33,26 @@ enum SyncScope {
     }
 }
 
+extension FileSystem {
+    /// The bytes that a disk writes in about the time of one file's sync.
+    private static let bytesPerSync = 256 << 10
+    /// The write-ahead log's commits wait behind these bytes too, but not behind many small syncs.
+    private static let mostDirtyBytes = 32 << 20
+
+    /// Whether one sync of the volume is expected to end before that many syncs of files.
+    ///
+    /// It also writes all that other programs have left in the page cache. Our own bytes do not
+    /// count, since their write-back begins at once.
+    func isVolumeSyncQuicker(thanSyncsOf files: Int) -> Bool {
+        dirtyBytes().map { $0 <= min(files * Self.bytesPerSync, Self.mostDirtyBytes) } ?? true
+    }
+}
+
 /// The files and directories that one partition of a round has yet to sync.
 final class DeferredSyncs {
+    /// The most partitions of a round that keep their files open until their syncs.
+    static let mostPartitions = 32
+
     fileprivate var files: [File] = []
     fileprivate var directories: [String] = []
 

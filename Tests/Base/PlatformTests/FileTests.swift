@@ -114,6 +114,23 @@ struct FileTests {
         }
     }
 
+    @Test func `blocks allocated for appends leave the size, and truncating frees them`() throws {
+        try Machine.withDirectory { directory in
+            let file = try files.open(directory + "/f", .create)
+            func allocatedBytes() -> Int {
+                var status = stat()
+                expectEqual(stat(directory + "/f", &status), 0)
+                return Int(status.st_blocks) * 512
+            }
+            try write([1, 2, 3], to: file, at: 0)
+            file.adviseAppends(0..<2 << 20)
+            try expectEqual(file.size(), 3)
+            #expect(allocatedBytes() >= 2 << 20)
+            try file.truncate(to: 3)
+            #expect(allocatedBytes() < 1 << 20)
+        }
+    }
+
     @Test func `aligned access past the page cache sees the same bytes`() throws {
         try Machine.withDirectory { directory in
             let size = 4 * FileSystem.directAlignment

@@ -13,9 +13,10 @@ struct DirectWriteRoundTests {
         let disk: SimulatedFileSystem
         private(set) var logs: [PartitionLog] = []
         /// Per log, the batches that no round has failed to write.
-        private(set) var written: [[RecordBatch]] = [[], [], []]
+        private(set) var written: [[RecordBatch]]
 
-        init(seed: UInt64 = 1) throws {
+        init(seed: UInt64 = 1, count: Int = 3) throws {
+            written = Array(repeating: [], count: count)
             disk = SimulatedFileSystem(Simulation(seed: seed))
             logs = try written.indices.map { index in
                 try PartitionLog.open(
@@ -28,30 +29,38 @@ struct DirectWriteRoundTests {
 
         deinit { for log in logs { log.discard() } }
 
-        /// Writes one more batch to each log; returns the errors.
-        @discardableResult
-        func round() throws -> [DirectWriteError?] {
+        /// Begins a round that writes one more batch to each of these logs, up to its sync.
+        func write(_ indices: Range<Int>) throws -> () -> [DirectWriteError?] {
             let batches = written.map { earlier in
                 let batch = LogFixture.batch(valueBytes: 5_000, timestamp: Int64(earlier.count))
                 batch.assign(baseOffset: Offset(Int64(earlier.count)), leaderEpoch: LeaderEpoch(1))
                 return batch
             }
-            let writes = try logs.indices.map { index in
+            let writes = try indices.map { index in
                 let all = (written[index] + [batches[index]]).reversed()
                 return try unwrap(
                     logs[index].beginDirectWrite(unappliedNewestFirst: all, reserveBytes: 0, now: 0)
                 )
             }
-            return DirectWriteRound(writes).perform().enumerated().map { index, result in
-                do throws(DirectWriteError) {
-                    try logs[index].finishDirectWrite(result)
-                    written[index].append(batches[index])
-                    return nil
-                } catch {
-                    return error
+            let round = DirectWriteRound(writes)
+            round.write()
+            return { [self] in
+                defer { round.dropCache() }
+                return zip(indices, round.sync(in: .init())).map { index, result in
+                    do throws(DirectWriteError) {
+                        try logs[index].finishDirectWrite(result)
+                        written[index].append(batches[index])
+                        return nil
+                    } catch {
+                        return error
+                    }
                 }
             }
         }
+
+        /// Writes one more batch to each log; returns the errors.
+        @discardableResult
+        func round() throws -> [DirectWriteError?] { try write(logs.indices)() }
 
         func expectWrittenAfterPowerCut() throws {
             disk.powerOn()
@@ -80,20 +89,56 @@ struct DirectWriteRoundTests {
         try partitions.expectWrittenAfterPowerCut()
     }
 
-    @Test func `without a sync of the volume a round writes nothing`() throws {
-        let partitions = try Partitions()
-        partitions.disk.hasVolumeSync = false
-        try expectEqual(partitions.round(), Array(repeating: .noSharedSync, count: 3))
-        expectEqual(partitions.disk.writtenBytes, 0)
+    enum Sharing: CaseIterable {
+        case volume, noVolumeSync, foreignWrites
+
+        func apply(to disk: SimulatedFileSystem) {
+            disk.hasVolumeSync = self != .noVolumeSync
+            disk.foreignDirtyBytes = self == .foreignWrites ? 100 << 20 : 0
+        }
     }
 
-    @Test func `a power cut at any step keeps what rounds have reported`() throws {
-        for step in 1...40 {
+    @Test(arguments: [(0, 1, 0), (700 << 10, 1, 0), (800 << 10, 3, 800 << 10)])
+    func `a round syncs only its own files once other programs have left more to write`(
+        dirtyBytes: Int,
+        syncs: Int,
+        left: Int
+    ) throws {
+        let partitions = try Partitions()
+        try partitions.round()
+        partitions.disk.foreignDirtyBytes = dirtyBytes
+        let before = partitions.disk.syncs
+        try expectEqual(partitions.round(), [nil, nil, nil])
+        expectEqual(partitions.disk.syncs - before, syncs)
+        expectEqual(partitions.disk.foreignDirtyBytes, left)
+        try partitions.expectWrittenAfterPowerCut()
+    }
+
+    @Test(arguments: Sharing.allCases)
+    func `a power cut at any step keeps what rounds have reported`(sharing: Sharing) throws {
+        for step in 1...70 {
             let partitions = try Partitions(seed: UInt64(step))
+            sharing.apply(to: partitions.disk)
             partitions.disk.changesUntilPowerCut = step
             for _ in 0..<4 where partitions.disk.isOn { try partitions.round() }
             try partitions.expectWrittenAfterPowerCut()
         }
+    }
+
+    @Test(arguments: Sharing.allCases)
+    func `a round fails if the sync of an overlapping round has lost its bytes`(
+        sharing: Sharing
+    ) throws {
+        let partitions = try Partitions(count: 4)
+        try partitions.round()
+        let first = try partitions.write(0..<2)
+        sharing.apply(to: partitions.disk)
+        let second = try partitions.write(2..<4)
+        partitions.disk.failure = { operation, _ in operation == .sync ? .inputOutput : nil }
+        expectEqual(first().count { $0 != nil }, 2)
+        partitions.disk.failure = nil
+        expectEqual(second().count { $0 != nil }, 2)
+        try partitions.expectWrittenAfterPowerCut()
     }
 
     @Test func `a failed sync fails every write, and a failed write only its own`() throws {

@@ -132,6 +132,18 @@ struct FlushRoundTests {
         expectEqual(most, 3)
     }
 
+    @Test func `a round does not wait for many unsynced bytes of other programs`() throws {
+        let partitions = try Partitions(40)
+        partitions.append(until: 1)
+        partitions.flush()
+        partitions.append(until: 2)
+        partitions.disk.foreignDirtyBytes = 100 << 20
+        let before = partitions.syncs
+        expectEqual(partitions.flush(), 0)
+        expectEqual(partitions.syncs - before, 3 * 40)
+        expectEqual(partitions.disk.foreignDirtyBytes, 100 << 20)
+    }
+
     @Test func `without a sync of the volume a flush costs three`() throws {
         let partitions = try Partitions(20)
         partitions.disk.hasVolumeSync = false

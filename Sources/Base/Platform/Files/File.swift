@@ -36,6 +36,14 @@ open class File: @unchecked Sendable {
         }
     }
 
+    /// Advises that appends will fill this range, so that its blocks are allocated in one piece.
+    ///
+    /// The size does not change, and ``truncate(to:)`` frees the blocks that stay unused.
+    package func adviseAppends(_ range: Range<Int>) {}
+
+    /// Hands these written bytes to the disk without waiting; only a sync makes them durable.
+    package func startWriteBack(_ range: Range<Int>) {}
+
     /// Advises that these synced bytes need not stay in the page cache.
     open func dropCache(_ range: Range<Int>) {}
 

@@ -83,6 +83,10 @@ open class FileSystem: @unchecked Sendable {
     /// The volume that holds a directory; `nil` if it cannot be synced reliably as a whole.
     open func openVolume(of directory: String) -> (any Volume)? { nil }
 
+    /// The bytes that any program has written on this machine, and that no disk has been given yet;
+    /// `nil` if that is unknown.
+    open func dirtyBytes() -> Int? { nil }
+
     /// Bytes that may still be written under `path`.
     open func availableBytes(_ path: String) throws(FileError) -> Int {
         preconditionFailure("a file system without an implementation")

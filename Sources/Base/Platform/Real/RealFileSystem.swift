@@ -123,6 +123,13 @@ final class RealFileSystem: FileSystem, @unchecked Sendable {
 
     override func openVolume(of directory: String) -> (any Volume)? { RealVolume(directory) }
 
+    override func dirtyBytes() -> Int? {
+        let key = "\nDirty:"
+        return ControlGroupLimits.readKernelFile("/proc/meminfo")?.withCString { text in
+            strstr(text, key).map { strtol($0 + key.utf8.count, nil, 10) &* 1_024 }
+        }
+    }
+
     override func availableBytes(_ path: String) throws(FileError) -> Int {
         let status = try volumeStatus(path)
         // A full XFS can report a negative number of blocks in the unsigned field.
@@ -248,6 +255,14 @@ final class RealFile: File, @unchecked Sendable {
             if written < count { try super.write(gathering: Array(part), at: position) }
             position += count
         }
+    }
+
+    override func adviseAppends(_ range: Range<Int>) {
+        clinux_fallocate_keep_size(handle, range.lowerBound, range.count)
+    }
+
+    override func startWriteBack(_ range: Range<Int>) {
+        if !range.isEmpty { clinux_start_write_back(handle, range.lowerBound, range.count) }
     }
 
     override func dropCache(_ range: Range<Int>) {

@@ -9,6 +9,9 @@ int clinux_accept_nonblocking(int listener);
 /* Whether the connection is reset or the peer has closed its side, also behind unread bytes. */
 int clinux_peer_has_closed(int socket);
 int clinux_fallocate_keep_nothing(int fd, off_t offset, off_t length);
+void clinux_fallocate_keep_size(int fd, off_t offset, off_t length);
+/* sync_file_range(2) without waiting, so it consumes no error that a later sync must report. */
+void clinux_start_write_back(int fd, off_t offset, off_t length);
 int clinux_sync_file_system(int fd);
 /* Whether syncfs(2) on this descriptor is as durable as fsync(2), and reports the same errors. */
 int clinux_sync_file_system_is_reliable(int fd);

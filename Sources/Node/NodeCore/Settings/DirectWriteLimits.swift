@@ -11,6 +11,8 @@ package struct DirectWriteLimits: Sendable, Equatable {
         ///
         /// Cloud volumes charge for a write as much as for 30 to 60 kB, and it saves its bytes twice.
         package var leastPartitionBytes = 24 << 10
+        /// A larger write is no cheaper per byte, so it does not wait to grow, or for other rounds.
+        package var largePartitionBytes = 64 << 10
         /// The limit on a round, of which each of several loops gets a share.
         package var bytes = 16 << 20
     }

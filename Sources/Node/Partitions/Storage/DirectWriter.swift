@@ -59,6 +59,8 @@ final class DirectWriter: @unchecked Sendable {
     private var holders: [PartitionEntryStore] = []
     private var areWritesPlanned = false
     private var queueTimer: LoopTimer?
+    /// Set while queued partitions wait for their round.
+    private var gatherTimer: LoopTimer?
     private var lowOnSpaceUntil = MonotonicTime.min
     private var isStopped = false
 
@@ -114,7 +116,7 @@ final class DirectWriter: @unchecked Sendable {
     func enqueue(_ store: PartitionEntryStore, _ offer: EntryOffer) -> Bool {
         loop.preconditionInEventLoop()
         if queue.isEmpty { updateRounds() }
-        guard store.state != .writing, rounds.state != .off || isWorthOwnWrite(offer),
+        guard store.state != .writing, rounds.areOn || isWorthOwnWrite(offer),
             isAvailable(at: now), localNode.logFormat() >= .level2
         else { return false }
         // After a term change the replica may offer entries again while it is still queued.
@@ -144,7 +146,7 @@ final class DirectWriter: @unchecked Sendable {
 
     /// On a saturated disk every flush and round takes long, and the WAL would be no quicker.
     private func isWorkerStalled(at now: MonotonicTime) -> Bool {
-        rounds.state == .off ? scheduler.isStalled(at: now) : scheduler.areWritesStalled(at: now)
+        rounds.areOn ? scheduler.areWritesStalled(at: now) : scheduler.isStalled(at: now)
     }
 
     /// Called when the partition has no flush queued or running any more.
@@ -156,7 +158,7 @@ final class DirectWriter: @unchecked Sendable {
 
     /// Begins writes after this turn, because the calling replica is in the middle of its own work.
     private func planWrites() {
-        guard !areWritesPlanned else { return }
+        guard !areWritesPlanned, gatherTimer == nil else { return }
         areWritesPlanned = true
         loop.execute { [self] in
             areWritesPlanned = false
@@ -168,10 +170,7 @@ final class DirectWriter: @unchecked Sendable {
         loop.preconditionInEventLoop()
         defer { planQueueCheck() }
         updateRounds()
-        guard rounds.state == .off else {
-            if rounds.state == .idle { gatherRound(since: now) }
-            return
-        }
+        if rounds.areOn { return beginRounds() }
         while scheduler.takesDirectWrite,
             let index = queue.firstIndex(where: { !flusher.holdsBackWrites(of: $0.partition) })
         {
@@ -228,23 +227,29 @@ final class DirectWriter: @unchecked Sendable {
 
     // MARK: Rounds
 
-    /// Waits a moment for the batches that producers send in response to the last round, since a
-    /// partition's write costs the same with them.
-    ///
     /// Queued replicas make no further offers, so their waiting bytes are polled.
-    private func gatherRound(since: MonotonicTime) {
-        // At the worker, a round would wait for an exclusive job however long that takes.
-        let (waited, isHeldBack) = (now - since, scheduler.holdsBackWrites)
-        if isHeldBack, waited > StorageScheduler.stallTimeout { cancelQueued { _ in true } }
-        let candidates = queue.map(\.candidate)
-        let canWrite = scheduler.takesDirectWrite && !isHeldBack
-        guard let choices = rounds.gather(candidates, after: waited, canWrite: canWrite) else {
-            _ = loop.schedule(after: Self.gatherInterval) { [weak self] in
-                self?.gatherRound(since: since)
-            }
-            return
+    private func beginRounds() {
+        while beginRound() {}
+        guard !queue.isEmpty, gatherTimer == nil else { return }
+        gatherTimer = loop.schedule(after: Self.gatherInterval) { [weak self] in
+            self?.gatherTimer = nil
+            self?.beginWrites()
         }
-        guard !queue.isEmpty else { return }
+    }
+
+    /// Takes partitions from the queue, for a round or for the WAL; false if they all wait.
+    private func beginRound() -> Bool {
+        guard case .queued(let since)? = queue.first?.state else { return false }
+        let waited = rounds.wait(since: since, now: now)
+        // At the worker, a round would wait for an exclusive job however long that takes.
+        guard !scheduler.holdsBackWrites else {
+            if waited > StorageScheduler.stallTimeout { cancelQueued { _ in true } }
+            return false
+        }
+        guard scheduler.takesDirectWrite, !rounds.isFull,
+            case let candidates = queue.map(\.candidate),
+            let choices = rounds.gather(candidates, after: waited)
+        else { return false }
         var (chosen, others): ([PartitionEntryStore], [PartitionEntryStore]) = ([], [])
         var gatheredBytes = 0
         for (index, choice) in choices.enumerated() where choice != .laterRound {
@@ -258,16 +263,18 @@ final class DirectWriter: @unchecked Sendable {
             }
         }
         release(others)
-        writeRound(chosen.compactMap(begin), gatheredBytes: gatheredBytes, gatherTime: waited)
+        writeRound(chosen.compactMap(begin), gatheredBytes: gatheredBytes)
+        return true
     }
 
-    private func writeRound(_ members: [Member], gatheredBytes: Int, gatherTime: Int64) {
-        guard !members.isEmpty else { return planWrites() }
-        rounds.begin(.init(gatheredBytes: gatheredBytes, gatherTime: gatherTime, began: now))
+    private func writeRound(_ members: [Member], gatheredBytes: Int) {
+        guard !members.isEmpty else { return }
+        rounds.begin(gatheredBytes: gatheredBytes, now: now)
         scheduler.write(DirectWriteRound(members.map(\.write))) { [self] results in
             finish(members, results)
             let written = zip(members, results).filter { $1.error == nil }
             rounds.end(
+                gatheredBytes: gatheredBytes,
                 writtenBytes: written.reduce(0) { $0 + $1.0.write.byteCount },
                 waitingBytes: queue.reduce(0) { $0 + $1.candidate.waitingBytes },
                 now: now
@@ -289,6 +296,7 @@ final class DirectWriter: @unchecked Sendable {
                     .map(\.batch),
                 // On a nearly full disk, the WAL must not lose its space to uncommitted batches.
                 reserveBytes: 2 * dataDisk.wal.fileBytes,
+                servesConsumers: store.partition.servesConsumers,
                 now: localNode.clusterClock.now
             )
         else {
@@ -346,7 +354,6 @@ final class DirectWriter: @unchecked Sendable {
         case .lowOnSpace:
             lowOnSpaceUntil = now + Self.lowSpacePause
             flushOverdue(at: now)
-        case .noSharedSync: writing.writeRounds.giveUp(now: now)
         case .file(let error):
             guard !partition.isRemoved else { return }
             limiter.limited { suppressed in

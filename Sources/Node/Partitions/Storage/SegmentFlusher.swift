@@ -430,7 +430,8 @@ package final class SegmentFlusher: @unchecked Sendable {
                 partition.replica.membership(at: LogIndex(log.appliedRaftIndex))
             ),
             format: format,
-            besideWrites: overlapsWrites(entry)
+            besideWrites: overlapsWrites(entry),
+            servesConsumers: partition.servesConsumers
         )
     }
 

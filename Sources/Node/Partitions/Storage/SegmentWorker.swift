@@ -12,14 +12,15 @@ import Synchronization
 /// |---|---|---|
 /// | ``execute(_:)``: opening, removing, snapshots, repairs | main | nothing |
 /// | ``executeBesideWrites(_:)``: flushes, cleaning, scrubbing | main | direct writes |
-/// | ``executeDirectWrite(_:)`` | a writer thread | the row above, and other direct writes |
+/// | ``executeDirectWrite(_:then:)`` | a writer thread | the row above, and other direct writes |
 ///
 /// Jobs that overlap never write the same file. A log ensures that for its flushes. Cleaning and
 /// scrubbing read the files that a checkpoint names, and write only files of a new generation.
 package final class SegmentWorker: Worker, @unchecked Sendable {
     // Unchecked: as its superclass; `state` is guarded.
     private enum Kind {
-        case exclusive, besideWrites, directWrite
+        case exclusive, besideWrites
+        case directWrite(thenSync: @Sendable () -> Void)
     }
 
     private struct Job {
@@ -68,7 +69,13 @@ package final class SegmentWorker: Worker, @unchecked Sendable {
 
     func executeBesideWrites(_ body: @escaping @Sendable () -> Void) { submit(.besideWrites, body) }
 
-    func executeDirectWrite(_ body: @escaping @Sendable () -> Void) { submit(.directWrite, body) }
+    /// The steps are two jobs of one thread, so that the simulator runs other work between them.
+    func executeDirectWrite(
+        _ write: @escaping @Sendable () -> Void,
+        then sync: @escaping @Sendable () -> Void
+    ) {
+        submit(.directWrite(thenSync: sync), write)
+    }
 
     /// Whether a direct write would have to wait for an earlier job.
     var holdsBackWrites: Bool { state.withLock { $0.exclusiveJobs > 0 || !$0.waiting.isEmpty } }
@@ -95,13 +102,16 @@ package final class SegmentWorker: Worker, @unchecked Sendable {
                 update { $0.exclusiveJobs -= 1 }
             }
         case .besideWrites: main.execute(job.body)
-        case .directWrite:
+        case .directWrite(let sync):
             guard state.exclusiveJobs == 0, let writer = state.idleWriters.popLast() else {
                 return false
             }
             writer.execute { [self] in
                 job.body()
-                update { $0.idleWriters.append(writer) }
+                writer.execute { [self] in
+                    sync()
+                    update { $0.idleWriters.append(writer) }
+                }
             }
         }
         return true

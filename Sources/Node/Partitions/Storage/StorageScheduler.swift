@@ -38,6 +38,7 @@ package final class StorageScheduler: @unchecked Sendable {
     /// The number of flush rounds at the worker.
     private(set) var flushRounds = 0
     private var directWrites = 0
+    private let syncOrder = DirectWriteRound.SyncOrder()
     /// When the worker last completed a flush round or a direct write, or received one while idle.
     private var lastProgress: MonotonicTime = 0
     private var steps = Priority.allCases.map { _ in Queue<Step>() }
@@ -87,11 +88,14 @@ package final class StorageScheduler: @unchecked Sendable {
     ) {
         loop.preconditionInEventLoop()
         precondition(takesDirectWrite, "\(directWrites) direct writes already have all threads")
-        let job = job({ round.perform() }) { [self] results in
+        let sync = job({ [syncOrder] in round.sync(in: syncOrder) }) { [self] results in
             directWrites -= 1
             completion(results)
         }
-        worker.executeDirectWrite(job)
+        worker.executeDirectWrite({ round.write() }) {
+            sync()
+            round.dropCache()
+        }
         directWrites += 1
     }
 

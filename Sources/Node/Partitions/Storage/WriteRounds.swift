@@ -4,78 +4,90 @@ import WriteAheadLog
 
 /// The state of one loop's rounds of direct writes, for its ``DirectWriter``.
 struct WriteRounds {
-    struct Round: Equatable {
-        /// The bytes that waited for the round, including those that it left to the WAL.
-        let gatheredBytes: Int
-        let gatherTime: Int64
-        let began: MonotonicTime
-    }
+    /// One is synced while the next is written; more would end together, and leave the disk idle.
+    private static let mostUnderWay = 2
 
-    enum State: Equatable {
-        case off
-        /// They are on, and no partition is queued or the next round is about to be planned.
-        case idle
-        case gathering
-        case writing(Round)
-    }
-
-    private let localNode: LocalNode
     private let dataDisk: DataDisk
     private let writing: SegmentWriting
     private var policy: WriteRoundPolicy
-    private(set) var state = State.off
+    private(set) var areOn = false
+    private var underWay = 0
+    /// The bytes that waited for the rounds under way, including those that they left to the WAL.
+    private var gatheredBytes = 0
+    private var hasLeftOut = false
+    /// When rounds were turned on, or the last one began or ended.
+    private var changedAt = MonotonicTime(0)
+    /// The times with and without a round under way that the switch has not been given yet.
+    private var times = WriteRoundSwitch.Times()
 
     init(_ localNode: LocalNode, dataDisk: DataDisk, writing: SegmentWriting) {
-        self.localNode = localNode
         self.dataDisk = dataDisk
         self.writing = writing
         policy = WriteRoundPolicy(writing.directWrites.rounds, loops: localNode.loops)
     }
 
-    /// Follows the node's switch, unless a round is under way; true if that has turned rounds off.
+    var isFull: Bool { underWay >= Self.mostUnderWay }
+
+    /// Follows the node's switch; true if that has turned rounds off.
     mutating func followSwitch(now: MonotonicTime) -> Bool {
-        guard state == .off || state == .idle else { return false }
-        let (wal, node) = (dataDisk.wal, writing.writeRounds)
-        let isOn =
+        let (wal, node, wereOn) = (dataDisk.wal, writing.writeRounds, areOn)
+        areOn =
             node.mayBeOn(backlogNanoseconds: wal.backlogNanoseconds)
             && node.update(wal.backlog, pressure: wal.pressure, now: now)
-        let haveEnded = state == .idle && !isOn
-        if haveEnded { policy.expectedBytes = .max }
-        state = isOn ? .idle : .off
-        return haveEnded
+        guard areOn != wereOn else { return false }
+        (policy.expectedBytes, hasLeftOut) = (.max, false)
+        (changedAt, times) = (now, WriteRoundSwitch.Times())
+        return wereOn
     }
 
-    /// The way of each candidate; `nil` if the round waits for more bytes, or for the worker.
+    /// For how long partitions that have been queued `since` then have had the disk to themselves.
+    func wait(since: MonotonicTime, now: MonotonicTime) -> Int64 { now - max(since, changedAt) }
+
+    /// The way of each candidate; `nil` if they wait for more bytes, or for other rounds.
     mutating func gather(
         _ candidates: [WriteRoundPolicy.Candidate],
-        after waited: Int64,
-        canWrite: Bool
+        after waited: Int64
     ) -> [WriteRoundPolicy.Choice]? {
-        precondition(state == .idle || state == .gathering, "a round gathers while \(state)")
-        let backlog = dataDisk.wal.backlogNanoseconds
-        let isGathered =
-            candidates.isEmpty
-            || canWrite && policy.isGathered(candidates, after: waited, walBacklog: backlog)
-        state = isGathered ? .idle : .gathering
-        return isGathered ? policy.choose(among: candidates) : nil
+        let wait: WriteRoundPolicy.Wait =
+            underWay > 0
+            ? .behindRounds
+            : hasLeftOut
+                ? .leftOut
+                : .forBytes(nanoseconds: waited, walBacklog: dataDisk.wal.backlogNanoseconds)
+        guard let choices = policy.choose(among: candidates, wait) else { return nil }
+        hasLeftOut = choices.contains(.laterRound)
+        return choices
     }
 
-    mutating func begin(_ round: Round) {
-        state = .writing(round)
+    mutating func begin(gatheredBytes bytes: Int, now: MonotonicTime) {
+        if underWay > 0 { CoverageMark.roundsOverlap.hit() }
+        noteChange(at: now)
+        underWay += 1
+        gatheredBytes += bytes
         writing.writeRounds.beginRound()
         writing.directWriteMetrics.rounds.increment()
     }
 
-    /// Ends the round that is being written, behind which `waitingBytes` have queued.
-    mutating func end(writtenBytes: Int, waitingBytes: Int, now: MonotonicTime) {
-        guard case .writing(let round) = state else { preconditionFailure("no round is under way") }
-        writing.writeRounds.endRound(
-            bytes: writtenBytes,
-            gatherTime: round.gatherTime,
-            writeTime: now - round.began
-        )
+    /// Ends a round that began with `bytes`; `waitingBytes` are queued now.
+    mutating func end(
+        gatheredBytes bytes: Int,
+        writtenBytes: Int,
+        waitingBytes: Int,
+        now: MonotonicTime
+    ) {
+        precondition(underWay > 0, "no round is under way")
+        noteChange(at: now)
+        let queuedBytes = gatheredBytes + waitingBytes
+        writing.writeRounds.endRound(bytes: writtenBytes, queuedBytes: queuedBytes, times)
         writing.flushMeter.record(bytes: writtenBytes, at: now)
-        policy.expectedBytes = round.gatheredBytes + waitingBytes
-        state = .idle
+        policy.expectedBytes = queuedBytes
+        times = WriteRoundSwitch.Times()
+        underWay -= 1
+        gatheredBytes -= bytes
+    }
+
+    private mutating func noteChange(at now: MonotonicTime) {
+        if underWay > 0 { times.writing += now - changedAt } else { times.idle += now - changedAt }
+        changedAt = now
     }
 }

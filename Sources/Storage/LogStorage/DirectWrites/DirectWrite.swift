@@ -21,6 +21,8 @@ package struct DirectWrite: Sendable {
     private let configuration: LogConfiguration
     /// Free space that must be left afterwards.
     private let reserveBytes: Int
+    /// Whether the bytes stay in the page cache.
+    private let keeps: Bool
     private let ampleSpaceAt: ClusterTime?
     private let now: ClusterTime
 
@@ -28,11 +30,13 @@ package struct DirectWrite: Sendable {
         _ batches: [RecordBatch],
         to log: PartitionLog,
         reserveBytes: Int,
+        keeps: Bool,
         now: ClusterTime
     ) {
         let newest = log.segments.last
         (directory, home, configuration) = (log.directory, log.home, log.configuration)
         (self.batches, self.reserveBytes, self.now) = (batches, reserveBytes, now)
+        self.keeps = keeps
         (end, ampleSpaceAt) = (log.writers.end, log.writers.ampleSpaceAt)
         last = log.writtenAhead.lastSegment(or: newest)
         remains = log.writtenAhead.remains(newest: newest)
@@ -48,30 +52,24 @@ package struct DirectWrite: Sendable {
     package func perform() -> DirectWriteResult {
         let disk = directory.place.disk
         let start = disk?.clock.monotonic ?? 0
-        let writer = makeWriter(ownScope, .directWrite(isBuffered: disk?.buffersAppends == true))
+        let writer = makeWriter(ownScope, isBuffered: disk?.buffersAppends == true)
         let result = perform(with: writer)
         if result.error == nil, let mode = writer.mode {
-            disk?.record(mode, bytes: byteCount, since: start)
+            writer.dropCache()
+            disk?.count(mode)
+            // A kept write ignores the mode that is on trial, and pays for new pages.
+            if !keeps { disk?.measure(mode, bytes: byteCount, since: start) }
         }
         return result
     }
 
-    /// The result of a write that is not attempted.
-    func declined(_ error: DirectWriteError) -> DirectWriteResult {
-        DirectWriteResult(homePath: home.path, end: end, error: error)
-    }
-
-    /// The writer for a ``DirectWriteRound``, which syncs the volume afterwards.
-    func makeWriter(sharing volume: any Volume) -> SegmentWriter {
-        makeWriter(.volume(volume), .inRound)
-    }
-
-    private func makeWriter(_ scope: SyncScope, _ role: SegmentWriter.Role) -> SegmentWriter {
+    func makeWriter(_ scope: SyncScope, isBuffered: Bool) -> SegmentWriter {
         SegmentWriter(
             in: home,
             configuration: configuration,
             scope: scope,
-            role: role,
+            role: .directWrite,
+            cache: keeps ? .keep : isBuffered ? .passThrough : .bypass,
             spares: directory.spares,
             created: now
         )
@@ -86,7 +84,7 @@ package struct DirectWrite: Sendable {
                 result.error = .lowOnSpace
                 return result
             }
-            try directory.stage(writer.role == .inRound ? writer.scope : .file)
+            try directory.stage(writer.scope)
             try remains?.remove(from: home)
             result.hasRemovedRemains = remains != nil
             (result.written, result.end) = try write(with: writer)
@@ -151,11 +149,7 @@ package struct DirectWrite: Sendable {
 
     private var ownScope: SyncScope {
         #if CHRONIK_PLANT
-        if PlantedMistake.inForce == .referenceBeforeSync,
-            let volume = home.files.openVolume(of: home.path)
-        {
-            return .volume(volume)
-        }
+        if PlantedMistake.inForce == .referenceBeforeSync { return .deferred(DeferredSyncs()) }
         #endif
         return .file
     }
@@ -175,8 +169,6 @@ package struct DirectWriteResult: Sendable {
 package enum DirectWriteError: Error, Equatable {
     /// Nothing was written.
     case lowOnSpace
-    /// Nothing was written, because the volume cannot be synced as a whole for a round.
-    case noSharedSync
     /// The log begins no other direct write until a flush has succeeded.
     case file(FileError)
 }

@@ -39,13 +39,16 @@ package final class SegmentDisk: Sendable {
 
     var buffersAppends: Bool { (settings.mode ?? chooser.withLock { $0.appendMode }) == .buffered }
 
+    /// False if the operator has chosen a mode that bypasses the page cache.
+    var mayKeepInPageCache: Bool { settings.mode ?? .buffered == .buffered }
+
     func reusesFile(ofBytes count: Int) -> Bool {
         if let mode = settings.mode { return mode == .reuse }
         return count >= settings.stepBytes && chooser.withLock { $0.reusesFiles }
     }
 
     /// Counts a direct write that has just been synced.
-    func record(_ mode: SegmentWriteMode, bytes: Int, since start: MonotonicTime) {
+    func count(_ mode: SegmentWriteMode) {
         switch mode {
         case .unbuffered: CoverageMark.writtenUnbuffered.hit()
         case .reuse: CoverageMark.writtenOverOldBytes.hit()
@@ -53,6 +56,10 @@ package final class SegmentDisk: Sendable {
             CoverageMark.writtenBuffered.hit()
             bufferedWrites.increment()
         }
+    }
+
+    /// Adds the time of such a write to the comparison of the modes.
+    func measure(_ mode: SegmentWriteMode, bytes: Int, since start: MonotonicTime) {
         let nanoseconds = clock.monotonic - start
         chooser.withLock { $0.record(mode, bytes: bytes, nanoseconds: nanoseconds) }
     }

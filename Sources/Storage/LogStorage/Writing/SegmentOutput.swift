@@ -12,8 +12,6 @@ protocol SegmentOutput: AnyObject {
     /// Writes the remaining bytes; returns those of the unfinished last block, if the output keeps
     /// them.
     func writeRest() throws(FileError) -> [UInt8]?
-
-    func sync(_ scope: SyncScope) throws(FileError)
 }
 
 /// Writes through the page cache, with one system call and no copy of its own.
@@ -38,16 +36,8 @@ final class BufferedOutput: SegmentOutput {
 
     func writeRest() throws(FileError) -> [UInt8]? {
         try file.write(gathering: pieces, at: start)
+        file.startWriteBack(start..<end)
         return nil
-    }
-
-    func sync(_ scope: SyncScope) throws(FileError) {
-        #if CHRONIK_PLANT
-        if PlantedMistake.inForce == .bufferedNotSynced { return }
-        #endif
-        try scope.sync(file)
-        // Most consumers read these batches from memory, so the pages would only displace others.
-        if case .file = scope { file.dropCache(PageCache.units(completedBy: start..<end)) }
     }
 }
 
@@ -62,6 +52,7 @@ final class AlignedOutput: SegmentOutput {
     let mode: SegmentWriteMode
     private let start: Int
     private let fileSize: Int
+    private let isDirect: Bool
     private let buffer = TransferBuffer()
     private let pacer: WritePacer?
     private let writeBytes: Int
@@ -74,10 +65,12 @@ final class AlignedOutput: SegmentOutput {
         ofSize fileSize: Int,
         at position: Int,
         partialBlock: [UInt8],
+        isDirect: Bool,
         pacer: WritePacer?
     ) {
         self.file = file
         self.fileSize = fileSize
+        self.isDirect = isDirect
         self.pacer = pacer
         writeBytes = pacer == nil ? SegmentWriter.bufferBytes : WritePacer.writeBytes
         mode = fileSize > Self.padded(position) ? .reuse : .unbuffered
@@ -118,13 +111,14 @@ final class AlignedOutput: SegmentOutput {
         return Array(UnsafeRawBufferPointer(start: buffer.start + whole, count: filled - whole))
     }
 
-    func sync(_ scope: SyncScope) throws(FileError) { try scope.sync(file) }
-
     private func write(_ count: Int) throws(FileError) {
-        try pacer?.willWrite(count, to: file)
+        if isDirect { try pacer?.willWrite(count, to: file) }
         try file.write(
             UnsafeRawBufferPointer(start: buffer.start, count: count),
             at: bufferPosition
         )
+        guard !isDirect else { return }
+        file.startWriteBack(bufferPosition..<bufferPosition + count)
+        try pacer?.didWriteToCache(count, of: file)
     }
 }

@@ -5,7 +5,7 @@ import Platform
 /// A WAL sync waits for everything that the disk has queued or cached. So the work writes small
 /// pieces, and flushes the disk's cache between them by syncing an unchanged file. Syncing the
 /// growing segment would also commit the file system's journal, which would be pure cost on a disk
-/// without a volatile cache.
+/// without a volatile cache. Only files that are written through the page cache need their own sync.
 final class WritePacer {
     static let writeBytes = 256 << 10
     private static let cachedBytes = 512 << 10
@@ -19,12 +19,23 @@ final class WritePacer {
 
     init(for directories: [PartitionDirectory]) { self.directories = directories }
 
-    /// Call it before each write, which must bypass the page cache.
+    /// Call it before each write that bypasses the page cache.
     func willWrite(_ count: Int, to file: File) throws(FileError) {
         if unsyncedBytes >= Self.cachedBytes {
             unsyncedBytes = 0
             try (unchanged ?? file).sync()
         }
         unsyncedBytes += count
+    }
+
+    /// Call it after each write through the page cache.
+    ///
+    /// It syncs only that file, whose write-back began last. A sync of an earlier file would take the
+    /// error that is meant for that file's partition.
+    func didWriteToCache(_ count: Int, of file: File) throws(FileError) {
+        unsyncedBytes += count
+        guard unsyncedBytes >= Self.cachedBytes else { return }
+        unsyncedBytes = 0
+        try file.sync()
     }
 }

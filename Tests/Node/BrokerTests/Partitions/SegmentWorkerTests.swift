@@ -23,30 +23,36 @@ struct SegmentWorkerTests {
 
     private var startedWrites: [Int] { writers.map(\.jobs.count) }
 
+    private func write(_ name: String) { worker.executeDirectWrite({}, then: order.job(name)) }
+
+    private func finishWrite(on writer: Int) {
+        for _ in 0..<2 { writers[writer].finishOne() }
+    }
+
     @Test func `direct writes overlap with each other and with a flush`() {
         worker.executeBesideWrites(order.job("flush"))
-        for name in ["first", "second", "third"] { worker.executeDirectWrite(order.job(name)) }
+        for name in ["first", "second", "third"] { write(name) }
         expectEqual(main.jobs.count, 1)
         expectEqual(startedWrites, [1, 1])
-        writers[0].finishOne()
+        finishWrite(on: 0)
         expectEqual(startedWrites, [1, 1])
-        writers[0].finishOne()
+        finishWrite(on: 0)
         expectEqual(order.names.withLock { $0 }, ["second", "third"])
     }
 
     @Test func `a removal waits for earlier direct writes, and later jobs wait for it`() throws {
-        worker.executeDirectWrite(order.job("write"))
+        write("write")
         worker.execute(order.job("removal"))
         worker.executeBesideWrites(order.job("flush"))
-        worker.executeDirectWrite(order.job("later write"))
+        write("later write")
         #expect(main.jobs.isEmpty)
         try #require(startedWrites == [0, 1])
-        writers[1].finishOne()
+        finishWrite(on: 1)
         try #require(main.jobs.count == 2)
         expectEqual(startedWrites, [0, 0])
         main.finishOne()
         try #require(startedWrites == [0, 1])
-        writers[1].finishOne()
+        finishWrite(on: 1)
         main.finishOne()
         expectEqual(order.names.withLock { $0 }, ["write", "removal", "later write", "flush"])
     }

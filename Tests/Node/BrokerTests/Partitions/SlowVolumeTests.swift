@@ -29,6 +29,7 @@ struct SlowVolumeTests {
         var limits = DirectWriteLimits()
         limits.rounds.backlogBytes /= scale
         limits.rounds.leastPartitionBytes /= scale
+        limits.rounds.largePartitionBytes /= scale
         limits.rounds.bytes /= scale
         limits.leastEntryBytes /= scale
         let cluster = try DirectWriteCluster(nodes, partitions: Self.partitions, limits: limits) {
@@ -208,7 +209,11 @@ struct WriteRoundPolicyTests {
             let end = MonotonicTime(Int64.milliseconds(500) * Int64(index + 1))
             rounds.beginRound()
             expectTrue(rounds.update(nil, now: end))
-            rounds.endRound(bytes: count * 1_000_000, gatherTime: 0, writeTime: .milliseconds(500))
+            rounds.endRound(
+                bytes: count * 1_000_000,
+                queuedBytes: 5 << 20,
+                .init(writing: .milliseconds(500))
+            )
             expectEqual(rounds.update(nil, now: end), lasts || index < megabytes.count - 1)
         }
     }
@@ -218,7 +223,11 @@ struct WriteRoundPolicyTests {
         expectTrue(rounds.update(backlog(at: .seconds(from)), now: MonotonicTime(.seconds(from))))
         return (1...100).first { second in
             rounds.beginRound()
-            rounds.endRound(bytes: 100_000_000, gatherTime: 100 - busy, writeTime: busy)
+            let times = WriteRoundSwitch.Times(
+                writing: .milliseconds(10 * busy),
+                idle: .milliseconds(10 * (100 - busy))
+            )
+            rounds.endRound(bytes: 100_000_000, queuedBytes: 5 << 20, times)
             return !rounds.update(nil, now: MonotonicTime(.seconds(from + second)))
         }
     }
@@ -252,11 +261,10 @@ struct WriteRoundPolicyTests {
         policy.expectedBytes = 5 << 20
         let one = Candidate(waitingBytes: kibibytes << 10, olderBytes: 0)
         let wait = (0...300 as ClosedRange<Int64>).first {
-            policy.isGathered(
-                Array(repeating: one, count: 100),
-                after: .milliseconds($0),
-                walBacklog: .milliseconds(backlog)
-            )
+            policy.choose(
+                among: Array(repeating: one, count: 100),
+                .forBytes(nanoseconds: .milliseconds($0), walBacklog: .milliseconds(backlog))
+            ) != nil
         }
         expectEqual(wait, milliseconds)
     }
@@ -264,13 +272,68 @@ struct WriteRoundPolicyTests {
     @Test func `a round is bounded, and takes older bytes a few partitions at a time`() {
         let small = Candidate(waitingBytes: 16 << 10, olderBytes: 0)
         let behind = Candidate(waitingBytes: 50 << 10, olderBytes: 5 << 20)
-        let large = Candidate(waitingBytes: 4 << 20, olderBytes: 0)
+        let others = Array(repeating: Candidate(waitingBytes: 60 << 10, olderBytes: 0), count: 110)
         expectEqual(
-            WriteRoundPolicy(DirectWriteLimits().rounds).choose(among: [
-                small, behind, behind, behind, large, large, large,
-            ]),
-            [.wal, .round, .round, .wal, .round, .round, .laterRound]
+            WriteRoundPolicy(DirectWriteLimits().rounds).choose(
+                among: [small, behind, behind, behind] + others,
+                .leftOut
+            ),
+            [.wal, .round, .round, .wal] + Array(repeating: .round, count: 101)
+                + Array(repeating: .laterRound, count: 9)
         )
+    }
+
+    /// The partitions that a round takes while another is under way, of 50 and 20 with those sizes.
+    @Test(arguments: [(80, 80, 26), (80, 16, 26), (48, 48, 0), (48, 160, 43), (16, 80, 0)])
+    func `only large writes overlap, the oldest first`(first: Int, last: Int, taken: Int) {
+        let sizes = Array(repeating: first, count: 50) + Array(repeating: last, count: 20)
+        let candidates = sizes.map { Candidate(waitingBytes: $0 << 10, olderBytes: 0) }
+        let policy = WriteRoundPolicy(DirectWriteLimits().rounds)
+        let choices = policy.choose(among: candidates, .behindRounds) ?? []
+        expectEqual(choices.prefix { $0 == .round }.count, taken)
+        expectTrue(!choices.dropFirst(taken).contains(.round))
+    }
+
+    /// A saturated disk on which the WAL carries 500 MB/s until its flushes begin, after two seconds.
+    @Test(arguments: [(350, 230), (250, 330), (55, 450), (300, 340), (330, 700)])
+    func `a node spends nine tenths of its time in the faster way`(wal: Int, rounds rate: Int) {
+        let rounds = WriteRoundSwitch(DirectWriteLimits().rounds)
+        let (step, steps) = (Int64.milliseconds(250), 2_400)
+        var (inRounds, inWAL, isOn) = (0, 0, false)
+        for now in (1...Int64(steps)).map({ $0 * step }) {
+            inWAL = isOn ? 0 : inWAL + 1
+            let backlog = WALBacklog(
+                bytes: 5 << 20,
+                nanoseconds: .milliseconds(20),
+                bytesPerSecond: (inWAL <= 8 ? 500 : wal) * 1_000_000,
+                measuredAt: now
+            )
+            if isOn {
+                inRounds += 1
+                rounds.beginRound()
+                rounds.endRound(bytes: rate * 250_000, queuedBytes: 5 << 20, .init(writing: step))
+            }
+            isOn = rounds.update(isOn ? nil : backlog, now: MonotonicTime(now))
+        }
+        #expect((rate > wal ? inRounds : steps - inRounds) >= steps / 10 * 9)
+    }
+
+    @Test(arguments: [
+        (megabytesPerSecond: 300, lasts: true), (megabytesPerSecond: 720, lasts: false),
+    ])
+    func `busy rounds give way once the disk has become fast`(megabytesPerSecond: Int, lasts: Bool)
+    {
+        let rounds = Self.begun()
+        let areOn = (1...10).allSatisfy { second in
+            rounds.beginRound()
+            rounds.endRound(
+                bytes: megabytesPerSecond * 1_000_000,
+                queuedBytes: 5 << 20,
+                .init(writing: .seconds(1))
+            )
+            return rounds.update(nil, now: MonotonicTime(.seconds(Int64(second))))
+        }
+        expectEqual(areOn, lasts)
     }
 }
 

@@ -113,7 +113,7 @@ struct StorageSchedulerTests {
         )
         Task(executorPreference: platform.loops[0]) { await scheduler.run(priority) { ((), 0) } }
         _ = simulation.run(for: .seconds(1))
-        worker.executeDirectWrite {}
+        worker.executeDirectWrite({}, then: {})
         expectEqual(main.jobs.count, 1)
         expectEqual(writer.jobs.count, (priority == .repair ? 0 : 1))
         main.finishOne()

@@ -67,6 +67,13 @@ final class InterruptedWrites {
             strike(after: drawDelay(upTo: [0, 500, 3_000])) { [self] in nodes.forEach(crash) }
         case (.awaitingWrite(.failedWrite), .directWritten):
             strike(after: 0) { [self] in failNextWrite(on: node) }
+        case (.idle, .roundsOverlap), (.awaitingWrite, .roundsOverlap):
+            // One round's sync fails while another is between its steps, or the node ends after them.
+            guard world.faults.contains(.interruptedWrites), generator.chance(1, in: 40) else {
+                return
+            }
+            guard generator.chance(1, in: 3) else { return failNextWrite(on: node) }
+            after(drawDelay(upTo: [5_000, 30_000])) { [self] in crash(node) }
         case (.awaitingWrite(let scenario), .directWritten):
             if world.newestLeader(of: group) == node.id { cutOff(node, scenario, group: group) }
         case (.cutOff(.uncommittedTail, let old, group, _), .directWritten) where node === old:
@@ -154,7 +161,7 @@ final class InterruptedWrites {
     }
 
     private func failNextWrite(on node: SimulatedNode) {
-        guard node.isUp, node.disk.failure == nil else { return }
+        guard node.isUp, !world.isHealed, node.disk.failure == nil else { return }
         let failing: SimulatedFileSystem.Operation = generator.chance(3, in: 4) ? .sync : .write
         narrate("a \(failing.rawValue) of a segment of node \(node.id) is to fail")
         node.disk.failure = { [unowned node, unowned self] operation, path in

@@ -69,6 +69,9 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case roundNotSynced = "round-not-synced"
     case roundSyncedEarly = "round-synced-early"
     case roundErrorIgnored = "round-error-ignored"
+    case otherRoundsSyncTrusted = "other-rounds-sync-trusted"
+    case volumeOpenedAfterWrites = "volume-opened-after-writes"
+    case writeBackTakenForSync = "write-back-taken-for-sync"
     case indexEntryTrusted = "index-entry-trusted"
     case retiredBeforeCheckpoint = "retired-before-checkpoint"
     case compactedPrefixKept = "compacted-prefix-kept"
@@ -268,6 +271,9 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .roundNotSynced: .roundNotSynced
         case .roundSyncedEarly: .roundSyncedEarly
         case .roundErrorIgnored: .roundErrorIgnored
+        case .otherRoundsSyncTrusted: .otherRoundsSyncTrusted
+        case .volumeOpenedAfterWrites: .volumeOpenedAfterWrites
+        case .writeBackTakenForSync: .writeBackTakenForSync
         case .indexEntryTrusted: .indexEntryTrusted
         case .retiredBeforeCheckpoint: .retiredBeforeCheckpoint
         case .compactedPrefixKept: .compactedPrefixKept

@@ -2,6 +2,8 @@ import Platform
 import Simulator
 
 /// Limits the disk of one node, or of all, until the clients' load queues in front of it.
+///
+/// In a third of these faults another program writes to the disk, so that rounds sync file by file.
 final class SlowDisks {
     private unowned let world: ClusterWorld
     private var generator: ClusterGenerator
@@ -19,7 +21,9 @@ final class SlowDisks {
         let one = world.nodes[generator.below(world.nodes.count)]
         let nodes = generator.chance(1, in: 2) ? world.nodes : [one]
         let (bytes, operations) = ((1 << 20) << generator.below(3), 200 << generator.below(3))
+        let isShared = generator.chance(1, in: 3)
         for node in nodes {
+            if isShared { node.disk.foreignDirtyBytes = 1 << 30 }
             narrate(
                 "node \(node.id)'s disk does \(bytes >> 20) MiB and \(operations) writes a second"
             )
@@ -29,7 +33,8 @@ final class SlowDisks {
         world.simulation.after(.milliseconds(Int64(1_000 + generator.below(8_000)))) { [self] in
             for node in nodes {
                 openFaults[node.id, default: 0] -= 1
-                if openFaults[node.id] == 0 { node.disk.limits = nil }
+                guard openFaults[node.id] == 0 else { continue }
+                (node.disk.limits, node.disk.foreignDirtyBytes) = (nil, 0)
             }
         }
     }

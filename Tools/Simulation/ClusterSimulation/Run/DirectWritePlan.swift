@@ -45,6 +45,8 @@ struct DirectWritePlan {
             limits.rounds.backlogBytes = 0
             limits.rounds.leastPartitionBytes = [1, 1, 200][generator.below(3)]
             limits.rounds.bytes = [1 << 10, 16 << 20][generator.below(2)]
+            // Only rounds of large writes overlap.
+            limits.rounds.largePartitionBytes = [1, 300, 1_000, 64 << 10][generator.below(4)]
         }
         return limits
     }

@@ -25,6 +25,9 @@ final class FileImage {
     /// By process, how often the file is open.
     var handles: [Int: Int] = [:]
 
+    /// How often a sync of the volume has lost its bytes; each open handle reports that once.
+    var failedWriteBacks = 0
+
     /// Distinguishes the file from its copies; assigned when it is first needed.
     var inode: Int?
 

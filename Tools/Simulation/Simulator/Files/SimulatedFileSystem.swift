@@ -58,6 +58,9 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
     package fileprivate(set) var writtenBytes = 0
     /// Whether the disk can be synced as a whole; each such sync counts among ``syncs``.
     package var hasVolumeSync = true
+    /// The bytes that other programs have written and not synced; a sync of the volume writes them.
+    package var foreignDirtyBytes = 0
+    fileprivate private(set) var failedVolumeSyncs = 0
     /// Whether the bytes that were read stay in the page cache.
     package var cachesReads = true
     /// Direct reads and writes refused because they were not aligned.
@@ -419,6 +422,8 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
         hasVolumeSync ? SimulatedVolume(system: self, path: directory) : nil
     }
 
+    package override func dirtyBytes() -> Int? { foreignDirtyBytes }
+
     package override func exchange(_ one: String, _ other: String) throws(FileError) {
         guard exists(one), exists(other) else { throw error(.notFound, .rename, one) }
         let isCut = try begin(.rename, one)
@@ -430,13 +435,16 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
     fileprivate func syncVolume(_ path: String) throws(FileError) {
         syncs += 1
         if limits != nil { queue.sync(tree.files.map(\.image), at: simulation.clock.now) }
+        foreignDirtyBytes = 0
         let isCut: Bool
         do {
             isCut = try begin(.sync, path)
         } catch {
             for file in tree.files where error.reason != .powerCut && file.path.hasPrefix(path) {
+                if file.image.unsyncedBytes > 0 { file.image.failedWriteBacks += 1 }
                 file.image.failSync(&generator, sector: sectorBytes)
             }
+            failedVolumeSyncs += 1
             throw error
         }
         try end(isCut, .sync, path)
@@ -467,9 +475,15 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
     }
 }
 
+/// Like a descriptor on Linux, it reports every failure since it was opened, also another sync's.
 private struct SimulatedVolume: Volume {
-    let system: SimulatedFileSystem
-    let path: String
+    private let system: SimulatedFileSystem
+    private let path: String
+    private let earlierFailures: Int
+
+    init(system: SimulatedFileSystem, path: String) {
+        (self.system, self.path, earlierFailures) = (system, path, system.failedVolumeSyncs)
+    }
 
     func contains(_ directory: String) -> Bool { true }
 
@@ -483,7 +497,12 @@ private struct SimulatedVolume: Volume {
         return true
     }
 
-    func sync() throws(FileError) { try system.syncVolume(path) }
+    func sync() throws(FileError) {
+        try system.syncVolume(path)
+        if system.failedVolumeSyncs > earlierFailures {
+            throw system.error(.inputOutput, .sync, path)
+        }
+    }
 }
 
 /// Releases a lock when its last holder is gone.
@@ -500,12 +519,14 @@ private final class SimulatedFile: File, @unchecked Sendable {
     private let system: SimulatedFileSystem
     private let process: Int
     private let isDirect: Bool
+    private var reportedWriteBacks: Int
 
     init(_ path: String, _ image: FileImage, on system: SimulatedFileSystem, isDirect: Bool) {
         self.image = image
         self.system = system
         self.isDirect = isDirect
         process = system.processes
+        reportedWriteBacks = image.failedWriteBacks
         image.handles[system.processes, default: 0] += 1
         super.init(path: path)
     }
@@ -563,6 +584,9 @@ private final class SimulatedFile: File, @unchecked Sendable {
             throw system.error(.powerCut, .sync, path)
         }
         try system.sync(image, path)
+        guard reportedWriteBacks < image.failedWriteBacks else { return }
+        reportedWriteBacks = image.failedWriteBacks
+        throw system.error(.inputOutput, .sync, path)
     }
 
     override func size() throws(FileError) -> Int {
