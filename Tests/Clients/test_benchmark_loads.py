@@ -13,6 +13,7 @@ from benchmarks.loads import catalog
 from benchmarks.scenarios import Runner
 
 from broker import SERVER
+from test_cold_reads import is_on_disk
 
 # The file is in memory, so that a slow disk cannot stand in for the model.
 WRITER = """
@@ -23,6 +24,14 @@ for _ in range(10):
     os.pwrite(file, b"x" * 2_500_000, 0)
     os.fdatasync(file)
 print(time.monotonic() - began, os.pread(file, 3, 0).decode())
+"""
+READER = """
+import os, sys, time
+file = os.open(sys.argv[1], os.O_RDONLY)
+for _ in range(2):
+    began = time.monotonic()
+    assert len(os.pread(file, 2_500_000, 0)) == 2_500_000
+    print(time.monotonic() - began)
 """
 
 
@@ -59,3 +68,17 @@ def test_the_slow_volume_holds_synced_writes_to_its_bandwidth(tmp_path):
     seconds, content = subprocess.check_output(command, env=environment, text=True).split()
     # 25 MB at 125 MB/s, less the burst. The model sleeps, so no machine is too fast for this.
     assert float(seconds) >= 0.18 and content == "xxx"
+
+
+def test_the_slow_volume_charges_for_a_read_only_if_it_misses_the_page_cache(tmp_path):
+    with (path := tmp_path / "segment").open("wb", buffering=0) as file:
+        file.write(os.urandom(2_500_000))
+        os.fsync(file.fileno())
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    if not is_on_disk(tmp_path):
+        pytest.skip("the temporary directory is not on a disk")
+    environment = os.environ | {"LD_PRELOAD": str(contenders.build_slow_volume(tmp_path, 50))}
+    command = [sys.executable, "-c", READER, path]
+    missed, cached = map(float, subprocess.check_output(command, env=environment).split())
+    # The model sleeps a second for these bytes.
+    assert missed >= 0.9 > cached

@@ -112,6 +112,14 @@ def test_a_run_pays_for_what_it_leaves_to_write_unless_the_next_continues_it(sui
     assert "".join(event[0] for event in script.events if event in ("a", "flush")) == expected
 
 
+def test_a_failover_is_not_followed_by_a_flush_that_would_meter_the_killed_process():
+    script = Script()
+    script.produced_bytes = 1
+    script.contender = lambda name: ForeignBroker(name, "", node_commands=("stop", "start"))
+    script.measure(Load("load", "users", Scenario.FAILOVER, rate=1), "a")
+    assert [event for event in script.events if event in ("a", "flush")] == ["a"] * 3
+
+
 def test_each_contender_gets_half_of_its_own_top_rate():
     script = Script(lambda name, turn: {"a": 1_000, "b": 300}[name])
     half = Load("half", "users", half_of="top")

@@ -11,6 +11,7 @@ from benchmarks.topics import Topic
 
 MAX_APPEND_BYTES = 1 << 20
 SYNC_LIMIT_SECONDS = 1
+STREAM = "--append-bytes 4MiB --total-bytes 2GiB"
 # The defaults of Kafka's Java clients, but for a shorter linger.
 JAVA_PRODUCER = "--batch-bytes 16KiB --linger 1ms --in-flight 5"
 JAVA_CONSUMER = "--max-bytes 50MiB --max-partition-bytes 1MiB"
@@ -102,6 +103,11 @@ class Generator:
         files = f"--files {load.partitions * nodes} --append-bytes {append_bytes(load)}"
         total = f"--total-bytes {max(produced_bytes * nodes, MAX_APPEND_BYTES)}"
         report = self.limits(f"--only append {files} {total} {duration(seconds)}")
+        return float(report["append_once_megabytes_per_second"])
+
+    def stream_limit(self, seconds: float) -> float:
+        """MB/s of appending to one file in large pieces."""
+        report = self.limits(f"--only append --files 1 {STREAM} {duration(seconds)}")
         return float(report["append_once_megabytes_per_second"])
 
     def sync_limit(self, seconds: float) -> float:

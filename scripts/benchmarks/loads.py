@@ -30,6 +30,8 @@ class Limit(Enum):
 
     APPEND = "append"
     SYNC = "sync"
+    # What the disk takes in one stream of large writes.
+    STREAM = "stream"
     # The bandwidth of the slow volume.
     VOLUME = "volume"
 
@@ -69,7 +71,7 @@ def users(kind: str) -> list[Load]:
     return [
         replace(keyed, name="keyed, at a low rate", rate=low),
         replace(keyed, name="keyed, at a high rate", rate=high),
-        top,
+        replace(top, limit=Limit.STREAM),
         replace(keyed, name="keyed, at half of the top rate", half_of=top.name),
         replace(keyed, name="four lagging groups", scenario=Scenario.LAGGING_GROUPS),
         replace(live, name="a live load beside them", rate=low / 5),

@@ -170,7 +170,9 @@ class Comparison:
             sample = runner.run(deployment, load, topic)
             # Runs at a fixed rate continue each other, so that they meet the flushes of a long one.
             is_continued = sample.target_rate and load.keeps_topic and not is_last
-            if load.suite == "bursts" or is_warm_up or is_continued or not sample.produced_bytes:
+            # After a failover, the process of a foreign broker's killed node is unknown.
+            pays = load.suite != "bursts" and load.scenario is not Scenario.FAILOVER
+            if not pays or is_warm_up or is_continued or not sample.produced_bytes:
                 return sample
             return runner.flush(deployment, sample)
 
@@ -184,5 +186,7 @@ class Comparison:
         seconds = self.limit_seconds or runner.seconds
         if load.limit is Limit.SYNC:
             return runner.generator.sync_limit(seconds)
+        if load.limit is Limit.STREAM:
+            return runner.generator.stream_limit(seconds)
         produced = max(it.produced_bytes for it in samples.values())
         return runner.generator.append_limit(load, runner.nodes, produced, seconds)

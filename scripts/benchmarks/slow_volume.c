@@ -2,10 +2,11 @@
 //
 // The volume has no volatile cache. A direct read or write takes the latency, and a sync with
 // nothing to write is free. Buffered writes are charged when they are synced, and the sync of a file
-// that has grown pays for the file system's journal. Calls of several threads overlap.
+// that has grown pays for the file system's journal. Any other read is charged with the bytes that
+// the kernel fetches for it, read-ahead included. Calls of several threads overlap.
 //
-// Not modelled: reads through the page cache, write-back without a sync, and the rounding of
-// buffered writes to pages. Files that use the same descriptor between two syncs count as one.
+// Not modelled: write-back without a sync, and the rounding of buffered writes to pages.
+// Files that use the same descriptor between two syncs count as one.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -13,6 +14,8 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdbool.h>
+#include <sys/resource.h>
+#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <sys/uio.h>
 #include <time.h>
@@ -95,17 +98,35 @@ ssize_t pwrite(int fd, const void *bytes, size_t count, off_t offset) {
     return pwritev(fd, &(struct iovec){(void *)bytes, count}, 1, offset);
 }
 
+// The bytes that the calling thread has asked any disk for.
+static long fetched_bytes(void) {
+    struct rusage usage;
+    return getrusage(RUSAGE_THREAD, &usage) == 0 ? usage.ru_inblock * 512 : 0;
+}
+
+static void charge_read(long start, long bytes) {
+    if (bytes > 0) wait_for_volume(start, bytes, ios_for(bytes), 1);
+}
+
 ssize_t pread(int fd, void *bytes, size_t count, off_t offset) {
-    long start = now();
+    long start = now(), before = fetched_bytes();
     ssize_t got = REAL(pread)(fd, bytes, count, offset);
-    if (got > 0 && is_direct(fd)) wait_for_volume(start, got, ios_for(got), 1);
+    if (got > 0) charge_read(start, is_direct(fd) ? got : fetched_bytes() - before);
     return got;
+}
+
+ssize_t sendfile(int socket, int fd, off_t *offset, size_t count) {
+    long start = now(), before = fetched_bytes();
+    ssize_t sent = REAL(sendfile)(socket, fd, offset, count);
+    if (sent > 0) charge_read(start, fetched_bytes() - before);
+    return sent;
 }
 
 // The names under which a program built with _FILE_OFFSET_BITS=64 calls them.
 __typeof__(pwritev64) pwritev64 __attribute__((alias("pwritev")));
 __typeof__(pwrite64) pwrite64 __attribute__((alias("pwrite")));
 __typeof__(pread64) pread64 __attribute__((alias("pread")));
+__typeof__(sendfile64) sendfile64 __attribute__((alias("sendfile")));
 
 // Runs `real` on `fd`, and charges what the descriptors from `first` to `last` have not synced.
 static int sync_files(int (*real)(int), int fd, int first, int last, bool commits_journal) {

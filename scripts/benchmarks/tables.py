@@ -98,7 +98,7 @@ def limits(results: Results) -> Table:
             if it.limit and (run := it.samples.get(current)):
                 megabytes = run.rate * run.produced_bytes / run.records / 1e6
                 # Each node has a slow volume of its own.
-                megabytes *= results.nodes if load.limit == Limit.APPEND.value else 1
+                megabytes *= 1 if load.limit == Limit.VOLUME.value else results.nodes
                 own = run.latency_ms["p50"] if load.limit == Limit.SYNC.value else megabytes
                 pairs.append((own, it.limit))
         if pairs:
