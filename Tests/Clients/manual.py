@@ -32,8 +32,7 @@ NOT_RUN_COMMANDS = [
     "echo hello | chronik produce greetings",
     ".venv/bin/python scripts/benchmark cluster",
     ".venv/bin/python scripts/benchmark-schemas",
-    '    --broker "kafka=$KAFKA_ADDRESS" --pids "kafka=$KAFKA_PID"'
-    ' --log-dirs "kafka=$KAFKA_LOG_DIR"',
+    '    --stop-node "kafka=$KAFKA_KILL_COMMAND" --start-node "kafka=$KAFKA_START_COMMAND"',
     ".build/release/chronik-bench raft-wire",
     ".build/planted/release/chronik-sim planted --seeds 1-1000",
     ".build/planted/release/chronik-sim cluster --seed 1 --seconds 12 --endless"
