@@ -70,6 +70,7 @@ def test_f_is_a_template_before_a_percent_sign_and_follows_otherwise(chronik):
         ("topic alter-config t --set a=b", "`chronik config set --topic TOPIC KEY=VALUE`"),
         ("topic trim-prefix t -o 3", "`chronik topic truncate TOPIC --before-offset N`"),
         ("topic add-partitions t -n 3", "`--total N`"),
+        ("cluster reassign --reassignment-json-file moves.json --execute", "`--file FILE`"),
         ("cluster info", "`chronik cluster members`"),
         ("cluster config get x", "`chronik config get --cluster`"),
         ("registry", "`chronik schema --help`"),

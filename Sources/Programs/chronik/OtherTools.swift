@@ -109,6 +109,12 @@ enum OtherTools {
             "self-test": "use `chronik doctor`",
             "txn": "use `chronik txn list` or `chronik txn describe ID`",
         ],
+        "cluster reassign": [
+            "--reassignment-json-file": "use `--file FILE`, which takes the same JSON",
+            "--execute": "use `--file FILE` with `--yes`",
+            "--verify, --list": "use `chronik cluster moves`",
+            "--topics-to-move-json-file": "use `chronik cluster rebalance`, or `--file FILE` with an assignment",
+        ],
         "produce": [
             "-t, --topic": "name the topic without a flag: `chronik produce TOPIC`",
             "-f, --format, -D, --property":

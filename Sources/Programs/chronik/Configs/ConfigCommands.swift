@@ -111,7 +111,7 @@ enum ConfigUpdate {
     }
 
     static let details =
-        "Keys of retention, cleanup, tiering, write caching and the replication path can lose records, so they ask first."
+        "Keys of retention, cleanup, tiering, write caching and the replication path can lose records, so a change of their value asks first."
 
     private static func pathWarning(
         for changes: [ConfigChange],
@@ -131,24 +131,25 @@ enum ConfigUpdate {
         let cluster = try await context.connect()
         let entries = try await resource.read(from: cluster)
         let old = Dictionary(entries.map { ($0.key, $0.value) }) { $1 }
-        // A broker accepts the removal of any key, so a misspelt one would look removed.
-        if let unknown = changes.first(where: { $0.value == nil && !old.keys.contains($0.key) }) {
-            throw resource.lacks(unknown.key, among: old.keys.sorted())
-        }
+        try await resource.requireKeys(removedBy: changes, among: entries, in: cluster)
         func table(_ new: (ConfigChange) -> Cell) -> Table {
             Table(
                 ["key", "old_value", "value"],
                 rows: changes.map { [.text($0.key), .name(old[$0.key] ?? nil), new($0)] }
             )
         }
-        let isRisky = changes.contains { DeletingKeys.needsConfirmation($0.key) }
+        let risky = changes.filter { DeletingKeys.needsConfirmation($0.key) }
         var undo: UndoHint?
         let client = BatchClient(context, cluster)
         let caching = await CachingRisk(after: changes, to: resource, entries, client)
         let pathWarning = pathWarning(for: changes, to: resource, entries)
-        if isRisky || caching?.isInEffect == true || pathWarning != nil
-            || context.arguments[Plan.dryRun]
-        {
+        let needsPlan =
+            risky.contains { !resource.keepsValue(after: $0, in: entries) }
+            || caching?.isInEffect == true || pathWarning != nil || context.arguments[Plan.dryRun]
+        // Only this broker is known to inherit the same value; on another, the key may delete.
+        let mayDelete = risky.contains { !resource.shows($0, in: entries) }
+        var isConfirmed = false
+        if needsPlan || mayDelete {
             try await resource.alter(changes, validateOnly: true, in: cluster)
             let effect = await ConfigEffect(of: changes, to: resource, entries, client)
             undo = effect.undo
@@ -166,10 +167,14 @@ enum ConfigUpdate {
                 },
                 differences: effect.differences
             )
-            guard try await plan.confirm(context) else { return }
+            if needsPlan || effect.deletes {
+                guard try await plan.confirm(context) else { return }
+                isConfirmed = true
+            }
         }
+        // Present values are sent too: that checks the caller's right, and reloads a key store.
         try await resource.alter(changes, validateOnly: false, in: cluster)
-        if let caching, !caching.isInEffect, !isRisky { context.output.note(caching.text) }
+        if let caching, !caching.isInEffect, !isConfirmed { context.output.note(caching.text) }
         func pending(in entries: [ConfigEntry]) -> [String] {
             changes.filter { !resource.shows($0, in: entries) }.map(\.key)
         }

@@ -30,6 +30,13 @@ struct ConfigEntry {
 
     var isChanged: Bool { source != "default" }
 
+    /// Whether two values are equal, in whichever spelling a broker returns them.
+    static func isSame(_ one: String, _ other: String) -> Bool {
+        let spelling = { (text: String) in text.lowercased().filter { !$0.isWhitespace } }
+        return spelling(one) == spelling(other)
+            || Double(spelling(one)).map { $0 == Double(spelling(other)) } == true
+    }
+
     static func table(_ entries: [ConfigEntry]) -> Table {
         Table(
             ["key", "source", "value"],
@@ -106,11 +113,17 @@ enum ConfigResource: CustomStringConvertible {
         }
         let entry = entries.first { $0.key == change.key && $0.source == source }
         guard let wanted = change.value else { return entry == nil }
-        // A secret has no value, and the others come back in the broker's spelling.
+        // A secret has no value.
         guard let shown = entry?.value else { return entry != nil }
-        let spelling = { (text: String) in text.lowercased().filter { !$0.isWhitespace } }
-        return spelling(shown) == spelling(wanted)
-            || Double(shown).map { $0 == Double(spelling(wanted)) } == true
+        return ConfigEntry.isSame(shown, wanted)
+    }
+
+    /// Whether the value in effect is known to be the same after the change.
+    func keepsValue(after change: ConfigChange, in entries: [ConfigEntry]) -> Bool {
+        guard let old = entries.first(where: { $0.key == change.key })?.value,
+            let new = value(after: change, in: entries)
+        else { return change.value == nil && shows(change, in: entries) }
+        return ConfigEntry.isSame(old, new)
     }
 
     /// The value after a change; `nil` if it is a default that is not known.
@@ -135,6 +148,24 @@ enum ConfigResource: CustomStringConvertible {
     /// All keys, sorted; the cluster's defaults have only those that were set.
     func read(from cluster: ClusterClient) async throws(ClientError) -> [ConfigEntry] {
         try await describe(in: cluster).configs.map(ConfigEntry.init).sorted { $0.key < $1.key }
+    }
+
+    /// Throws if a change removes a key that does not exist.
+    ///
+    /// A broker accepts the removal of any key, so a misspelt one would look removed.
+    func requireKeys(
+        removedBy changes: [ConfigChange],
+        among entries: [ConfigEntry],
+        in cluster: ClusterClient
+    ) async throws {
+        var known = entries.map(\.key)
+        func unknown() -> String? {
+            changes.first { $0.value == nil && !known.contains($0.key) }?.key
+        }
+        if case .cluster = self, unknown() != nil, let id = cluster.routes.brokers.keys.min() {
+            known += try await Self.broker(id).read(from: cluster).map(\.key)
+        }
+        if let key = unknown() { throw lacks(key, among: known.distinct.sorted()) }
     }
 
     /// Warnings on how a group's or a topic's configuration loses or discloses the jobs of share

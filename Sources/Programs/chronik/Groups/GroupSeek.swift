@@ -75,7 +75,11 @@ enum GroupSeek: Command {
                 summary + target.dateSentence + (undo?.sentence ?? ""),
                 steps: seek.table
             )
-            guard try await plan.confirm(context) else { return }
+            // A share group forgets its deliveries even if its offsets stay.
+            let isSettled = !isShare && seek.steps.allSatisfy { $0.old == $0.new }
+            if !isSettled || context.arguments[Plan.dryRun] {
+                guard try await plan.confirm(context) else { return }
+            }
             let done = try await apply(seek, to: id, isShare: isShare, with: client)
             let rows = seek.steps.filter { done.contains($0.partition) }.map { step -> [Cell] in
                 [

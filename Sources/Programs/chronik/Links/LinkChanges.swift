@@ -101,6 +101,10 @@ enum LinkCreate: Command {
         PointInTime.kind,
         "Leave out the records before this time."
     )
+    static let ifNotExists = Flag(
+        "--if-not-exists",
+        "Leave an existing link as it is, and name the given settings that differ."
+    )
     static let spec = CommandSpec(
         "create",
         "Creates a link, which starts to mirror the source's topics.",
@@ -109,16 +113,23 @@ enum LinkCreate: Command {
             configurations, ACLs, quotas and the positions of groups follow, and from Chronik also \
             users and delivery state. The source is not changed.
             """,
-        parameters: [LinkClient.name] + LinkOptions.parameters + [since, Plan.dryRun]
+        parameters: [LinkClient.name] + LinkOptions.parameters + [since, ifNotExists, Plan.dryRun]
     )
 
     static func run(_ context: CommandContext) async throws {
         _ = try LinkOptions.bootstrap(context.arguments)
         let isDryRun = context.arguments[Plan.dryRun]
-        var fields = LinkOptions.fields(context.arguments) + [("dry_run", .bool(isDryRun))]
+        var fields = LinkOptions.fields(context.arguments)
         if let time = try context.time(since) { fields.append(("start_time_ms", .integer(time))) }
         let client = try LinkClient(context)
-        let result = try await client.post("create", fields)
+        let result: AdminDocument
+        do {
+            result = try await client.post("create", fields + [("dry_run", .bool(isDryRun))])
+        } catch let refusal as AdminClient.Refusal where refusal.status == 409 {
+            // The conflict may be about a topic, rather than the link.
+            guard let link = try? await client.read() else { throw refusal }
+            return try leave(link, asked: fields, context)
+        }
         let topics = try result.list("topics")
         let rows: [[Cell]] = try topics.map {
             [
@@ -145,6 +156,43 @@ enum LinkCreate: Command {
             context.output.warn("the source shows no topic that matches; later ones will follow")
         }
         context.output.note("To follow the copy: chronik link status \(client.name)")
+    }
+
+    private static func leave(
+        _ link: LinkView,
+        asked: JSONFields,
+        _ context: CommandContext
+    ) throws(CommandError) {
+        guard context.arguments[ifNotExists] else {
+            throw CommandError(
+                "link '\(link.name)' already exists",
+                remedy: "change it with `chronik link alter`, or add --if-not-exists"
+            )
+        }
+        let differences = asked.compactMap { name, value -> DifferingSetting? in
+            guard let present = link.json["filters"]?[name] ?? link.json[name] else {
+                context.output.note(
+                    "note: \(name) was not compared, since the node does not show it"
+                )
+                return nil
+            }
+            let (old, new) = (TerminalText.json(present), TerminalText.json(value))
+            return old == new ? nil : DifferingSetting(name: name, present: old, wanted: new)
+        }
+        differences.warn(
+            about: "link \(link.name)",
+            remedy: "See `chronik link alter`.",
+            context.output
+        )
+        guard !context.arguments[Plan.dryRun] else {
+            return context.output.print(Plan("Leave link \(link.name) as it is.", steps: Table([])))
+        }
+        context.output.print(
+            Details([
+                "link": .text(link.name), "source_cluster_id": .text(link.sourceClusterID),
+                "status": "exists", "differs": differences.names,
+            ])
+        )
     }
 }
 

@@ -70,7 +70,12 @@ enum AclList: Command {
 }
 
 enum AclGrant: Command {
-    static let spec = CommandSpec("grant", "Creates ACLs.", parameters: AclOptions.all)
+    static let spec = CommandSpec(
+        "grant",
+        "Creates ACLs.",
+        details: "An ACL that exists already stays as it is.",
+        parameters: AclOptions.all + [Plan.dryRun]
+    )
 
     static func run(_ context: CommandContext) async throws {
         let selection = try AclOptions.change(context.arguments)
@@ -92,6 +97,14 @@ enum AclGrant: Command {
                 where selection.principals.contains(user) {
                     context.output.warn("\(user) is in super.users, to whom no denial applies")
                 }
+            }
+            guard !context.arguments[Plan.dryRun] else {
+                let present = Set(try await AclList.all(in: client.cluster))
+                let new = acls.filter { !present.contains($0) }
+                let summary =
+                    "Create \(counted(new.count, "ACL"))."
+                    + (new.count < acls.count ? " Present already: \(acls.count - new.count)." : "")
+                return context.output.print(Plan(summary, steps: AclList.table(new)))
             }
             let created = try await create(acls, with: client)
             context.output.print(changes: AclList.table(created))

@@ -19,23 +19,43 @@ enum UserList: Command {
 
 enum UserCreate: Command {
     static let name = Positional(.wireName("USER"), "The user.")
+    static let ifNotExists = Flag(
+        "--if-not-exists",
+        "Leave an existing user and its password as they are."
+    )
     static let spec = CommandSpec(
         "create",
         "Creates a user with a password for both SCRAM mechanisms.",
-        parameters: [name] + NewPassword.parameters
+        parameters: [name] + NewPassword.parameters + [ifNotExists]
     )
 
     static func run(_ context: CommandContext) async throws {
         let (name, password) = (context.arguments[name], try await NewPassword(context))
         try await BatchClient.run(context) { client in
             let credentials = Credentials(client: client)
-            guard try await credentials.all()[name] == nil else {
+            guard let mechanisms = try await credentials.all()[name] else {
+                return try await credentials.set(password, of: name, for: ScramMechanism.allCases)
+            }
+            guard context.arguments[ifNotExists] else {
                 throw CommandError(
                     "user \(name.wireText) exists",
-                    remedy: "change the password with `chronik user set-password`"
+                    remedy:
+                        "change the password with `chronik user set-password`, or add --if-not-exists"
                 )
             }
-            try await credentials.set(password, of: name, for: ScramMechanism.allCases)
+            context.output.print(
+                Details([
+                    "user": .name(name), "mechanisms": Credentials.cell(mechanisms),
+                    "status": "exists",
+                ])
+            )
+            context.output.note("The user keeps its password, which was not compared.")
+            // An interrupted run leaves such a user.
+            for missing in ScramMechanism.allCases where !mechanisms.contains(missing) {
+                context.output.warn(
+                    "it has no password for \(missing.sasl.rawValue); to add one, delete the user and create it again"
+                )
+            }
         }
     }
 }

@@ -28,7 +28,10 @@ enum TopicCreate: Command {
         "Replicas of each partition [the broker's default.replication.factor]."
     )
     static let config = Option("--config", short: "-c", .pair, "A topic configuration; repeatable.")
-    static let ifNotExists = Flag("--if-not-exists", "Leave an existing topic as it is.")
+    static let ifNotExists = Flag(
+        "--if-not-exists",
+        "Leave an existing topic as it is, and name the given settings that differ."
+    )
     static let spec = CommandSpec(
         "create",
         "Creates topics.",
@@ -63,18 +66,31 @@ enum TopicCreate: Command {
             } entries: { response, _ in
                 response.topics.map { .init($0.name, $0, $0, "topic \($0.name)") }
             }
-            var table = Table(["topic", "partitions", "replicas", "status"])
+            let mayExist = arguments[ifNotExists]
+            let existing = names.filter {
+                mayExist && results[$0]?.error?.code == .topicAlreadyExists
+            }
+            let differences = await TopicComparison(
+                partitions: arguments[partitions],
+                replicas: arguments[replicas],
+                configs: configs
+            ).report(on: existing, client)
+            var table = Table(
+                ["topic", "partitions", "replicas", "status"] + (mayExist ? ["differs"] : [])
+            )
             var (singles, pairs): ([String], [String]) = ([], [])
             var warnings: [String] = []
-            let mayExist = arguments[ifNotExists]
             for name in names {
                 if mayExist, results[name]?.error?.code == .topicAlreadyExists {
-                    table.append([.name(name), .none, .none, "exists"])
-                } else if let topic = client.failures.value(of: results[name]) {
                     table.append([
+                        .name(name), .none, .none, "exists", differences[name]?.names ?? .none,
+                    ])
+                } else if let topic = client.failures.value(of: results[name]) {
+                    let row: [Cell] = [
                         .name(name), .known(topic.numPartitions), .known(topic.replicationFactor),
                         isDryRun ? "new" : "created",
-                    ])
+                    ]
+                    table.append(row + (mayExist ? [.list([])] : []))
                     if topic.replicationFactor == 1 { singles.append(name) }
                     if topic.replicationFactor == 2 { pairs.append(name) }
                     func value(_ key: String) -> String? {
@@ -173,6 +189,7 @@ enum TopicAddPartitions: Command {
     static let spec = CommandSpec(
         "add-partitions",
         "Raises a topic's number of partitions.",
+        details: "A topic that has this total already stays as it is.",
         parameters: [name, total] + Plan.parameters
     )
 
@@ -187,11 +204,20 @@ enum TopicAddPartitions: Command {
             let topic = try await TopicQueries(client: client).topic(context.arguments[name])
             try topic.requireUserTopic()
             let count = topic.replicaSets.count
-            guard total > count else {
+            guard total >= count else {
                 throw CommandError(
                     "topic \(topic.name) has \(counted(count, "partition")) already",
                     remedy: "give a larger --total; partitions cannot be removed"
                 )
+            }
+            func report(_ status: Cell) {
+                let row: [Cell] = [.name(topic.name), .integer(total), status]
+                context.output.print(Table(["topic", "partitions", "status"], rows: [row]))
+            }
+            guard total > count else {
+                guard context.arguments[Plan.dryRun] else { return report("unchanged") }
+                let summary = "Add no partition: the topic has \(count) already."
+                return context.output.print(Plan(summary, steps: Table([])))
             }
             let change = Table(
                 ["topic", "old_partitions", "partitions"],
@@ -211,8 +237,7 @@ enum TopicAddPartitions: Command {
                 response.results.map { .init($0.name, (), $0, "topic \($0.name)") }
             }
             try results[topic.name]?.get()
-            let row: [Cell] = [.name(topic.name), .integer(total), "added"]
-            context.output.print(Table(["topic", "partitions", "status"], rows: [row]))
+            report("added")
         }
     }
 }
