@@ -16,6 +16,7 @@ import { runbookPage, runbooksPage } from "./pages/runbooks.js";
 import { schemasPage, subjectPage } from "./pages/schemas.js";
 import { aclsPage, usersPage } from "./pages/security.js";
 import { tieringPage } from "./pages/tiering.js";
+import { tokensPage } from "./pages/tokens.js";
 import { topicPage } from "./pages/topic.js";
 import { topicsPage } from "./pages/topics.js";
 import { transactionsPage } from "./pages/transactions.js";
@@ -29,40 +30,50 @@ import { Visit, address } from "./visit.js";
 
 /**
  * `#/ID` is a section's page, and `#/ID/NAME` that of one item. `needs` only spares a user the
- * links that would be refused: the node checks every request.
+ * links that would be refused: the node checks every request. The need "user" is a user's login.
  * @typedef {{id: import("./parts.js").Icon, title: string, page: Page, item?: Page,
- *     needs?: keyof Caller["may"]}} Section
- * @type {Section[]}
+ *     needs?: keyof Caller["may"] | "user"}} Section
+ * @type {Record<string, Section[]>} The sections under each heading of the menu.
  */
-const SECTIONS = [
-    { id: "overview", title: "Overview", page: overviewPage, needs: "describe_cluster" },
-    { id: "nodes", title: "Nodes", page: nodesPage, item: nodePage, needs: "describe_cluster" },
-    { id: "balancer", title: "Balancer", page: balancerPage, needs: "describe_cluster" },
-    { id: "topics", title: "Topics", page: topicsPage, item: topicPage },
-    { id: "groups", title: "Groups", page: groupsPage, item: groupPage },
-    { id: "undo", title: "Undo", page: undoPage },
-    {
-        id: "schemas", title: "Schemas", page: schemasPage, item: subjectPage,
-        needs: "describe_schemas",
-    },
-    {
-        id: "transactions", title: "Transactions", page: transactionsPage,
-        needs: "describe_transactions",
-    },
-    {
-        id: "clients", title: "Clients", page: clientsPage, item: clientPage,
-        needs: "describe_cluster",
-    },
-    { id: "tiering", title: "Tiering", page: tieringPage, needs: "describe_cluster" },
-    { id: "links", title: "Links", page: linksPage, item: linkPage, needs: "describe_cluster" },
-    { id: "users", title: "Users", page: usersPage, needs: "describe_security" },
-    { id: "acls", title: "ACLs", page: aclsPage, needs: "describe_security" },
-    { id: "quotas", title: "Quotas", page: quotasPage, needs: "describe_configuration" },
-    {
-        id: "runbooks", title: "Runbooks", page: runbooksPage, item: runbookPage,
-        needs: "describe_cluster",
-    },
-];
+const MENU = {
+    Cluster: [
+        { id: "overview", title: "Overview", page: overviewPage, needs: "describe_cluster" },
+        { id: "nodes", title: "Nodes", page: nodesPage, item: nodePage, needs: "describe_cluster" },
+        {
+            id: "clients", title: "Clients", page: clientsPage, item: clientPage,
+            needs: "describe_cluster",
+        },
+    ],
+    Data: [
+        { id: "topics", title: "Topics", page: topicsPage, item: topicPage },
+        { id: "groups", title: "Groups", page: groupsPage, item: groupPage },
+        {
+            id: "schemas", title: "Schemas", page: schemasPage, item: subjectPage,
+            needs: "describe_schemas",
+        },
+        {
+            id: "transactions", title: "Transactions", page: transactionsPage,
+            needs: "describe_transactions",
+        },
+    ],
+    Operations: [
+        { id: "undo", title: "Undo", page: undoPage },
+        { id: "balancer", title: "Balancer", page: balancerPage, needs: "describe_cluster" },
+        { id: "tiering", title: "Tiering", page: tieringPage, needs: "describe_cluster" },
+        { id: "links", title: "Links", page: linksPage, item: linkPage, needs: "describe_cluster" },
+        {
+            id: "runbooks", title: "Runbooks", page: runbooksPage, item: runbookPage,
+            needs: "describe_cluster",
+        },
+    ],
+    Access: [
+        { id: "users", title: "Users", page: usersPage, needs: "describe_security" },
+        { id: "tokens", title: "Tokens", page: tokensPage, needs: "user" },
+        { id: "acls", title: "ACLs", page: aclsPage, needs: "describe_security" },
+        { id: "quotas", title: "Quotas", page: quotasPage, needs: "describe_configuration" },
+    ],
+};
+const SECTIONS = Object.values(MENU).flat();
 
 const root = /** @type {HTMLElement} */ (document.getElementById("app"));
 
@@ -136,8 +147,9 @@ function navigate() {
 }
 
 /** @param {Caller} caller */
-function allowed(caller) {
-    return SECTIONS.filter(({ needs }) => !needs || caller.may[needs]);
+function allowed(caller, sections = SECTIONS) {
+    return sections.filter(({ needs }) =>
+        !needs || (needs === "user" ? caller.kind === "user" : caller.may[needs]));
 }
 
 /** @param {Visit} visit @param {string} path @param {Api.Session} node @param {Caller} caller */
@@ -181,9 +193,13 @@ function sidebar(currentID, node, caller) {
         isMenuOpen = !isMenuOpen;
         redraw();
     };
-    const links = allowed(caller).map(({ id, title }) =>
-        h("a", { key: id, href: address(id), "aria-current": id === currentID && "page" },
-            icon(id), title));
+    const groups = Object.entries(MENU).map(([label, sections]) => {
+        const links = allowed(caller, sections).map(({ id, title }) =>
+            h("a", { key: id, href: address(id), "aria-current": id === currentID && "page" },
+                icon(id), title));
+        return links.length > 0 && h("div", { key: label, role: "group", "aria-label": label },
+            h("p", { "aria-hidden": "true" }, label), links);
+    });
     return h("header.sidebar", { "data-open": isMenuOpen },
         h("div.brand", {},
             h("img", { src: "console/icon.svg", alt: "" }), "Chronik",
@@ -191,7 +207,7 @@ function sidebar(currentID, node, caller) {
                 type: "button", "aria-label": "Menu", "aria-expanded": String(isMenuOpen),
                 onclick: toggle,
             }, icon("menu"))),
-        h("nav", { "aria-label": "Sections" }, links),
+        h("nav", { "aria-label": "Sections" }, groups),
         h("div.account", {},
             h("p.principal", {}, name(caller.principal)),
             h("p", {}, `Node ${node.node_id} · version ${node.version}`),

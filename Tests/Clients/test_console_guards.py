@@ -164,7 +164,7 @@ def test_the_token_shows_figures_and_no_data(start, tmp_path):
         details = caller.get("topics/t")
         assert details["topic"]["records"] == 1
         assert details["configuration"] is None and not details["may_read"]
-        for path in ["topics/t/records", "users", "acls", "transactions"]:
+        for path in ["topics/t/records", "users", "acls", "tokens", "transactions"]:
             assert caller.status(path) == 403, path
         assert caller.reset(**RESET)[0] == 403
         for path, body in CHANGES.items():

@@ -7,6 +7,7 @@ import pytest
 
 from broker import Broker
 from command import Chronik
+from console_api import Caller
 
 KEY = "the-key-of-all-tokens"
 
@@ -79,3 +80,50 @@ def test_a_token_is_managed_and_used_and_only_its_creation_shows_the_secret(secu
     secret = base64.b64decode(token["secret"])
     assert b"User:job" in stored and secret[-16:] not in stored
     assert not [text for text in (token["secret"][:16], secret.hex(), KEY) if text in shown]
+
+
+def test_the_console_lists_and_expires_tokens_by_kafkas_rules_and_shows_no_secret(secured):
+    def user(name):
+        login = {"CHRONIK_SASL_USER": name, "CHRONIK_SASL_PASSWORD": "password"}
+        return Chronik(CHRONIK_BROKERS=secured.address, **login)
+
+    admin, names = user("admin"), ["job", "requester", "renewer", "auditor", "stranger"]
+    for name in names:
+        admin.run("user", "create", name, "--password-stdin", input="password")
+    for name, operation in [("requester", "create-tokens"), ("auditor", "describe-tokens")]:
+        admin.run("acl", "grant", "--principal", name, "--operation", operation,
+                  "--tokens-of", "job")
+    create = ("token", "create", "--owner", "job", "--renewer", "renewer")
+    tokens = {name: user("requester").json(*create) for name in ["job", "renewer", "admin"]}
+    callers = {name: Caller(secured.admin_address).log_in(user=name, password="password")
+               for name in [*names, "admin"]}
+
+    listed = admin.json("token", "list")[0]
+    assert callers["job"].get("tokens", search=listed["id"]) == {
+        "enabled": True, "total": 1, "tokens": [{
+            "id": listed["id"], "owner": "User:job", "requester": "User:requester",
+            "renewers": ["User:renewer"], "issued_ms": listed["issued"],
+            "expires_ms": listed["expires"], "renewable_until_ms": listed["renewable_until"],
+            "may_expire": True}]}
+    shown = ""
+    for name, caller in callers.items():
+        rows = caller.get("tokens")["tokens"]
+        assert [row["id"] for row in rows] == [
+            one["id"] for one in user(name).json("token", "list")]
+        assert [row["may_expire"] for row in rows] == [name in tokens] * 3 * (name != "stranger")
+        shown += str(rows)
+    for name, status in [("stranger", 404), ("auditor", 403), ("requester", 403)]:
+        assert callers[name].change("token/expire", id=listed["id"])[0] == status
+        user(name).run("token", "expire", listed["id"], "--yes", code=1)
+    unconfirmed = {"id": listed["id"], "dry_run": False}
+    assert callers["job"].request("POST", "/api/v1/token/expire", unconfirmed)[0] == 409
+    assert len(admin.json("token", "list")) == 3
+
+    for name, token in tokens.items():
+        status, outcome = callers[name].change("token/expire", id=token["id"])
+        assert status == 200 and callers[name].change("token/expire", id=token["id"])[0] == 404
+        shown += str(outcome)
+    assert admin.json("token", "list") == []
+    assert secured.stop() == 0
+    assert f'/api/v1/token/expire" resource=delegation-token:{listed["id"]}' in secured.log
+    assert not [one for one in tokens.values() if one["secret"][:16] in shown + secured.log]

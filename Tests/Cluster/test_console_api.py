@@ -137,6 +137,10 @@ def test_the_document_describes_the_server(tmp_path):
             elif path.removeprefix("/api/v1/") in [*CHANGES, "node", "subjects", "subject"]:
                 # test_console_changes.py has a registry, and gives each its parameters.
                 assert caller.request(method, path)[0] in (400, 404), path
+            elif path == "/api/v1/token/expire":
+                # test_delegation_tokens.py has tokens.
+                assert caller.change("token/expire", id="none")[0] == 404
+                assert caller.get("tokens") == {"enabled": False, "total": 0, "tokens": []}
             elif method == "GET" and path.startswith("/api/v1/group/"):
                 # test_console_queues.py has queues.
                 assert caller.request(method, path)[0] == 400, path
@@ -400,7 +404,7 @@ def test_a_user_gets_what_the_acls_allow(shop):
 def test_anonymous_callers_touch_no_data_once_a_listener_demands_a_login(shop):
     anonymous = Caller(shop.node(1).admin_address)
     assert anonymous.get("topics/secrets")["topic"]["records"] == 1
-    assert anonymous.status("topics/secrets/records") == 403
+    assert anonymous.status("topics/secrets/records") == anonymous.status("tokens") == 403
     assert anonymous.reset(group=GROUP, topic="shop.orders", to="end")[0] == 403
 
 

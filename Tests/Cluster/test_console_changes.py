@@ -36,13 +36,15 @@ class Office:
         settings = ["authorization.enable=true", "super.users=User:ANONYMOUS",
                     f"bootstrap.user.file={directory}/admin.user",
                     f"schema.registry.addr={free_address()}", "offsets.topic.num.partitions=1",
-                    "password.encoder.secret=the-encoders-password"]
+                    "password.encoder.secret=the-encoders-password",
+                    "delegation.token.secret.key=the-key-of-all-tokens"]
         self.cluster = stand_alone(Cluster(
             directory, count=1, transport="framed",
             options=[part for one in settings for part in ("--set", one)]))
         self.node = self.cluster.node(1)
         self.kafka = {"bootstrap.servers": self.node.address}
-        self.node.address = f"PLAINTEXT://{self.node.address},SASL_PLAINTEXT://{free_address()}"
+        self.sasl_address = free_address()
+        self.node.address = f"PLAINTEXT://{self.node.address},SASL_PLAINTEXT://{self.sasl_address}"
 
     def start(self, browser):
         self.cluster.start()
@@ -407,6 +409,29 @@ def test_users_acls_and_quotas_are_changed(office):
     assert ann.get("session")["caller"]["kind"] == "anonymous"
     office.audited("user/delete", "user:ann")
     assert "ann-password" not in office.node.log()
+
+
+@administration
+def test_a_token_is_listed_without_its_secret_and_expired_by_its_renewer(office):
+    browser = office.browser
+    admin = Chronik(CHRONIK_BROKERS=office.sasl_address, CHRONIK_SASL_USER="admin",
+                    CHRONIK_SASL_PASSWORD="admin-password")
+    renewed, described, _hidden = (admin.json("token", "create", *options) for options in [
+        ["--owner", SCRIPT, "--renewer", "clerk"], ["--owner", "spark"], []])
+    admin.run("acl", "grant", "--principal", "clerk", "--operation", "describe",
+              "--delegation-token", described["id"])
+    office.show("tokens")
+    browser.wait_column("tokens", "Owner", [f"User:{SCRIPT}", "User:spark"])
+    assert browser.texts("main img") == [] and renewed["secret"] not in browser.texts("body")[0]
+    assert f"Expire {described['id']}" not in browser.labels()
+    inspect(browser, "tokens-listed")
+    browser.click(f"Expire {renewed['id']}")
+    browser.wait("Its sessions end", SCRIPT, within="dialog")
+    assert len(admin.json("token", "list")) == 3
+    browser.click("Expire the token")
+    browser.click("Done")
+    browser.wait_column("tokens", "Token", [described["id"]])
+    office.audited("token/expire", f"delegation-token:{renewed['id']}")
 
 
 @administration

@@ -36,6 +36,7 @@ PAGES = {
     "transactions": ["refunds-1", "Ongoing"],
     "tiering": ["page-views", "Recovery points"],
     "users": [ADMIN, LIMITED, "SCRAM-SHA-512"],
+    "tokens": ["Delegation tokens are off", "delegation.token.secret.key"],
     "acls": [f"User:{LIMITED}", "orders", "Prefix", "Allow"],
 }
 
@@ -98,6 +99,7 @@ def test_a_user_logs_in_and_out(browser, shop):
     browser.click("Use the admin token")
     browser.fill("Admin token", shop.token + Keys.ENTER)
     browser.wait("Token:admin", "Nodes up")
+    assert browser.texts("nav [aria-label=Access]") == []
 
 
 def test_a_session_that_has_ended_leads_to_the_login(admin):
@@ -333,6 +335,8 @@ def test_a_limited_user_sees_only_what_its_acls_allow(browser, shop):
     browser.wait_column("topics", "Topic", ["orders"])
     assert "billing" not in browser.texts("main")[0]
     assert not {"Overview", "Nodes", "Tiering", "Users", "ACLs"} & set(browser.texts("nav a"))
+    assert browser.texts("nav [aria-label=Access] a") == ["Tokens"]
+    assert browser.texts("nav [aria-label=Cluster]") == []
     browser.go("groups")
     browser.wait_column("groups", "Group", ["orders-report"])
     browser.go("topics/orders?tab=messages")

@@ -107,6 +107,9 @@ static const console_file files[] = {
     {"pages/tiering.js", (const unsigned char[]){
 #embed "../../../console/pages/tiering.js" suffix(, 0)
     }},
+    {"pages/tokens.js", (const unsigned char[]){
+#embed "../../../console/pages/tokens.js" suffix(, 0)
+    }},
     {"pages/topic-changes.js", (const unsigned char[]){
 #embed "../../../console/pages/topic-changes.js" suffix(, 0)
     }},

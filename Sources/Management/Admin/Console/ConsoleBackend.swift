@@ -110,7 +110,7 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
     case requeue = "group/requeue"
     case transactions, tiering, links
     case recoveryPoints = "recovery-points"
-    case users, acls
+    case users, acls, tokens
     case clients, client, connections, usage, balancer
     case pauseBalancer = "balancer/pause"
     case node, quotas, subjects, subject
@@ -124,6 +124,7 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
     case deleteGroup = "group/delete"
     case setPassword = "user/set-password"
     case deleteUser = "user/delete"
+    case expireToken = "token/expire"
     case createAcl = "acl/create"
     case deleteAcl = "acl/delete"
     case setQuota = "quota/set"
@@ -179,6 +180,7 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
         case .deleteGroup: change + ["group"]
         case .setPassword: change + ["user", "password"]
         case .deleteUser: change + ["user"]
+        case .expireToken: change + ["id"]
         case .createAcl, .deleteAcl:
             change + [
                 "principal", "host", "permission", "operation", "resource_type", "pattern_type",
@@ -191,7 +193,7 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
         case .overview, .nodes, .topic, .links, .recoveryPoints, .balancer: []
         case .topics: page + ["sort", "order", "internal"]
         case .groups: page + ["sort", "order"]
-        case .transactions, .tiering, .users, .acls: page
+        case .transactions, .tiering, .users, .acls, .tokens: page
         case .group, .groupConfiguration: ["id"]
         case .waitingJobs: ["id", "topic", "partition", "limit"]
         case .deadLetters: ["id", "partition", "before", "limit"]

@@ -119,6 +119,7 @@ package final class NodeConsole: ConsoleBackend {
         case .deleteGroup: return try await run(GroupDeletion.self)
         case .setPassword: return try await run(PasswordChange.self)
         case .deleteUser: return try await run(UserDeletion.self)
+        case .expireToken: return try await run(TokenExpiry.self)
         case .createAcl: return try await run(AclCreation.self)
         case .deleteAcl: return try await run(AclDeletion.self)
         case .setQuota: return try await run(QuotaChange.self)
@@ -150,6 +151,7 @@ package final class NodeConsole: ConsoleBackend {
         case .usage: return try await report(.usage)
         case .users: return try await SecurityPages(client: client).users(ConsolePage(parameters))
         case .acls: return try await SecurityPages(client: client).acls(ConsolePage(parameters))
+        case .tokens: return try await TokenPage(client: client).list(ConsolePage(parameters))
         case .configureGroup: return try await run(GroupReconfiguration.self)
         case .groupConfiguration:
             return try await ConfigurationPages(client: client).shareGroup(parameters)
