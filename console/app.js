@@ -22,6 +22,7 @@ import { topicsPage } from "./pages/topics.js";
 import { transactionsPage } from "./pages/transactions.js";
 import { undoPage } from "./pages/undo.js";
 import { failed, heading, icon, name, notice, placeholder } from "./parts.js";
+import { finishSignOn } from "./signon.js";
 import { Visit, address } from "./visit.js";
 
 /** @typedef {import("./dom.js").Child} Child */
@@ -83,6 +84,7 @@ let session = null;
 let current = null;
 let isMenuOpen = false;
 let logoutProblem = "";
+let signOnProblem = "";
 
 function redraw() {
     if (current) patch(root, current.view());
@@ -117,6 +119,17 @@ async function loadSession() {
     }
 }
 
+async function start() {
+    try {
+        const signedOn = await finishSignOn();
+        if (signedOn) return adopt(signedOn);
+    } catch (error) {
+        signOnProblem = asFailure(error).message;
+        history.replaceState(null, "", address("login"));
+    }
+    return loadSession();
+}
+
 function navigate() {
     if (!session) return;
     const { caller } = session;
@@ -138,7 +151,9 @@ function navigate() {
     leave();
     const visit = new Visit(new URLSearchParams(search), redraw, session);
     const isLogin = !caller || path === "login";
-    const view = isLogin ? loginPage(visit, session, adopt) : open(visit, path, session, caller);
+    const view = isLogin
+        ? loginPage(visit, session, adopt, signOnProblem) : open(visit, path, session, caller);
+    signOnProblem = "";
     current = { path, visit, view };
     redraw();
     const first = isLogin && root.querySelector("input");
@@ -210,12 +225,16 @@ function sidebar(currentID, node, caller) {
         h("nav", { "aria-label": "Sections" }, groups),
         h("div.account", {},
             h("p.principal", {}, name(caller.principal)),
+            caller.groups.length > 0 && h("details", {}, h("summary", {}, "Your groups"),
+                caller.groups.map((group) => h("p", {}, name(group)))),
             h("p", {}, `Node ${node.node_id} · version ${node.version}`),
             caller.read_only && h("details", {}, h("summary", {}, "Read-only"),
                 sentence(caller.read_only)),
             logoutProblem && notice("bad", logoutProblem),
+            // A certificate logs each request in, so there is no session to end.
             caller.kind !== "anonymous"
-                ? h("button", { type: "button", onclick: endSession }, "Log out")
+                ? caller.expires_ms !== null
+                    && h("button", { type: "button", onclick: endSession }, "Log out")
                 : node.login.password && h("a.button", { href: address("login") }, "Log in")));
 }
 
@@ -234,4 +253,4 @@ window.addEventListener("hashchange", navigate);
 // Another tab has logged in or out.
 window.addEventListener("storage", loadSession);
 sessionEvents.addEventListener("expired", loadSession);
-loadSession();
+start();

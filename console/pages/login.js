@@ -1,31 +1,42 @@
-// Logging in with a user's password or with the admin token.
+// Logging in: by single sign-on, with Kerberos, with a user's password, or with a token.
 
 import { asFailure, logIn } from "../api.js";
 import { h } from "../dom.js";
 import { field, form, notice } from "../parts.js";
+import { beginSignOn } from "../signon.js";
 
 /**
  * @param {import("../visit.js").Visit} visit
  * @param {Api.Session} session
  * @param {(session: Api.Session) => void} done
+ * @param {string} problem Why the single sign-on before this page has failed, if it has.
  */
-export function loginPage(visit, session, done) {
+export function loginPage(visit, session, done, problem) {
     document.title = "Log in · Chronik";
-    let usesToken = session.login.token && !session.login.password;
+    const { login } = session;
+    const takesToken = login.token || login.oauth;
+    const tokenName = login.oauth ? "Token" : "Admin token";
+    let usesToken = takesToken && !login.password;
     /** @type {{is: "editing" | "sending"} | {is: "refused", message: string}} */
-    let state = { is: "editing" };
+    let state = problem ? { is: "refused", message: problem } : { is: "editing" };
 
-    async function submit(/** @type {Record<string, string>} */ { user, password, token }) {
+    async function attempt(/** @type {() => Promise<void>} */ step) {
         if (state.is === "sending") return;
         state = { is: "sending" };
         visit.redraw();
         try {
-            done(await logIn(usesToken ? { token } : { user, password }));
+            await step();
+            // The browser may come back to this page from the provider's.
+            state = { is: "editing" };
         } catch (error) {
             state = { is: "refused", message: asFailure(error).message };
             visit.redraw();
         }
     }
+
+    const submit = (/** @type {Record<string, string>} */ { user, password, token }) =>
+        attempt(async () => done(await logIn(usesToken ? { token } : { user, password })));
+    const useKerberos = () => attempt(async () => done(await logIn({ kerberos: true })));
 
     function switchMethod() {
         usesToken = !usesToken;
@@ -43,14 +54,18 @@ export function loginPage(visit, session, done) {
         h("img", { src: "console/icon.svg", alt: "" }),
         h("h1", {}, "Log in to Chronik"),
         h("p.summary", {}, `Node ${session.node_id} of cluster ${session.cluster_id}`),
+        login.sign_on && h("button.primary",
+            { type: "button", onclick: () => attempt(beginSignOn) }, "Use single sign-on"),
+        login.kerberos && h("button", { type: "button", onclick: useKerberos }, "Use Kerberos"),
         form("stack", submit,
             usesToken
-                ? field("Admin token", secret("token"))
+                ? field(tokenName, secret("token"))
                 : [field("User", user), field("Password", secret("password"))],
             state.is === "refused" && notice("bad", state.message),
-            h("button.primary", { "aria-disabled": String(state.is === "sending") }, "Log in")),
-        session.login.token && session.login.password
+            h(login.sign_on ? "button" : "button.primary",
+                { "aria-disabled": String(state.is === "sending") }, "Log in")),
+        takesToken && login.password
             && h("button.plain", { type: "button", onclick: switchMethod },
-                usesToken ? "Use a password" : "Use the admin token"),
+                usesToken ? "Use a password" : login.oauth ? "Use a token" : "Use the admin token"),
         session.caller && h("a", { href: "#/" }, "Go on without logging in")));
 }

@@ -149,6 +149,9 @@ static const console_file files[] = {
     {"runbooks.md", (const unsigned char[]){
 #embed "../../../docs/operate/runbooks.md" suffix(, 0)
     }},
+    {"signon.js", (const unsigned char[]){
+#embed "../../../console/signon.js" suffix(, 0)
+    }},
     {"table.js", (const unsigned char[]){
 #embed "../../../console/table.js" suffix(, 0)
     }},

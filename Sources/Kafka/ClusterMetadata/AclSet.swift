@@ -15,6 +15,8 @@ package struct AclSet: Sendable {
     /// In ascending order of length.
     private var prefixLengths: [PrefixLength] = []
     package private(set) var count = 0
+    /// The number of ACLs for `Group:` principals, and of the denials among them.
+    package private(set) var countForGroups = (all: 0, denials: 0)
     /// Counts the changes; it means nothing across nodes or restarts.
     package private(set) var revision = 0
 
@@ -91,6 +93,10 @@ package struct AclSet: Sendable {
     private mutating func count(_ binding: AclBinding, by change: Int) {
         count += change
         revision += 1
+        if binding.principal.isGroup {
+            countForGroups.all += change
+            if binding.permission == .deny { countForGroups.denials += change }
+        }
         guard binding.pattern == .prefixed else { return }
         let (type, bytes) = (binding.resourceType, binding.resourceName.utf8.count)
         if let index = prefixLengths.firstIndex(where: { $0.type == type && $0.bytes == bytes }) {
@@ -125,7 +131,7 @@ package struct AclSet: Sendable {
     ) -> Bool {
         let host = AclHost(client.host)
         var isAllowed = false
-        for principal in [client.principal, ResourceAcls.everyUser] {
+        for principal in [client.principal, ResourceAcls.everyUser] + Self.groups(of: client) {
             byPrincipal[principal]?.forEach { binding, _ in
                 guard !isAllowed, binding.resourceType == type,
                     AclGrants(binding).allowed.contains(operation),
@@ -143,6 +149,21 @@ package struct AclSet: Sendable {
             }
         }
         return isAllowed
+    }
+
+    /// Whether any ACL denies something to one of the client's groups, from whichever address.
+    package func deniesGroups(of client: ClientIdentity) -> Bool {
+        var isDenied = false
+        for group in Self.groups(of: client) {
+            byPrincipal[group]?.forEach { binding, _ in
+                if binding.permission == .deny { isDenied = true }
+            }
+        }
+        return isDenied
+    }
+
+    private static func groups(of client: ClientIdentity) -> [Principal] {
+        client.groups.isEmpty ? [] : client.groups + [ResourceAcls.everyGroup]
     }
 
     private func grants(

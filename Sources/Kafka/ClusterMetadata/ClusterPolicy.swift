@@ -7,6 +7,8 @@ package enum Protection: UInt8, CaseIterable, Sendable {
     /// A client that has not authenticated may do nothing.
     case login = 2
     case noTopicDeletion = 3
+    /// The node reads the groups of tokens. Only nodes have it, and from ``FeatureLevel/level6`` on.
+    case groups = 4
 }
 
 /// The principals and resources that need no ACL.
@@ -88,7 +90,7 @@ package struct PolicyState: Equatable, Sendable {
             return majority { $0.has(.acls) && holds($0.exemptions) != current } != current
         }
         var due = ClusterPolicy()
-        for protection in Protection.allCases {
+        for protection in Protection.allCases where protection != .groups {
             let waivers = nodes.values.count { $0.waived.contains(protection) }
             let isOn =
                 cluster.has(protection) ? waivers < nodeCount : majority { $0.has(protection) }

@@ -44,6 +44,7 @@ package struct DeadLetterChange: Sendable, Equatable {
 ///
 /// They are stored as configuration records of the group, under keys that no client can set or see,
 /// so snapshots and recovery points include them. A value is the host, a space and the principal.
+/// From ``FeatureLevel/level6`` on, its groups may precede that: each after a line feed, and then a tab.
 enum DeadLetterAuthors {
     private static let ofTopic = "errors.deadletterqueue.author.topic"
     /// The key for the principal that turned copies on after the topic was set.
@@ -51,6 +52,8 @@ enum DeadLetterAuthors {
     static let keys = [ofTopic, ofCopies]
     /// A longer value is not stored, since a snapshot of the metadata must fit in one batch.
     private static let maxValueBytes = 512
+    /// The groups have limits of their own: for one author, and for all authors together.
+    private static let maxGroupBytes = (each: 16 << 10, all: 1 << 20)
 
     /// The records that update the authors for `changes`, which result in `configs`.
     static func records(
@@ -65,7 +68,7 @@ enum DeadLetterAuthors {
         var new = old
         if let change = DeadLetterChange(changes, to: image.configs(of: .group(group))) {
             // A link has no principal, and the earlier authors have not agreed to its change.
-            let author = value(for: origin)
+            let author = value(for: origin, in: image)
             if change.namesTopic || author == nil { new = [:] }
             new[change.namesTopic ? ofTopic : ofCopies] = author
         } else if configs[GroupConfigurationKey.deadLetterTopic.definition.name, default: ""] == ""
@@ -77,21 +80,48 @@ enum DeadLetterAuthors {
         }
     }
 
-    private static func value(for origin: MetadataDraft.Origin) -> String? {
+    /// `nil` unless all of it can be stored: an author without its groups would escape their denials.
+    private static func value(for origin: MetadataDraft.Origin, in image: MetadataImage) -> String?
+    {
         guard let host = origin.host, let principal = origin.principal else { return nil }
         let value = "\(host) \(principal)"
-        return value.utf8.count <= maxValueBytes ? value : nil
+        guard value.utf8.count <= maxValueBytes else { return nil }
+        guard !origin.groups.isEmpty else { return value }
+        let groups = origin.groups.map { "\n" + $0.name }.joined()
+        var total = groups.utf8.count
+        image.entityConfigs.deadLetterAuthors.forEach { _, stored in
+            for value in stored.values { total += split(value).groups.count }
+        }
+        let fits = groups.utf8.count <= maxGroupBytes.each && total <= maxGroupBytes.all
+        return fits && image.featureLevel >= .level6 ? groups + "\t" + value : nil
+    }
+
+    private static func split(
+        _ value: String
+    ) -> (groups: Substring.UTF8View, rest: Substring.UTF8View) {
+        let bytes = value[...].utf8
+        guard bytes.first == UInt8(ascii: "\n") else { return (bytes.prefix(0), bytes) }
+        let groups = bytes.prefix { $0 != UInt8(ascii: "\t") }
+        return (groups, bytes[groups.endIndex...].dropFirst())
     }
 
     static func clients(in stored: [String: String]) -> [ClientIdentity]? {
-        let clients = keys.compactMap { stored[$0]?.utf8 }.compactMap { value -> ClientIdentity? in
+        let clients = keys.compactMap { stored[$0] }.map(split).compactMap {
+            groups,
+            value -> ClientIdentity? in
             guard let space = value.firstIndex(of: UInt8(ascii: " ")),
                 let principal = Principal(
                     String(decoding: value[space...].dropFirst(), as: UTF8.self)
                 )
             else { return nil }
-            let host = String(decoding: value[..<space], as: UTF8.self)
-            return ClientIdentity(principal: principal, host: host, listener: "")
+            return ClientIdentity(
+                principal: principal,
+                groups: groups.split(separator: UInt8(ascii: "\n")).map {
+                    Principal(group: String(decoding: $0, as: UTF8.self))
+                },
+                host: String(decoding: value[..<space], as: UTF8.self),
+                listener: ""
+            )
         }
         return stored[ofTopic] != nil && clients.count == stored.count ? clients : nil
     }
@@ -100,7 +130,8 @@ enum DeadLetterAuthors {
 extension MetadataImage {
     /// The clients that set the group's dead-letter topic and that turned copies on afterwards.
     ///
-    /// `nil` if they are unknown: the topic was set below feature level 4, or by a link.
+    /// `nil` if they are unknown: the topic was set below feature level 4, by a link, or by a
+    /// client whose groups could not be stored.
     package func deadLetterAuthors(of group: String) -> [ClientIdentity]? {
         entityConfigs.deadLetterAuthors[group].flatMap(DeadLetterAuthors.clients)
     }

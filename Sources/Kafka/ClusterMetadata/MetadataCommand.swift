@@ -1,5 +1,6 @@
 import KafkaProtocol
 import KafkaWire
+import Security
 
 /// A change of the metadata that any node may request from the leader.
 ///
@@ -54,6 +55,8 @@ package struct MetadataCommand: Sendable, Equatable {
     package var principal: String?
     /// The address of ``principal``, for ``DeadLetterAuthors``; only with a principal.
     package var host: String?
+    /// The groups of ``principal``; they are not encoded, since the forwarded client has them.
+    package var groups: [Principal] = []
 
     package init(_ request: Request, isRetry: Bool = false) {
         self.request = request

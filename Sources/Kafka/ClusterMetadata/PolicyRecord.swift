@@ -26,6 +26,7 @@ extension NodePolicy: BinaryCodable {
     package func limited(to level: FeatureLevel) -> NodePolicy {
         var policy = self
         policy.wanted.retention = wanted.retention.filter { $0.key.level <= level }
+        if level < .level6 { policy.wanted.protections.remove(.groups) }
         return policy
     }
 

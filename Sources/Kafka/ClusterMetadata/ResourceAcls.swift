@@ -4,6 +4,7 @@ import Security
 /// The ACLs of one resource pattern, by principal and host.
 struct ResourceAcls: Sendable {
     static let everyUser = Principal(user: AclBinding.wildcard)
+    static let everyGroup = Principal(group: AclBinding.wildcard)
 
     private struct Subject: Hashable {
         let principal: Principal
@@ -41,6 +42,7 @@ struct ResourceAcls: Sendable {
     /// While these counts are zero, a check skips the lookups for such bindings.
     private var bindingsWithHost = 0
     private var bindingsOfEveryUser = 0
+    private var bindingsOfGroups = 0
 
     /// Creates an empty set for the binding's resource pattern.
     init(of binding: AclBinding) {
@@ -77,17 +79,20 @@ struct ResourceAcls: Sendable {
     private mutating func count(_ subject: Subject, by change: Int) {
         if subject.host != nil { bindingsWithHost += change }
         if subject.principal == Self.everyUser { bindingsOfEveryUser += change }
+        if subject.principal.isGroup { bindingsOfGroups += change }
     }
 
     func grants(to client: ClientIdentity) -> AclGrants {
         var grants = AclGrants()
+        func add(_ principal: Principal, _ host: AclHost?) {
+            if let entry = entries[Subject(principal, host)] { grants = grants.union(entry.grants) }
+        }
         func add(_ host: AclHost?) {
-            if let own = entries[Subject(client.principal, host)] {
-                grants = grants.union(own.grants)
-            }
-            if bindingsOfEveryUser > 0, let common = entries[Subject(Self.everyUser, host)] {
-                grants = grants.union(common.grants)
-            }
+            add(client.principal, host)
+            if bindingsOfEveryUser > 0 { add(Self.everyUser, host) }
+            guard bindingsOfGroups > 0, !client.groups.isEmpty else { return }
+            add(Self.everyGroup, host)
+            for group in client.groups { add(group, host) }
         }
         add(nil)
         if bindingsWithHost > 0 { add(AclHost(client.host)) }

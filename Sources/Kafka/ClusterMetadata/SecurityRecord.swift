@@ -89,6 +89,17 @@ extension Principal: BinaryCodable {
     )
 }
 
+extension Layout<[Principal]> {
+    /// The groups of a client; needs ``FeatureLevel/level6``.
+    package static let groups = Layout.list(
+        String.layout.map(Principal.init(group:), encoding: \.name),
+        count: Layout<Int>.uint16.require(
+            { (1...ClientIdentity.maxGroups).contains($0) },
+            else: { .invalidLength(Int64($0)) }
+        )
+    )
+}
+
 extension QuotaEntity: BinaryCodable {
     package static let layout = Layout.list(.pair(String.layout, String?.layout)).map(
         { try? QuotaEntity(validating: $0) },

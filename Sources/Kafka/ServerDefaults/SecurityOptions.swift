@@ -7,6 +7,8 @@ package struct AuthorizationOptions: Sendable {
     package var superUsers: [Principal] = []
     /// Opens a resource to every client while no ACL matches it.
     package var allowsEveryoneWithoutAcls = false
+    /// Whether the node's logins with a token have groups.
+    package var readsGroups = false
 
     package init() {}
 }

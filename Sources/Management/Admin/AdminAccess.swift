@@ -1,11 +1,22 @@
+import Authentication
 import Security
 
 /// A node's users, ACLs and audit log, as the admin API needs them.
 package protocol AdminAccess: Sendable {
     var audit: AuditLog { get }
+    var applications: any ApplicationLogins { get }
+    /// Whether a login would escape a denial if its groups were not known.
+    var enforcesGroupDenials: Bool { get }
 
-    /// Checks a password on another thread; a rejection is audited and delayed.
-    func logIn(user: [UInt8], password: [UInt8], from client: ClientIdentity) async -> AdminLogin
+    /// Checks a password on another thread.
+    func verify(
+        user: String,
+        password: [UInt8],
+        from host: String
+    ) async -> PasswordVerifier.Verdict
+
+    /// A value that changes with the user's password, or empty; callable on any thread.
+    func credentialFingerprint(of user: String) -> [UInt8]
 
     /// Waits for the delay that precedes the rejection of wrong credentials.
     func delayRejection() async
@@ -37,17 +48,4 @@ extension AdminAccess {
     package func mayDescribeGroup(_ client: ClientIdentity, labelled label: String) -> Bool {
         allows(client, .describe, on: .group, label)
     }
-}
-
-/// The result of a password check.
-package enum AdminLogin: Sendable, Equatable {
-    case accepted(Principal)
-    case rejected
-    /// Too many checks are waiting; nothing is known about the password.
-    case busy
-    /// The password matches none that the node has, but the node may lack the newest.
-    case unconfirmed
-
-    static let unconfirmedMessage =
-        "the password is wrong or very new, and this node cannot reach the metadata's leader; retry"
 }

@@ -8,6 +8,15 @@ struct AdminCaller: Sendable {
     /// `nil` for the token's holder, to whom no ACL applies.
     let acls: (any AdminAccess)?
 
+    init(identity: ClientIdentity, acls: (any AdminAccess)?) {
+        self.identity = identity
+        self.acls = acls
+    }
+
+    init(_ caller: PortCaller, _ access: (any AdminAccess)?) {
+        self.init(identity: caller.identity, acls: caller.login == .adminToken ? nil : access)
+    }
+
     func may(_ operation: AclOperation) -> Bool {
         acls?.allows(identity, operation, on: .cluster, ResourceType.clusterName) ?? true
     }

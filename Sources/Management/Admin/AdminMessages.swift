@@ -44,14 +44,6 @@ package struct AdminRequest: Sendable {
         self.host = host
         self.clientHost = clientHost
     }
-
-    func identity(_ principal: Principal) -> ClientIdentity {
-        ClientIdentity(
-            principal: principal,
-            host: clientHost,
-            listener: AdminAuthentication.listener
-        )
-    }
 }
 
 /// An HTTP response.
@@ -79,7 +71,7 @@ package struct AdminResponse: Sendable, Equatable {
         AdminResponse(status: status, contentType: "text/plain; charset=utf-8", body: text)
     }
 
-    func adding(_ name: String, _ value: String) -> AdminResponse {
+    package func adding(_ name: String, _ value: String) -> AdminResponse {
         var copy = self
         copy.headers.append(Header(name: name, value: value))
         return copy
@@ -93,4 +85,25 @@ package enum AdminOutcome: Sendable {
     case asking(@Sendable () async -> @Sendable () -> AdminResponse)
     /// Like `asking`, for a request that waits for the object store or a link's source, and so gets more time.
     case askingStore(@Sendable () async -> @Sendable () -> AdminResponse)
+    /// Checks a login on an event loop, and returns a closure that goes on with the request.
+    ///
+    /// Logins have a limit and a deadline of their own, so that they displace no other request.
+    case loggingIn(@Sendable () async -> @Sendable () -> AdminOutcome)
+
+    /// Adds a header to the response.
+    func adding(_ name: String, _ value: String) -> AdminOutcome {
+        typealias Ask = @Sendable () async -> @Sendable () -> AdminResponse
+        func extended(_ ask: @escaping Ask) -> Ask {
+            {
+                let render = await ask()
+                return { render().adding(name, value) }
+            }
+        }
+        switch self {
+        case .now(let response): return .now(response.adding(name, value))
+        case .asking(let ask): return .asking(extended(ask))
+        case .askingStore(let ask): return .askingStore(extended(ask))
+        case .loggingIn: preconditionFailure("a second login of one request")
+        }
+    }
 }

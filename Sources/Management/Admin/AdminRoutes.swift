@@ -127,9 +127,8 @@ package final class AdminRoutes: Sendable {
 
     private static let notServing = AdminResponse.error(503, "the node is starting or stopping")
 
-    private let authentication: AdminAuthentication
+    private let logins: PortLogins
     private let hosts: AllowedHosts
-    private let logins = PendingLogins()
     private let console: ConsoleRoutes?
     private let published = Mutex<Published?>(nil)
     private let startup = Mutex<(any StartupView)?>(nil)
@@ -137,16 +136,13 @@ package final class AdminRoutes: Sendable {
     /// `hosts` restricts only a server that serves requests without credentials; others accept any
     /// name.
     package init(
-        token: AdminToken?,
-        users: AdminUsers = .none,
+        _ logins: PortLogins,
         hosts: AllowedHosts = AllowedHosts(),
         console: ConsoleSettings? = nil
     ) {
-        authentication = AdminAuthentication(token: token, users: users)
+        self.logins = logins
         self.hosts = hosts
-        self.console = console.map { [authentication, logins] in
-            ConsoleRoutes($0, authentication: authentication, hosts: hosts, logins: logins)
-        }
+        self.console = console.map { ConsoleRoutes($0, logins: logins, hosts: hosts) }
     }
 
     /// Makes the node serve requests; before this call, and after ``withdraw()``, it is not ready.
@@ -159,7 +155,7 @@ package final class AdminRoutes: Sendable {
         balancer: (any BalancerBackend)? = nil,
         reports: (any ClusterReports)? = nil
     ) {
-        precondition(access != nil || authentication.users == .none, "users, and none to check")
+        precondition(access != nil || logins.users == .none, "users, and none to check")
         let console = access.flatMap { access in
             backend.map { ConsoleRoutes.Node(backend: $0, access: access) }
         }
@@ -188,7 +184,7 @@ package final class AdminRoutes: Sendable {
         if let console, ConsoleRoutes.serves(request.path) {
             return console.respond(request, published.withLock { $0?.console })
         }
-        if authentication.admitsAnonymous, !hosts.allows(request.host) {
+        if logins.admitsAnonymous, !hosts.allows(request.host) {
             let message =
                 "the Host '\(request.host?.prefix(256) ?? "")' is not a name of this node; use its "
                 + "IP address, add the name to admin.allowed.hosts, or set admin.token.file"
@@ -201,58 +197,23 @@ package final class AdminRoutes: Sendable {
         {
             return .now(.error(503, view.waitsFor))
         }
-        let anonymous = request.identity(.anonymous)
-        let isProbe = (try? route.get().needs == nil) ?? false
-        switch isProbe ? .anonymous : authentication.credentials(in: request.authorization) {
-        case .token:
-            let holder = request.identity(AdminAuthentication.tokenPrincipal)
-            return respond(request, route, AdminCaller(identity: holder, acls: nil), node)
-        case .anonymous:
-            let caller = AdminCaller(identity: anonymous, acls: node?.access)
-            return respond(request, route, caller, node)
-        case .missing: return .now(authentication.challenge)
-        case .invalid(let mechanism, let reason):
-            guard let access = node?.access else { return .now(authentication.challenge) }
-            access.audit.loginFailed(
-                anonymous,
-                user: nil,
-                mechanism: mechanism,
-                reason: reason
-            )
-            return .asking { [logins, authentication] in
-                let isDelayed = await logins.delayRejection(of: anonymous, with: access)
-                return {
-                    isDelayed
-                        ? authentication.challenge : .error(503, PendingLogins.tooManyFailures)
-                }
-            }
-        case .password(let user, let password):
-            let ask: @Sendable () async -> @Sendable () -> AdminResponse = { [self] in
-                switch await logIn(user, password, request, route, node) {
-                case .now(let response): { response }
-                case .asking(let ask), .askingStore(let ask): await ask()
-                }
-            }
-            return (try? route.get().waitsForStore) == true ? .askingStore(ask) : .asking(ask)
+        if (try? route.get().needs == nil) == true {
+            let probe = logins.identity(.anonymous, of: request)
+            return respond(request, route, AdminCaller(identity: probe, acls: node?.access), node)
         }
-    }
-
-    private func logIn(
-        _ user: [UInt8],
-        _ password: [UInt8],
-        _ request: AdminRequest,
-        _ route: Result<Route, RouteError>,
-        _ node: Published?
-    ) async -> AdminOutcome {
-        guard let access = node?.access else { return .now(unpublished) }
-        switch await logins.check(user, password, of: request.identity(.anonymous), with: access) {
-        case .busy: return .now(.error(503, "too many passwords are being checked; retry"))
-        case .unconfirmed: return .now(.error(503, AdminLogin.unconfirmedMessage))
-        case .rejected: return .now(authentication.challenge)
-        case .accepted(let principal):
-            let caller = AdminCaller(identity: request.identity(principal), acls: access)
-            return respond(request, route, caller, node)
+        let serve: @Sendable (PortLogins.Verdict) -> AdminOutcome = { [self] verdict in
+            switch verdict {
+            case .success(let caller):
+                respond(request, route, AdminCaller(caller, node?.access), node)
+            case .failure(let refusal): .now(logins.response(to: refusal, node?.access, in: error))
+            }
         }
+        let credentials = logins.credentials(of: request)
+        if let access = node?.access {
+            return logins.admit(credentials, of: request, access, then: serve)
+        }
+        if let verdict = logins.verdict(on: credentials, of: request, nil) { return serve(verdict) }
+        return logins.users == .none ? serve(.failure(.rejected)) : .now(unpublished)
     }
 
     private var unpublished: AdminResponse {

@@ -16,30 +16,15 @@ package protocol RegistryBackend: Sendable {
 /// The schema registry's port: keeps web pages out, logs the client in, and passes its request on.
 package final class RegistryRoutes: HTTPRoutes {
     package static let contentType = "application/vnd.schemaregistry.v1+json"
-    /// The listener name is in lower case, so it differs from that of every Kafka listener.
-    private static let listener = "schema-registry"
 
     private typealias Node = (backend: any RegistryBackend, access: any AdminAccess)
 
-    private let authentication: AdminAuthentication
-    /// Independent of the token: setting one must not lock out clients that a listener admits.
-    private let admitsAnonymous: Bool
-    private let applications: any ApplicationLogins
+    private let logins: PortLogins
     private let hosts: AllowedHosts
-    private let logins = PendingLogins()
-    private let checks = LoginQueue()
     private let published = Mutex<Node?>(nil)
 
-    package init(
-        token: AdminToken?,
-        users: AdminUsers,
-        applications: any ApplicationLogins,
-        hosts: AllowedHosts
-    ) {
-        // On a node without logins, sending the token must not reduce a client's rights.
-        authentication = AdminAuthentication(token: users == .none ? nil : token, users: users)
-        admitsAnonymous = users != .required
-        self.applications = applications
+    package init(_ logins: PortLogins, hosts: AllowedHosts) {
+        self.logins = logins
         self.hosts = hosts
     }
 
@@ -66,7 +51,7 @@ package final class RegistryRoutes: HTTPRoutes {
         guard request.origin == nil, request.fetchSite ?? "none" == "none" else {
             return .now(error(403, "requests of web pages are refused"))
         }
-        if admitsAnonymous, !hosts.allows(request.host) {
+        if logins.admitsAnonymous, !hosts.allows(request.host) {
             let message =
                 "the Host '\(request.host?.prefix(256) ?? "")' is not a name of this node; use its "
                 + "IP address, or add the name to the nodes' setting admin.allowed.hosts "
@@ -76,90 +61,18 @@ package final class RegistryRoutes: HTTPRoutes {
         guard let node = published.withLock({ $0 }) else {
             return .now(error(503, "the node is starting or stopping"))
         }
-        return .asking { [self] in
-            switch await logIn(request, with: node.access) {
-            case .refused(let response): return { response }
-            case .token:
-                let client = Self.client(AdminAuthentication.tokenPrincipal, of: request)
-                return await node.backend.respond(to: request, from: client, holdsToken: true)
-            case .user(let principal):
-                let client = Self.client(principal, of: request)
-                return await node.backend.respond(to: request, from: client, holdsToken: false)
+        return logins.admit(logins.credentials(of: request), of: request, node.access) { [self] in
+            switch $0 {
+            case .failure(let refusal): .now(logins.response(to: refusal, node.access, in: error))
+            case .success(let caller):
+                .asking {
+                    await node.backend.respond(
+                        to: request,
+                        from: caller.identity,
+                        holdsToken: caller.login == .adminToken
+                    )
+                }
             }
         }
-    }
-
-    // MARK: Logins
-
-    private enum Login {
-        case token
-        case user(Principal)
-        case refused(AdminResponse)
-    }
-
-    private static func client(_ principal: Principal, of request: AdminRequest) -> ClientIdentity {
-        ClientIdentity(principal: principal, host: request.clientHost, listener: listener)
-    }
-
-    /// The Authorization header decides, as SASL does on a listener; a certificate counts only
-    /// without it.
-    private func logIn(_ request: AdminRequest, with access: any AdminAccess) async -> Login {
-        let client = Self.client(.anonymous, of: request)
-        let (mechanism, result): (String, ApplicationLogin)
-        switch authentication.credentials(in: request.authorization) {
-        case .token: return .token
-        case .password(let user, let password):
-            return switch await logins.check(user, password, of: client, with: access) {
-            case .busy: .refused(busy)
-            case .unconfirmed: .refused(error(503, AdminLogin.unconfirmedMessage))
-            case .rejected: .refused(challenge)
-            case .accepted(let user): .user(user)
-            }
-        case .anonymous, .missing:
-            guard applications.takesCertificates, let chain = request.certificate else {
-                return admitsAnonymous ? .user(.anonymous) : .refused(challenge)
-            }
-            mechanism = "certificate"
-            result = await checks.run(for: client.host) {
-                await applications.logIn(certificate: chain)
-            }
-        case .invalid("Bearer", _) where applications.takesTokens:
-            let token = AuthorizationHeader(request.authorization).credentials
-            mechanism = "Bearer"
-            result = await checks.run(for: client.host) {
-                await applications.logIn(token: token, certificate: request.certificate)
-            }
-        case .invalid(let scheme, let reason):
-            (mechanism, result) = (scheme, .rejected(user: nil, reason: reason))
-        }
-        switch result {
-        case .accepted(let principal): return .user(principal)
-        case .unavailable(let reason):
-            return .refused(error(503, "the login cannot be checked now: \(reason); retry"))
-        case .rejected(let user, let reason):
-            access.audit.loginFailed(client, user: user, mechanism: mechanism, reason: reason)
-            // A client presents whatever certificate it has, and would be served without it.
-            if request.authorization == nil, admitsAnonymous {
-                return .user(.anonymous)
-            }
-            let isDelayed = await logins.delayRejection(of: client, with: access)
-            return .refused(isDelayed ? challenge : busy)
-        }
-    }
-
-    private var busy: AdminResponse { error(503, PendingLogins.tooManyFailures) }
-
-    /// The 401 response, which is the same for missing and for wrong credentials.
-    private var challenge: AdminResponse {
-        var ways = ["a user's name and password (HTTP Basic)"]
-        if applications.takesTokens {
-            let also =
-                applications.tokensNeedCertificate ? " with a trusted client certificate" : ""
-            ways.append("a valid OAuth token (Authorization: Bearer)" + also)
-        }
-        if applications.takesCertificates { ways.append("a trusted client certificate") }
-        let response = error(401, "this needs " + ways.joined(separator: ", or "))
-            .adding("WWW-Authenticate", "Basic realm=\"chronik\", charset=\"UTF-8\"")
-        return applications.takesTokens ? response.adding("WWW-Authenticate", "Bearer") : response
     }
 }

@@ -25,6 +25,8 @@ package final class AdminServer: Sendable {
         package var deadlineNanoseconds = Int64.seconds(5)
         /// The same for a request that waits for the object store.
         package var storeDeadlineNanoseconds = RecoveryPointOutcome.timeout + .seconds(5)
+        /// The same for a login, which may wait behind many wrong passwords.
+        package var loginDeadlineNanoseconds = Int64.seconds(30)
 
         package init() {}
     }
@@ -37,7 +39,7 @@ package final class AdminServer: Sendable {
         var daemon: Daemon?
         var tls: TLSListener?
         var isStopping = false
-        var waiting: [ObjectIdentifier: Exchange] = [:]
+        var waiting: [ObjectIdentifier: Suspension] = [:]
     }
 
     /// Where it listens, with the port the system chose if 0 was asked for.
@@ -47,6 +49,7 @@ package final class AdminServer: Sendable {
     private let limits: Limits
     private let deadlines: Deadlines
     private let storeDeadlines: Deadlines
+    private let loginDeadlines: Deadlines
     private let deadlineWorker: Worker
     private let drain: UploadDrain
     private let state = Mutex(State())
@@ -72,6 +75,7 @@ package final class AdminServer: Sendable {
         deadlines = Deadlines(limits.deadlineNanoseconds, on: worker, clock: loop.clock)
         deadlineWorker = worker
         storeDeadlines = Deadlines(limits.storeDeadlineNanoseconds, on: worker, clock: loop.clock)
+        loginDeadlines = Deadlines(limits.loginDeadlineNanoseconds, on: worker, clock: loop.clock)
     }
 
     /// Listens on `address` and serves; tasks that ask the node run on `loop`, and `platform`
@@ -94,6 +98,7 @@ package final class AdminServer: Sendable {
         _ routes: any HTTPRoutes,
         on address: SocketAddress,
         tls: any TLSAcceptor,
+        use: TLSUse = .required,
         tlsLoop: EventLoop,
         loop: EventLoop,
         platform: any HostPlatform,
@@ -107,6 +112,7 @@ package final class AdminServer: Sendable {
             listener = TLSListener(
                 listener: try opened.get(),
                 tls: tls,
+                use: use,
                 loop: tlsLoop,
                 writeTimeout: .seconds(Int64(limits.idleSeconds))
             )
@@ -143,7 +149,10 @@ package final class AdminServer: Sendable {
                 listener ?? -1,
                 // Higher than the limits on open connections, so that the daemon never stops
                 // accepting.
-                UInt32(limits.connections + (limits.waitingRequests ?? limits.connections) + 16),
+                UInt32(
+                    limits.connections + (limits.waitingRequests ?? limits.connections)
+                        + PortLogins.maxConnections + 64
+                ),
                 limits.connectionBytes,
                 UInt32(limits.idleSeconds),
                 AdminServer.handle,
@@ -173,9 +182,10 @@ package final class AdminServer: Sendable {
             return (state.daemon, state.waiting)
         }
         guard let daemon else { return }
-        for exchange in waiting.values {
-            exchange.settle { [routes] in routes.error(503, "the node is stopping") }
+        for suspension in waiting.values {
+            suspension.settle { [routes] in .now(routes.error(503, "the node is stopping")) }
         }
+        loginDeadlines.stop()
         storeDeadlines.stop()
         deadlines.stop()
         deadlineWorker.stop()
@@ -227,8 +237,8 @@ package final class AdminServer: Sendable {
             }
             return readsOn ? .YES : .NO
         }
-        if let response = exchange.response {
-            return server.send(response, to: exchange, connection)
+        if let outcome = exchange.suspension.withLock({ $0.take() })?.takeOutcome() {
+            return server.proceed(outcome, exchange, connection)
         }
         return server.respond(
             exchange,
@@ -302,38 +312,54 @@ package final class AdminServer: Sendable {
         request.cookies = Self.header("Cookie", of: connection)
         request.fetchSite = Self.header("Sec-Fetch-Site", of: connection)
         request.consoleKey = Self.header("X-Chronik-Console", of: connection)
-        switch routes.respond(request) {
-        case .now(let response): return send(response, to: exchange, connection)
-        case .asking(let ask): return start(exchange, connection, ask, deadlines)
-        case .askingStore(let ask): return start(exchange, connection, ask, storeDeadlines)
-        }
+        return proceed(routes.respond(request), exchange, connection)
     }
 
-    private func suspend(_ exchange: Exchange, _ connection: OpaquePointer) -> Bool {
-        state.withLock { state in
-            guard !state.isStopping else { return false }
-            MHD_suspend_connection(connection)
-            exchange.wait(MHDConnection(pointer: connection))
-            state.waiting[ObjectIdentifier(exchange)] = exchange
-            return true
-        }
-    }
-
-    private func start(
+    private func proceed(
+        _ outcome: AdminOutcome,
         _ exchange: Exchange,
-        _ connection: OpaquePointer,
-        _ ask: @escaping @Sendable () async -> @Sendable () -> AdminResponse,
-        _ deadlines: Deadlines
+        _ connection: OpaquePointer
     ) -> MHD_Result {
         let descriptor = chronik_mhd_descriptor(connection)
-        guard connections.withLock({ $0.waitForNode(descriptor) }) else {
-            return send(routes.error(503, "too many requests wait for the node; retry"), connection)
+        switch outcome {
+        case .now(let response): return send(response, to: exchange, connection)
+        case .loggingIn(let logIn):
+            guard connections.withLock({ $0.waitForLogin(descriptor) }) else { return .NO }
+            return suspend(exchange, connection, loginDeadlines, until: logIn)
+        case .asking(let ask), .askingStore(let ask):
+            guard connections.withLock({ $0.waitForNode(descriptor) }) else {
+                return send(
+                    routes.error(503, "too many requests wait for the node; retry"),
+                    connection
+                )
+            }
+            let deadlines = if case .asking = outcome { deadlines } else { storeDeadlines }
+            return suspend(exchange, connection, deadlines) {
+                let render = await ask()
+                return { .now(render()) }
+            }
         }
-        guard suspend(exchange, connection) else {
+    }
+
+    private func suspend(
+        _ exchange: Exchange,
+        _ connection: OpaquePointer,
+        _ deadlines: Deadlines,
+        until work: @escaping @Sendable () async -> @Sendable () -> AdminOutcome
+    ) -> MHD_Result {
+        let suspension = Suspension(of: MHDConnection(pointer: connection))
+        let isSuspended = state.withLock { state in
+            guard !state.isStopping else { return false }
+            MHD_suspend_connection(connection)
+            state.waiting[ObjectIdentifier(exchange)] = suspension
+            return true
+        }
+        guard isSuspended else {
             return send(routes.error(503, "the node is stopping"), connection)
         }
-        deadlines.begin(exchange)
-        Task(executorPreference: loop) { exchange.settle(await ask()) }
+        exchange.suspension.withLock { $0 = suspension }
+        deadlines.begin(suspension)
+        Task(executorPreference: loop) { suspension.settle(await work()) }
         return .YES
     }
 
@@ -377,6 +403,11 @@ package final class AdminServer: Sendable {
         MHD_add_response_header(made, "Content-Type", response.contentType)
         MHD_add_response_header(made, "Cache-Control", "no-store")
         MHD_add_response_header(made, "X-Content-Type-Options", "nosniff")
+        if [401, 403].contains(response.status),
+            relayed(connection)?.isPlain.load(ordering: .relaxed) == true
+        {
+            MHD_add_response_header(made, TLSUse.optionalHeader, "available")
+        }
         for header in response.headers { MHD_add_response_header(made, header.name, header.value) }
         return MHD_queue_response(connection, UInt32(response.status), made)
     }

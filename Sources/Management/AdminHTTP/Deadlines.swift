@@ -8,7 +8,7 @@ import Synchronization
 /// requests have the same timeout, so the oldest always expires next.
 final class Deadlines: Sendable {
     private struct State {
-        var queue: [(moment: Int64, exchange: Exchange)] = []
+        var queue: ArraySlice<(moment: Int64, suspension: Suspension)> = []
         var isScheduled = false
         var isStopped = false
     }
@@ -24,11 +24,11 @@ final class Deadlines: Sendable {
         self.clock = clock
     }
 
-    func begin(_ exchange: Exchange) {
+    func begin(_ suspension: Suspension) {
         let moment = clock.monotonicNanoseconds + nanoseconds
         state.withLock { state in
             guard !state.isStopped else { return }
-            state.queue.append((moment, exchange))
+            state.queue.append((moment, suspension))
             schedule(&state)
         }
     }
@@ -51,14 +51,14 @@ final class Deadlines: Sendable {
         let now = clock.monotonicNanoseconds
         let expired = state.withLock { state in
             state.isScheduled = false
-            guard !state.isStopped else { return [Exchange]() }
-            let due = state.queue.prefix { $0.moment <= now }.map(\.exchange)
+            guard !state.isStopped else { return [Suspension]() }
+            let due = state.queue.prefix { $0.moment <= now }.map(\.suspension)
             state.queue.removeFirst(due.count)
             schedule(&state)
             return due
         }
-        for exchange in expired {
-            exchange.settle { .error(503, "the node did not respond in time") }
+        for suspension in expired {
+            suspension.settle { .now(.error(503, "the node did not respond in time")) }
         }
     }
 }

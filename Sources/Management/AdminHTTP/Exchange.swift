@@ -4,48 +4,46 @@ import Platform
 import Synchronization
 
 /// One request from its first line to the last byte of its response.
-///
-/// | state | means | next |
-/// |---|---|---|
-/// | reading | the body is collected | responded, waiting |
-/// | waiting | the connection is suspended, a task asks the node | responded, once: by the task, the deadline or the stop |
-/// | responded | the response is, or can be, written | – |
 final class Exchange: Sendable {
-    private enum State {
-        case reading
-        case waiting(MHDConnection)
-        case responded(@Sendable () -> AdminResponse)
-    }
-
-    private let state = Mutex(State.reading)
     let body = Mutex(RequestBody())
+    /// Set while the connection is suspended, and until the daemon has gone on with the request.
+    let suspension = Mutex<Suspension?>(nil)
+}
 
-    /// Records the connection to resume once there is a response.
-    func wait(_ connection: MHDConnection) {
-        state.withLock { state in
-            if case .reading = state { state = .waiting(connection) }
-        }
+/// One wait of a request: for its login, or for the node.
+///
+/// It is settled once: by its task, its deadline or the server's stop.
+final class Suspension: Sendable {
+    private enum State {
+        case waiting(MHDConnection)
+        case settled(@Sendable () -> AdminOutcome)
+        case over
     }
 
-    /// Sets the response; the first call counts, and later ones are ignored.
+    private let state: Mutex<State>
+
+    init(of connection: MHDConnection) { state = Mutex(.waiting(connection)) }
+
+    /// Sets how the request goes on; the first call counts, and later ones are ignored.
     ///
     /// The connection is resumed under the lock: after ``settle(_:)`` returned on one thread no
     /// other touches it, so the daemon may be stopped.
-    func settle(_ render: @escaping @Sendable () -> AdminResponse) {
+    func settle(_ next: @escaping @Sendable () -> AdminOutcome) {
         state.withLock { state in
             guard case .waiting(let connection) = state else { return }
-            state = .responded(render)
+            state = .settled(next)
             MHD_resume_connection(connection.pointer)
         }
     }
 
-    /// Renders the response, if there is one.
-    var response: AdminResponse? {
-        let render = state.withLock { state in
-            if case .responded(let render) = state { return Optional(render) }
-            return nil
+    /// Renders the outcome, and forgets it, because a deadline holds this object for longer.
+    func takeOutcome() -> AdminOutcome? {
+        let next = state.withLock { state -> (@Sendable () -> AdminOutcome)? in
+            guard case .settled(let next) = state else { return nil }
+            state = .over
+            return next
         }
-        return render?()
+        return next?()
     }
 }
 

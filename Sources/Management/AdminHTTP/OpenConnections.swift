@@ -10,6 +10,8 @@ struct OpenConnections {
         /// response.
         case forClient(since: Int)
         case forNode
+        /// The logins limit their own number.
+        case forLogin
     }
 
     private let limit: Int
@@ -41,6 +43,13 @@ struct OpenConnections {
             connections.values.count(where: { $0 == .forNode }) < waitingRequests
         else { return false }
         connections[descriptor] = .forNode
+        return true
+    }
+
+    /// False if the connection is being closed.
+    mutating func waitForLogin(_ descriptor: Int32) -> Bool {
+        guard connections[descriptor] != nil else { return false }
+        connections[descriptor] = .forLogin
         return true
     }
 

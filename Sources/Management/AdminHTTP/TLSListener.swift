@@ -2,12 +2,23 @@ import Glibc
 import Platform
 import Security
 
+/// Whether the clients of a port must use its TLS.
+package enum TLSUse: Sendable {
+    case required
+    /// The port serves plain HTTP, and TLS to a client that begins with it to present a certificate.
+    case optional
+
+    /// Marks the refusals of plain requests on such a port.
+    static let optionalHeader = "X-Chronik-TLS"
+}
+
 /// Accepts the admin port's connections under TLS, and gives each a ``TLSRelay``.
 struct TLSListener: Sendable {
     private static let log = Logger("tls")
 
     let listener: Listener
     let tls: any TLSAcceptor
+    let use: TLSUse
     let loop: EventLoop
     let writeTimeout: Int64
 
@@ -44,7 +55,7 @@ struct TLSListener: Sendable {
         )
         Task.immediate(executorPreference: loop) {
             do throws(TLSRefusal) {
-                try await relay.run(tls)
+                try await relay.run(tls, use)
             } catch {
                 Self.report(error, from: address, limiter)
             }

@@ -7,6 +7,8 @@ import Synchronization
 final class RelayedConnection: Sendable {
     /// Set before the first byte of a request is relayed.
     let chain = Mutex<(any PresentedChain)?>(nil)
+    /// Whether the client has left out an optional TLS.
+    let isPlain = Atomic(false)
     /// The task that keeps reading after the server has responded and ended its side; the
     /// connection ends with it.
     let drain = Mutex<Task<Void, Never>?>(nil)
@@ -19,6 +21,8 @@ final class RelayedConnection: Sendable {
 final class TLSRelay: @unchecked Sendable {
     // Unchecked: confined to `loop`.
     private static let blockBytes = 16 << 10
+    /// The first byte of TLS, with which no HTTP request begins.
+    private static let handshakeRecord: UInt8 = 22
 
     /// The client's socket: the accepted one, and after the handshake the one over TLS.
     private var outer: Socket
@@ -42,7 +46,7 @@ final class TLSRelay: @unchecked Sendable {
     }
 
     /// Returns once the connection has ended, with both sockets closed.
-    func run(_ tls: any TLSAcceptor) async throws(TLSRefusal) {
+    func run(_ tls: any TLSAcceptor, _ use: TLSUse) async throws(TLSRefusal) {
         // The server sends nothing unasked, so during the handshake this task only notices if it
         // closes.
         let responses = Task.immediate(executorPreference: loop) {
@@ -51,9 +55,13 @@ final class TLSRelay: @unchecked Sendable {
             self.close()
         }
         do {
-            let connection = try await tls.accept(outer, on: loop)
-            shared.chain.withLock { $0 = connection.chain }
-            outer = connection.socket
+            if use == .optional, (try? await outer.peek()) != Self.handshakeRecord {
+                shared.isPlain.store(true, ordering: .relaxed)
+            } else {
+                let connection = try await tls.accept(outer, on: loop)
+                shared.chain.withLock { $0 = connection.chain }
+                outer = connection.socket
+            }
         } catch {
             close()
             throw error

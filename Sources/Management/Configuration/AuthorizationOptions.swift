@@ -46,7 +46,7 @@ extension AuthorizationOptions {
     )
 
     /// Warnings about super users that have no effect.
-    var warnings: [String] {
+    func warnings(readsGroups: Bool) -> [String] {
         guard isEnabled else {
             return superUsers.isEmpty
                 ? []
@@ -55,9 +55,12 @@ extension AuthorizationOptions {
                         + "authorization.enable=true to enforce ACLs"
                 ]
         }
-        return superUsers.filter { $0.type != "User" || $0.name.contains(",User:") }.map {
+        return superUsers.filter {
+            $0.type != "User" && !($0.isGroup && readsGroups) || $0.name.contains(",User:")
+        }.map {
             "super.users has '\($0)', which no client logs in as; write User:NAME, with "
                 + "semicolons between several"
+                + ($0.isGroup ? ", or set sasl.oauthbearer.groups.claim.name" : "")
         }
     }
 }

@@ -278,6 +278,7 @@ package struct CommandLineParser {
             ("raft.tls.ca.file", configuration.cluster.tlsAuthorityFile),
             ("admin.tls.cert.file", configuration.adminTLSOptions.certificateFile),
             ("admin.tls.key.file", configuration.adminTLSOptions.keyFile),
+            ("admin.console.oidc.ca.file", configuration.signOn.authorityFile),
         ]
         for case (let key, let path?) in files + configuration.oidcFiles {
             do {

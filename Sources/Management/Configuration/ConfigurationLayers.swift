@@ -309,7 +309,7 @@ struct ConfigurationLayers {
         }
         errors += TLSChecks(it).errors + nodeTraffic.errors
         errors += it.saslErrors + it.kerberosErrors
-        errors += it.oidcErrors + kafkaOnly.securityErrors(with: it.listeners)
+        errors += it.oidcErrors + it.signOnErrors + kafkaOnly.securityErrors(with: it.listeners)
         errors += it.groupOptions.contradictions + it.objectStoreContradictions
         if let maxLag = it.cleanerMaxLagMilliseconds, it.cleanerMinLagMilliseconds > maxLag {
             errors.append(
@@ -370,9 +370,11 @@ struct ConfigurationLayers {
     var warnings: [String] {
         var found = kafkaOnly.warnings + notes + kafkaWarnings
         found += configuration.objectStoreWarnings + configuration.saslWarnings
-        found += configuration.oidcWarnings + configuration.kerberosWarnings
+        found +=
+            configuration.oidcWarnings + configuration.signOnWarnings
+            + configuration.kerberosWarnings
         found += TLSChecks(configuration).warnings
-        found += configuration.authorization.warnings
+        found += configuration.authorization.warnings(readsGroups: configuration.readsGroups)
         if let limit = machine.memoryLimit, configuration.broker.memoryBytes > limit / 2 {
             found.append(
                 "memory.bytes is \(ByteSize.text(configuration.broker.memoryBytes)) and the cgroup allows "

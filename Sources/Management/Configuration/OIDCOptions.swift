@@ -19,6 +19,7 @@ package struct OIDCOptions: Equatable, Sendable {
     package internal(set) var audiences: [String]?
     package internal(set) var audienceClaim = "aud"
     package internal(set) var subjectClaim = "sub"
+    package internal(set) var groupsClaim: String?
     package internal(set) var skewMilliseconds = 30_000
 
     private static let urlKey = "sasl.oauthbearer.jwks.endpoint.url"
@@ -80,6 +81,12 @@ package struct OIDCOptions: Equatable, Sendable {
                 "The claim that holds the user's name."
             ),
             Setting(
+                "sasl.oauthbearer.groups.claim.name",
+                optional: \.oidc.groupsClaim,
+                name("NAME", "the name of a claim, or a path such as realm_access.roles"),
+                "The claim that lists the user's groups, which ACLs and super.users name as Group:NAME. Give every node the same."
+            ),
+            Setting(
                 "sasl.oauthbearer.clock.skew.seconds",
                 \.oidc.skewMilliseconds,
                 .duration(.seconds, 0...86_400),
@@ -114,7 +121,7 @@ package struct OIDCOptions: Equatable, Sendable {
         text.contains { $0.isLetter || $0.isNumber }
     }
 
-    private static func name(_ placeholder: String, _ allowed: String) -> ValueType<String> {
+    static func name(_ placeholder: String, _ allowed: String) -> ValueType<String> {
         ValueType(
             placeholder: placeholder,
             allowed: allowed,
@@ -163,6 +170,14 @@ package struct OIDCOptions: Equatable, Sendable {
 extension ServerConfiguration {
     /// `nil` unless a listener offers OAUTHBEARER.
     package var oidcInUse: OIDCOptions? { oidcOfListeners.first }
+
+    /// The settings by which the node reads claims, for tokens and for single sign-on alike.
+    package var oidcClaims: OIDCOptions { oidcInUse ?? oidc }
+
+    /// Whether any login here has groups.
+    package var readsGroups: Bool {
+        oidcClaims.groupsClaim != nil && (oidcInUse != nil || signOn.issuer != nil)
+    }
 
     private var oidcOfListeners: [OIDCOptions] {
         listeners.filter {

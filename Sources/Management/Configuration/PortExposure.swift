@@ -44,12 +44,13 @@ struct PortExposure: ExposureCheck {
                     + "or a listener that authenticates clients"
             )
         }
-        return found + configuration.registryLoginErrors
+        return found + configuration.adminLogins.errors + configuration.registryLogins.errors
     }
 
     var warnings: [String] {
         [openPortsWarning, passwordsWarning, registryWarning].compactMap(\.self) + localBypass
-            + configuration.registryLoginWarnings + configuration.registryReachWarnings
+            + configuration.adminLogins.warnings + configuration.registryLogins.warnings
+            + configuration.registryReachWarnings
     }
 
     /// A warning if other users of this machine can bypass client authentication on the Raft port.
@@ -87,7 +88,9 @@ struct PortExposure: ExposureCheck {
         guard let admin = reachableAdminAddress, configuration.authenticationIsOn else {
             return nil
         }
-        if configuration.adminPasswordLogin == nil, !configuration.adminTakesPasswords {
+        if configuration.adminPasswordLogin == nil, !configuration.adminTakesPasswords,
+            !configuration.adminLogins.lendsPasswords
+        {
             return "admin.addr takes no passwords, since the SASL listeners also require a "
                 + "certificate; use admin.token.file, or set admin.password.login.enable"
         }
@@ -148,13 +151,7 @@ extension ListenerSettings {
         securityProtocol.usesSASL && tls?.clientAuthentication != .required
     }
 
-    /// With its own list of users, PLAIN does not accept the stored users.
-    var takesStoredPasswords: Bool {
-        takesPasswordAlone
-            && !Set(sasl.mechanisms).isDisjoint(
-                with: [.scramSHA256, .scramSHA512] + (sasl.plainUsers == nil ? [.plain] : [])
-            )
-    }
+    var takesStoredPasswords: Bool { takesPasswordAlone && offersStoredPasswords }
 
     /// Whether every machine that reaches a port bound on `host` also reaches this listener's host.
     func isReached(likeHost host: String) -> Bool {

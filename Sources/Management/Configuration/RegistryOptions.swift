@@ -20,47 +20,13 @@ package struct RegistryOptions: Sendable, Equatable {
                 "schema.registry.login.listeners",
                 optional: \.registry.loginListeners,
                 .loginListeners,
-                "The listeners whose OAuth tokens and client certificates log in to the schema registry; the first that admits a certificate gives its principal. By default those that are reached from wherever the registry is, and those with TLS only if the registry has TLS or is on loopback."
+                "The listeners whose OAuth tokens, Kerberos tickets and client certificates log in to the schema registry; the first that admits a certificate gives its principal. By default those that are reached from wherever the registry is, and those with TLS only if the registry has TLS or is on loopback."
             ),
         ]
     )
 }
 
-extension ValueType<[String]> {
-    fileprivate static let loginListeners = Self(
-        placeholder: "NAME,…|none",
-        allowed: "names of listeners with commas between, or none",
-        parse: { text in
-            let names = text.listItems.compactMap { ListenerAddress.name($0) }
-            guard !names.isEmpty, names.count == text.listItems.count else { return nil }
-            return names == ["NONE"] ? [] : names
-        },
-        text: { $0.isEmpty ? "none" : $0.joined(separator: ",") },
-        form: .list
-    )
-}
-
 extension ServerConfiguration {
-    /// The names of the listeners whose tokens and certificates log in to the registry.
-    package var registryLoginListeners: [String] {
-        registry.loginListeners
-            ?? listenersWithApplicationLogins.filter { reasonToWithholdLogins(of: $0) == nil }
-            .map(\.name)
-    }
-
-    var registryLoginErrors: [String] {
-        (registry.loginListeners ?? []).compactMap { name in
-            let prefix = "schema.registry.login.listeners names \(name)"
-            guard let listener = listenersWithApplicationLogins.first(where: { $0.name == name })
-            else {
-                return "\(prefix), which is no listener with OAUTHBEARER, nor an SSL listener "
-                    + "with ssl.client.auth"
-            }
-            return lacksTLS(forCertificatesOf: listener)
-                ? "\(prefix), whose clients need a certificate; \(Self.tlsRemedy)" : nil
-        }
-    }
-
     /// Warns where the registry admits callers who may not reach the listener that is meant for them.
     var registryReachWarnings: [String] {
         guard case .at(let address) = registry.address, !address.isLoopback else { return [] }
@@ -97,44 +63,6 @@ extension ServerConfiguration {
             found.append(all.first)
         }
         return found.compactMap(\.self)
-    }
-
-    var registryLoginWarnings: [String] {
-        guard case .at = registry.address, registry.loginListeners == nil else { return [] }
-        return listenersWithApplicationLogins.compactMap { listener in
-            reasonToWithholdLogins(of: listener).map {
-                "the \(listener.takesTokens ? "tokens" : "certificates") of listener "
-                    + "\(listener.name) do not log in to the schema registry, since \($0)"
-            }
-        }
-    }
-
-    private static let tlsRemedy = "set admin.tls.cert.file and admin.tls.key.file"
-
-    private var listenersWithApplicationLogins: [ListenerSettings] {
-        listeners.filter { $0.takesTokens || $0.takesCertificates }
-    }
-
-    private func lacksTLS(forCertificatesOf listener: ListenerSettings) -> Bool {
-        adminTLSOptions.tls == nil
-            && (listener.takesCertificates || listener.tls?.clientAuthentication == .required)
-    }
-
-    /// Why the registry would be an easier way in than the listener, and the remedy.
-    private func reasonToWithholdLogins(of listener: ListenerSettings) -> String? {
-        if lacksTLS(forCertificatesOf: listener) {
-            return "its port has no TLS to ask for a certificate; \(Self.tlsRemedy)"
-        }
-        guard case .at(let address) = registry.address, !registry.address.isLoopback else {
-            return nil
-        }
-        let override = "name the listener in schema.registry.login.listeners"
-        guard listener.isReached(likeHost: address.host) else {
-            return "\(address) may be reachable from more networks than \(listener.address); "
-                + "to accept that, \(override)"
-        }
-        guard listener.securityProtocol.usesTLS, adminTLSOptions.tls == nil else { return nil }
-        return "they would cross the network in the clear; \(Self.tlsRemedy), or \(override)"
     }
 
     /// This configuration with the registry's port in place of the admin port, whose rules it shares.

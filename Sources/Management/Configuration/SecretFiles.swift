@@ -1,4 +1,5 @@
 import Bytes
+import Platform
 import Security
 
 extension ServerSettings {
@@ -21,7 +22,7 @@ extension ServerSettings {
     )
 }
 
-/// The files of the bootstrap user and of the encryption key; no error quotes their content.
+/// The files that hold secrets; no error quotes their content.
 extension ServerConfiguration {
     private static let maxFieldBytes = 1_024
     private static let maxFirstUsers = 256
@@ -107,11 +108,29 @@ extension ServerConfiguration {
         return key
     }
 
+    /// `nil` without `admin.console.oidc.client.secret.file`.
+    package func readSignOnSecret() throws(ConfigurationError) -> KeyPassword? {
+        try readSignOnSecret(TextFile.read)
+    }
+
+    func readSignOnSecret(
+        _ readFile: (String) throws(ConfigurationError) -> String
+    ) throws(ConfigurationError) -> KeyPassword? {
+        guard let path = signOn.secretFile else { return nil }
+        let file = SecretFile(
+            setting: "admin.console.oidc.client.secret.file",
+            path: path,
+            expected: "one line with the client's secret"
+        )
+        return KeyPassword(String(try file.onlyLine(readFile)).trimmed)
+    }
+
     /// The errors in the secret files.
     func secretFileErrors(_ readFile: (String) throws(ConfigurationError) -> String) -> [String] {
         var errors: [String] = []
         do { _ = try readBootstrapUser(readFile) } catch { errors += error.errors }
         do { _ = try readEncryptionKey(readFile) } catch { errors += error.errors }
+        do { _ = try readSignOnSecret(readFile) } catch { errors += error.errors }
         do { _ = try firstUsers() } catch { errors += error.errors }
         return errors
     }

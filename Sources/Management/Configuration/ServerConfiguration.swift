@@ -1,4 +1,5 @@
 import Glibc
+import HTTP
 import Platform
 import Security
 import ServerDefaults
@@ -89,6 +90,8 @@ package struct ServerConfiguration: Sendable {
     package var consoleWritersChoice: String?
     /// See ``adminTakesPasswords``.
     var adminPasswordLogin: Bool?
+    var adminLoginListeners: [String]?
+    package var signOn = SignOnOptions()
     package var adminTLSOptions = AdminTLSOptions()
     package var logLevel = Logger.Level.info
     package var logFormat = Logger.Format.text
@@ -147,6 +150,7 @@ extension ServerConfiguration {
             forClients.map(\.address) + [cluster.raftAddress, cluster.advertisedRaftAddress]
         if case .at(let address) = adminAddress { addresses.append(address) }
         return addresses.compactMap { $0?.host } + [Self.machineName()] + (adminAllowedHosts ?? [])
+            + [signOn.redirectURL.flatMap { HTTPURL($0)?.host }].compactMap(\.self)
     }
 
     /// `memory.bytes` when it is not set.

@@ -13,7 +13,8 @@ package enum ServerSettings {
             topics, retention, compaction, objectStore,
             objectStoreCredentials, tiering, groupsAndProducers, ConsumerGroupOptions.settings,
             GroupOptions.share, GroupOptions.streams,
-            transactions, LinkOptions.settings, RegistryOptions.settings, users, admin, logging,
+            transactions, LinkOptions.settings, RegistryOptions.settings, users, admin,
+            SignOnOptions.settings, logging,
             kafka,
         ]
 
@@ -515,7 +516,13 @@ package enum ServerSettings {
                 "admin.password.login.enable",
                 optional: \.adminPasswordLogin,
                 .flag,
-                "Let users log in on the admin port with their password. On unless other machines reach that port and every SASL listener also requires a certificate."
+                "Let users log in on the admin port with their password. If it is not set, other machines reach that port and every SASL listener also requires a certificate, a password counts only with that certificate."
+            ),
+            Setting(
+                "admin.login.listeners",
+                optional: \.adminLoginListeners,
+                .loginListeners,
+                "The listeners whose OAuth tokens, Kerberos tickets and client certificates log in on the admin port; the first that admits a login gives its principal. By default those that are reached from wherever that port is, and those with TLS only if the login would not cross the network in the clear."
             ),
             Setting(
                 "admin.console.enable",
@@ -527,7 +534,7 @@ package enum ServerSettings {
                 "admin.console.writers",
                 optional: \.consoleWritersChoice,
                 .choice(["none", "users", "all"]),
-                "Who may change the cluster through this node's console, within their ACLs: nobody, users who log in, or also anonymous callers. By default users if a Kafka listener takes their password without a certificate, and is on loopback only if the admin port is; otherwise nobody. Only an explicit none also forbids resetting a consumer group's offsets."
+                "Who may change the cluster through this node's console, within their ACLs: nobody, users who log in, or also anonymous callers. By default users if a Kafka listener takes their password without a certificate, and is on loopback only if the admin port is; otherwise only users who log in with more than a password. Only an explicit none also forbids resetting a consumer group's offsets."
             ),
             Setting(
                 "metrics.max.series",

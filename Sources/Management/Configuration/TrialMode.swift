@@ -15,11 +15,12 @@ struct TrialMode: ExposureCheck {
     private static let refusedKeys =
         [
             SaslOptions.settings, OIDCOptions.settings, AuthorizationOptions.settings,
-            ServerSettings.users,
+            ServerSettings.users, SignOnOptions.settings,
         ]
         .flatMap(\.settings).map(\.key) + [
             "ssl.client.auth", "allow.anonymous.clients", "admin.token.file",
-            "admin.password.login.enable", "schema.registry.login.listeners",
+            "admin.password.login.enable", "admin.login.listeners",
+            "schema.registry.login.listeners",
             "link.credentials.dir", "object.store.url",
         ]
 

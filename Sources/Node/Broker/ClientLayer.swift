@@ -75,7 +75,9 @@ struct ClientLayer: Sendable {
             quotas: quotas,
             authenticator: Authenticator(
                 listeners: broker.listeners,
-                tokens: boot.settings.tokenValidator,
+                tokens: boot.settings.tokenValidator.map {
+                    GroupDenialGuard($0, authorizer: control.metadata.authorizer)
+                },
                 tickets: tickets,
                 users: StoredUsers(boot.published),
                 delegationTokens: apis.delegationTokens,

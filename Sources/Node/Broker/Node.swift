@@ -76,6 +76,7 @@ package final class Node: Sendable {
     package var balancer: BalancerService { control.balancer }
     package var audit: AuditLog { clients.audit }
     package var authorizer: Authorizer { control.metadata.authorizer }
+    package var authenticator: Authenticator? { clients.router.authenticator }
     package var loginCatchUp: LoginCatchUp { control.loginCatchUp }
     let partitions: PartitionLayer
     let clients: ClientLayer

@@ -181,7 +181,7 @@ enum ChronikServer {
         platform.onTermination { lifecycle.end() }
         lifecycle.begin { [settings] in
             (
-                try await AdminEndpoint.open(configuration, on: platform),
+                try await AdminEndpoint.open(configuration, settings, on: platform),
                 try await RegistryServer.open(configuration, settings, on: platform)
             )
         }

@@ -110,8 +110,8 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
             ProcessMetrics.register(in: node.metrics, version: ChronikServer.version)
             node.recordActivity(release: ChronikServer.version)
             reportCertificates(of: node)
-            admin?.publish(node, loop: loop)
-            registry?.publish(node, loop: loop)
+            try admin?.publish(node, loop: loop)
+            try registry?.publish(node, loop: loop)
             let took = (loop.clock.monotonic - began) / 1_000_000
             Self.log.info(
                 "ready for Kafka clients",
@@ -146,7 +146,9 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
         }
         var ports = node.listeners.map { ("listener \($0.name)", $0.tlsAcceptor) }
         // The registry's port has the admin port's files.
-        ports.append(admin.map { ("the admin port", $0.tls) } ?? ("the registry", registry?.tls))
+        ports.append(
+            admin.map { ("the admin port", $0.port.tls) } ?? ("the registry", registry?.port.tls)
+        )
         for case (let use, let tls as ServerTLS) in ports { health.follow(use) { tls.status } }
         if let directory = settings.links.options.credentialsDirectory {
             LinkCertificates(directory: directory, of: node, health: health, on: platform).start()

@@ -149,6 +149,7 @@ enum NodeSettings {
         broker.options = configuration.broker
         broker.connection.options = configuration.connection
         broker.authorization = configuration.authorization
+        broker.authorization.readsGroups = configuration.readsGroups
         broker.delegationTokens = configuration.delegationTokens
         broker.protection = configuration.protection
         broker.listeners = configuration.listeners

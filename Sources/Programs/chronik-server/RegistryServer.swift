@@ -1,23 +1,19 @@
 import Admin
 import AdminHTTP
-import Authentication
 import Broker
 import Configuration
-import KafkaServer
 import NodeCore
 import Operations
 import Platform
 import Registry
-import Security
 
 /// The schema registry's port: it listens before the node starts, and refuses requests until then.
 struct RegistryServer: Sendable {
     let routes: RegistryRoutes
     let server: AdminServer
-    let url: String
-    let tls: (any TLSAcceptor)?
-    private let passwordWorker: Worker?
-    private let plainUsers: [PlainUsers]
+    let port: HTTPPort
+
+    var url: String { port.url(of: server) }
 
     /// `nil` without `schema.registry.addr`.
     static func open(
@@ -27,48 +23,22 @@ struct RegistryServer: Sendable {
     ) async throws -> RegistryServer? {
         let configuration = whole.forRegistryPort
         guard case .at(let address) = configuration.adminAddress else { return nil }
-        let applications = try ListenerLogins(
-            whole.registryLoginListeners.flatMap { name in
-                settings.broker.listeners.filter { $0.name == name }
-            },
-            tokens: settings.tokenValidator,
-            on: platform
-        )
-        let routes = RegistryRoutes(
+        let logins = PortLogins.registry(
             token: try configuration.readAdminToken().flatMap(AdminToken.init),
             users: !configuration.authenticationIsOn
                 ? .none : configuration.registryAdmitsAnonymous ? .optional : .required,
-            applications: applications,
-            hosts: AllowedHosts(configuration.adminHostNames)
-        )
-        let tls = try AdminEndpoint.makeTLS(
-            configuration,
-            verifiers: applications.verifiers,
             on: platform
         )
+        let routes = RegistryRoutes(logins, hosts: AllowedHosts(configuration.adminHostNames))
+        let port = try HTTPPort("registry", whole.registryLogins, settings, on: platform)
         var limits = AdminServer.Limits()
         // Longer than the registry waits for a leader, so that its own error is the one that is sent.
         limits.deadlineNanoseconds = .seconds(60)
         limits.waitingRequests = limits.connections + RegistryService.maxRequestsWithSlowJobs
-        // The request head must hold a token of the size that listeners accept by default.
         limits.connectionBytes = 80 << 10
         do {
-            let server = try await AdminEndpoint.serve(
-                routes,
-                at: address,
-                tls,
-                limits,
-                on: platform
-            )
-            return RegistryServer(
-                routes: routes,
-                server: server,
-                url: "\(tls == nil ? "http" : "https")://\(server.address)",
-                tls: tls,
-                passwordWorker: configuration.adminTakesPasswords
-                    ? platform.makeWorker(name: "registry-passwords") : nil,
-                plainUsers: configuration.adminPlainUsers
-            )
+            let server = try await port.serve(routes, at: address, limits)
+            return RegistryServer(routes: routes, server: server, port: port)
         } catch {
             throw AdminEndpoint.ListenError(
                 description: "the schema registry cannot listen on \(error); set "
@@ -77,15 +47,7 @@ struct RegistryServer: Sendable {
         }
     }
 
-    func publish(_ node: Node, loop: EventLoop) {
-        let access = NodeAdminAccess(
-            authorizer: node.authorizer,
-            audit: node.audit,
-            passwordWorker: passwordWorker,
-            catchUp: node.loginCatchUp,
-            listed: plainUsers,
-            loop: loop
-        )
-        routes.publish(node.registry, access: access)
+    func publish(_ node: Node, loop: EventLoop) throws {
+        routes.publish(node.registry, access: try port.access(to: node, loop: loop))
     }
 }

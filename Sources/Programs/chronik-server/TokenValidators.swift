@@ -3,7 +3,7 @@ import HTTP
 import OIDC
 import Platform
 
-/// Makes the validator of bearer tokens that a configuration names.
+/// Makes what checks the tokens of the providers that a configuration names.
 enum TokenValidators {
     /// `nil` unless a listener offers OAUTHBEARER; a provider that is down does not stop the start.
     static func make(
@@ -33,6 +33,7 @@ enum TokenValidators {
             audiences: audiences,
             audienceClaim: options.audienceClaim,
             subjectClaim: options.subjectClaim,
+            groupsClaim: options.groupsClaim,
             skewMilliseconds: Int64(options.skewMilliseconds)
         )
         return OIDCValidator(
@@ -41,5 +42,41 @@ enum TokenValidators {
             refreshMilliseconds: Int64(options.refreshMilliseconds),
             on: platform
         )
+    }
+
+    /// `nil` without single sign-on; a provider that is down does not stop the start.
+    static func makeSignOn(
+        _ configuration: ServerConfiguration,
+        on platform: any HostPlatform
+    ) throws(ConfigurationError) -> CodeFlow? {
+        let (options, claims) = (configuration.signOn, configuration.oidcClaims)
+        guard let issuer = options.issuer, let url = HTTPURL(issuer), let id = options.clientID,
+            let redirectURL = options.redirectURL
+        else { return nil }
+        let secret = try configuration.readSignOnSecret()
+        let rules = ClaimRules(
+            issuer: issuer,
+            audiences: [id],
+            subjectClaim: claims.subjectClaim,
+            groupsClaim: claims.groupsClaim,
+            skewMilliseconds: Int64(claims.skewMilliseconds)
+        )
+        let transfers = CurlClient.Options(
+            name: "sign-on",
+            timeoutMilliseconds: 4_000,
+            authorityFile: options.authorityFile,
+            authoritySetting: "admin.console.oidc.ca.file"
+        )
+        do {
+            return CodeFlow(
+                .init(id: id, secret: secret, redirectURL: redirectURL, scopes: options.scopes),
+                rules: rules,
+                at: url,
+                http: try CurlClient(transfers, on: platform),
+                on: platform
+            )
+        } catch {
+            throw ConfigurationError("admin.console.oidc.issuer: \(error.detail)")
+        }
     }
 }

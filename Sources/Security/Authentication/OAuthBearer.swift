@@ -1,4 +1,5 @@
 import KafkaWire
+import Security
 
 /// The client's message of OAUTHBEARER: `n,[a=name],^Aauth=Bearer token^A[key=value^A]^A` (RFC 7628).
 ///
@@ -73,13 +74,17 @@ package struct OAuthBearerServer: SaslExchange {
             return .failed(.malformed(error))
         }
         switch await validator.validate(login.token) {
-        case .valid(let subject, let expiresAt):
-            // ACLs and quotas name their users in the form of decoded protocol strings.
-            let user = String(wireBytes: subject.utf8)
+        case .valid(let claims):
+            let user = claims.principal.name
             guard login.authorizationID ?? user == user else {
                 return .failed(.otherAuthorizationID(user: user))
             }
-            return .authenticated(user: user, message: [], expiresAt: expiresAt)
+            return .authenticated(
+                user: user,
+                message: [],
+                expiresAt: claims.expiresAt,
+                groups: claims.groups ?? []
+            )
         case .invalid(let reason):
             let error = Self.invalidToken
             return .failed(

@@ -1,3 +1,5 @@
+import Security
+
 /// The server's side of one authentication with one mechanism.
 package protocol SaslExchange {
     /// Takes the client's next message; only a ``SaslStep/challenge(_:)`` is followed by another.
@@ -8,7 +10,13 @@ package enum SaslStep: Equatable, Sendable {
     case challenge([UInt8])
     /// Success, with the server's last message and the credential's expiry in wall milliseconds.
     /// `token` is the id of the delegation token that the client has used.
-    case authenticated(user: String, message: [UInt8], expiresAt: Int64?, token: String? = nil)
+    case authenticated(
+        user: String,
+        message: [UInt8],
+        expiresAt: Int64?,
+        token: String? = nil,
+        groups: [Principal] = []
+    )
     case failed(SaslFailure)
     /// The credentials cannot be checked now. Clients take an authentication error as final, so the
     /// connection is closed without one, and they retry.

@@ -7,6 +7,9 @@ package protocol TicketAcceptor: Sendable {
 
     /// With `usesJavaRealm`, the mapping rules take ``javaRealm`` for the default realm.
     func makeExchange(usesJavaRealm: Bool) -> any SaslExchange
+
+    /// Checks the token of an HTTP request (RFC 4559); the step is never a challenge.
+    func negotiate(_ token: [UInt8], usesJavaRealm: Bool) async -> SaslStep
 }
 
 /// Logs a client in with Kerberos tickets; it is called on any event loop.
@@ -17,6 +20,9 @@ package protocol TicketSource: Sendable {
         failure: (KerberosError) -> Failure,
         send: ([UInt8]) async throws(Failure) -> [UInt8]
     ) async throws(Failure)
+
+    /// The token for one HTTP request to the broker's `host`.
+    func token(for host: String) async throws(KerberosError) -> [UInt8]
 
     /// A login has failed, perhaps because the broker's key is newer than the ticket.
     func discardTickets()

@@ -6,7 +6,7 @@ import Security
 final class GSSContext: @unchecked Sendable {
     // Unchecked: an exchange makes one call at a time.
     private static let otherMechanism =
-        "the message is no Kerberos token; the client must not use SPNEGO or NTLM"
+        "the message is no Kerberos token; the client must not use NTLM, nor SPNEGO except in HTTP"
     private static let malformed = "the ticket is malformed, or cut short"
     /// The library reports a request that it cannot decode as a failure without details.
     private static let faultsOfTickets = [

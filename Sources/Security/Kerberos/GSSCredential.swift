@@ -4,6 +4,9 @@ import Security
 
 /// The keys of a service, or the tickets of a client.
 final class GSSCredential {
+    /// Under both, Kerberos 5 is the only mechanism that logs a client in, and no plug-in does.
+    enum Transport { case sasl, http }
+
     private let library: GSSLibrary
     private(set) var handle: gss_cred_id_t?
 
@@ -12,6 +15,7 @@ final class GSSCredential {
         _ name: GSSName?,
         usage: gss_cred_usage_t,
         store: KeyValuePairs<String, String?>,
+        over transport: Transport = .sasl,
         of library: GSSLibrary
     ) throws(KerberosError) {
         self.library = library
@@ -25,8 +29,8 @@ final class GSSCredential {
         try library.check { minor in
             elements.withUnsafeMutableBufferPointer {
                 var set = gss_key_value_set_desc(count: .init($0.count), elements: $0.baseAddress)
-                // With only this mechanism, the library accepts neither SPNEGO nor a plug-in.
-                let only = library.calls.mechanisms
+                let only =
+                    transport == .http ? library.calls.http_mechanisms : library.calls.mechanisms
                 return library.calls.gss_acquire_cred_from(
                     &minor,
                     name?.handle,
@@ -41,6 +45,8 @@ final class GSSCredential {
             }
         }
         self.handle = handle
+        guard transport == .http else { return }
+        try library.check { library.calls.gss_set_neg_mechs(&$0, handle, library.calls.mechanisms) }
     }
 
     deinit {

@@ -44,19 +44,56 @@ package final class KerberosAcceptor: TicketAcceptor {
         )
     }
 
-    fileprivate func keys() throws(KerberosError) -> GSSCredential {
+    package func negotiate(_ token: [UInt8], usesJavaRealm: Bool) async -> SaslStep {
+        let (principal, reply): (String, [UInt8])
+        do {
+            (principal, reply) = try await worker.run { [self] in
+                Result { () throws(KerberosError) in try accept(negotiation: token) }
+            }.get()
+        } catch {
+            return SaslStep(error)
+        }
+        return await worker.run { [self] in
+            switch user(of: principal, realm: usesJavaRealm ? javaRealm : nil) {
+            case .success(let user): .authenticated(user: user, message: reply, expiresAt: nil)
+            case .failure(let failure): .failed(failure)
+            }
+        }
+    }
+
+    /// Browsers ask for a ticket of the service `HTTP`, whose keys may be in the same keytab.
+    private func accept(negotiation token: [UInt8]) throws(KerberosError) -> (String, [UInt8]) {
+        do {
+            return try GSSContext(library, worker: worker).accept(token, with: keys(over: .http))
+        } catch let own {
+            guard own.kind == .lasting,
+                let service = try? GSSName(service: "HTTP", host: nil, of: library),
+                let keys = try? keys(of: service, in: identity.keytab, over: .http)
+            else { throw own }
+            do {
+                return try GSSContext(library, worker: worker).accept(token, with: keys)
+            } catch {
+                guard error != own else { throw own }
+                throw KerberosError("\(own); for the service HTTP: \(error)", kind: error.kind)
+            }
+        }
+    }
+
+    fileprivate func keys(
+        over transport: GSSCredential.Transport = .sasl
+    ) throws(KerberosError) -> GSSCredential {
         do throws(KerberosError) {
             switch identity.principal {
-            case "*": return try keys(of: nil, in: identity.keytab)
+            case "*": return try keys(of: nil, in: identity.keytab, over: transport)
             case let principal?:
                 let names = spellings(of: principal)
                 let own = try PrincipalKeys(of: names, in: identity.keytab, library: library)
                 // From then on, the credential keeps the copy alive.
                 defer { withExtendedLifetime(own) {} }
-                return try keys(of: nil, in: own.name)
+                return try keys(of: nil, in: own.name, over: transport)
             case nil:
                 let service = try GSSName(service: identity.service, host: nil, of: library)
-                return try keys(of: service, in: identity.keytab)
+                return try keys(of: service, in: identity.keytab, over: transport)
             }
         } catch {
             throw KerberosError(
@@ -67,10 +104,19 @@ package final class KerberosAcceptor: TicketAcceptor {
         }
     }
 
-    private func keys(of name: GSSName?, in keytab: String?) throws(KerberosError) -> GSSCredential
-    {
+    private func keys(
+        of name: GSSName?,
+        in keytab: String?,
+        over transport: GSSCredential.Transport
+    ) throws(KerberosError) -> GSSCredential {
         let store: KeyValuePairs = ["keytab": keytab, "rcache": "file2:" + replayCache]
-        return try GSSCredential(name, usage: GSS_C_ACCEPT, store: store, of: library)
+        return try GSSCredential(
+            name,
+            usage: GSS_C_ACCEPT,
+            store: store,
+            over: transport,
+            of: library
+        )
     }
 
     /// A principal without a realm is of the library's default realm, or else of Java's.
@@ -81,15 +127,32 @@ package final class KerberosAcceptor: TicketAcceptor {
     }
 
     /// `realm` replaces the library's default realm.
-    fileprivate func user(of principal: String, realm: String?) throws(UnmappedPrincipal) -> String
-    {
+    fileprivate func user(of principal: String, realm: String?) -> Result<String, SaslFailure> {
         let realm = realm ?? Self.realm(of: identity, library)
-        return String(wireBytes: try rules.user(of: principal, defaultRealm: realm).utf8)
+        do {
+            return .success(
+                String(wireBytes: try rules.user(of: principal, defaultRealm: realm).utf8)
+            )
+        } catch {
+            let name = String(wireBytes: principal.utf8)
+            return .failure(SaslFailure(user: name, reason: error.description))
+        }
     }
 
     private static func realm(of identity: KerberosIdentity, _ library: GSSLibrary) -> String? {
         // A host without krb5.conf has only the realm of its service.
         library.defaultRealm() ?? identity.principal.flatMap { KerberosName($0)?.realm }
+    }
+}
+
+extension SaslStep {
+    fileprivate init(_ error: KerberosError) {
+        self =
+            switch error.kind {
+            case .lasting: .failed(SaslFailure(reason: error.description))
+            case .passing: .failed(.passing(reason: error.description))
+            case .local: .unavailable(reason: error.description)
+            }
     }
 }
 
@@ -125,11 +188,7 @@ private struct KerberosServer: SaslExchange, Sendable {
             return step
         } catch {
             state = .ended
-            switch error.kind {
-            case .lasting: return .failed(SaslFailure(reason: error.description))
-            case .passing: return .failed(.passing(reason: error.description))
-            case .local: return .unavailable(reason: error.description)
-            }
+            return SaslStep(error)
         }
     }
 
@@ -142,10 +201,9 @@ private struct KerberosServer: SaslExchange, Sendable {
             let (principal, reply) = try context.accept(message, with: acceptor.keys())
             let user: String
             do {
-                user = try acceptor.user(of: principal, realm: realm)
+                user = try acceptor.user(of: principal, realm: realm).get()
             } catch {
-                let name = String(wireBytes: principal.utf8)
-                return (.failed(SaslFailure(user: name, reason: error.description)), .ended)
+                return (.failed(error), .ended)
             }
             guard reply.isEmpty else {
                 return (.challenge(reply), .awaitingConfirmation(user: user))

@@ -32,8 +32,7 @@ package final class KerberosInitiator: TicketSource {
             do { return try await context.run(body) } catch { throw failure(error) }
         }
         let ticket = try await run { [self] (context) throws(KerberosError) in
-            let server = try GSSName(service: identity.service, host: host, of: library)
-            return try context.initiate(with: tickets(), to: server)
+            try initiate(context, at: host)
         }
         let reply = try await send(ticket)
         let offer = try await send(
@@ -46,9 +45,21 @@ package final class KerberosInitiator: TicketSource {
         _ = try await send(choice)
     }
 
+    package func token(for host: String) async throws(KerberosError) -> [UInt8] {
+        try await GSSContext(library, worker: worker).run {
+            [self] (context) throws(KerberosError) in
+            try initiate(context, at: host)
+        }
+    }
+
     package func discardTickets() {
         guard let memoryCache else { return }
         worker.execute { [library] in library.destroyCache(named: memoryCache) }
+    }
+
+    private func initiate(_ context: GSSContext, at host: String) throws(KerberosError) -> [UInt8] {
+        let server = try GSSName(service: identity.service, host: host, of: library)
+        return try context.initiate(with: tickets(), to: server)
     }
 
     private func tickets() throws(KerberosError) -> GSSCredential {

@@ -1,3 +1,4 @@
+import Authentication
 import Platform
 
 /// The requirements for a token's claims (RFC 7519).
@@ -12,6 +13,7 @@ package struct ClaimRules: Sendable {
     let audiences: [String]
     let audienceClaim: String
     let subjectClaim: String
+    let groupsClaim: GroupsClaim?
     let skewMilliseconds: Int64
 
     package init(
@@ -19,18 +21,19 @@ package struct ClaimRules: Sendable {
         audiences: [String],
         audienceClaim: String = "aud",
         subjectClaim: String,
+        groupsClaim: String? = nil,
         skewMilliseconds: Int64
     ) {
         self.issuer = issuer
         self.audiences = audiences
         self.audienceClaim = audienceClaim
         self.subjectClaim = subjectClaim
+        self.groupsClaim = groupsClaim.map(GroupsClaim.init)
         self.skewMilliseconds = skewMilliseconds
     }
 
-    /// Returns the subject and the end of its session, which is after `now`, in wall milliseconds.
-    func check(_ claims: JSONValue, now: Int64) throws(TokenError) -> (subject: String, end: Int64)
-    {
+    /// The sessions of the result end after `now`, which is in wall milliseconds.
+    func check(_ claims: JSONValue, now: Int64) throws(TokenError) -> TokenClaims {
         guard claims["iss"]?.equals(issuer) == true else { throw .issuer }
         let named = claims[audienceClaim].map { $0.arrayValue ?? [$0] } ?? []
         guard named.contains(where: { audiences.contains(where: $0.equals) }) else {
@@ -45,7 +48,9 @@ package struct ClaimRules: Sendable {
             subject.utf8.count <= Self.maxSubjectBytes
         else { throw .subject }
         // A token that is accepted only thanks to the skew still gets a session.
-        return (subject, now < expiry ? expiry : expiry + skewMilliseconds)
+        let end = now < expiry ? expiry : expiry + skewMilliseconds
+        let groups = try groupsClaim?.groups(in: claims)
+        return TokenClaims(subject: subject, groups: groups, expiresAt: end)
     }
 
     private static func time(_ name: String, in claims: JSONValue) throws(TokenError) -> Int64? {

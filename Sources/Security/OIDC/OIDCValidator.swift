@@ -48,8 +48,7 @@ package final class OIDCValidator: TokenValidator {
             do throws(TokenError) {
                 let token = try SignedToken(bytes)
                 guard let claims = try keys?.claims(of: token) else { return nil }
-                let (subject, end) = try rules.check(claims, now: clock.wallMilliseconds)
-                return .valid(subject: subject, expiresAt: end)
+                return .valid(try rules.check(claims, now: clock.wallMilliseconds))
             } catch {
                 return error == .unknownKey ? nil : .invalid(reason: "\(error)")
             }

@@ -16,6 +16,7 @@ enum TokenError: Error, Equatable, CustomStringConvertible {
     case expired
     case notYetValid
     case subject
+    case groups(String)
 
     var description: String {
         switch self {
@@ -37,6 +38,7 @@ enum TokenError: Error, Equatable, CustomStringConvertible {
         case .subject:
             "the token's claim of sasl.oauthbearer.sub.claim.name is not a string of 1 to "
                 + "\(ClaimRules.maxSubjectBytes) bytes"
+        case .groups(let fault): "the token's claim of sasl.oauthbearer.groups.claim.name \(fault)"
         }
     }
 }

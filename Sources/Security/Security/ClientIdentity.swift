@@ -3,14 +3,20 @@ import Platform
 
 /// The sender of a request, by which the request is authorized, throttled and audited.
 package struct ClientIdentity: Equatable, Sendable {
+    /// A token with more groups is refused, because leaving one out would drop its denials.
+    package static let maxGroups = 256
+
     package var principal: Principal
+    /// The groups that the client's token names; other logins have none.
+    package var groups: [Principal]
     /// The peer's IP address, without port or brackets.
     package var host: String
     /// The name of the listener that the client connected to.
     package var listener: String
 
-    package init(principal: Principal, host: String, listener: String) {
+    package init(principal: Principal, groups: [Principal] = [], host: String, listener: String) {
         self.principal = principal
+        self.groups = groups
         self.host = host
         self.listener = listener
     }

@@ -39,6 +39,19 @@ package struct ListenerSettings: Sendable {
     /// Whether a client's certificate gives its principal; with SASL it never does, as in Kafka.
     package var takesCertificates: Bool { !securityProtocol.usesSASL && asksForCertificates }
 
+    /// Whether a login here may depend on a certificate.
+    package var checksCertificates: Bool {
+        takesCertificates || tls?.clientAuthentication == .required
+    }
+
+    /// With its own list of users, PLAIN does not accept the stored users.
+    package var offersStoredPasswords: Bool {
+        securityProtocol.usesSASL
+            && !Set(sasl.mechanisms).isDisjoint(
+                with: [.scramSHA256, .scramSHA512] + (sasl.plainUsers == nil ? [.plain] : [])
+            )
+    }
+
     package var takesTokens: Bool {
         securityProtocol.usesSASL && sasl.mechanisms.contains(.oauthBearer)
     }

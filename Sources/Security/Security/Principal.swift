@@ -14,6 +14,12 @@ package struct Principal: Hashable, Sendable, CustomStringConvertible {
         self.name = name
     }
 
+    /// A group that a token names; `*` in an ACL stands for every group.
+    package init(group name: String) {
+        type = "Group"
+        self.name = name
+    }
+
     /// Reads Kafka's `Type:name`.
     package init?(_ text: String) {
         guard let colon = text.utf8.firstIndex(of: UInt8(ascii: ":")) else { return nil }
@@ -22,6 +28,8 @@ package struct Principal: Hashable, Sendable, CustomStringConvertible {
     }
 
     package var description: String { "\(type):\(name)" }
+
+    package var isGroup: Bool { type == "Group" }
 
     package static func == (a: Self, b: Self) -> Bool {
         a.name.utf8.elementsEqual(b.name.utf8) && a.type.utf8.elementsEqual(b.type.utf8)

@@ -14,7 +14,7 @@
     ENTRY(krb5_get_error_message) ENTRY(krb5_kt_add_entry) ENTRY(krb5_kt_close)              \
     ENTRY(krb5_kt_default) ENTRY(krb5_kt_end_seq_get) ENTRY(krb5_kt_next_entry)              \
     ENTRY(krb5_kt_resolve) ENTRY(krb5_kt_start_seq_get) ENTRY(krb5_parse_name)               \
-    ENTRY(krb5_principal_compare)
+    ENTRY(krb5_principal_compare) ENTRY(gss_set_neg_mechs)
 
 #define CKERBEROS_FIELD(name) __typeof__(name) *name;
 typedef struct {
@@ -24,6 +24,8 @@ typedef struct {
     gss_OID_set mechanisms;
     gss_OID principal_name;
     gss_OID service_name;
+    /* Kerberos 5 and SPNEGO, in which HTTP clients wrap it. */
+    gss_OID_set http_mechanisms;
 } ckerberos_library;
 
 /* Fills in the library and returns NULL, or returns the reason why it cannot be loaded. */

@@ -113,7 +113,12 @@ package struct MetadataController: Sendable {
         if let refusal = BucketManager.refusalDuringRestore(of: command.request, in: decided) {
             return Decision(records: [], result: .refused(refusal.outcome))
         }
-        draft.origin = .init(principal: command.principal, host: command.host, time: time)
+        draft.origin = .init(
+            principal: command.principal,
+            host: command.host,
+            groups: command.groups,
+            time: time
+        )
         let before = decided
         let response: MetadataResult
         do {

@@ -1,4 +1,5 @@
 import Platform
+import Security
 
 /// One decision in progress: the records that managers have added, and the image with them replayed.
 ///
@@ -9,6 +10,7 @@ package struct MetadataDraft: Sendable {
     struct Origin: Sendable {
         var principal: String?
         var host: String?
+        var groups: [Principal] = []
         var time: ClusterTime = 0
     }
 

@@ -6,9 +6,6 @@ package protocol ConsoleBackend: Sendable {
     var clusterID: String { get }
     var nodeID: Int32 { get }
 
-    /// A value that changes with the user's password; empty for an unknown user. Callable on any
-    /// thread.
-    func credentialFingerprint(of user: String) -> [UInt8]
     /// Callable on any thread.
     func rights(of caller: ConsoleCaller) -> ConsoleRights
     func respond(
@@ -24,13 +21,21 @@ package struct ConsoleCaller: Sendable {
 
     package let kind: Kind
     package let identity: ClientIdentity
+    /// Whether a password alone has logged the caller in, which no Kafka listener may accept.
+    package let hasOnlyPassword: Bool
     /// The same caller on the routes under `/admin`.
     let admin: AdminCaller
 
-    init(_ kind: Kind, _ identity: ClientIdentity, _ access: any AdminAccess) {
-        self.kind = kind
-        self.identity = identity
-        admin = AdminCaller(identity: identity, acls: kind == .token ? nil : access)
+    init(_ caller: PortCaller, _ access: any AdminAccess) {
+        (kind, hasOnlyPassword) =
+            switch caller.login {
+            case .anonymous: (.anonymous, false)
+            case .adminToken: (.token, false)
+            case .password(_, let hasCertificate): (.user, !hasCertificate)
+            case .application: (.user, false)
+            }
+        identity = caller.identity
+        admin = AdminCaller(caller, access)
     }
 
     /// A caller of a route under `/admin` that the console has too.
@@ -38,6 +43,8 @@ package struct ConsoleCaller: Sendable {
         let isAnonymous = admin.identity.principal == .anonymous
         kind = admin.acls == nil ? .token : isAnonymous ? .anonymous : .user
         identity = admin.identity
+        // Such a route changes nothing through the console.
+        hasOnlyPassword = true
         self.admin = admin
     }
 
@@ -143,6 +150,8 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
         let hasDocument = [Self.produce, .registerSchema, .deleteRecords].contains {
             path == "/api/v1/\($0.rawValue)"
         }
+        // A login may carry a provider's token or code.
+        if path == "/api/v1/session" { return 32 << 10 }
         return hasDocument || path == UndoRoute.forecast.adminPath ? maxDocumentBytes : nil
     }
 

@@ -11,6 +11,7 @@ import Synchronization
 /// the host; only the console's own origin can read the key.
 final class ConsoleSessions: Sendable {
     static let lifetime = Int64.seconds(12 * 3_600)
+    static let shortLifetime = Int64.seconds(3_600)
     static let idleTimeout = Int64.seconds(3_600)
     static let limit = 1_024
     static let limitPerPrincipal = 32
@@ -26,23 +27,29 @@ final class ConsoleSessions: Sendable {
     }
 
     struct Session: Sendable {
-        let kind: ConsoleCaller.Kind
-        let principal: Principal
-        /// The fingerprint of the user's credentials, taken before the password was checked.
-        let fingerprint: [UInt8]
+        let caller: PortCaller
         /// On the monotonic clock.
-        let began: Int64
+        let end: Int64
         fileprivate var lastUsed: Int64
 
-        init(_ kind: ConsoleCaller.Kind, _ principal: Principal, fingerprint: [UInt8], now: Int64) {
-            self.kind = kind
-            self.principal = principal
-            self.fingerprint = fingerprint
-            (began, lastUsed) = (now, now)
+        /// The node learns of a changed password, but of no change of groups, certificates or tickets.
+        init(_ caller: PortCaller, now: Int64, wallMilliseconds: Int64) {
+            var lifetime = ConsoleSessions.lifetime
+            switch caller.login {
+            case .application(let expiresAt):
+                let left = expiresAt.map { max(0, $0 - wallMilliseconds) } ?? .max
+                lifetime = .milliseconds(min(left, shortLifetime / .milliseconds(1)))
+            case .password(_, hasCertificate: true): lifetime = shortLifetime
+            case .password, .adminToken, .anonymous: break
+            }
+            self.caller = caller
+            (end, lastUsed) = (now + lifetime, now)
         }
 
+        fileprivate var principal: Principal { caller.identity.principal }
+
         fileprivate func hasExpired(at now: Int64) -> Bool {
-            now - began >= lifetime || now - lastUsed >= idleTimeout
+            now >= end || now - lastUsed >= idleTimeout
         }
     }
 
@@ -55,7 +62,7 @@ final class ConsoleSessions: Sendable {
     func begin(_ session: Session) -> Secrets {
         let secrets = Secrets(cookie: secret(), key: secret())
         sessions.withLock { all in
-            all = all.filter { !$0.value.hasExpired(at: session.began) }
+            all = all.filter { !$0.value.hasExpired(at: session.lastUsed) }
             let own = all.filter { $0.value.principal == session.principal }
             let full =
                 own.count >= Self.limitPerPrincipal ? own : all.count >= Self.limit ? all : [:]
@@ -72,9 +79,11 @@ final class ConsoleSessions: Sendable {
     func use(_ secrets: Secrets, now: Int64, fingerprint: (String) -> [UInt8]) -> Session? {
         let digest = secrets.digest
         guard let session = sessions.withLock({ $0[digest] }) else { return nil }
-        guard !session.hasExpired(at: now),
-            session.kind != .user || fingerprint(session.principal.name) == session.fingerprint
-        else {
+        var isValid = !session.hasExpired(at: now)
+        if case .password(let checked, _) = session.caller.login {
+            isValid = isValid && fingerprint(session.principal.name) == checked
+        }
+        guard isValid else {
             end(secrets)
             return nil
         }

@@ -5,9 +5,9 @@
 package enum ConsoleWriters: String, CaseIterable, Sendable {
     /// Nobody, by the operator's explicit choice.
     case none
-    /// Nobody, by default: for a node without a listener that a password alone opens.
+    /// Users who logged in with more than a password: the default where no listener takes one alone.
     case unset
-    /// Users who logged in with a password.
+    /// All users who logged in.
     case users
     /// Also anonymous callers, where no Kafka listener demands a login.
     case all

@@ -12,20 +12,29 @@ import Security
 /// A client's ``GroupRequest``, with who has sent it and from where.
 struct ForwardedGroupRequest: Sendable, Equatable, BinaryCodable {
     let principal: Principal
+    var groups: [Principal] = []
     /// The client's address and port.
     let peer: String
     let listener: String
     /// The Kafka request with its header, without the length.
     let frame: ByteSlice
 
-    static let layout = Layout(
-        Self.init(principal:peer:listener:frame:),
-        fields: Field(\.principal, as: Principal.layout),
-        Field(\.peer, as: String.layout),
-        Field(\.listener, as: String.layout),
-        Field(\.frame, as: .rest)
-    )
-    .version(1)
+    /// Version 2 adds the groups.
+    static let layout = Layout<Self>(cases: [
+        Case(1, fields(groups: .constant([]))) { $0.groups.isEmpty },
+        Case(2, fields(groups: .groups)) { _ in true },
+    ]) { .unsupportedVersion(Int16($0)) }
+
+    private static func fields(groups: Layout<[Principal]>) -> Layout<Self> {
+        Layout(
+            Self.init(principal:groups:peer:listener:frame:),
+            fields: Field(\.principal, as: Principal.layout),
+            Field(\.groups, as: groups),
+            Field(\.peer, as: String.layout),
+            Field(\.listener, as: String.layout),
+            Field(\.frame, as: .rest)
+        )
+    }
 
     var api: APIKey? {
         var reader = ByteReader(frame)
@@ -44,6 +53,7 @@ extension ForwardedGroupRequest {
         )
         self.init(
             principal: context.identity.principal,
+            groups: context.identity.groups,
             peer: context.client.peer,
             listener: context.identity.listener,
             frame: writer.finishContiguous()
@@ -92,7 +102,7 @@ package struct ForwardedGroupRequests: NodeCallHandler {
             log: Logger("broker"),
             limiter: limiter
         )
-        client.authenticate(as: request.principal)
+        client.authenticate(as: request.principal, groups: request.groups)
         guard let response = await router.respond(to: request.frame, from: client),
             response.count <= PeerCalls.Limits().maxPayloadBytes
         else { return nil }

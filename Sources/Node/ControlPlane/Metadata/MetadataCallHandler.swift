@@ -6,6 +6,7 @@ import NodeCore
 import Partitions
 import Raft
 import RaftRuntime
+import Security
 import Synchronization
 
 /// Handles the calls that other nodes make to the metadata leader.
@@ -65,12 +66,13 @@ package final class MetadataCallHandler: NodeCallHandler {
         in metadata: isolated MetadataService
     ) async -> MetadataAttempt {
         guard let (client, request) = try? ForwardedClient.split(payload),
-            let command = try? MetadataCommand(decoding: request)
+            var command = try? MetadataCommand(decoding: request)
         else {
             return .refused(
                 .init(.invalidRequest, "the command cannot be read; are all nodes upgraded?")
             )
         }
+        command.groups = client?.identity.groups ?? []
         if let client, metadata.isLeading {
             metadata.notifyApplied()
             let permissions = metadata.authorizer.permissions(of: client)

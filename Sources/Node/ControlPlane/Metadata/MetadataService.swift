@@ -352,7 +352,11 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     ) async throws(MetadataError) -> MetadataResult {
         var command = command
         if image.featureLevel >= .level4, let client {
-            (command.principal, command.host) = (client.principal.description, client.host)
+            command.principal = client.principal.description
+            // Without its groups, the leader must not store the client as an author of dead letters.
+            if client.groups.isEmpty || image.featureLevel >= .level6 {
+                (command.host, command.groups) = (client.host, client.groups)
+            }
         }
         let client = client.flatMap { published.forwarded($0, by: nodeID) }
         let deadline = clock.system.monotonic + Self.timeout

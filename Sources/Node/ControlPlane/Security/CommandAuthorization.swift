@@ -21,6 +21,9 @@ extension MetadataCommand {
             // An earlier attempt may have taken effect, and with it the client's own permission.
             return .init(isRetry ? .requestTimedOut : denial.error, denial.message)
         }
+        if case .delegationToken(.create) = request, let refusal = permissions.refusalOfDelegation {
+            return isRetry ? .init(.requestTimedOut, refusal.message) : refusal
+        }
         let (operation, resources) = needs(in: image)
         if operation == .create || operation == .delete, allows(operation, .cluster) { return nil }
         return refusal(operation, resources) ?? refusal(.write, deadLetterTargets)

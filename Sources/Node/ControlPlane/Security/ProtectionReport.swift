@@ -11,7 +11,9 @@ struct ProtectionReport {
 
     /// A change that is rolled out gives only warnings, since each restart waits for health.
     func conditions(in image: MetadataImage) -> [NodeCondition] {
-        let unprotected = settings.unmet + unenforcedAcls(in: image) + missingReplicas(in: image)
+        let unprotected =
+            settings.unmet + unenforcedAcls(in: image) + unmatchedGroups(in: image)
+            + missingReplicas(in: image)
         return Protection.allCases.compactMap { difference(in: $0, image) }
             + otherExemptions(than: image.policies.cluster)
             + RetentionDefault.allCases.filter { !$0.isLocal }.compactMap {
@@ -87,6 +89,21 @@ struct ProtectionReport {
         ]
     }
 
+    private func unmatchedGroups(in image: MetadataImage) -> [String] {
+        let count = image.acls.countForGroups
+        guard count.all > 0 else { return [] }
+        guard own.wanted.has(.groups) else {
+            return [
+                "\(count.all) ACLs name a Group, \(count.denials) of them to deny, and match nobody on"
+                    + " this node; set sasl.oauthbearer.groups.claim.name, or revoke them"
+            ]
+        }
+        guard image.featureLevel < .level6 else { return [] }
+        return [
+            "below feature level 6, other nodes may ignore the ACLs of groups; finish the upgrade"
+        ]
+    }
+
     /// A topic that was created before three nodes had registered lacks some even by default.
     private func missingReplicas(in image: MetadataImage) -> [String] {
         InternalTopic.allCases.compactMap { topic in
@@ -114,6 +131,8 @@ extension Protection {
             )
         case .noTopicDeletion:
             ("refuses to delete topics", "delete.topic.enable=false", "delete.topic.enable=true")
+        case .groups:
+            ("reads the groups of tokens", "sasl.oauthbearer.groups.claim.name", "no such claim")
         }
     }
 }

@@ -11,11 +11,11 @@ package final class Authenticator: Sendable {
     let memory = LoginMemory()
     let users: StoredUsers
     let delegationTokens: StoredTokens
+    let tokens: (any TokenValidator)?
     let tickets: TicketListeners
     private let catchUp: any CredentialCatchUp
     private let random: SecureRandom
     private let passwords: PasswordVerifier
-    private let tokens: (any TokenValidator)?
 
     /// Returns `nil` for a node without a SASL listener, which thus starts no thread and draws no
     /// random number.

@@ -8,98 +8,124 @@ import Security
 /// Authenticates an HTTP client exactly when one of the given Kafka listeners would, and as the
 /// same principal.
 package struct ListenerLogins: ApplicationLogins {
-    /// A subject is mapped only by the rules of a listener that trusts its certificate.
-    private struct Verifier: Sendable {
-        let tls: any TLSAcceptor
-        /// `nil` on SASL_SSL.
+    private struct Lender: Sendable {
+        let settings: ListenerSettings
+        /// A subject is mapped only by the rules of a listener that trusts its certificate.
         let mapper: PrincipalMapper?
+
+        var requiresCertificate: Bool { settings.tls?.clientAuthentication == .required }
     }
 
-    private let tokens: (any TokenValidator)?
-    /// The listeners that authenticate clients by certificate, in their configured order.
-    private let ofCertificates: [Verifier]
-    /// The listeners that require a certificate with a token; empty if any listener accepts tokens
-    /// without one.
-    private let ofTokens: [Verifier]
+    /// In their configured order.
+    private let lenders: [Lender]
+    private let lendsPasswords: Bool
+    private let authenticator: Authenticator?
     /// `nil` where no certificate is verified.
     private let worker: Worker?
 
-    /// The listeners for which clients must be asked for a certificate.
-    package var verifiers: [any TLSAcceptor] { (ofCertificates + ofTokens).map(\.tls) }
-    package var takesTokens: Bool { tokens != nil }
-    package var tokensNeedCertificate: Bool { !ofTokens.isEmpty }
-    package var takesCertificates: Bool { !ofCertificates.isEmpty }
-
+    /// `lendsPasswords` is for a port that takes no password without a listener's certificate.
     package init(
         _ listeners: [ListenerSettings],
-        tokens: (any TokenValidator)?,
+        lendsPasswords: Bool,
+        authenticator: Authenticator?,
         on platform: any HostPlatform
     ) throws {
-        ofCertificates = try listeners.filter(\.takesCertificates).compactMap { listener in
-            guard let tls = listener.tlsAcceptor, let rules = listener.tls?.principalMappingRules
-            else { return nil }
-            return Verifier(tls: tls, mapper: try PrincipalMapper(rules: rules))
+        lenders = try listeners.map { listener in
+            let rules = listener.takesCertificates ? listener.tls?.principalMappingRules : nil
+            return Lender(settings: listener, mapper: try rules.map(PrincipalMapper.init(rules:)))
         }
-        let oauth = listeners.filter(\.takesTokens)
-        let needsCertificate = oauth.allSatisfy { $0.tls?.clientAuthentication == .required }
-        ofTokens =
-            needsCertificate
-            ? oauth.compactMap(\.tlsAcceptor).map { Verifier(tls: $0, mapper: nil) } : []
-        self.tokens = needsCertificate && ofTokens.isEmpty ? nil : tokens
+        self.lendsPasswords = lendsPasswords
+        self.authenticator = authenticator
         worker =
-            ofCertificates.isEmpty && ofTokens.isEmpty
-            ? nil : platform.makeWorker(name: "registry-certificates")
+            listeners.contains(where: \.checksCertificates)
+            ? platform.makeWorker(name: "port-certificates") : nil
     }
 
-    package func logIn(token: [UInt8], certificate: (any PresentedChain)?) async -> ApplicationLogin
-    {
-        if tokensNeedCertificate {
-            guard let certificate else {
-                return .rejected(user: nil, reason: "the token's listener requires a certificate")
+    package func demand(for kind: LoginKind) -> LoginDemand? {
+        let taking = lenders(of: kind)
+        guard !taking.isEmpty else { return nil }
+        return kind != .certificate && taking.allSatisfy(\.requiresCertificate)
+            ? .withCertificate : .alone
+    }
+
+    /// The first listener that accepts the login decides.
+    package func logIn(
+        _ kind: LoginKind,
+        _ credential: [UInt8],
+        certificate: (any PresentedChain)?
+    ) async -> ApplicationLogin {
+        var (user, reasons): (String?, [String]) = (nil, [])
+        for lender in lenders(of: kind) {
+            var result = ApplicationLogin.accepted(.anonymous)
+            if kind == .certificate || lender.requiresCertificate {
+                result = await verify(certificate, by: lender)
             }
-            let result = await verify(certificate, by: ofTokens)
-            guard case .accepted = result else { return result }
+            if case .accepted = result {
+                // A node has one provider of tokens, so no other listener would decide otherwise.
+                if kind == .token { return await logIn(token: credential) }
+                if kind == .ticket { result = await logIn(ticket: credential, on: lender.settings) }
+            }
+            guard case .rejected(let name, let reason) = result else { return result }
+            (user, reasons) = (name ?? user, reasons + [reason])
         }
-        return
-            switch await tokens?.validate(token) ?? .invalid(reason: "no listener takes tokens")
+        return .rejected(user: user, reason: reasons.joined(separator: "; "))
+    }
+
+    private func lenders(of kind: LoginKind) -> [Lender] {
+        lenders.filter {
+            switch kind {
+            case .password:
+                lendsPasswords && $0.requiresCertificate && $0.settings.offersStoredPasswords
+            case .token: $0.settings.takesTokens
+            case .ticket: authenticator?.tickets.offersTickets($0.settings) == true
+            case .certificate: $0.mapper != nil
+            }
+        }
+    }
+
+    private func logIn(token: [UInt8]) async -> ApplicationLogin {
+        switch await authenticator?.tokens?.validate(token)
+            ?? .invalid(reason: "no listener takes tokens")
         {
-        case .valid(let subject, _): .accepted(Principal(user: String(wireBytes: subject.utf8)))
+        case .valid(let claims):
+            .accepted(claims.principal, groups: claims.groups ?? [], expiresAt: claims.expiresAt)
         case .invalid(let reason): .rejected(user: nil, reason: reason)
         case .unavailable(let reason): .unavailable(reason: reason)
         }
     }
 
-    package func logIn(certificate: any PresentedChain) async -> ApplicationLogin {
-        await verify(certificate, by: ofCertificates)
+    private func logIn(ticket: [UInt8], on listener: ListenerSettings) async -> ApplicationLogin {
+        switch await authenticator?.tickets.negotiate(ticket, on: listener) {
+        case .authenticated(let user, let reply, _, _, _)?:
+            .accepted(Principal(user: user), reply: reply)
+        case .failed(let failure)?: .rejected(user: failure.user, reason: failure.reason)
+        case .unavailable(let reason)?: .unavailable(reason: reason)
+        case .challenge?, nil: .rejected(user: nil, reason: "the listener takes no tickets")
+        }
     }
 
-    /// The first listener that accepts the certificate decides; on SASL_SSL the principal is
-    /// anonymous.
-    private func verify(
-        _ chain: any PresentedChain,
-        by verifiers: [Verifier]
-    ) async -> ApplicationLogin {
-        guard let worker else { return .rejected(user: nil, reason: "no listener takes it") }
+    /// On SASL_SSL the principal is anonymous.
+    private func verify(_ chain: (any PresentedChain)?, by lender: Lender) async -> ApplicationLogin
+    {
+        guard let chain, let worker, let tls = lender.settings.tlsAcceptor else {
+            return .rejected(
+                user: nil,
+                reason: "listener \(lender.settings.name) requires a certificate"
+            )
+        }
         return await worker.run {
-            var subject: String?
-            var reasons: [String] = []
-            for verifier in verifiers {
-                do throws(TLSRefusal) {
-                    let verified = try verifier.tls.verifiedSubject(of: chain)
-                    guard let mapper = verifier.mapper else { return .accepted(.anonymous) }
-                    if let principal = mapper.principal(for: verified) {
-                        return .accepted(principal)
-                    }
-                    subject = verified
-                    reasons.append(PrincipalMapper.noName)
-                } catch {
-                    switch error {
-                    case .certificate(let reason), .handshake(let reason): reasons.append(reason)
-                    case .closed: break
-                    }
+            do throws(TLSRefusal) {
+                let subject = try tls.verifiedSubject(of: chain)
+                guard let mapper = lender.mapper else { return .accepted(.anonymous) }
+                return mapper.principal(for: subject).map { .accepted($0) }
+                    ?? .rejected(user: subject, reason: PrincipalMapper.noName)
+            } catch {
+                switch error {
+                case .certificate(let reason), .handshake(let reason):
+                    return .rejected(user: nil, reason: reason)
+                case .closed: return .rejected(user: nil, reason: "the certificate cannot be read")
                 }
             }
-            return .rejected(user: subject, reason: reasons.joined(separator: "; "))
         }
     }
 }

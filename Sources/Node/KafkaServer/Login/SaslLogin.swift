@@ -20,6 +20,7 @@ struct SaslLogin {
     struct Success {
         let mechanism: SaslMechanism
         let principal: Principal
+        let groups: [Principal]
         /// When the session ends.
         let expiresAt: MonotonicTime?
         /// The id of the delegation token, if the client has used one.
@@ -168,7 +169,13 @@ struct SaslLogin {
             let step = await deadline.paused { await exchange.respond(to: token) }
             switch checkRenewal(step, mechanism) {
             case .challenge(let message): try await tokens.write(message, to: request)
-            case .authenticated(let user, let message, let expiresAt, let delegationToken):
+            case .authenticated(
+                let user,
+                let message,
+                let expiresAt,
+                let delegationToken,
+                let groups
+            ):
                 let lifetime = sessionMilliseconds(
                     credentialExpiresAt: expiresAt.map(WallTime.init(_:))
                 )
@@ -180,6 +187,7 @@ struct SaslLogin {
                 return Success(
                     mechanism: mechanism,
                     principal: Principal(user: user),
+                    groups: groups,
                     expiresAt: end,
                     token: delegationToken
                 )
@@ -210,7 +218,7 @@ struct SaslLogin {
             )
         }
         guard mechanism == previous.mechanism else { return failure(changing: "mechanism") }
-        if case .authenticated(let user, _, _, _) = step,
+        if case .authenticated(let user, _, _, _, _) = step,
             Principal(user: user) != previous.principal
         {
             return failure(changing: "principal", user: user)

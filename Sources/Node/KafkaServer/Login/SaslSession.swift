@@ -150,7 +150,12 @@ final class SaslSession {
         authenticator.metrics.count(login == nil ? .authenticated : .reauthenticated, new.mechanism)
         login = new
         let mechanism = new.mechanism.rawValue
-        client.authenticate(as: new.principal, mechanism: mechanism, credential: credential.kind)
+        client.authenticate(
+            as: new.principal,
+            groups: new.groups,
+            mechanism: mechanism,
+            credential: credential.kind
+        )
         client.touch(at: client.loop.clock.monotonic)
         let method = new.token.map { "\(mechanism) with token \($0)" } ?? mechanism
         authenticator.audit.login(client.identity, mechanism: method)

@@ -63,6 +63,13 @@ package struct TicketListeners: Sendable {
         return acceptor.makeExchange(usesJavaRealm: followsKafka)
     }
 
+    /// Checks the token of an HTTP request; `nil` where the listener takes no tickets.
+    func negotiate(_ token: [UInt8], on listener: ListenerSettings) async -> SaslStep? {
+        guard offersTickets(listener), case .success(let acceptor)? = acceptors[listener.name]
+        else { return nil }
+        return await acceptor.negotiate(token, usesJavaRealm: followsKafka)
+    }
+
     func offersTickets(_ listener: ListenerSettings) -> Bool {
         listener.takesTickets || (acceptors[listener.name] != nil && followsKafka)
     }

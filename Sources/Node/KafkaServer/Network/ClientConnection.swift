@@ -69,15 +69,16 @@ package final class ClientConnection: RequestOrigin {
     /// Handlers use ``RequestContext/identity``.
     package var identity: ClientIdentity { currentIdentity.withLock { $0 } }
 
-    /// Attributes all later requests to `principal`.
+    /// Attributes all later requests to `principal`, and replaces the groups.
     ///
     /// Call it on the connection's loop.
     package func authenticate(
         as principal: Principal,
+        groups: [Principal] = [],
         mechanism: String? = nil,
         credential: CredentialKind = .other
     ) {
-        currentIdentity.withLock { $0.principal = principal }
+        currentIdentity.withLock { ($0.principal, $0.groups) = (principal, groups) }
         login.withLock { $0 = (mechanism, credential) }
     }
 

@@ -14,7 +14,7 @@ package final class RequestRouter: Sendable {
     private let refusals: ProduceRefusals?
     let quotas: ClientQuotas?
     /// `nil` on a node without a SASL listener.
-    let authenticator: Authenticator?
+    package let authenticator: Authenticator?
     private let accessControl: AccessControl?
     private let gate: (any ProduceAdmitting)?
     private let latencies: [LatencyHistogram?]

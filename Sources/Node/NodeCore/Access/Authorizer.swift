@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaProtocol
 import Security
 
 #if CHRONIK_PLANT
@@ -19,6 +20,11 @@ package struct Authorizer: Sendable {
 
     package var enforcesAcls: Bool {
         own.wanted.has(.acls) || published.read { $0.policies.cluster.has(.acls) }
+    }
+
+    /// Whether a login would escape a denial if its groups were not known.
+    package var enforcesGroupDenials: Bool {
+        published.read { $0.acls.countForGroups.denials > 0 } && enforcesAcls
     }
 
     /// What a client may do as of now; later changes of the ACLs do not affect the result.
@@ -64,7 +70,12 @@ package struct Authorizer: Sendable {
         func isExempt(_ holds: (AclExemptions) -> Bool) -> Bool {
             policies.allSatisfy { !$0.has(.acls) || holds($0.exemptions) }
         }
-        if isExempt({ $0.superUsers.contains(principal) }) { return .everything }
+        if isExempt({
+            $0.superUsers.contains(principal)
+                || client.groups.contains(where: $0.superUsers.contains)
+        }) {
+            return .everything
+        }
         if principal.type == "User", image.users.isBootstrapUser(principal.name) {
             return .everything
         }
@@ -90,6 +101,18 @@ package enum Permissions: Sendable {
             acls.grants(to: client, on: type, name)?.effective
                 ?? (type == .user || type == .delegationToken ? AclOperations() : withoutAcls)
         }
+    }
+
+    /// The refusal to make or renew a delegation token, which would escape the denials of groups.
+    package var refusalOfDelegation: MetadataError? {
+        guard case .byAcls(let acls, let client, _) = self, acls.deniesGroups(of: client) else {
+            return nil
+        }
+        return MetadataError(
+            .delegationTokenAuthorizationFailed,
+            "an ACL denies something to a group of this login, and would not apply to a delegation"
+                + " token; log in with the provider's tokens instead"
+        )
     }
 
     /// Whether the operation is allowed on at least one resource of a type, existing or not.

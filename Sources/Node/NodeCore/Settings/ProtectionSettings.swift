@@ -25,6 +25,7 @@ extension NodePolicy {
                 acls.superUsers.compactMap { Principal(String(wireBytes: $0.description.utf8)) }
             )
         }
+        if acls.readsGroups { wanted.protections.insert(.groups) }
         let open = settings.listeners.count(where: \.admitsAnonymousClients)
         if open == 0 {
             wanted.protections.insert(.login)

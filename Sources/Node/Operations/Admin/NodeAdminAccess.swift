@@ -12,6 +12,7 @@ package final class NodeAdminAccess: AdminAccess {
     static let failureDelayNanoseconds = Int64.milliseconds(250)
 
     package let audit: AuditLog
+    package let applications: any ApplicationLogins
     private let authorizer: Authorizer
     private let passwords: PasswordVerifier?
     private let listed: [PlainUsers]
@@ -21,12 +22,14 @@ package final class NodeAdminAccess: AdminAccess {
     package init(
         authorizer: Authorizer,
         audit: AuditLog,
+        applications: any ApplicationLogins,
         passwordWorker: Worker?,
         catchUp: any CredentialCatchUp,
         listed: [PlainUsers] = [],
         loop: EventLoop
     ) {
         self.audit = audit
+        self.applications = applications
         self.authorizer = authorizer
         passwords = passwordWorker.map {
             PasswordVerifier(users: StoredUsers(authorizer.published), worker: $0, catchUp: catchUp)
@@ -35,28 +38,21 @@ package final class NodeAdminAccess: AdminAccess {
         self.loop = loop
     }
 
-    package func logIn(
-        user bytes: [UInt8],
+    package var enforcesGroupDenials: Bool { authorizer.enforcesGroupDenials }
+
+    package func verify(
+        user: String,
         password: [UInt8],
-        from client: ClientIdentity
-    ) async -> AdminLogin {
-        let user = String(wireBytes: bytes)
-        let verdict = await passwords?.verify(
-            user: user,
-            password: password,
-            from: client.host,
-            orListedIn: listed
-        )
-        func refuse(_ reason: String, as login: AdminLogin) async -> AdminLogin {
-            audit.loginFailed(client, user: user, mechanism: "Basic", reason: reason)
-            await delayRejection()
-            return login
-        }
-        switch verdict ?? .rejected(reason: "the admin port takes no passwords") {
-        case .accepted: return .accepted(Principal(user: user))
-        case .abandoned: preconditionFailure("a password check without `hasLeft` was abandoned")
-        case .rejected(let reason): return await refuse(reason, as: .rejected)
-        case .unconfirmed(let reason): return await refuse(reason, as: .unconfirmed)
+        from host: String
+    ) async -> PasswordVerifier.Verdict {
+        await passwords?.verify(user: user, password: password, from: host, orListedIn: listed)
+            ?? .rejected(reason: "the admin port takes no passwords")
+    }
+
+    package func credentialFingerprint(of user: String) -> [UInt8] {
+        let users = StoredUsers(authorizer.published)
+        return ScramMechanism.allCases.flatMap { mechanism in
+            users.credential(of: user, mechanism).map { mechanism.hash($0.storedKey) } ?? []
         }
     }
 

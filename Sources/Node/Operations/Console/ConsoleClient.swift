@@ -94,6 +94,7 @@ struct ConsoleClient: Sendable {
         guard mayTouchData else { return needsUser.message }
         return switch (options.writers, caller.kind) {
         case (.all, _), (.users, .user): nil
+        case (.unset, .user) where !caller.hasOnlyPassword: nil
         case (_, .user): "this console is read-only; set admin.console.writers=users on the node"
         default:
             "this console is read-only without a login; set admin.console.writers=all on the node"
@@ -229,6 +230,7 @@ struct ConsoleClient: Sendable {
     func requireLevel(for api: APIKey, _ node: NodeID) throws(ConsoleError) {
         let level: FeatureLevel? =
             switch api {
+            case _ where !caller.identity.groups.isEmpty: .level6
             case .deleteRecords: .level5
             case .offsetFetch: .level4
             default: ForwardedRequest.writes.contains(api) ? .level3 : nil

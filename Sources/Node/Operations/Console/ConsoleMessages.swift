@@ -1,4 +1,5 @@
 import Bytes
+import ClusterMetadata
 import KafkaMessages
 import NodeCore
 import Platform
@@ -28,11 +29,12 @@ struct ForwardedRequest: Sendable, Equatable, BinaryCodable {
     static let loginRequired: [UInt8] = [1]
 
     let principal: Principal
+    let groups: [Principal]
     let host: String
     let frame: ByteSlice
 
     init(from client: ClientIdentity, frame: ByteSlice) {
-        (principal, host) = (client.principal, client.host)
+        (principal, groups, host) = (client.principal, client.groups, client.host)
         self.frame = frame
     }
 
@@ -46,17 +48,30 @@ struct ForwardedRequest: Sendable, Equatable, BinaryCodable {
         (Self.writes + [.fetch, .listOffsets, .offsetCommit]).contains { $0 == api }
     }
 
-    static let layout = Layout(
-        { Self(from: ClientIdentity(principal: $0, host: $1, listener: ""), frame: $2) },
-        fields: Field(\.principal, as: principal),
-        Field(\.host, as: .shortText),
-        Field(\.frame, as: .rest)
-    )
-    .version(1)
+    /// Version 2 adds the groups, and needs feature level 6.
+    static let layout = Layout<Self>(cases: [
+        Case(1, fields(groups: .constant([]))) { $0.groups.isEmpty },
+        Case(2, fields(groups: .groups)) { _ in true },
+    ]) { .unsupportedVersion(Int16($0)) }
     .require(
         { $0.api.map(apis.contains) ?? false },
         else: { .unsupportedVersion($0.api?.rawValue ?? -1) }
     )
+
+    private static func fields(groups: Layout<[Principal]>) -> Layout<Self> {
+        Layout(
+            {
+                Self(
+                    from: ClientIdentity(principal: $0, groups: $1, host: $2, listener: ""),
+                    frame: $3
+                )
+            },
+            fields: Field(\Self.principal, as: principal),
+            Field(\Self.groups, as: groups),
+            Field(\Self.host, as: .shortText),
+            Field(\Self.frame, as: .rest)
+        )
+    }
 
     private static let principal = Layout<String>.shortText.map(
         { Principal($0) },

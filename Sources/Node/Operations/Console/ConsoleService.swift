@@ -103,7 +103,7 @@ package final class ConsoleService: NodeCallHandler {
             log: log,
             limiter: limiter
         )
-        client.authenticate(as: request.principal)
+        client.authenticate(as: request.principal, groups: request.groups)
         guard let rope = await router.respond(to: request.frame, from: client) else {
             return ByteSlice()
         }

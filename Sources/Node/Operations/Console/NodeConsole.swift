@@ -40,13 +40,6 @@ package final class NodeConsole: ConsoleBackend {
     package var clusterID: String { sources.metadata.clusterID }
     package var nodeID: Int32 { sources.metadata.nodeID.rawValue }
 
-    package func credentialFingerprint(of user: String) -> [UInt8] {
-        let users = StoredUsers(sources.metadata.published)
-        return ScramMechanism.allCases.flatMap { mechanism in
-            users.credential(of: user, mechanism).map { mechanism.hash($0.storedKey) } ?? []
-        }
-    }
-
     package func rights(of caller: ConsoleCaller) -> ConsoleRights {
         let client = ConsoleClient(sources, options, caller: caller, worker: worker)
         let access = client.access(.metadata)

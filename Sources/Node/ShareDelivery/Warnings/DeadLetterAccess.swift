@@ -64,7 +64,7 @@ struct DeadLetterAccess: Sendable {
         guard let authors = image.deadLetterAuthors(of: group) else {
             return
                 "the principal that configured the dead letters is unknown, and needs Read on the topic"
-                + " \(source); \(Self.remedy), at feature level 4"
+                + " \(source); \(Self.remedy), at feature level 4, or at 6 for a login with groups"
         }
         let author = authors.first {
             !authorizer.permissions(of: $0).operations(on: .topic, source).contains(.read)

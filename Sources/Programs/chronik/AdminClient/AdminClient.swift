@@ -7,6 +7,8 @@ struct AdminClient {
     struct Refusal: CommandErrorConvertible {
         let status: Int
         let message: String
+        /// Replaces the remedy of a 401.
+        var loginRemedy: String?
 
         /// Whether the same request may succeed once the cluster has settled.
         var isTransient: Bool { status == 503 || status == 504 }
@@ -29,7 +31,8 @@ struct AdminClient {
             case 401:
                 CommandError(
                     "the admin port refuses the request: \(message)",
-                    remedy: "give --admin-token-file, or --sasl-user and its password",
+                    remedy: loginRemedy
+                        ?? "give --admin-token-file, or a login as for the brokers, such as --sasl-user and its password",
                     exitCode: .denied
                 )
             case 403: CommandError(message, exitCode: .denied)

@@ -61,6 +61,11 @@ struct AdminEndpoint {
         }
     }
 
+    init(withoutLoginAt url: HTTPURL) {
+        self.url = url
+        authorization = nil
+    }
+
     init(
         _ text: String,
         _ options: ConnectionOptions,

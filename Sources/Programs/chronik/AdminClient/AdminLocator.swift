@@ -23,8 +23,9 @@ final class AdminLocator {
     }
 
     /// The endpoint that was found last.
-    private(set) var current: AdminEndpoint?
-    private let given: AdminEndpoint?
+    private(set) var current: PortConnection?
+    private let given: PortConnection?
+    private let credentials: BrokerCredentials
     private let brokers: [SocketAddress]
     private let avoided: [Int32]
     private let options: ConnectionOptions
@@ -42,7 +43,11 @@ final class AdminLocator {
         self.options = options
         self.context = context
         avoided = avoiding
-        given = try options[.admin].map { try AdminEndpoint($0, options) }
+        let credentials = BrokerCredentials(options)
+        self.credentials = credentials
+        given = try options[.admin].map {
+            PortConnection(try AdminEndpoint($0, options), credentials, output: context.output)
+        }
         brokers = try options.brokers()
         transport = try AdminTransport(
             timeoutMilliseconds: probeMilliseconds,
@@ -53,18 +58,18 @@ final class AdminLocator {
     /// One admin URL per host, from `--admin` and the brokers that have responded.
     var knownURLs: [HTTPURL] {
         let found = addresses(of: brokers + target.advertised).compactMap {
-            try? AdminEndpoint($0, options)
+            try? AdminEndpoint($0, options).url
         }
         var hosts: Set<String> = []
-        return ([given ?? current].compactMap { $0 } + found).map(\.url).filter {
+        return ([given ?? current].compactMap { $0?.url } + found).filter {
             hosts.insert($0.isLoopback ? "" : $0.host).inserted
         }
     }
 
     /// Checks the port anew each time: a plan may have waited long for its confirmation.
-    func locate(for purpose: Purpose) async throws -> AdminEndpoint {
+    func locate(for purpose: Purpose) async throws -> PortConnection {
         if let current, (try? await probe(current, for: purpose)) != nil { return current }
-        let found: AdminEndpoint
+        let found: PortConnection
         if let given {
             if options[.brokers] != nil && target.adminPorts.isEmpty {
                 _ = try await survey(brokers)
@@ -78,16 +83,16 @@ final class AdminLocator {
         return found
     }
 
-    private func discover(for purpose: Purpose) async throws -> AdminEndpoint {
+    private func discover(for purpose: Purpose) async throws -> PortConnection {
         let brokerFailure = try await survey(brokers)
         var failure: (any Error)? = target.adminPorts.isEmpty ? brokerFailure : nil
-        var lastResort: AdminEndpoint?
+        var lastResort: PortConnection?
         let others = target.advertised.filter { !brokers.contains($0) }
         for group in [brokers, others] {
             if group == others { _ = try await survey(others) }
             for address in addresses(of: group) {
                 do {
-                    let endpoint = try AdminEndpoint(address, options)
+                    let endpoint = try connection(to: address, among: group)
                     let node = try await probe(endpoint, for: purpose)
                     guard avoided.contains(node) else { return endpoint }
                     lastResort = endpoint
@@ -117,13 +122,28 @@ final class AdminLocator {
             )
     }
 
+    /// The brokers' login does not go to this machine's loopback, unless a broker is there too.
+    private func connection(
+        to address: String,
+        among brokers: [SocketAddress]
+    ) throws -> PortConnection {
+        let isTheirs = addresses(of: brokers, sendsLogin: true).contains(address)
+        return PortConnection(
+            try AdminEndpoint(address, options),
+            isTheirs ? credentials : credentials.withoutLogin,
+            reasonForNoLogin: isTheirs || !credentials.hasLogin
+                ? nil : "this machine may not be the node; if it is, add --admin \(address)",
+            output: context.output
+        )
+    }
+
     /// The admin addresses to try.
     ///
     /// While no broker responds, the default port is tried: a node may be starting, or need a
     /// login.
-    private func addresses(of brokers: [SocketAddress]) -> [String] {
+    private func addresses(of brokers: [SocketAddress], sendsLogin: Bool = false) -> [String] {
         let keys: [ConnectionKey] = [.adminToken, .adminTokenFile, .saslUser]
-        let sendsCredentials = keys.contains { options[$0] != nil }
+        let sendsCredentials = sendsLogin || keys.contains { options[$0] != nil }
         let unresponsive: TargetCluster.AdminPort = target.adminPorts.isEmpty ? .unknown : .disabled
         let all: [String] = brokers.flatMap {
             AdminEndpoint.addresses(
@@ -148,7 +168,7 @@ final class AdminLocator {
     }
 
     /// The id of the port's node, if that node belongs to the command's cluster.
-    private func probe(_ endpoint: AdminEndpoint, for purpose: Purpose) async throws -> Int32 {
+    private func probe(_ endpoint: PortConnection, for purpose: Purpose) async throws -> Int32 {
         let members = try await transport.send(.get, "admin/cluster/members", to: endpoint)
         let source = "the admin port \(endpoint.url.authority)"
         if options[.brokers] != nil, target.adminPorts.isEmpty,

@@ -8,10 +8,10 @@ struct AdminTransport {
     /// Enough for the list of 100,000 partitions with the longest names.
     private static let maxResponseBytes = 64 << 20
 
-    private let http: AdminHTTPClient
+    private let http: any HTTPClient
 
     init(timeoutMilliseconds: Int, _ options: ConnectionOptions) throws {
-        http = try AdminHTTPClient(name: "admin", timeoutMilliseconds: timeoutMilliseconds, options)
+        http = try options.httpClient(name: "admin", timeoutMilliseconds: timeoutMilliseconds)
     }
 
     func send(
@@ -19,7 +19,7 @@ struct AdminTransport {
         _ path: String,
         body: JSONValue? = nil,
         query: [String: String] = [:],
-        to endpoint: AdminEndpoint
+        to endpoint: PortConnection
     ) async throws -> AdminDocument {
         let response = try await response(method, path, body, query, endpoint)
         let json = response.body.flatMap {
@@ -32,11 +32,15 @@ struct AdminTransport {
                 remedy: "give a node's admin.addr with --admin"
             )
         }
-        throw AdminClient.Refusal(status: response.status, message: message)
+        throw AdminClient.Refusal(
+            status: response.status,
+            message: message,
+            loginRemedy: endpoint.loginRemedy
+        )
     }
 
     /// The body of a route that does not respond with JSON.
-    func text(at path: String, of endpoint: AdminEndpoint) async throws -> [UInt8] {
+    func text(at path: String, of endpoint: PortConnection) async throws -> [UInt8] {
         let response = try await response(.get, path, nil, [:], endpoint)
         guard response.status == 200, let body = response.body else {
             throw AdminClient.Refusal(status: response.status, message: "status \(response.status)")
@@ -49,21 +53,18 @@ struct AdminTransport {
         _ path: String,
         _ body: JSONValue?,
         _ query: [String: String],
-        _ endpoint: AdminEndpoint
+        _ endpoint: PortConnection
     ) async throws -> HTTPResponse {
         var url = endpoint.url.appending(path)
         url.query = HTTPURL.encode(query)
         var request = HTTPRequest(method, url)
-        request.headers["authorization"] = endpoint.authorization
         if let body {
             request.headers["content-type"] = "application/json"
             request.body = ByteSlice(body.text)
         }
         request.maxResponseBytes = Self.maxResponseBytes
-        // A proxy could read the credentials of a plain request.
-        request.allowsProxy = endpoint.url.isSecure
         do {
-            return try await http.send(request)
+            return try await endpoint.send(request, with: http)
         } catch {
             throw CommandError(
                 "no response from the admin port at \(error.detail)",

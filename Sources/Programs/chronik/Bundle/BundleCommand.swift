@@ -159,7 +159,12 @@ private struct BundleCollection {
         )
         for address in AdminEndpoint.addresses(of: port, at: broker, sendsCredentials: true) {
             do {
-                return try await transport.text(at: "metrics", of: AdminEndpoint(address, options))
+                let connection = PortConnection(
+                    try AdminEndpoint(address, options),
+                    BrokerCredentials(options),
+                    output: context.output
+                )
+                return try await transport.text(at: "metrics", of: connection)
             } catch {
                 failure = error
             }

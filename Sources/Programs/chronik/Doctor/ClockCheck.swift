@@ -12,15 +12,22 @@ enum ClockCheck {
     static func findings(
         at adminPorts: [HTTPURL],
         _ options: ConnectionOptions,
+        output: Output,
         on platform: any HostPlatform
     ) async throws -> [Finding] {
-        let http = try AdminHTTPClient(name: "clocks", timeoutMilliseconds: 3_000, options)
+        let http = try options.httpClient(name: "clocks", timeoutMilliseconds: 3_000)
+        let authorities = BrokerCredentials(options).withoutLogin
         var (findings, offsets): ([Finding], [(host: String, milliseconds: Int64)]) = ([], [])
         for url in adminPorts {
             var request = HTTPRequest(.get, url.appending("livez"))
             request.allowsProxy = false
             let before = platform.clock.wallMilliseconds
-            let header = try? await http.send(request).headers["date"]
+            let port = PortConnection(
+                AdminEndpoint(withoutLoginAt: url),
+                authorities,
+                output: output
+            )
+            let header = try? await port.send(request, with: http).headers["date"]
             guard let time = header.flatMap(milliseconds) else {
                 let remedy = "run this on that node"
                 findings.append(

@@ -37,6 +37,7 @@ enum DoctorCommand: Command {
                 findings += try await ClockCheck.findings(
                     at: admin.locator.knownURLs,
                     options,
+                    output: context.output,
                     on: context.platform
                 )
             } catch {

@@ -4,8 +4,6 @@ import HTTP
 import JSONParsing
 import KafkaClient
 import Platform
-import Security
-import TLS
 
 /// Requests to a schema registry, in Confluent's HTTP API.
 final class RegistryClient {
@@ -30,8 +28,7 @@ final class RegistryClient {
             case (401, _):
                 loginRemedy
                     ?? "add --registry-user and its password, or --registry-token-file; the brokers' "
-                    + "login goes only to a registry that they name, and unencrypted only to "
-                    + "loopback or to a --registry with http://"
+                    + "login goes only to a registry that they name"
             case (403, _): "log in as a user whose ACLs allow it; see `chronik acl list`"
             case (_, 40401): "see `chronik schema subjects --deleted`"
             case (_, 40402): "see `chronik schema versions --deleted`"
@@ -48,7 +45,7 @@ final class RegistryClient {
     private static let mediaType = "application/vnd.schemaregistry.v1+json"
 
     /// The first endpoint gets the requests, until it does not respond.
-    private var endpoints: [RegistryEndpoint]
+    private var endpoints: [PortConnection]
     private var hasResponded = false
     private let retryTimeout: Int64
     private let http: any HTTPClient
@@ -110,24 +107,6 @@ final class RegistryClient {
         return value
     }
 
-    private static func authorization(_ login: RegistryEndpoint.Login) async throws -> String? {
-        switch login {
-        case .header(let value): return value
-        case .noHeader: return nil
-        case .oauth(let source):
-            let token: String
-            do {
-                token = try await source.token().value.text
-            } catch {
-                throw CommandError("no token for the registry: \(error)", exitCode: .denied)
-            }
-            guard token.isHeaderValue else {
-                throw CommandError.usage("the SASL token is not one line of printable ASCII")
-            }
-            return "Bearer \(token)"
-        }
-    }
-
     private func sendOnce(
         _ method: HTTPRequest.Method,
         _ path: [String],
@@ -144,24 +123,16 @@ final class RegistryClient {
         if method != .get { request.headers["content-type"] = Self.mediaType }
         if let body { request.body = ByteSlice(body.text) }
         request.maxResponseBytes = Self.maxResponseBytes
-        // A proxy could read the credentials of a plain request.
-        request.allowsProxy = url.isSecure
-        var loginRemedy: String?
-        var (response, sentToken) = try await transfer(request, onlyReads: onlyReads)
-        if response.status == 401, sentToken {
-            // The registry may serve this request without the token. The next one tries it again.
-            let takesTokens = response.headers["www-authenticate"]?.contains("Bearer") == true
-            if !takesTokens { endpoints[0].dropToken() }
-            let second = try await transfer(request, onlyReads: onlyReads, withToken: false)
-                .response
-            if takesTokens && [401, 403].contains(second.status) {
-                loginRemedy = "it refused the brokers' token; the node's audit log has the reason"
-            } else {
-                response = second
-            }
-        }
-        if let reason = endpoints[0].reasonForNoLogin {
-            loginRemedy = "it did not get the brokers' login, since \(reason)"
+        let response: HTTPResponse
+        do {
+            response = try await endpoints[0].send(request, with: http, onlyReads: onlyReads)
+            hasResponded = true
+        } catch {
+            throw CommandError(
+                "no response from the registry at \(error.detail)",
+                remedy: "give its URL with --registry, as in https://HOST:8081",
+                exitCode: .unavailable
+            )
         }
         let json = response.body.flatMap {
             try? JSONReader.parse(String(decoding: $0.array, as: UTF8.self)[...])
@@ -173,7 +144,7 @@ final class RegistryClient {
                 status: response.status,
                 code: code,
                 message: message,
-                loginRemedy: loginRemedy
+                loginRemedy: endpoints[0].loginRemedy
             )
         }
         // A proxy in front of a registry has its own form of errors.
@@ -184,37 +155,5 @@ final class RegistryClient {
             "\(url) does not respond as a schema registry does (status \(response.status))",
             remedy: "give a node's schema.registry.addr, or another registry, with --registry"
         )
-    }
-
-    /// Adds the login, and sends the request to the first endpoint.
-    private func transfer(
-        _ plain: HTTPRequest,
-        onlyReads: Bool,
-        withToken: Bool = true
-    ) async throws -> (response: HTTPResponse, sentToken: Bool) {
-        var request = plain
-        // A copy, which keeps the files open during the transfer.
-        let endpoint = endpoints[0]
-        defer { withExtendedLifetime(endpoint) {} }
-        let login = endpoint.login(onlyReads: onlyReads, withToken: withToken)
-        request.headers["authorization"] = try await Self.authorization(login)
-        request.identityFile = endpoint.credentials.identity?.path
-        request.authorityFile = endpoint.credentials.authorities?.path
-        do {
-            let response = try await http.send(request)
-            hasResponded = true
-            if case .oauth = login { return (response, true) }
-            return (response, false)
-        } catch {
-            if error.isUntrusted, request.authorityFile != nil {
-                endpoints[0].dropCredentials()
-                return try await transfer(plain, onlyReads: onlyReads)
-            }
-            throw CommandError(
-                "no response from the registry at \(error.detail)",
-                remedy: "give its URL with --registry, as in https://HOST:8081",
-                exitCode: .unavailable
-            )
-        }
     }
 }

@@ -4,7 +4,6 @@ import HTTP
 import KafkaClient
 import Platform
 import Security
-import TLS
 
 /// Finds the registry: the URLs of `--registry`, or else those that the brokers name.
 ///
@@ -19,7 +18,7 @@ struct RegistryLocator {
     let context: CommandContext
 
     /// Returns at least one endpoint.
-    func endpoints() async throws -> [RegistryEndpoint] {
+    func endpoints() async throws -> [PortConnection] {
         let hasOwnLogin = ConnectionKey.registryLogin.contains { options[$0] != nil }
         let clusterKeys: [ConnectionKey] = [.adminToken, .adminTokenFile, .saslUser]
         let usesClusterLogin = !hasOwnLogin && clusterKeys.contains { options[$0] != nil }
@@ -29,16 +28,20 @@ struct RegistryLocator {
                 remedy: "set CHRONIK_REGISTRY_PASSWORD, or add --registry-password-file"
             )
         }
-        let credentials = brokerCredentials(hasOwnLogin: hasOwnLogin)
+        var credentials = BrokerCredentials(options)
+        if hasOwnLogin { credentials.login = nil }
+        // A token may be valid only together with the certificate; a password never needs it.
+        if options[.registryUser] != nil { credentials.identity = nil }
         let given = try options.value(.registry, ValueKind<String>.name("URL").list)
         let texts: [String]
         if let given {
             texts = given
-            func foreign(_ reason: String? = nil) throws -> [RegistryEndpoint] {
+            func foreign(_ reason: String? = nil) throws -> [PortConnection] {
                 try given.map {
-                    RegistryEndpoint(
+                    PortConnection(
                         try endpoint($0, usesClusterLogin: false),
-                        reasonForNoLogin: reason
+                        reasonForNoLogin: reason,
+                        output: context.output
                     )
                 }
             }
@@ -71,26 +74,15 @@ struct RegistryLocator {
                 $0.port == url.port && ($0.host == url.host || $0.isLoopback && url.isLoopback)
             }
             let isClusterLogin = usesClusterLogin && isOwn
-            var found = RegistryEndpoint(
-                try endpoint(text, usesClusterLogin: isClusterLogin),
-                isClusterLogin: isClusterLogin
+            let found = try endpoint(text, usesClusterLogin: isClusterLogin)
+            return PortConnection(
+                found,
+                isOwn ? credentials : BrokerCredentials(),
+                headerOnlyReads: isClusterLogin
+                    && found.authorization?.hasPrefix("Bearer ") == true,
+                output: context.output
             )
-            if isOwn { found.use(credentials, isExplicit: HTTPURL(text) != nil) }
-            return found
         }
-    }
-
-    /// Ignores invalid broker settings, which must not fail a request to another registry.
-    private func brokerCredentials(hasOwnLogin: Bool) -> RegistryEndpoint.BrokerCredentials {
-        var found = RegistryEndpoint.BrokerCredentials()
-        if !hasOwnLogin, case .oauthBearer(let source) = try? options.login() {
-            found.token = source
-        }
-        guard (try? options.usesTLS()) == true, let tls = try? options.tls() else { return found }
-        // A token may be valid only together with the certificate; a password never needs it.
-        if options[.registryUser] == nil { found.identity = try? tls.identityFile() }
-        if options[.commandConfig] != nil { found.authorities = try? tls.authorityFile() }
-        return found
     }
 
     private func endpoint(

@@ -15,10 +15,12 @@ enum AclList: Command {
 
     static func run(_ context: CommandContext) async throws {
         let selection = AclOptions.selection(context.arguments)
-        let acls = try await all(in: context.connect())
+        let cluster = try await context.connect()
+        let acls = try await all(in: cluster)
         let shown = acls.filter(selection.isAffected)
         context.output.print(table(shown))
-        for flaw in AclFlaw.all(in: shown) where flaw.matchesNothing {
+        let flaws = AclFlaw.all(in: shown) + (await AclFlaw.ofGroups(in: shown, at: cluster))
+        for flaw in flaws where flaw.matchesNothing {
             context.output.warn("an ACL has no effect: " + flaw.message)
         }
     }
@@ -80,7 +82,7 @@ enum AclGrant: Command {
     static func run(_ context: CommandContext) async throws {
         let selection = try AclOptions.change(context.arguments)
         let acls = try selection.bindings()
-        for flaw in AclFlaw.all(in: acls) {
+        func report(_ flaw: AclFlaw) throws(CommandError) {
             // An ineffective permission is noticed at its first use, but an ineffective denial
             // never is.
             if flaw.matchesNothing && selection.permission == .deny {
@@ -91,7 +93,11 @@ enum AclGrant: Command {
             }
             context.output.warn(flaw.warning)
         }
+        for flaw in AclFlaw.all(in: acls) { try report(flaw) }
         try await BatchClient.run(context) { client in
+            for flaw in await AclFlaw.ofGroups(in: acls, at: client.cluster) {
+                try report(flaw)
+            }
             if selection.permission == .deny {
                 for user in await superUsers(of: client.cluster)
                 where selection.principals.contains(user) {

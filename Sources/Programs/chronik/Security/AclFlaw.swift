@@ -1,5 +1,8 @@
 import Glibc
 import HTTP
+import KafkaClient
+import KafkaMessages
+import KafkaProtocol
 import Security
 
 /// A part of an ACL that the brokers accept, as Kafka does, but that does not match what was meant.
@@ -16,17 +19,54 @@ struct AclFlaw: Hashable {
         return found.compactMap { $0 }.distinct
     }
 
+    /// The flaws of the ACLs for groups, which depend on the cluster's settings.
+    static func ofGroups(in acls: [AclBinding], at cluster: ClusterClient) async -> [AclFlaw] {
+        let named = acls.filter(\.principal.isGroup)
+        guard !named.isEmpty else { return [] }
+        guard await lacksGroupsClaim(cluster) else {
+            return named.filter { $0.permission == .deny }.map(\.principal).distinct.map {
+                AclFlaw(
+                    matchesNothing: false,
+                    message: "a denial for '\($0)' \(AclBinding.limitOfGroupDenials)",
+                    remedy: "if members have those, deny them by name too"
+                )
+            }
+        }
+        return named.map(\.principal).distinct.map {
+            AclFlaw(
+                matchesNothing: true,
+                message: "no client is '\($0)'",
+                remedy: "set \(groupsKey) on the nodes, or write User:NAME"
+            )
+        }
+    }
+
+    private static let groupsKey = "sasl.oauthbearer.groups.claim.name"
+
+    /// False if the caller may not read the brokers' configuration.
+    private static func lacksGroupsClaim(_ cluster: ClusterClient) async -> Bool {
+        guard let node = cluster.routes.brokers.keys.min() else { return false }
+        let request = DescribeConfigsRequest(.broker, ["\(node)"])
+        guard let result = try? await cluster.sendOnce(request, to: .broker(node)).results.first,
+            result.errorCode == 0
+        else { return false }
+        return !result.configs.contains {
+            $0.name.hasSuffix(groupsKey) && $0.value?.isEmpty == false
+        }
+    }
+
     var warning: String { "\(message); \(remedy)" }
 
     private static func principal(_ principal: Principal) -> AclFlaw? {
         let name = principal.name
-        guard principal.type == "User", !name.isEmpty else {
+        guard principal.type == "User" || principal.isGroup, !name.isEmpty else {
             return AclFlaw(
                 matchesNothing: true,
                 message: "no client is '\(principal)'",
-                remedy: "write User:NAME, with a capital U; there are no other types"
+                remedy: "write User:NAME or Group:NAME, with a capital; there are no other types"
             )
         }
+        if principal.isGroup { return nil }
         if name.uppercased() == Principal.anonymous.name && principal != .anonymous {
             return AclFlaw(
                 matchesNothing: false,

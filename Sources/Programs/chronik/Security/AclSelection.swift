@@ -99,6 +99,7 @@ struct AclSelection {
     func isAffected(by acl: AclBinding) -> Bool {
         let bindsPrincipal = principals.contains {
             $0 == acl.principal || acl.principal == Principal(user: AclBinding.wildcard)
+                || $0.isGroup && acl.principal == Principal(group: AclBinding.wildcard)
         }
         let coversResource = resources.contains {
             guard $0.type == acl.resourceType else { return false }
@@ -124,7 +125,7 @@ enum AclOptions {
     private static let principal = Option(
         "--principal",
         .user,
-        "A user, as in alice or User:alice, or * for all; repeatable."
+        "A user, as in alice or User:alice, * for all, or Group:NAME; repeatable."
     )
     private static let named: [(option: Option<String>, type: ResourceType)] = [
         (Option("--topic", short: "-t", .wireName("TOPIC"), "A topic, or *; repeatable."), .topic),

@@ -39,16 +39,21 @@ struct AclDifferences {
         ]
     }
 
-    /// The source's ACLs that have no effect here.
+    /// The source's ACLs that have no effect here; those of groups have one if every node reads groups.
     var inexpressible: [Difference] {
+        let hasGroups = image.brokers.allSatisfy { image.policies[node: $0.id].wanted.has(.groups) }
         let idle = rules.selected(from: source.known).filter {
             // Some services take these characters, which no topic's name has, as wildcards.
             let isPattern = $0.isForOneTopic && $0.resourceName.contains(where: "*?".contains)
-            return isPattern || $0.host.contains("/") || $0.principal.type != "User"
+            let canLogIn = $0.principal.type == "User" || $0.principal.isGroup && hasGroups
+            return isPattern || $0.host.contains("/") || !canLogIn
         }
         let reason =
             "names a range of addresses, a pattern or a kind of principal that matches nothing here"
-        let remedy = "set ACLs here for single users, addresses and topics"
+        let remedy =
+            "set ACLs here for single users, addresses and topics"
+            + (idle.contains(where: \.principal.isGroup) && !hasGroups
+                ? ", or give every node sasl.oauthbearer.groups.claim.name" : "")
         let unknown = [false, true].flatMap { (isGrant: Bool) -> [Difference] in
             let principals = Set(source.unknown.filter { $0.isGrant == isGrant }.map(\.principal))
             return principals.sorted().map {

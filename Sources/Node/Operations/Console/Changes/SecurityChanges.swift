@@ -165,15 +165,29 @@ struct AclCreation: ConsoleChange {
     init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
         try client.require(.alter, on: .cluster, for: .createAcls)
         acl = try NamedAcl(parameters)
-        guard let principal = Principal(acl.entry.principal), principal.type == "User",
+        guard let principal = Principal(acl.entry.principal),
+            principal.type == "User" || principal.isGroup,
             !principal.name.isEmpty
         else {
-            throw ConsoleError(400, "principal matches no client; expected User:NAME or User:*")
+            throw ConsoleError(
+                400,
+                "principal matches no client; expected User:NAME, User:* or Group:NAME"
+            )
+        }
+        var warnings = acl.isDenial ? ["A denial outweighs every permission, yours too."] : []
+        if principal.isGroup {
+            guard client.sources.accessControl.authorizer.own.wanted.has(.groups) else {
+                throw ConsoleError(
+                    400,
+                    "no client has groups; set sasl.oauthbearer.groups.claim.name"
+                )
+            }
+            if acl.isDenial { warnings.append("It \(AclBinding.limitOfGroupDenials).") }
         }
         plan = ChangePlan(
             resource: acl.resource,
             summary: "Add the ACL: \(acl.description).",
-            warnings: acl.isDenial ? ["A denial outweighs every permission, yours too."] : [],
+            warnings: warnings,
             basis: acl.isDenial ? "" : nil
         )
     }

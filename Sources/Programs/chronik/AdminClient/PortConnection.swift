@@ -1,0 +1,140 @@
+import HTTP
+import Platform
+import Security
+import TLS
+
+/// One address of an admin port or a registry, and the logins that may be sent there.
+final class PortConnection {
+    /// A port may have TLS for certificates besides its plain HTTP, and then refuses with this header.
+    private static let optionalTLSHeader = "x-chronik-tls"
+
+    private(set) var url: HTTPURL
+    /// Why the brokers' login has not let the command in, for the remedy of a 401.
+    private(set) var loginRemedy: String?
+    private var credentials: BrokerCredentials
+    /// The value of the Authorization header, from a password or a token of the options.
+    private let header: String?
+    /// The header has the admin token, which reads every schema and changes none.
+    private let headerOnlyReads: Bool
+    private let output: Output
+    private var hasWarned = false
+
+    init(
+        _ endpoint: AdminEndpoint,
+        _ credentials: BrokerCredentials = BrokerCredentials(),
+        headerOnlyReads: Bool = false,
+        reasonForNoLogin: String? = nil,
+        output: Output
+    ) {
+        url = endpoint.url
+        header = endpoint.authorization
+        self.credentials = credentials
+        self.headerOnlyReads = headerOnlyReads
+        self.output = output
+        loginRemedy = reasonForNoLogin.map(Self.notSent)
+    }
+
+    /// Sends a request for `url`, and again with another login only after a refusal of the first.
+    func send(
+        _ request: HTTPRequest,
+        with http: any HTTPClient,
+        onlyReads: Bool = true
+    ) async throws(HTTPError) -> HTTPResponse {
+        if let header, onlyReads || !headerOnlyReads || !credentials.hasLogin {
+            return try await transfer(request, header, http)
+        }
+        let authorization: String?
+        do {
+            authorization = try await credentials.authorization(for: url)
+        } catch {
+            (credentials.login, loginRemedy) = (nil, Self.notSent(error.message ?? ""))
+            return try await send(request, with: http, onlyReads: onlyReads)
+        }
+        let response = try await transfer(request, authorization, http)
+        guard [401, 403].contains(response.status), credentials.hasLogin else { return response }
+        return try await fallBack(
+            from: response,
+            to: request,
+            sent: authorization,
+            http,
+            onlyReads: onlyReads
+        )
+    }
+
+    /// A port may serve callers without a login, and its node may be older than this kind of login.
+    private func fallBack(
+        from refusal: HTTPResponse,
+        to request: HTTPRequest,
+        sent authorization: String?,
+        _ http: any HTTPClient,
+        onlyReads: Bool
+    ) async throws(HTTPError) -> HTTPResponse {
+        guard authorization != nil || url.isSecure && refusal.status == 403 else { return refusal }
+        let scheme = String(authorization?.prefix { $0 != " " } ?? "")
+        let isUnknown =
+            refusal.status == 401 && refusal.headers["www-authenticate"]?.contains(scheme) != true
+        if isUnknown { credentials.login = nil }
+        // A certificate may be a login by itself, but must not stand in for one that lacks rights.
+        let second = try await transfer(request, nil, http, withCertificate: refusal.status == 401)
+        guard [401, 403].contains(second.status) else {
+            if !isUnknown, !exchange(&hasWarned, with: true) {
+                output.warn(
+                    "\(url.authority) refuses the brokers' login, and serves the command without it"
+                )
+            }
+            return second
+        }
+        let kind = scheme == "Bearer" ? "token" : "ticket"
+        loginRemedy =
+            isUnknown
+            ? "it takes no \(kind); upgrade the node, or see the warnings of its start"
+            : "it refused the brokers' \(kind); the node's audit log has the reason"
+        return isUnknown ? second : refusal
+    }
+
+    private func transfer(
+        _ plain: HTTPRequest,
+        _ authorization: String?,
+        _ http: any HTTPClient,
+        withCertificate: Bool = true
+    ) async throws(HTTPError) -> HTTPResponse {
+        // A copy, which keeps the files open during the transfer.
+        let files = credentials
+        defer { withExtendedLifetime(files) {} }
+        var request = plain
+        request.url = url
+        (request.url.path, request.url.query) = (plain.url.path, plain.url.query)
+        request.headers["authorization"] = authorization
+        request.identityFile = withCertificate ? files.identity?.path : nil
+        request.authorityFile = files.authorities?.path
+        // A proxy could read the credentials of a plain request.
+        request.allowsProxy = plain.allowsProxy && url.isSecure
+        let response: HTTPResponse
+        do {
+            response = try await http.send(request)
+        } catch {
+            // Only a failed handshake shows that nothing was sent. The port's certificate need not be
+            // from the brokers' authority, so `--tls-ca` or the system's authorities are tried next.
+            guard error.isUntrusted, request.authorityFile != nil else { throw error }
+            if files.hasLogin {
+                loginRemedy = Self.notSent(
+                    "the trust store of --command-config lacks the port's authority"
+                )
+            }
+            credentials = BrokerCredentials()
+            return try await transfer(plain, header, http)
+        }
+        guard !url.isSecure, request.identityFile != nil,
+            response.headers[Self.optionalTLSHeader] != nil
+        else { return response }
+        let before = url
+        url = HTTPURL(isSecure: true, host: before.host, port: before.port ?? 80)
+        url.path = before.path
+        // The port has refused a ticket for the missing certificate, before it has read the ticket.
+        return try await transfer(plain, authorization, http)
+    }
+
+    private static func notSent(_ reason: String) -> String {
+        "it did not get the brokers' login, since \(reason)"
+    }
+}
