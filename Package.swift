@@ -100,6 +100,7 @@ let package = Package(
         .target(name: "CKerberos", path: "Sources/C/CKerberos"),
         systemLibrary("CJOSE", apt: "libcjose-dev"),
         systemLibrary("CJansson", apt: "libjansson-dev"),
+        systemLibrary("CYAML", apt: "libyaml-dev"),
         systemLibrary("CExpat", apt: "libexpat1-dev"),
         systemLibrary("COpenSSL", apt: "libssl-dev"),
         .systemLibrary(
@@ -128,6 +129,7 @@ let package = Package(
         module("KafkaProtocol", in: .kafka, ["Platform", "Compression"]),
         module("Cryptography", in: .security, ["Platform", "COpenSSL"]),
         module("JSONParsing", in: .base, ["Platform", "CJansson"]),
+        module("YAML", in: .base, ["Platform", "CYAML"]),
         module("ServerDefaults", in: .kafka, ["Security"]),
         module("Patterns", in: .base, ["CRE2"]),
         module("ProtobufWire", in: .base, ["Bytes"]),
@@ -226,7 +228,7 @@ let package = Package(
             "chronik",
             [
                 "KafkaTLS", "Kerberos", "Configuration", "ClusterMetadata", "SchemaRegistry",
-                "ConsoleAssets",
+                "ConsoleAssets", "YAML",
             ]
         ),
         program(
@@ -394,7 +396,7 @@ func keepOnly(_ names: Set<String>) {
 ///
 /// Those outside the data path save the tests more time than they take to compile.
 let alwaysOptimized = dataPath.union([
-    "Simulator", "ReplicaPlanning", "Arguments", "JSONParsing", "HTTP", "Security",
+    "Simulator", "ReplicaPlanning", "Arguments", "JSONParsing", "HTTP", "Security", "YAML",
 ])
 
 // Only the Makefile sets these variables, so a package that embeds the library meets no unsafe flags.
