@@ -47,6 +47,11 @@ package struct ConfigurationKey: Sendable {
         }
     }
 
+    /// Why no value of the key changes anything here; `nil` if the key has an effect.
+    package var reasonForNoEffect: String? {
+        if case .noEffect(let reason) = support { reason } else { nil }
+    }
+
     package static let minInSyncReplicas = "min.insync.replicas"
     package static let uncleanElections = "unclean.leader.election.enable"
     package static let acceptsDeadLetters = "errors.deadletterqueue.group.enable"

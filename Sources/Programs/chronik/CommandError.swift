@@ -5,6 +5,8 @@ struct CommandError: Error, Equatable {
     enum ExitCode: Int32 {
         /// The command failed, or found the thing that it checks to be unhealthy.
         case failure = 1
+        /// `diff` failed; its 1 means that the cluster differs.
+        case comparisonFailed = 2
         case usage = 64
         /// No broker could be reached: `EX_UNAVAILABLE`.
         case unavailable = 69

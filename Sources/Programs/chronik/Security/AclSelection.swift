@@ -219,7 +219,7 @@ extension ResourceType {
     }
 
     /// The operations on this resource type that some request needs.
-    fileprivate var operations: [AclOperation] {
+    var operations: [AclOperation] {
         switch self {
         case .topic:
             [

@@ -8,7 +8,7 @@ import Platform
 /// A broker commits the topics of a request one by one, so a long request would time out.
 ///
 /// Concurrent requests share their commits.
-private enum TopicBatch {
+enum TopicBatch {
     static let topics = 50
     static let inFlight = 8
 }
