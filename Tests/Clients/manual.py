@@ -42,6 +42,8 @@ NOT_RUN_COMMANDS = [
     # The Java and JavaScript examples need clients that neither Debian nor PyPI has.
     "}",
     "await consumer.run({ eachMessage: async ({ message }) => console.log(`${message.value}`) });",
+    # Tests/Clients/test_command_files.py applies these documents.
+    "        operations: [All]",
     # These need a container engine or Kubernetes.
     "docker load -i dist/chronik-0.6.0-image-amd64.tar",
     "docker run --rm -p 127.0.0.1:9092:9092 -p 127.0.0.1:9644:9644 -p 127.0.0.1:8081:8081"
