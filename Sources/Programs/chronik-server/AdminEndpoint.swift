@@ -35,7 +35,12 @@ struct AdminEndpoint: Sendable {
         guard case .at(let address) = configuration.adminAddress else { return nil }
         let token = try configuration.readAdminToken().flatMap(AdminToken.init)
         let routes = AdminRoutes(
-            .admin(token: token, users: users(configuration), on: platform),
+            .admin(
+                token: token,
+                users: users(configuration),
+                openFiles: RealPlatform.raiseFileLimit(),
+                on: platform
+            ),
             hosts: AllowedHosts(configuration.adminHostNames),
             console: try console(configuration, on: platform)
         )

@@ -27,6 +27,7 @@ struct RegistryServer: Sendable {
             token: try configuration.readAdminToken().flatMap(AdminToken.init),
             users: !configuration.authenticationIsOn
                 ? .none : configuration.registryAdmitsAnonymous ? .optional : .required,
+            openFiles: RealPlatform.raiseFileLimit(),
             on: platform
         )
         let routes = RegistryRoutes(logins, hosts: AllowedHosts(configuration.adminHostNames))

@@ -27,6 +27,11 @@ package final class CodeFlow: SignOnProvider {
         }
     }
 
+    private enum ClientLogin {
+        case basic(String)
+        case inBody
+    }
+
     private static let configurationLifetime = Int64.seconds(60)
 
     private let client: Client
@@ -73,10 +78,20 @@ package final class CodeFlow: SignOnProvider {
     package func redeem(_ code: String, with secrets: SignOnSecrets) async -> TokenVerdict {
         do throws(SignOnError) {
             let provider = try await configuration()
-            let response = try await send(tokenRequest(code, secrets, to: provider))
-            let body = response.body.flatMap { JSONReader.joseObject($0.array) }
-            guard response.status == 200, let token = body?["id_token"]?.stringValue else {
-                return Self.refusal(status: response.status, error: body?["error"]?.stringValue)
+            var (status, body): (Int, JSONValue?) = (0, nil)
+            for login in logins(at: provider) {
+                let response = try await send(
+                    tokenRequest(code, secrets, login, to: provider.token)
+                )
+                (status, body) = (
+                    response.status, response.body.flatMap { JSONReader.joseObject($0.array) }
+                )
+                let error = body?["error"]?.stringValue
+                guard status == 401 || error == "invalid_client" || error == "unauthorized_client"
+                else { break }
+            }
+            guard status == 200, let token = body?["id_token"]?.stringValue else {
+                return Self.refusal(status: status, error: body?["error"]?.stringValue)
             }
             let keys = try await fetch(provider.keys)
             return await worker.run { self.check(Array(token.utf8), keys, nonce: secrets.nonce) }
@@ -85,21 +100,33 @@ package final class CodeFlow: SignOnProvider {
         }
     }
 
+    /// The ways to present the client's secret, each for a provider that refuses the one before.
+    ///
+    /// OAuth percent-encodes the Basic credentials, which some providers do not decode. Nor does a
+    /// provider's configuration say which method this client is registered for.
+    private func logins(at provider: ProviderConfiguration) -> [ClientLogin] {
+        guard let secret = client.secret?.text, !provider.postsSecret else { return [.inBody] }
+        let (plain, encoded) = (
+            "\(client.id):\(secret)", "\(client.id.percentEncoded()):\(secret.percentEncoded())"
+        )
+        return [.basic(encoded)] + (plain == encoded ? [] : [.basic(plain)]) + [.inBody]
+    }
+
     private func tokenRequest(
         _ code: String,
         _ secrets: SignOnSecrets,
-        to provider: ProviderConfiguration
+        _ login: ClientLogin,
+        to url: HTTPURL
     ) -> HTTPRequest {
-        var request = HTTPRequest(.post, provider.token)
+        var request = HTTPRequest(.post, url)
         var form = [
             "grant_type": "authorization_code", "code": code, "redirect_uri": client.redirectURL,
             "code_verifier": secrets.verifier,
         ]
-        if let secret = client.secret?.text, !provider.postsSecret {
-            let pair = client.id.percentEncoded() + ":" + secret.percentEncoded()
+        switch login {
+        case .basic(let pair):
             request.headers["authorization"] = "Basic " + Base64.standard.encode(Array(pair.utf8))
-        } else {
-            (form["client_id"], form["client_secret"]) = (client.id, client.secret?.text)
+        case .inBody: (form["client_id"], form["client_secret"]) = (client.id, client.secret?.text)
         }
         request.headers["content-type"] = "application/x-www-form-urlencoded"
         request.body = ByteSlice(HTTPURL.encode(form))

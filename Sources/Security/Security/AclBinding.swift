@@ -31,7 +31,7 @@ package struct AclBinding: Hashable, Sendable {
 
     /// As a literal resource name, a principal's name or a host, it matches every one.
     package static let wildcard = "*"
-    /// What an operator is told about a denial for a group.
+    /// The warning that comes with a denial for a group.
     package static let limitOfGroupDenials =
         "applies only to logins with the provider's token, and not to a member's password,"
         + " certificate, Kerberos ticket or earlier delegation token"

@@ -1,4 +1,4 @@
-/// What a login claims, by which the line tells logins apart.
+/// What a login claims, by which the line distinguishes logins.
 struct LoginClaim: Hashable, Sendable {
     /// Where a login comes from, and whom it claims to be of.
     struct Source: Hashable, Sendable {

@@ -38,7 +38,7 @@ package final class PortLogins: Sendable {
     private let listener: String
     /// Whether a 401 names the admin token as a way in.
     private let namesToken: Bool
-    private let pending = PendingLogins(limit: PortLogins.limit)
+    private let pending: PendingLogins
     private let passwords: RememberedPasswords
     private let delayed = Atomic(0)
 
@@ -48,12 +48,15 @@ package final class PortLogins: Sendable {
         users: AdminUsers,
         admitsAnonymous: Bool,
         namesToken: Bool,
+        openFiles: Int,
         _ platform: any HostPlatform
     ) {
         self.listener = listener
         self.token = token
         self.users = users
         self.namesToken = namesToken
+        // Under TLS each login holds three descriptors, which the node's files must not lack.
+        pending = PendingLogins(limit: min(Self.limit, max(48, openFiles / 32)))
         self.admitsAnonymous = admitsAnonymous
         passwords = RememberedPasswords(random: SecureRandom(platform), clock: platform.clock)
     }
@@ -64,6 +67,7 @@ package final class PortLogins: Sendable {
     package static func admin(
         token: AdminToken?,
         users: AdminUsers,
+        openFiles: Int = .max,
         on platform: any HostPlatform
     ) -> PortLogins {
         PortLogins(
@@ -72,6 +76,7 @@ package final class PortLogins: Sendable {
             users: users,
             admitsAnonymous: token == nil && users != .required,
             namesToken: token != nil,
+            openFiles: openFiles,
             platform
         )
     }
@@ -80,6 +85,7 @@ package final class PortLogins: Sendable {
     package static func registry(
         token: AdminToken?,
         users: AdminUsers,
+        openFiles: Int = .max,
         on platform: any HostPlatform
     ) -> PortLogins {
         PortLogins(
@@ -88,6 +94,7 @@ package final class PortLogins: Sendable {
             users: users,
             admitsAnonymous: users != .required,
             namesToken: false,
+            openFiles: openFiles,
             platform
         )
     }

@@ -43,7 +43,7 @@ struct DelegationTokenService {
             throw .init(.invalidPrincipalType, "owners and renewers must be of the type User")
         }
         guard let key = tokens.key, let hashing else { throw Self.disabled }
-        try requireNoGroupDenial(context)
+        if let refusal = context.access.refusalOfDelegation() { throw refusal }
         // The other commands need a token, which proves the level.
         try await store.checkFeatureLevel(with: DelegationTokenCommand.refusal)
         let renewers = renewers.compactMap(\.self)
@@ -92,7 +92,11 @@ struct DelegationTokenService {
         let token = try await find(secret, context)
         try requireValid(token)
         try requireRenewer(of: token, context)
-        if token.owner == context.identity.principal { try requireNoGroupDenial(context) }
+        if token.owner == context.identity.principal,
+            let refusal = context.access.refusalOfDelegation()
+        {
+            throw refusal
+        }
         let end = Self.time(
             after: period,
             atMost: tokens.options.renewPeriod,
@@ -155,11 +159,6 @@ struct DelegationTokenService {
         guard context.identity.principal != .anonymous,
             context.client.credential != .delegationToken
         else { throw .init(.delegationTokenRequestNotAllowed, "log in, and not with a token") }
-    }
-
-    private func requireNoGroupDenial(_ context: RequestContext) throws(MetadataError) {
-        let permissions = store.metadata.authorizer.permissions(of: context.identity)
-        if let refusal = permissions.refusalOfDelegation { throw refusal }
     }
 
     private func find(

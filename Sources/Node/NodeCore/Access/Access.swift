@@ -175,6 +175,19 @@ package struct Access: Sendable {
         return Denial(operation: operation, type: resource.type)
     }
 
+    /// Audits and returns ``Permissions/refusalOfDelegation``.
+    package func refusalOfDelegation() -> MetadataError? {
+        guard let subject, let refusal = subject.permissions.refusalOfDelegation else { return nil }
+        subject.control.audit.refused(
+            subject.client,
+            request: "\(subject.api)",
+            .createTokens,
+            on: .user,
+            subject.client.principal.description
+        )
+        return refusal
+    }
+
     /// The name under which to authorize a topic id; an id's name never changes.
     package func topicName(of id: KafkaUUID) -> String? {
         subject?.control.authorizer.published.read { $0.topicNames[id] }

@@ -33,6 +33,8 @@ struct AdminEndpoint {
 
     private static let defaultPort: UInt16 = 9644
 
+    /// As in `the registry`.
+    let name: String
     let url: HTTPURL
     /// The value of the Authorization header: the token if there is one, else the user.
     let authorization: String?
@@ -62,8 +64,7 @@ struct AdminEndpoint {
     }
 
     init(withoutLoginAt url: HTTPURL) {
-        self.url = url
-        authorization = nil
+        (name, self.url, authorization) = (Service.admin.name, url, nil)
     }
 
     init(
@@ -78,7 +79,7 @@ struct AdminEndpoint {
         guard let url = explicit ?? (isSecure ? HTTPURL("https://" + text) : bare) else {
             throw .usage("\(service.name) is '\(text)'; expected HOST:PORT, or \(HTTPURL.expected)")
         }
-        self.url = url
+        (name, self.url) = (service.name, url)
         if let token = try options.secret(login.token) {
             guard token.isHeaderValue else {
                 throw .usage(

@@ -8,6 +8,7 @@ final class PortConnection {
     /// A port may have TLS for certificates besides its plain HTTP, and then refuses with this header.
     private static let optionalTLSHeader = "x-chronik-tls"
 
+    private let name: String
     private(set) var url: HTTPURL
     /// Why the brokers' login has not let the command in, for the remedy of a 401.
     private(set) var loginRemedy: String?
@@ -26,7 +27,7 @@ final class PortConnection {
         reasonForNoLogin: String? = nil,
         output: Output
     ) {
-        url = endpoint.url
+        (name, url) = (endpoint.name, endpoint.url)
         header = endpoint.authorization
         self.credentials = credentials
         self.headerOnlyReads = headerOnlyReads
@@ -79,7 +80,7 @@ final class PortConnection {
         guard [401, 403].contains(second.status) else {
             if !isUnknown, !exchange(&hasWarned, with: true) {
                 output.warn(
-                    "\(url.authority) refuses the brokers' login, and serves the command without it"
+                    "\(name) refuses the brokers' login, and serves the command without it"
                 )
             }
             return second
@@ -118,7 +119,7 @@ final class PortConnection {
             guard error.isUntrusted, request.authorityFile != nil else { throw error }
             if files.hasLogin {
                 loginRemedy = Self.notSent(
-                    "the trust store of --command-config lacks the port's authority"
+                    "the trust store of --command-config lacks \(name)'s authority"
                 )
             }
             credentials = BrokerCredentials()

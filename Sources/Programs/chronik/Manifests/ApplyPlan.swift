@@ -44,6 +44,7 @@ struct ApplyPlan {
             }
         }
         checkNewNames()
+        try await checkGroups()
         let trial = StepRequests(mode: .validate, comparison: comparison, client: client)
         for phase in Step.Phase.allCases { try await trial.send(phase) }
         try client.failures.check()
@@ -67,6 +68,21 @@ struct ApplyPlan {
             client.failures.add(
                 document.error("describes \(topic), which collides with \(other)", remedy)
             )
+        }
+    }
+
+    /// As for `acl grant`, a denial that can match nobody is refused.
+    private func checkGroups() async throws(CommandError) {
+        let added = steps.compactMap { if case .addAcl(let acl) = $0.change { acl } else { nil } }
+        let deniesToGroup = added.contains { $0.principal.isGroup && $0.permission == .deny }
+        for flaw in await AclFlaw.ofGroups(in: added, at: client.cluster) {
+            guard !flaw.matchesNothing || !deniesToGroup else {
+                throw CommandError(
+                    "the denials for groups would deny nothing: \(flaw.message)",
+                    remedy: flaw.remedy
+                )
+            }
+            client.context.output.warn(flaw.warning)
         }
     }
 

@@ -46,7 +46,12 @@ struct CallerRights {
             let hosts = everyAcl.filter { subjects.contains($0.principal) }.map(\.host)
             for host in ([AclBinding.wildcard] + hosts).distinct {
                 let identities = principals.map {
-                    ClientIdentity(principal: $0, host: host, listener: "")
+                    ClientIdentity(
+                        principal: $0,
+                        groups: $0.isGroup ? [$0] : [],
+                        host: host,
+                        listener: ""
+                    )
                 }
                 for isOpen in openings {
                     let lost = rights.first { right in
@@ -92,7 +97,7 @@ struct CallerRights {
         let ofCluster = acls.filter { $0.resourceType == .cluster }
         let singles = (ofCluster.map(\.principal) + [Self.everyUser]).distinct
         guard case .oauthBearer? = client.cluster.settings.sasl else { return singles.map { [$0] } }
-        let groups = ofCluster.filter { $0.permission == .deny && $0.principal.type == "Group" }
+        let groups = ofCluster.filter { $0.permission == .deny && $0.principal.isGroup }
         return singles.flatMap { one in [[one]] + groups.map { [one, $0.principal] } }
     }
 

@@ -32,7 +32,7 @@ enum TokenCreate: Command {
         }
         request.maxLifetimeMs = Int64(context.arguments[lifetime] ?? -1)
         let token = try await context.connect().send(request)
-        try ClientError.check(token.errorCode, "creating a token")
+        try checkDelegation(token.errorCode, "creating a token")
         context.output.print(
             Details([
                 "id": .name(token.tokenId),
@@ -75,7 +75,7 @@ enum TokenRenew: Command {
         var request = RenewDelegationTokenRequest()
         (request.hmac, request.renewPeriodMs) = (token.hmac, Int64(context.arguments[period] ?? -1))
         let response = try await cluster.send(request)
-        try ClientError.check(response.errorCode, "renewing the token")
+        try checkDelegation(response.errorCode, "renewing the token")
         let expiry = Cell.time(milliseconds: response.expiryTimestampMs)
         context.output.print(Details(["id": .name(token.tokenId), "expires": expiry]))
     }
@@ -153,4 +153,18 @@ extension Cell {
 
 extension ValueKind<Int> {
     fileprivate static let period = duration(1...315_360_000_000)
+}
+
+/// Kafka's responses have no message, and this error has two causes.
+private func checkDelegation(_ code: Int16, _ action: String) throws {
+    guard code == ErrorCode.delegationTokenAuthorizationFailed.rawValue else {
+        return try ClientError.check(code, action)
+    }
+    throw CommandError(
+        "\(action): DELEGATION_TOKEN_AUTHORIZATION_FAILED",
+        remedy:
+            "another owner's token needs an ACL for CreateTokens, and a login gets none while an"
+            + " ACL denies something to one of its groups; see `chronik acl list`",
+        exitCode: .denied
+    )
 }
