@@ -119,6 +119,7 @@ def topics(chronik):
     return [row["topic"] for row in chronik.json("topic", "list")]
 
 
+@pytest.mark.tour("Topics and rights live in git")
 def test_only_what_differs_is_changed_and_a_second_run_changes_nothing(chronik):
     chronik.run("topic", "create", "by-hand")
     config = {
@@ -471,6 +472,15 @@ def test_a_diff_makes_few_requests_however_many_resources_there_are(relay):
 def test_the_users_of_the_guide_apply(chronik, tmp_path):
     chronik.environment["APPLY_SECRET_BILLING_PASSWORD"] = PASSWORD
     [example] = [b for b in manual.BLOCKS if b.section == "files.md#Users and groups"]
-    chronik.run("apply", "-f", "-", "--yes", input=example.text)
-    principals = {acl["principal"] for acl in chronik.json("acl", "list")}
+    apply_example = ["apply", "-f", "-", "--yes"]
+    assert "would deny nothing" in chronik.run(*apply_example, input=example.text, code=1).stderr
+    assert chronik.json("acl", "list") == []
+    unused = f"http://127.0.0.1:{free_port()}/"
+    settings = ["sasl.oauthbearer.groups.claim.name=groups", "admin.console.oidc.client.id=console",
+                f"admin.console.oidc.issuer={unused}", f"admin.console.oidc.redirect.url={unused}"]
+    options = [word for setting in settings for word in ("--set", setting)]
+    with running(tmp_path / "with-groups", *ENFORCING, *options) as broker:
+        chronik.environment["CHRONIK_BROKERS"] = broker.address
+        chronik.run(*apply_example, input=example.text)
+        principals = {acl["principal"] for acl in chronik.json("acl", "list")}
     assert principals == {"User:billing", "Group:analysts"}

@@ -137,7 +137,7 @@ def test_only_an_explicit_none_forbids_resetting_a_consumer_group(start, writers
     assert consumer.committed([TopicPartition("t", 0)], 30)[0].offset == (1 if is_allowed else 0)
     consumer.close()
     others = {path for method, path in OPERATIONS if method == "POST" and path.startswith("/api/")}
-    for path in others - {"/api/v1/session", "/api/v1/group/reset"}:
+    for path in others - {"/api/v1/session", "/api/v1/session/sign-on", "/api/v1/group/reset"}:
         status, error = caller.request("POST", path, {"dry_run": False})
         assert status == 403 and "read-only" in error["error"], path
 

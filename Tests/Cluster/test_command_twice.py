@@ -40,6 +40,7 @@ SETS = [
     "user create {name} --generate; user set-password {name} --password-file {folder}/password",
     "acl grant --principal {name} --producer --topic {name}",
     "quota set --user {name} producer_byte_rate=1MiB",
+    "apply -f {folder}/topic.yaml --yes",
     "schema register {name}-value {folder}/schema.avsc",
     "schema mode {name}-value --set IMPORT; "
     "schema register {name}-value {folder}/imported.avsc --id 700 --as-version 3",
@@ -82,7 +83,7 @@ READS = {
     "schema diff", "schema check", "cluster health", "cluster members", "cluster usage",
     "cluster connections", "cluster moves", "cluster upgrade", "backup list", "backup verify",
     "link check", "link list", "link status", "link verify", "undo list", "doctor", "inventory",
-    "runbook",
+    "runbook", "diff", "export",
 }
 
 
@@ -95,6 +96,8 @@ class Site:
             "password": "second-password", "admin.user": "admin:password\n",
             "raft.secret": secrets.token_hex(32), "store.key": secrets.token_hex(32),
             "schema.avsc": '"string"', "imported.avsc": '"long"',
+            "topic.yaml": "{apiVersion: kafka.strimzi.io/v1, kind: KafkaTopic,"
+                          " metadata: {name: from-file}, spec: {config: {retention.ms: 1d}}}",
         }
         for name, text in files.items():
             (folder / name).write_text(text)
@@ -141,6 +144,7 @@ class Site:
             "topic": lambda: [(one["topic"], one["partitions"]) for one in read("topic list")],
             "group": lambda: read("group lag {name}"),
             "config": lambda: read(f"config get {resource}"),
+            "apply": lambda: read("export topic=from-file"),
             "user": lambda: read("user list"),
             "acl": lambda: read("acl list"),
             "quota": lambda: read("quota list"),
@@ -167,7 +171,7 @@ def site(tmp_path_factory):
 def test_every_command_is_classified():
     reference = Chronik().run("--generate", "markdown").stdout
     commands = re.findall(r"^## chronik (.+)\n\n`chronik \1 (?!COMMAND)", reference, re.M)
-    sets = {" ".join(case.split("; ")[-1].split()[:2]) for case in SETS}
+    sets = {re.match(r"\w+( \w[\w-]*)?", case.split("; ")[-1])[0] for case in SETS}
     assert sorted(commands) == sorted([*sets, *REPEATS, *REMOVES, *READS])
 
 

@@ -137,6 +137,9 @@ def test_the_document_describes_the_server(tmp_path):
             elif path.removeprefix("/api/v1/") in [*CHANGES, "node", "subjects", "subject"]:
                 # test_console_changes.py has a registry, and gives each its parameters.
                 assert caller.request(method, path)[0] in (400, 404), path
+            elif path == "/api/v1/session/sign-on":
+                # test_single_sign_on.py has a provider.
+                assert caller.request(method, path, {"return_to": "/"})[0] == 404
             elif path == "/api/v1/token/expire":
                 # test_delegation_tokens.py has tokens.
                 assert caller.change("token/expire", id="none")[0] == 404
