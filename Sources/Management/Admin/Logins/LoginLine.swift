@@ -54,13 +54,16 @@ struct LoginLine<Request: Sendable>: Sendable {
         guard let index else { return nil }
         let (claim, request) = waiting.remove(at: index)
         running.append(claim)
+        // A turn cannot be lost, so large bodies that have one must not fill the line.
+        places -= claim.places - 1
         return request
     }
 
     /// Ends a turn.
     mutating func leave(_ claim: LoginClaim) {
         guard let index = running.firstIndex(of: claim) else { return }
-        places -= running.remove(at: index).places
+        running.remove(at: index)
+        places -= 1
     }
 
     /// The newest waiting login of the address, name and secret that hold the most places.
