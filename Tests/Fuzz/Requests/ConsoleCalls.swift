@@ -140,5 +140,28 @@ enum ConsoleCalls {
                 [kind] + #"{"user":"\ud83d\ude00","partitions":[1,2e0],"dry_run":true}"#.utf8
             ),
         ] + (DeliveryCalls.seeds + PositionCalls.seeds).map { ($0.name, [kind] + $0.payload) }
+            + seedsWithGroups(of: client, command: command)
+    }
+
+    private static func seedsWithGroups(
+        of client: ClientIdentity,
+        command: MetadataCommand
+    ) -> [FuzzProgram.Seed] {
+        var member = client
+        member.groups = ["a", "staff"].map(Principal.init(group:))
+        let forwarded = ForwardedClient(node: 1, identity: member).prepended(to: command.encoded())
+        let request = ForwardedRequest(from: member, frame: ByteSlice([0, 1, 0, 12]))
+        let groupRequest = ForwardedGroupRequest(
+            principal: member.principal,
+            groups: member.groups,
+            peer: "[::1]:1",
+            listener: "PLAINTEXT",
+            frame: ByteSlice([0, 9, 0, 8])
+        )
+        return [
+            ("forwarded-command-with-groups", [kind] + forwarded.array),
+            ("console-request-with-groups", [kind] + request.encoded().array),
+            ("group-request-with-groups", [kind] + groupRequest.encoded().array),
+        ]
     }
 }

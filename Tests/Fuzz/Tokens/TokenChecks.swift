@@ -1,7 +1,11 @@
+import Authentication
 import Bytes
 import FuzzDriver
+import HTTP
 import JSONParsing
+import KafkaWire
 import Platform
+import Security
 
 @testable import OIDC
 
@@ -42,8 +46,35 @@ enum TokenChecks {
         guard let claims = JSONReader.joseObject(bytes),
             let login = try? rules.check(claims, now: now)
         else { return }
-        require(login.end > now, "a session ends at \(login.end)")
-        let length = login.subject.utf8.count
+        require(login.expiresAt > now, "a session ends at \(login.expiresAt)")
+        let length = login.principal.name.wireBytes.count
         require((1...ClaimRules.maxSubjectBytes).contains(length), "a subject of \(length) bytes")
+    }
+
+    /// Accepted groups can be forwarded and stored; the input's first line is the claim's name.
+    static func groups(_ bytes: [UInt8]) {
+        let lines = bytes.split(separator: UInt8(ascii: "\n"), maxSplits: 1)
+        guard lines.count == 2, let claims = JSONReader.joseObject(Array(lines[1])),
+            let groups = try? GroupsClaim(name: String(decoding: lines[0], as: UTF8.self)).groups(
+                in: claims
+            )
+        else { return }
+        require(groups.count <= ClientIdentity.maxGroups, "\(groups.count) groups")
+        require(Set(groups.map { Array($0.utf8) }).count == groups.count, "a group is named twice")
+        for name in groups.map(\.utf8) {
+            require(
+                (1...GroupsClaim.maxNameBytes).contains(name.count),
+                "a group of \(name.count) bytes"
+            )
+            require(!name.contains { $0 < 0x20 }, "a group with a control character")
+        }
+    }
+
+    /// No document makes the client of an https provider send a code or a secret in the clear.
+    static func provider(_ bytes: [UInt8]) {
+        guard let found = try? ProviderConfiguration(bytes, of: "https://issuer") else { return }
+        for url in [found.authorization, found.token, found.keys] {
+            require(url.text.hasPrefix("https://"), "the endpoint \(url.text)")
+        }
     }
 }

@@ -21,6 +21,12 @@ enum TokenSeeds {
         uHCNora2vj4UYRDaY4c0A96GO__hrlbe4xrac9_l3P5gyXlfLYhYQihNqSw
         """#
 
+    private static let provider = #"""
+        {"issuer":"https://issuer","authorization_endpoint":"https://issuer/auth?p=1",\#
+        "token_endpoint":"https://[::1]:8443/token","jwks_uri":"https://issuer/keys",\#
+        "token_endpoint_auth_methods_supported":["client_secret_post"]}
+        """#
+
     static func all() -> [FuzzProgram.Seed] {
         [
             ("token", [0] + token.utf8), ("keys", [1] + keys.utf8),
@@ -30,6 +36,13 @@ enum TokenSeeds {
                 "claims",
                 [3] + #"{"iss":"issuer","aud":["kafka"],"sub":"alice","nbf":1,"exp":2000}"#.utf8
             ),
+            (
+                "groups",
+                [4] + "groups\n".utf8
+                    + #"{"groups":["b","caf\u00e9"],"_claim_names":{"roles":"src1"}}"#.utf8
+            ),
+            ("groups-path", [4] + "realm.roles\n".utf8 + #"{"realm":{"roles":"a"}}"#.utf8),
+            ("provider", [5] + provider.utf8),
         ]
     }
 }

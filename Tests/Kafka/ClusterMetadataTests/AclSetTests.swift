@@ -10,9 +10,17 @@ struct AclSetTests {
     private let alice = Principal(user: "alice")
     private let everyone = Principal(user: "*")
 
-    private func client(_ name: String = "alice", from host: String = "10.0.0.1") -> ClientIdentity
-    {
-        ClientIdentity(principal: Principal(user: name), host: host, listener: "test")
+    private func client(
+        _ name: String = "alice",
+        in groups: [String] = [],
+        from host: String = "10.0.0.1"
+    ) -> ClientIdentity {
+        ClientIdentity(
+            principal: Principal(user: name),
+            groups: groups.map(Principal.init(group:)),
+            host: host,
+            listener: "test"
+        )
     }
 
     private func allowed(
@@ -118,15 +126,48 @@ struct AclSetTests {
         expectTrue(!mayWrite(.init(.allow, alice, .read, on: .topic, "t")))
     }
 
+    @Test func `a group's grant serves its members, and its denial outweighs every grant`() {
+        let acls = AclSet([
+            .init(.allow, alice, .create, on: .topic, "t"),
+            .init(.allow, Principal(group: "staff"), .write, on: .topic, "t"),
+            .init(.allow, Principal(group: "*"), .describeConfigs, on: .topic, "t"),
+            .init(.deny, Principal(group: "temps"), host: "10.0.0.1", .all, on: .topic, "*"),
+        ])
+        expectEqual(allowed(acls, "t"), [.create])
+        expectEqual(allowed(acls, "t", to: client("staff")), [])
+        expectEqual(allowed(acls, "t", to: client("bob", in: ["alice"])), [.describeConfigs])
+        expectEqual(
+            allowed(acls, "t", to: client("bob", in: ["staff"])),
+            [.write, .describe, .describeConfigs]
+        )
+        let (temp, remote) = (
+            client(in: ["staff", "temps"]), client(in: ["staff", "temps"], from: "10.0.0.2")
+        )
+        expectEqual(allowed(acls, "t", to: temp), [])
+        expectEqual(allowed(acls, "t", to: remote), [.write, .create, .describe, .describeConfigs])
+        expectEqual(
+            [client(), temp, remote].map { acls.allows($0, .write, onAny: .topic) },
+            [false, false, true]
+        )
+        // A delegation token could be used from the address that the denial names.
+        expectEqual(
+            [client(in: ["staff"]), temp, remote].map(acls.deniesGroups),
+            [false, true, true]
+        )
+    }
+
     @Test func `the index agrees with a scan of all bindings through random changes`() {
         var generator = SeededGenerator(seed: 48)
         func pick<T>(_ values: [T]) -> T { values[Int(generator.next() % UInt64(values.count))] }
         let names = ["*", "a", "b", "aa", "ab", "aab", "abb", "aabb"]
         var (acls, list) = (AclSet(), [AclBinding]())
-        for _ in 0..<1_500 {
+        let principals = ["alice", "bob", "*"].flatMap {
+            [Principal(user: $0), Principal(group: $0)]
+        }
+        for _ in 0..<3_000 {
             var binding = AclBinding(
                 pick([.allow, .allow, .deny]),
-                Principal(user: pick(["alice", "bob", "*"])),
+                pick(principals),
                 host: pick(["*", "10.0.0.1", "10.0.0.2"]),
                 pick([.all, .read, .write, .describe, .alterConfigs]),
                 on: pick([.topic, .group]),
@@ -141,17 +182,23 @@ struct AclSetTests {
                 list.append(binding)
                 acls.insert(binding)
             }
-            let (name, who) = (pick(names), client(pick(["alice", "bob"])))
+            let groups = pick([[], ["alice"], ["bob"], ["alice", "bob"], ["other"]])
+            let (name, who) = (pick(names), client(pick(["alice", "bob"]), in: groups))
+            let ofGroups = groups.isEmpty ? [] : who.groups + [Principal(group: "*")]
             let matching = list.filter {
                 $0.resourceType == .topic
                     && ($0.pattern == .prefixed
                         ? name.hasPrefix($0.resourceName) : [name, "*"].contains($0.resourceName))
             }
             let expected = matching.filter {
-                [who.principal, everyone].contains($0.principal)
+                ([who.principal, everyone] + ofGroups).contains($0.principal)
                     && [who.host, "*"].contains($0.host)
             }.reduce(AclGrants()) { $0.union(AclGrants($1)) }
             expectEqual(acls.grants(to: who, on: .topic, name), (matching.isEmpty ? nil : expected))
+            let denials = list.filter { $0.permission == .deny }.map(\.principal)
+            expectEqual(acls.deniesGroups(of: who), denials.contains(where: ofGroups.contains))
+            expectEqual(acls.countForGroups.all, list.count { $0.principal.type == "Group" })
+            expectEqual(acls.countForGroups.denials, denials.count { $0.type == "Group" })
         }
         expectEqual(acls.all, AclSet(list.reversed()).all)
         expectEqual(acls.count, list.count)

@@ -31,14 +31,18 @@ struct DeadLetterAuthorTests {
         _ key: String,
         _ value: String?,
         as user: String?,
+        in groups: [String] = [],
+        of shareGroup: String = "g",
         validateOnly: Bool = false
     ) throws -> MetadataResult {
         let change = MetadataCommand.ConfigAlteration(key, value.map { .set($0) } ?? .delete)
         var command = MetadataCommand(
-            .alterEntityConfigs(.group("g"), [change], validateOnly: validateOnly)
+            .alterEntityConfigs(.group(shareGroup), [change], validateOnly: validateOnly)
         )
         if let user { (command.principal, command.host) = ("User:\(user)", "::1") }
-        return cluster.controller.handle(try MetadataCommand(decoding: command.encoded())).result
+        command = try MetadataCommand(decoding: command.encoded())
+        command.groups = groups.map(Principal.init(group:))
+        return cluster.controller.handle(command).result
     }
 
     private var authors: [String]? {
@@ -96,6 +100,44 @@ struct DeadLetterAuthorTests {
         try set(Self.target, "dlq.g", as: "alice")
         expectNil(authors)
         expectEqual(cluster.image.deadLetterTopic(of: "g"), "dlq.g")
+    }
+
+    @Test mutating func `each author keeps its groups from level 6 on, and is unknown before`()
+        throws
+    {
+        start(at: .level5)
+        try set(Self.target, "dlq.g", as: "alice", in: ["staff"])
+        expectNil(authors)
+        start(at: .level6)
+        try set(Self.copies, "false", as: "early")
+        try set(Self.target, "dlq.g", as: "CN=a\tb\nc", in: ["a b", "staff"])
+        try set(Self.copies, "true", as: "x\ty")
+        let restored = try MetadataImage(
+            log: MetadataRecord.snapshot(of: cluster.image, at: .init(offset: 9, term: 1))
+        )
+        let found = try unwrap(restored.deadLetterAuthors(of: "g"))
+        expectEqual(found.map(\.principal.name), ["CN=a\tb\nc", "x\ty"])
+        expectEqual(found.map(\.groups), [["a b", "staff"].map(Principal.init(group:)), []])
+        expectEqual(found.map(\.host), ["::1", "::1"])
+    }
+
+    @Test
+    mutating func `groups beyond the limit of one author, or of all, leave the author unknown`()
+        throws
+    {
+        start(at: .level6)
+        // With their separators, these have 16 KiB.
+        let most = (100..<132).map { String(repeating: "n", count: 508) + "\($0)" }
+        try set(Self.target, "dlq.g", as: "alice", in: most + ["x"])
+        expectNil(authors)
+        for index in 0..<64 {
+            try set(Self.target, "dlq.g", as: "alice", in: most, of: "g\(index)")
+            expectEqual(cluster.image.deadLetterAuthors(of: "g\(index)")?.first?.groups.count, 32)
+        }
+        try set(Self.target, "dlq.g", as: "alice", in: ["x"])
+        expectNil(authors)
+        try set(Self.target, "dlq.g", as: "bob")
+        expectEqual(authors, ["bob"])
     }
 
     @Test mutating func `demanding Read needs level 4, and holds for the whole cluster`() {

@@ -8,54 +8,6 @@ import Testing
 
 @testable import Admin
 
-/// The password of every user is `pass:word`; `reader` may describe the cluster and the topic
-/// `open`, `watcher` the cluster and every topic, and `operator` may do everything.
-final class ScriptedAccess: AdminAccess {
-    private final class Sink: AuditSink {
-        let events = Mutex<[AuditEvent]>([])
-        func write(_ event: AuditEvent) { events.withLock { $0.append(event) } }
-    }
-
-    private static let platform = RealPlatform(loopCount: 1)
-
-    let audit: AuditLog
-    let delays = Atomic(0)
-    private let sink = Sink()
-
-    init() {
-        audit = AuditLog(loop: Self.platform.loops[0], metrics: MetricsRegistry(), sink: sink)
-    }
-
-    var events: [AuditEvent] { sink.events.withLock { $0 } }
-
-    func logIn(user: [UInt8], password: [UInt8], from client: ClientIdentity) -> AdminLogin {
-        guard password == Array("pass:word".utf8) else { return .rejected }
-        return .accepted(Principal(user: String(decoding: user, as: UTF8.self)))
-    }
-
-    func delayRejection() { delays.add(1, ordering: .relaxed) }
-
-    func allows(
-        _ client: ClientIdentity,
-        _ operation: AclOperation,
-        on type: ResourceType,
-        _ name: String
-    ) -> Bool {
-        client.principal.name == "operator"
-            || client.principal.name == "watcher" && operation == .describe && type != .group
-            || client.principal.name == "reader" && operation == .describe
-                && (type == .cluster || name == "open")
-    }
-
-    func mayDescribeEveryTopic(_ client: ClientIdentity) -> Bool {
-        ["operator", "watcher"].contains(client.principal.name)
-    }
-
-    func mayDescribeEveryGroup(_ client: ClientIdentity) -> Bool {
-        client.principal.name == "operator"
-    }
-}
-
 /// Responds with whether its caller may see every topic.
 private struct ScriptedLinks: LinkBackend {
     func respond(to request: LinkRequest, for audience: LinkAudience) -> JSONValue {
@@ -100,10 +52,7 @@ struct `The admin routes with users` {
             authorization: authorization,
             clientHost: "192.0.2.1"
         )
-        switch routes.respond(request) {
-        case .now(let response): return response
-        case .asking(let ask), .askingStore(let ask): return await ask()()
-        }
+        return await routes.respond(request).response()
     }
 
     // CVE-2026-82266: a request without credentials was a super user's.
@@ -189,7 +138,9 @@ struct `The admin routes with users` {
             await expectEqual(ask(path, nil).status, 200)
             await expectEqual(ask(path, basic("a:b")).status, 200)
         }
-        await expectEqual(ask("/metrics", login("operator"), isPublished: false).status, 503)
+        for header in [login("operator"), "Bearer other", "Digest x"] {
+            await expectEqual(ask("/metrics", header, isPublished: false).status, 503)
+        }
         await expectEqual(ask("/metrics", nil, users: .optional, isPublished: false).status, 503)
         await expectEqual(ask("/unknown", basic("a:b")).status, 401)
     }

@@ -27,10 +27,7 @@ struct `The admin routes` {
             authorization: authorization,
             origin: origin
         )
-        switch (given ?? routes()).respond(request) {
-        case .now(let response): return response
-        case .asking(let ask), .askingStore(let ask): return await ask()()
-        }
+        return await (given ?? routes()).respond(request).response()
     }
 
     @Test func `members are written as JSON`() async {

@@ -1,19 +1,22 @@
-import Admin
 import Bytes
 import Platform
 import Synchronization
 import TestSupport
 import Testing
 
+@testable import Admin
 @testable import AdminHTTP
 
 @Suite(.serialized, .timeLimit(.minutes(10))) struct `The admin server` {
     private static let platform = RealPlatform(loopCount: 2)
     private let view = ScriptedView()
 
-    private func start(_ limits: AdminServer.Limits = .init()) throws -> AdminServer {
-        let routes = AdminRoutes(token: nil)
-        routes.publish(view)
+    private func start(
+        _ limits: AdminServer.Limits = .init(),
+        access: ScriptedAccess? = nil
+    ) throws -> AdminServer {
+        let routes = AdminRoutes(token: nil, users: access == nil ? .none : .required)
+        routes.publish(view, access: access)
         return try AdminServer.start(
             routes,
             on: SocketAddress(host: "127.0.0.1", port: 0),
@@ -211,6 +214,58 @@ import Testing
         expectTrue(try await get("/livez", with: server).contains(" 200 OK"))
         view.release()
         expectTrue(try await waiting.contains(" 200 OK"))
+    }
+
+    private func logIn(
+        _ password: String = "pass:word",
+        at server: AdminServer
+    ) async throws -> String {
+        let pair = Base64.standard.encode(Array("operator:\(password)".utf8))
+        return try await get(
+            "/admin/cluster/members",
+            "Authorization: Basic \(pair)\r\n",
+            with: server
+        )
+    }
+
+    @Test func `logins that wait displace neither a probe nor each other`() async throws {
+        var limits = AdminServer.Limits()
+        limits.connections = 1
+        limits.deadlineNanoseconds = .seconds(3600)
+        limits.loginDeadlineNanoseconds = .seconds(3600)
+        let gate = Gate()
+        let access = ScriptedAccess(gate: gate)
+        let server = try start(limits, access: access)
+        defer { server.stop() }
+        async let first = logIn(at: server)
+        while access.slowChecks < 1 { await Task.yield() }
+        async let second = logIn("wrong", at: server)
+        while access.slowChecks < 2 { await Task.yield() }
+        try await expectContains(get("/readyz", with: server), " 200 OK")
+        gate.open()
+        try await expectContains(first, " 200 OK")
+        try await expectContains(second, " 401 ")
+    }
+
+    @Test(arguments: [false, true])
+    func `a stop or a deadline ends a login that waits, and its late verdict is dropped`(
+        stops: Bool
+    ) async throws {
+        var limits = AdminServer.Limits()
+        limits.loginDeadlineNanoseconds = stops ? .seconds(3600) : .milliseconds(50)
+        let gate = Gate()
+        let access = ScriptedAccess(gate: gate)
+        let server = try start(limits, access: access)
+        async let waiting = logIn(at: server)
+        while access.slowChecks < 1 { await Task.yield() }
+        if stops { server.stop() }
+        let response = try await waiting
+        gate.open()
+        if !stops { server.stop() }
+        expectTrue(
+            stops ? !response.contains(" 200 ") : response.hasPrefix("HTTP/1.1 503 "),
+            "\(response)"
+        )
     }
 
     @Test func `an address that is taken says so`() throws {

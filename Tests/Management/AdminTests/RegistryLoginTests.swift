@@ -1,3 +1,4 @@
+import Platform
 import Security
 import Synchronization
 import TestSupport
@@ -7,30 +8,6 @@ import Testing
 
 private final class Started: Sendable {
     let count = Mutex(0)
-}
-
-private struct NumberedChain: PresentedChain {
-    let number: UInt8
-}
-
-/// The token `good` is `app`'s and `later` cannot be checked; the certificate 1 is `machine`'s.
-private struct ScriptedLogins: ApplicationLogins {
-    var takesTokens = true
-    var tokensNeedCertificate = false
-    var takesCertificates = true
-
-    func logIn(token: [UInt8], certificate: (any PresentedChain)?) -> ApplicationLogin {
-        switch String(decoding: token, as: UTF8.self) {
-        case "good": .accepted(Principal(user: "app"))
-        case "later": .unavailable(reason: "no keys")
-        default: .rejected(user: nil, reason: "expired")
-        }
-    }
-
-    func logIn(certificate: any PresentedChain) -> ApplicationLogin {
-        (certificate as? NumberedChain)?.number == 1
-            ? .accepted(Principal(user: "machine")) : .rejected(user: nil, reason: "untrusted")
-    }
 }
 
 /// Responds with the caller's principal.
@@ -46,26 +23,27 @@ private struct EchoingRegistry: RegistryBackend {
 
 struct `A login at the registry` {
     private static let adminToken = "0123456789abcdef"
-    private let access = ScriptedAccess()
+    private let access = ScriptedAccess(ScriptedLogins())
 
     /// The principal, or the status of a refusal.
     private func logIn(
         _ header: String? = nil,
         certificate: UInt8? = nil,
         users: AdminUsers = .required,
-        _ applications: ScriptedLogins = ScriptedLogins()
+        at other: ScriptedAccess? = nil
     ) async -> String {
         let routes = RegistryRoutes(
-            token: AdminToken(Self.adminToken),
-            users: users,
-            applications: applications,
+            .registry(
+                token: AdminToken(Self.adminToken),
+                users: users,
+                on: ScriptedAccess.platform
+            ),
             hosts: AllowedHosts()
         )
-        routes.publish(EchoingRegistry(), access: access)
+        routes.publish(EchoingRegistry(), access: other ?? access)
         var request = AdminRequest(method: "GET", path: "/subjects", authorization: header)
         request.certificate = certificate.map { NumberedChain(number: $0) }
-        guard case .asking(let ask) = routes.respond(request) else { return "not asked" }
-        let response = await ask()()
+        let response = await routes.respond(request).response()
         return response.status == 200 ? response.body : "\(response.status)"
     }
 
@@ -74,6 +52,7 @@ struct `A login at the registry` {
         await expectEqual(logIn("bearer  good", certificate: 1), "User:app")
         await expectEqual(logIn("Bearer \(Self.adminToken)", certificate: 1), "Token:admin")
         await expectEqual(logIn("Basic dTpwYXNzOndvcmQ=", certificate: 2), "User:u")
+        await expectEqual(logIn("Negotiate Z29vZA==", certificate: 1), "User:app")
         #expect(access.events.isEmpty)
         await expectEqual(logIn("Bearer bad", certificate: 1), "401")
     }
@@ -100,36 +79,45 @@ struct `A login at the registry` {
     }
 
     @Test func `waits behind a few of its address, up to a limit, and never behind others`() async {
-        let queue = LoginQueue()
-        let (gate, opening) = AsyncStream.makeStream(of: Void.self)
-        let opened = Task { for await _ in gate {} }
-        let started = Started()
-        let accepted = ApplicationLogin.accepted(.anonymous)
-        await withTaskGroup(of: ApplicationLogin.self) { group in
-            for _ in 0...LoginQueue.limitPerHost {
+        let limit = 96
+        let (pending, gate, started) = (PendingLogins(limit: limit), Gate(), Started())
+        await withTaskGroup(of: Bool?.self) { group in
+            for _ in 0...limit {
                 group.addTask {
-                    await queue.run(for: "a") {
+                    await pending.run(LoginClaim(source: .init(host: "a"))) {
                         started.count.withLock { $0 += 1 }
-                        await opened.value
-                        return accepted
+                        await gate.wait()
+                        return true
                     }
                 }
             }
-            let first = await group.next()
-            expectEqual(first, .unavailable(reason: "96 logins of this address are waiting"))
-            await expectEqual(queue.run(for: "b") { accepted }, accepted)
+            await expectEqual(group.next(), .some(nil))
+            await expectEqual(pending.run(LoginClaim(source: .init(host: "b"))) { true }, true)
+            // That login has taken the place of one more.
+            await expectEqual(group.next(), .some(nil))
             let running = started.count.withLock { $0 }
-            #expect(running <= LoginQueue.runningPerHost)
-            opening.finish()
-            for await result in group { expectEqual(result, accepted) }
+            #expect(running <= LoginLine<Int>.turnsPerHost)
+            gate.open()
+            for await result in group { expectEqual(result, true) }
         }
         let total = started.count.withLock { $0 }
-        expectEqual(total, LoginQueue.limitPerHost)
+        expectEqual(total, limit - 1)
     }
 
     @Test func `takes nothing that no listener takes`() async {
-        let none = ScriptedLogins(takesTokens: false, takesCertificates: false)
-        await expectEqual(logIn("Bearer good", none), "401")
-        await expectEqual(logIn(certificate: 1, none), "401")
+        let none = ScriptedAccess()
+        await expectEqual(logIn("Bearer good", at: none), "401")
+        await expectEqual(logIn("Negotiate Z29vZA==", at: none), "401")
+        await expectEqual(logIn(certificate: 1, at: none), "401")
+    }
+
+    @Test func `needs the certificate that the listener requires with a password`() async {
+        let (strict, header) = (
+            ScriptedAccess(ScriptedLogins(kinds: [.password])), "Basic dTpwYXNzOndvcmQ="
+        )
+        await expectEqual(logIn(header, certificate: 1, at: strict), "User:u")
+        await expectEqual(logIn(header, certificate: 2, at: strict), "401")
+        await expectEqual(logIn(header, at: strict), "401")
+        await expectEqual(logIn("Basic dTp4", certificate: 1, at: strict), "401")
     }
 }

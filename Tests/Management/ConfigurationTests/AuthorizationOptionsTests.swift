@@ -11,7 +11,7 @@ struct AuthorizationOptionsTests {
             properties: "authorization.enable=true\nsuper.users= User:a ;User:CN=b,O=c;"
         ).server
         expectEqual(server.authorization.superUsers, ["a", "CN=b,O=c"].map(Principal.init(user:)))
-        expectTrue(server.authorization.warnings == [])
+        expectTrue(server.authorization.warnings(readsGroups: false) == [])
         expectTrue(server.authenticationIsOn)
     }
 
@@ -25,6 +25,7 @@ struct AuthorizationOptionsTests {
         ("super.users=User:a", "authorization.enable=true"),
         ("authorization.enable=true\nsuper.users=User:a,User:b", "semicolons"),
         ("authorization.enable=true\nsuper.users=user:a", "User:NAME"),
+        ("authorization.enable=true\nsuper.users=Group:a", "sasl.oauthbearer.groups.claim.name"),
     ])
     func `super users without effect get a warning`(properties: String, remedy: String) throws {
         let warnings = try Parsed(properties: properties).warnings

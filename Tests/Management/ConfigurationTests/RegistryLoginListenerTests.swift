@@ -43,7 +43,7 @@ struct `The listeners whose logins the registry takes` {
     {
         let parsed = try parse(listeners: host, registry: registry, Self.tls)
         expectEqual(
-            parsed.server.registryLoginListeners,
+            parsed.server.registryLogins.listeners,
             (lends ? ["TOKENS", "CLEAR", "CERTS"] : [])
         )
         expectEqual(parsed.warnings.count { $0.contains("from more networks") }, (lends ? 0 : 3))
@@ -71,12 +71,12 @@ struct `The listeners whose logins the registry takes` {
         try expectEqual(warns("10.0.0.5", "0.0.0.0", accepted), name == "PLAINTEXT")
     }
 
-    @Test func `have no TLS that it lacks`() throws {
+    @Test func `have no TLS that it lacks, unless it borrows that for their certificates`() throws {
         let open = try parse(listeners: "0.0.0.0", registry: "0.0.0.0")
-        expectEqual(open.server.registryLoginListeners, ["CLEAR"])
-        expectEqual(open.warnings.count { $0.contains("do not log in to the schema registry") }, 2)
+        expectEqual(open.server.registryLogins.listeners, ["CLEAR", "CERTS"])
+        expectEqual(open.warnings.count { $0.contains("do not log in to the schema registry") }, 1)
         let local = try parse(listeners: "0.0.0.0", registry: "127.0.0.1")
-        expectEqual(local.server.registryLoginListeners, ["TOKENS", "CLEAR"])
+        expectEqual(local.server.registryLogins.listeners, ["TOKENS", "CLEAR", "CERTS"])
     }
 
     @Test func `can be named, if they can have an effect`() throws {
@@ -85,12 +85,36 @@ struct `The listeners whose logins the registry takes` {
             return try parse(listeners: "127.0.0.1", registry: "0.0.0.0", setting)
         }
         let named = try naming("certs,TOKENS", Self.tls)
-        expectEqual(named.server.registryLoginListeners, ["CERTS", "TOKENS"])
-        expectTrue(try naming("none").server.registryLoginListeners.isEmpty)
-        expectTrue(try naming("NONE").server.registryLoginListeners.isEmpty)
-        expectTrue(Parsed.refusal { try naming("CERTS") }.contains("set admin.tls.cert.file"))
+        expectEqual(named.server.registryLogins.listeners, ["CERTS", "TOKENS"])
+        expectTrue(try naming("none").server.registryLogins.listeners.isEmpty)
+        expectTrue(try naming("NONE").server.registryLogins.listeners.isEmpty)
+        try expectEqual(naming("CERTS").server.registryLogins.listeners, ["CERTS"])
         expectTrue(
             Parsed.refusal { try naming("OTHER") }.contains("names OTHER, which is no listener")
+        )
+    }
+
+    @Test func `are chosen apart from those of the admin port, by the same rules`() throws {
+        func exposingAdmin(_ more: String = "") throws -> Parsed {
+            try parse(
+                listeners: "0.0.0.0",
+                registry: "127.0.0.1",
+                "admin.addr=0.0.0.0:9644\n\(more)"
+            )
+        }
+        func withheld(_ parsed: Parsed) -> Int {
+            parsed.warnings.count { $0.contains("do not log in to the admin port") }
+        }
+        let open = try exposingAdmin()
+        expectEqual(open.server.adminLogins.listeners, ["CLEAR", "CERTS"])
+        expectEqual(withheld(open), 1)
+        let named = try exposingAdmin("admin.login.listeners=tokens")
+        expectEqual(named.server.adminLogins.listeners, ["TOKENS"])
+        expectEqual(named.server.registryLogins.listeners, ["TOKENS", "CLEAR", "CERTS"])
+        expectEqual(withheld(named), 0)
+        expectContains(
+            Parsed.refusal { try exposingAdmin("admin.login.listeners=OTHER") },
+            "admin.login.listeners names OTHER"
         )
     }
 }

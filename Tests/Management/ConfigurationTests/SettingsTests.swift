@@ -22,9 +22,9 @@ struct `The table of settings` {
     @Test func `every stored property is a setting`() {
         let ofClusters = Self.values(in: ClusterSettings())
         expectEqual(
-            Self.values(in: ServerConfiguration()) - 5,
+            Self.values(in: ServerConfiguration()) - 6,
             ServerSettings.all.count,
-            "without origins, listenerOverrides, protection.unmet, isTrial and the nodes' password"
+            "without origins, listenerOverrides, protection.unmet, isTrial, readsGroups and the nodes' password"
         )
         expectEqual(ofClusters - 1, ServerSettings.clusterKeys.count, "without the nodes' password")
     }
@@ -63,6 +63,7 @@ struct `The table of settings` {
             "password.encoder.secret", "plain.sasl.jaas.config", "bootstrap.users.jaas.config",
             "broker.rack", "gssapi.sasl.jaas.config", "sasl.kerberos.service.name",
             "sasl.kerberos.principal.to.local.rules", "delegation.token.secret.key",
+            "admin.console.oidc.scopes",
         ]
         for setting in ServerSettings.all
         where !anyText.contains(setting.key) && setting.form != .path {

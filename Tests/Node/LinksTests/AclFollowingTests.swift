@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaProtocol
 import Platform
 import Security
 import TestSupport
@@ -163,7 +164,30 @@ struct AclFollowingTests {
         expectEqual(rules.selected(from: writing), writing)
     }
 
-    @Test func `a denial that has no effect here opens, and such a grant is listed`() throws {
+    private mutating func declare(_ node: NodeID, readsGroups: Bool) {
+        var policy = NodePolicy()
+        policy.wanted.protections = readsGroups ? [.groups] : []
+        mirrors.image.replay(.broker(id: node, host: "node", port: 9092, rack: nil))
+        mirrors.image.replay(.policy(.node(node, policy)))
+    }
+
+    @Test mutating func `a group's denial opens until every node reads groups`() {
+        let source = SourceAcls([
+            AclBinding(.deny, Principal(group: "temps"), .read, on: .topic, "a")
+        ])
+        declare(1, readsGroups: true)
+        declare(2, readsGroups: false)
+        let differences = found(source).inexpressible
+        expectEqual(effects(differences), ["acl:Group:temps opens"])
+        expectContains("\(differences.map(\.remedy))", "sasl.oauthbearer.groups.claim.name")
+        declare(2, readsGroups: true)
+        expectEqual(effects(found(source).inexpressible), [])
+    }
+
+    @Test mutating func `a denial that has no effect here opens, and such a grant is listed`()
+        throws
+    {
+        declare(1, readsGroups: false)
         var source = SourceAcls([
             AclBinding(.deny, clerk, host: "10.0.0.0/8", .read, on: .topic, "a"),
             AclBinding(.allow, try unwrap(Principal("Group:sales")), .read, on: .topic, "a"),

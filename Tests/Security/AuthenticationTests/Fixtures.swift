@@ -48,5 +48,5 @@ struct NoTokens: DelegationTokenSource {
 extension SaslStep {
     var challenge: [UInt8]? { if case .challenge(let message) = self { message } else { nil } }
     var failure: SaslFailure? { if case .failed(let failure) = self { failure } else { nil } }
-    var user: String? { if case .authenticated(let user, _, _, _) = self { user } else { nil } }
+    var user: String? { if case .authenticated(let user, _, _, _, _) = self { user } else { nil } }
 }

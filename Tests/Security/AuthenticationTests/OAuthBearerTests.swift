@@ -8,8 +8,8 @@ struct OAuthBearerTests {
     private struct Tokens: TokenValidator {
         func validate(_ token: [UInt8]) async -> TokenVerdict {
             switch text(token) {
-            case "a.B-9_~+/==": .valid(subject: "alice", expiresAt: 7)
-            case "accent": .valid(subject: "jose\u{301}", expiresAt: 7)
+            case "a.B-9_~+/==": .valid(TokenClaims(subject: "alice", expiresAt: 7))
+            case "accent": .valid(TokenClaims(subject: "jose\u{301}", expiresAt: 7))
             case "early": .unavailable(reason: "no keys")
             default: .invalid(reason: "wrong signature")
             }

@@ -1,3 +1,4 @@
+import Authentication
 import Bytes
 import JSONParsing
 import Platform
@@ -155,8 +156,14 @@ struct TokenTests {
 
     @Test func `a session ends with the token, or with the skew if only that admits it`() throws {
         let parsed = try unwrap(JSONReader.joseObject(Array(claims(["exp": "1000"]).utf8)))
-        expectTrue(try rules.check(parsed, now: 999_999) == ("alice", 1_000_000))
-        expectTrue(try rules.check(parsed, now: 1_000_000) == ("alice", 1_030_000))
+        try expectEqual(
+            rules.check(parsed, now: 999_999),
+            TokenClaims(subject: "alice", expiresAt: 1_000_000)
+        )
+        try expectEqual(
+            rules.check(parsed, now: 1_000_000),
+            TokenClaims(subject: "alice", expiresAt: 1_030_000)
+        )
     }
 
     @Test func `a token without a key id is tried with the keys of its type`() throws {

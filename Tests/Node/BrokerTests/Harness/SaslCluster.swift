@@ -22,7 +22,7 @@ final class SaslCluster: Sendable {
             guard parts.count >= 2, let expiresAt = Int64(parts[1]) else {
                 return .invalid(reason: "wrong signature")
             }
-            return .valid(subject: String(parts[0]), expiresAt: expiresAt)
+            return .valid(TokenClaims(subject: String(parts[0]), expiresAt: expiresAt))
         }
     }
 

@@ -19,6 +19,8 @@ struct DefaultMechanismTests {
 
         func makeExchange(usesJavaRealm: Bool) -> any SaslExchange { self }
 
+        func negotiate(_ token: [UInt8], usesJavaRealm: Bool) -> SaslStep { respond(to: token) }
+
         func respond(to message: [UInt8]) -> SaslStep {
             .authenticated(user: "alice", message: [], expiresAt: nil)
         }

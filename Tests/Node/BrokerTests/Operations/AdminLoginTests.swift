@@ -1,4 +1,3 @@
-import Admin
 import Authentication
 import ClusterMetadata
 import Platform
@@ -7,8 +6,10 @@ import Simulator
 import TestSupport
 import Testing
 
+@testable import Admin
 @testable import Broker
 @testable import ControlPlane
+@testable import KafkaServer
 @testable import Operations
 
 struct `A login on the admin port` {
@@ -34,26 +35,40 @@ struct `A login on the admin port` {
         let access = NodeAdminAccess(
             authorizer: node.admin.metadata.authorizer,
             audit: node.audit,
+            applications: try ListenerLogins(
+                [],
+                lendsPasswords: false,
+                authenticator: nil,
+                on: platform
+            ),
             passwordWorker: platform.makeWorker(name: "admin-passwords"),
             catchUp: node.loginCatchUp,
             loop: platform.loops[0]
         )
-        let client = ClientIdentity(principal: .anonymous, host: "192.0.2.1", listener: "admin")
-        func logIn(_ user: String, _ password: String) throws -> (AdminLogin, isLate: Bool) {
+        let logins = PortLogins.admin(token: nil, users: .required, on: platform)
+        let request = AdminRequest(method: "GET", path: "/metrics", clientHost: "192.0.2.1")
+        func logIn(_ user: String, _ password: String) throws -> (String?, isLate: Bool) {
             let began = platform.clock.monotonicNanoseconds
-            let login = try cluster.perform { _ in
-                await access.logIn(
-                    user: Array(user.utf8),
-                    password: Array(password.utf8),
-                    from: client
-                )
+            let credentials = PortCredentials.password(
+                user: Array(user.utf8),
+                password: Array(password.utf8)
+            )
+            var outcome = logins.admit(credentials, of: request, access) { verdict in
+                switch verdict {
+                case .success(let caller): .now(.plain("\(caller.identity.principal)"))
+                case .failure(let refusal): .now(.plain("\(refusal)"))
+                }
+            }
+            if case .loggingIn(let check) = outcome {
+                outcome = try cluster.perform { _ in await check()() }
             }
             let took = platform.clock.monotonicNanoseconds - began
-            return (login, took >= NodeAdminAccess.failureDelayNanoseconds)
+            let body: String? = if case .now(let response) = outcome { response.body } else { nil }
+            return (body, took >= NodeAdminAccess.failureDelayNanoseconds)
         }
-        expectTrue(try logIn("ada", "right") == (.accepted(Principal(user: "ada")), false))
-        expectTrue(try logIn("ada", "wrong") == (.rejected, true))
-        expectTrue(try logIn("eve", "right") == (.rejected, true))
+        expectTrue(try logIn("ada", "right") == ("User:ada", false))
+        expectTrue(try logIn("ada", "wrong") == ("rejected", true))
+        expectTrue(try logIn("eve", "right") == ("rejected", true))
         expectEqual(
             audit.events.map(\.details),
             [
