@@ -128,6 +128,8 @@ extension PlantedMistake {
     package static let refusedRecordsAppended = Self()
     /// A SASL session is served after its end.
     package static let expiredSessionServed = Self()
+    /// A session keeps the groups of its first login when it is renewed.
+    package static let renewalKeepsGroups = Self()
     /// A session goes on after its delegation token is removed.
     package static let removedTokenServed = Self()
     /// A restore leaves out the ACLs and quotas.

@@ -18,8 +18,12 @@ struct SecurityLedgerTests {
         }
     }
 
-    private func write(by user: String = "alice", from floor: Int) -> [Bool] {
-        let legal = ledger.outcomes(of: .write, by: user, onTopic: "t0", from: floor)
+    private func write(
+        by user: String = "alice",
+        in groups: [String] = [],
+        from floor: Int
+    ) -> [Bool] {
+        let legal = ledger.outcomes(of: .write, by: user, in: groups, onTopic: "t0", from: floor)
         return [legal.mayAllow, legal.mayRefuse]
     }
 
@@ -53,5 +57,15 @@ struct SecurityLedgerTests {
         commit(.acl(deny))
         expectEqual(write(from: 1), [true, true])
         expectEqual(write(from: 2), [false, true])
+    }
+
+    @Test mutating func `a group's ACL applies to the logins that name the group`() {
+        commit(
+            .acl(AclBinding(.allow, Principal(group: "*"), .write, on: .topic, "t0")),
+            .acl(AclBinding(.deny, Principal(group: "alice"), .write, on: .topic, "t0"))
+        )
+        expectEqual(write(from: 2), [false, true])
+        expectEqual(write(in: ["staff"], from: 2), [true, false])
+        expectEqual(write(in: ["staff", "alice"], from: 2), [false, true])
     }
 }

@@ -148,11 +148,17 @@ final class SaslSession {
             "the session of \(client.identity.principal) is renewed as \(new.principal)"
         )
         authenticator.metrics.count(login == nil ? .authenticated : .reauthenticated, new.mechanism)
+        #if CHRONIK_PLANT
+        let keepsGroups = PlantedMistake.inForce == .renewalKeepsGroups && login != nil
+        let groups = keepsGroups ? client.identity.groups : new.groups
+        #else
+        let groups = new.groups
+        #endif
         login = new
         let mechanism = new.mechanism.rawValue
         client.authenticate(
             as: new.principal,
-            groups: new.groups,
+            groups: groups,
             mechanism: mechanism,
             credential: credential.kind
         )

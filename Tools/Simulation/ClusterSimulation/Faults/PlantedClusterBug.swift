@@ -116,6 +116,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case snapshotOmitsDenies = "snapshot-omits-denies"
     case refusedRecordsAppended = "refused-records-appended"
     case expiredSessionServed = "expired-session-served"
+    case renewalKeepsGroups = "renewal-keeps-groups"
     case removedTokenServed = "removed-token-served"
     case aclsNotRestored = "acls-not-restored"
     case removedWithReplicas = "removed-with-replicas"
@@ -318,6 +319,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .snapshotOmitsDenies: .snapshotOmitsDenies
         case .refusedRecordsAppended: .refusedRecordsAppended
         case .expiredSessionServed: .expiredSessionServed
+        case .renewalKeepsGroups: .renewalKeepsGroups
         case .removedTokenServed: .removedTokenServed
         case .aclsNotRestored: .aclsNotRestored
         case .removedWithReplicas: .removedWithReplicas

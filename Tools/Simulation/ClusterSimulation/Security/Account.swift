@@ -1,9 +1,11 @@
 import Security
 
-/// A stored user of the simulation.
+/// A user of the simulation.
 struct Account: Equatable {
     static let alice = Account(name: "alice", mechanism: .sha256)
     static let bob = Account(name: "bob", mechanism: .sha512)
+    /// Is not stored, and logs in with tokens that name other groups each time.
+    static let carol = Account(name: "carol", mechanism: .sha256, usesTokens: true)
     /// Has a password, and never an ACL.
     static let mallory = Account(name: "mallory", mechanism: .sha256)
     /// Is created once the faults are healed.
@@ -11,6 +13,7 @@ struct Account: Equatable {
 
     let name: String
     let mechanism: ScramMechanism
+    var usesTokens = false
 
     var key: SecurityLedger.Key { .credential(user: name, mechanism) }
 

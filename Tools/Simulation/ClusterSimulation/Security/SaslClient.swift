@@ -7,7 +7,7 @@ import KafkaProtocol
 import Platform
 import Security
 
-/// One user's SCRAM sessions with the nodes.
+/// One user's SASL sessions with the nodes.
 ///
 /// Invariant: a request that is sent after the end of its session gets no response.
 final class SaslClient {
@@ -56,13 +56,24 @@ final class SaslClient {
         !isConnected(to: node) || now >= sessions[node.id]?.renewAt ?? .min
     }
 
-    /// Logs in on a new connection, or re-authenticates on the one that is open.
     func logIn(at node: SimulatedNode, password: [UInt8]) async -> LoginOutcome {
+        await logIn(at: node) { await authenticate($0, to: node, password: password) }
+    }
+
+    func logIn(at node: SimulatedNode, bearerToken: [UInt8]) async -> LoginOutcome {
+        await logIn(at: node) { await authenticate($0, to: node, bearerToken: bearerToken) }
+    }
+
+    /// Logs in on a new connection, or re-authenticates on the one that is open.
+    private func logIn(
+        at node: SimulatedNode,
+        by exchange: (WireConnection) async -> LoginOutcome
+    ) async -> LoginOutcome {
         let address = SocketAddress(host: node.host, port: SecurityPlan.saslPort)
         let open = isConnected(to: node) ? sessions[node.id]?.connection : nil
         let found = if let open { Optional(open) } else { await base.connect(to: address) }
         guard let connection = found else { return .noResponse }
-        let outcome = await authenticate(connection, to: node, password: password)
+        let outcome = await exchange(connection)
         guard outcome == .accepted else {
             connection.close()
             return outcome
@@ -97,6 +108,26 @@ final class SaslClient {
             world.report(.unauthorized, "node \(node.id) serves \(user) after the session's end")
         }
         return response
+    }
+
+    private func authenticate(
+        _ connection: WireConnection,
+        to node: SimulatedNode,
+        bearerToken: [UInt8]
+    ) async -> LoginOutcome {
+        func call<Request: KafkaRequest>(_ request: Request) async -> Request.Response? {
+            await base.ask(connection, of: node.id, request, version: 1, within: 3 * Self.timeout)
+        }
+        guard await call(SaslHandshakeRequest(.oauthBearer))?.errorCode == 0,
+            let last = await call(
+                SaslAuthenticateRequest(OAuthBearerMessage(token: bearerToken).bytes)
+            )
+        else { return .noResponse }
+        guard last.errorCode == 0, last.sessionLifetimeMs == sessionMilliseconds else {
+            world.report(.wrongResponse, "node \(node.id) ends the login of \(user) with \(last)")
+            return .noResponse
+        }
+        return .accepted
     }
 
     private func authenticate(

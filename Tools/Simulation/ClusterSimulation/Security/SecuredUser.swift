@@ -24,6 +24,8 @@ final class SecuredUser: @unchecked Sendable {
     private let monitor: SecurityMonitor
     private let topicPartition: TopicPartition
     private var keys: ChangelogKeys?
+    /// By node, the groups of the last login there.
+    private var groups: [Int32: [String]] = [:]
     private var lastID = -1
     private(set) var hasEnded = false
 
@@ -101,6 +103,7 @@ final class SecuredUser: @unchecked Sendable {
     }
 
     private func logIn(at node: SimulatedNode, mayUseOldPassword: Bool) async -> Bool {
+        if account.usesTokens { return await logInWithToken(at: node) }
         let known = monitor.ledger.recentCredentials(of: account.name, count: 2)
         let usesOld = mayUseOldPassword && base.generator.chance(1, in: 4)
         guard let credential = usesOld ? known.last : known.first else { return false }
@@ -119,6 +122,14 @@ final class SecuredUser: @unchecked Sendable {
             world.report(.wrongResponse, "node \(node.id) refuses the password of \(account.name)")
         }
         return outcome == .accepted
+    }
+
+    /// A login that fails closes the connection, so the groups of a session are never in doubt.
+    private func logInWithToken(at node: SimulatedNode) async -> Bool {
+        let drawn = SimulatedProvider.groups.filter { _ in base.generator.chance(1, in: 2) }
+        groups[node.id] = drawn
+        let token = SimulatedProvider.token(of: account.name, in: drawn)
+        return await client.logIn(at: node, bearerToken: token) == .accepted
     }
 
     // MARK: Requests
@@ -234,13 +245,16 @@ final class SecuredUser: @unchecked Sendable {
         from floor: Int
     ) {
         let error = ErrorCode(rawValue: code) ?? .unknownServerError
+        let groups = groups[node.id] ?? []
         let legal = monitor.ledger.outcomes(
             of: operation,
             by: account.name,
+            in: groups,
             onTopic: topic,
             from: floor
         )
-        var action: String { "\(account.name) to \(operation) \(topic) after \(floor) changes" }
+        let who = groups.isEmpty ? account.name : "\(account.name) of \(groups)"
+        var action: String { "\(who) to \(operation) \(topic) after \(floor) changes" }
         if error == .topicAuthorizationFailed {
             world.counts.refusals += 1
             if !legal.mayRefuse {

@@ -31,6 +31,7 @@ final class SecurityAdministrator {
             await retry(on: .password(of: account))
             if account != .mallory { await retry(on: .record(.acl(acls(of: account)[0]))) }
         }
+        await retry(on: .record(.acl(acls(of: Self.carolsPrincipals[0])[0])))
         while !world.areProducersEnding {
             await base.rest(upTo: pace)
             _ = await send(drawChange())
@@ -52,15 +53,25 @@ final class SecurityAdministrator {
         case record(SecurityRecord)
     }
 
+    /// Her groups, every group, and herself.
+    private static let carolsPrincipals =
+        (SimulatedProvider.groups + [AclBinding.wildcard]).map(Principal.init(group:)) + [
+            Principal(user: Account.carol.name)
+        ]
+
     private func acls(of account: Account) -> [AclBinding] {
-        let (user, prefix) = (Principal(user: account.name), String(topic.prefix(1)))
+        acls(of: Principal(user: account.name))
+    }
+
+    private func acls(of principal: Principal) -> [AclBinding] {
+        let prefix = String(topic.prefix(1))
         return [
-            AclBinding(.allow, user, .all, on: .topic, prefix, pattern: .prefixed),
-            AclBinding(.allow, user, .write, on: .topic, topic),
-            AclBinding(.allow, user, .write, on: .topic, SecuredUser.absentTopic),
-            AclBinding(.allow, user, .read, on: .topic, AclBinding.wildcard),
-            AclBinding(.deny, user, .write, on: .topic, topic),
-            AclBinding(.deny, user, .all, on: .topic, topic, pattern: .prefixed),
+            AclBinding(.allow, principal, .all, on: .topic, prefix, pattern: .prefixed),
+            AclBinding(.allow, principal, .write, on: .topic, topic),
+            AclBinding(.allow, principal, .write, on: .topic, SecuredUser.absentTopic),
+            AclBinding(.allow, principal, .read, on: .topic, AclBinding.wildcard),
+            AclBinding(.deny, principal, .write, on: .topic, topic),
+            AclBinding(.deny, principal, .all, on: .topic, topic, pattern: .prefixed),
         ]
     }
 
@@ -78,7 +89,9 @@ final class SecurityAdministrator {
                 base.generator.chance(1, in: 2) ? .producerByteRate : .consumerByteRate
             return .record(.quota(QuotaEntity(user: .named(account.name)), key, rate))
         default:
-            let all = acls(of: account)
+            let all =
+                base.generator.chance(1, in: 3)
+                ? Self.carolsPrincipals.flatMap(acls(of:)) : acls(of: account)
             let acl = all[base.generator.below(all.count)]
             let isAdded = base.generator.chance(acl.permission == .allow ? 2 : 1, in: 3)
             return .record(isAdded ? .acl(acl) : .removeAcl(acl))

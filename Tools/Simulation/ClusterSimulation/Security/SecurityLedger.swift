@@ -137,12 +137,15 @@ struct SecurityLedger {
     func outcomes(
         of operation: AclOperation,
         by user: String,
+        in groups: [String],
         onTopic topic: String,
         from floor: Int
     ) -> (mayAllow: Bool, mayRefuse: Bool) {
+        let ofGroups = groups.isEmpty ? [] : groups + [AclBinding.wildcard]
+        let principals = [Principal(user: user)] + ofGroups.map(Principal.init(group:))
         var possible: Set<AclBinding.Permission> = []
         var certain: Set<AclBinding.Permission> = []
-        for case .acl(let acl) in keys where Self.matches(acl, operation, user, topic) {
+        for case .acl(let acl) in keys where Self.matches(acl, operation, principals, topic) {
             let values = values(of: .acl(acl), from: floor)
             if values.contains(where: { $0 != nil }) { possible.insert(acl.permission) }
             if values.allSatisfy({ $0 != nil }) { certain.insert(acl.permission) }
@@ -153,15 +156,15 @@ struct SecurityLedger {
         )
     }
 
-    /// For the administrator's ACLs: of topics, for one user, from any host.
+    /// For the administrator's ACLs: of topics, for one user or for groups, from any host.
     private static func matches(
         _ acl: AclBinding,
         _ operation: AclOperation,
-        _ user: String,
+        _ principals: [Principal],
         _ topic: String
     ) -> Bool {
         let isImplied = operation == .describe && acl.permission == .allow
-        guard acl.principal.name == user,
+        guard principals.contains(acl.principal),
             acl.operation == operation || acl.operation == .all || isImplied
         else { return false }
         return acl.pattern == .prefixed

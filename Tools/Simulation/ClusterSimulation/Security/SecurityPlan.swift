@@ -50,7 +50,10 @@ struct SecurityPlan {
         let address = SocketAddress(host: settings.broker.listen.host, port: Self.saslPort)
         var listener = ListenerSettings(.saslPlaintext, address: address)
         listener.sasl.maxSessionMilliseconds = sessionMilliseconds
+        listener.sasl.mechanisms.append(.oauthBearer)
         settings.broker.listeners.append(listener)
+        settings.tokenValidator = SimulatedProvider()
+        settings.broker.authorization.readsGroups = true
         settings.broker.authorization.isEnabled = true
         settings.broker.authorization.superUsers = [.anonymous]
         settings.broker.metadataSnapshotRecords = metadataSnapshotRecords

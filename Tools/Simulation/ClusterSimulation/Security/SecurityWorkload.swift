@@ -33,7 +33,7 @@ final class SecurityWorkload: @unchecked Sendable {
 
     func begin() {
         let loop = world.clients.loops[0]
-        users = [.alice, .bob, .mallory].map {
+        users = [.alice, .bob, .carol, .mallory].map {
             SecuredUser($0, of: topicPartition, plan, monitor, in: world)
         }
         for user in users { Task(executorPreference: loop) { await user.run() } }
