@@ -20,6 +20,7 @@ struct ClusterState {
     private(set) var acls: [AclBinding]?
     /// What no document can describe, and `apply` therefore leaves alone.
     private(set) var omissions: [String] = []
+    private(set) var usersWithoutSHA512: Set<ResourceName> = []
 
     private let names: Set<ResourceName>
     private let patterns: [ResourcePattern]
@@ -166,9 +167,10 @@ struct ClusterState {
     }
 
     private mutating func readPasswords() async throws {
-        for user in try await Credentials(client: client).all().keys {
+        for (user, mechanisms) in try await Credentials(client: client).all() {
             if let resource = ResourceName(Principal(user: user)) {
                 if includes(resource) { resources[resource, default: .init()].hasPassword = true }
+                if !mechanisms.contains(.sha512) { usersWithoutSHA512.insert(resource) }
             } else if includesAllUsers {
                 omissions.append("user \(user.wireText)")
             }

@@ -44,6 +44,12 @@ struct Comparison {
             let old = cluster.resources[manifest.name]
             steps += Step.all(of: manifest.name, from: old, to: manifest.state)
             if old?.hasPassword == true, !manifest.state.hasPassword { keepPassword(manifest.name) }
+            if manifest.state.hasPassword, cluster.usersWithoutSHA512.contains(manifest.name) {
+                notes.add(
+                    "a password is only for SCRAM-SHA-256 until `chronik user set-password` sets it again",
+                    at: "\(manifest.name)"
+                )
+            }
         }
         try client.failures.check()
         pruned = cluster.resources.keys.filter { files.all[$0] == nil }.sorted()

@@ -62,6 +62,12 @@ struct Manifest {
         metadata: ManifestField,
         _ notes: inout ManifestNotes
     ) throws(CommandError) {
+        // The fields of Kubernetes' ObjectMeta; a `spec` that is indented too far must not be ignored.
+        try metadata.allow([
+            "name", "namespace", "labels", "annotations", "generateName", "uid", "resourceVersion",
+            "generation", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds",
+            "ownerReferences", "finalizers", "managedFields", "selfLink", "clusterName",
+        ])
         for (key, field) in try metadata.members() where key != "name" && key != "annotations" {
             notes.ignore(field)
         }

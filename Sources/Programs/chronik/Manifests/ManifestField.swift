@@ -25,7 +25,14 @@ struct ManifestField {
     }
 
     private func child(_ key: String, _ value: YAMLNode.Value, line: Int) -> Self {
-        Self(value: value, file: file, line: line, path: path.isEmpty ? key : "\(path).\(key)")
+        // Without the space in `password:text`, the value is part of the key, and must not be shown.
+        let key = key.firstIndex { ":=".contains($0) }.map { String(key[...$0]) + "…" } ?? key
+        return Self(
+            value: value,
+            file: file,
+            line: line,
+            path: path.isEmpty ? key : "\(path).\(key)"
+        )
     }
 
     func error(_ predicate: String, _ remedy: String) -> CommandError {

@@ -38,7 +38,7 @@ struct ManifestSet {
             let title = try document["kind"].text()
             if let kind = ResourceName.Kind.allCases.first(where: { $0.title == title }) {
                 try add(Manifest(document, of: kind, &notes))
-            } else if Self.isMisspelt(title) {
+            } else if Self.isMisspelt(title, of: (try? document["apiVersion"].text()) ?? "") {
                 // If it were skipped, --prune would delete what it describes.
                 throw document["kind"].error("is not known", "write one of \(Self.titles)")
             } else if ["List", "KafkaTopicList", "KafkaUserList"].contains(title) {
@@ -54,9 +54,12 @@ struct ManifestSet {
         }
     }
 
-    private static func isMisspelt(_ title: String) -> Bool {
+    private static func isMisspelt(_ title: String, of apiVersion: String) -> Bool {
         let word = title.prefix(20).lowercased()
-        return !title.allSatisfy(\.isASCII)
+        let isLikeOurs =
+            ["topic", "user"].contains(where: word.contains) && !word.hasSuffix("list")
+        return !title.allSatisfy(\.isASCII) || apiVersion.hasPrefix("chronik/")
+            || apiVersion.hasPrefix("kafka.strimzi.io/") && isLikeOurs
             || ResourceName.Kind.allCases.contains {
                 Spelling.distance(word, $0.title.lowercased()) <= 2
             }
