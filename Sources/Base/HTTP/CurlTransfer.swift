@@ -22,6 +22,7 @@ final class CurlTransfer {
     private let errorText = UnsafeMutablePointer<CChar>.allocate(capacity: Int(CURL_ERROR_SIZE))
     private let authoritySetting: String
     private var headers: UnsafeMutablePointer<curl_slist>?
+    private var connectTo: UnsafeMutablePointer<curl_slist>?
     private var buffer: ResponseBuffer
 
     init?(_ request: HTTPRequest, _ options: CurlClient.Options) {
@@ -35,6 +36,12 @@ final class CurlTransfer {
         authoritySetting = options.authoritySetting
         buffer = ResponseBuffer(limit: request.maxResponseBytes)
         guard gatherHeaders() else { return nil }
+        if let host = request.connectHost {
+            connectTo = ccurl_slist_append(nil, "::\(host):")
+            guard connectTo != nil,
+                ccurl_set_pointer(handle, CURLOPT_CONNECT_TO, connectTo) == CURLE_OK
+            else { return nil }
+        }
         let results = setRequest() + setConnection(options) + setCallbacks()
         guard results.allSatisfy({ $0 == CURLE_OK }) else { return nil }
     }
@@ -42,6 +49,7 @@ final class CurlTransfer {
     deinit {
         ccurl_easy_cleanup(handle)
         ccurl_slist_free_all(headers)
+        ccurl_slist_free_all(connectTo)
         errorText.deallocate()
     }
 

@@ -29,6 +29,8 @@ package struct HTTPRequest: Sendable {
     package var identityFile: String?
     /// A PEM file with the authorities to trust in place of the client's.
     package var authorityFile: String?
+    /// Where to connect in place of the URL's host, which the server's certificate must still name.
+    package var connectHost: String?
 
     package init(_ method: Method, _ url: HTTPURL) {
         self.method = method

@@ -11,7 +11,7 @@ package final class Authenticator: Sendable {
     let memory = LoginMemory()
     let users: StoredUsers
     let delegationTokens: StoredTokens
-    let tokens: (any TokenValidator)?
+    let tokens: GroupDenialGuard?
     let tickets: TicketListeners
     private let catchUp: any CredentialCatchUp
     private let random: SecureRandom
@@ -21,7 +21,7 @@ package final class Authenticator: Sendable {
     /// random number.
     package init?(
         listeners: [ListenerSettings],
-        tokens: (any TokenValidator)?,
+        tokens: GroupDenialGuard?,
         tickets: TicketListeners,
         users: StoredUsers,
         delegationTokens: StoredTokens,

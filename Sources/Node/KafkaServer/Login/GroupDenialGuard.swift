@@ -9,6 +9,7 @@ import NodeCore
 package struct GroupDenialGuard: TokenValidator {
     private let validator: any TokenValidator
     private let authorizer: Authorizer
+    private var checkedVersion: UInt64?
 
     package init(_ validator: any TokenValidator, authorizer: Authorizer) {
         self.validator = validator
@@ -16,13 +17,26 @@ package struct GroupDenialGuard: TokenValidator {
     }
 
     package func validate(_ token: [UInt8]) async -> TokenVerdict {
-        guard !authorizer.own.wanted.has(.groups), authorizer.enforcesGroupDenials,
-            let other = nodeWithGroups
-        else { return await validator.validate(token) }
-        return .unavailable(
-            reason: "ACLs deny to groups, which node \(other) reads from tokens and this node does"
-                + " not; give every node sasl.oauthbearer.groups.claim.name"
-        )
+        if let refusal { return .unavailable(reason: refusal) }
+        return await validator.validate(token)
+    }
+
+    /// Why a session that a token has begun is over, if it is.
+    ///
+    /// Called for every request; takes no lock while the metadata is unchanged.
+    mutating func revocation() -> String? {
+        let version = authorizer.published.version
+        return exchange(&checkedVersion, with: version) == version ? nil : refusal
+    }
+
+    private var refusal: String? {
+        guard !authorizer.own.wanted.has(.groups), authorizer.enforcesGroupDenials else {
+            return nil
+        }
+        return nodeWithGroups.map {
+            "ACLs deny to groups, which node \($0) reads from tokens and this node does not; give"
+                + " every node sasl.oauthbearer.groups.claim.name"
+        }
     }
 
     private var nodeWithGroups: String? {

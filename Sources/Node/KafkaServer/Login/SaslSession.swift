@@ -23,13 +23,14 @@ final class SaslSession {
         case storedUser(SessionUser)
         case delegationToken(SessionToken)
         case ticket(SessionDefaults)
+        case bearerToken(GroupDenialGuard)
         case other
 
         var kind: CredentialKind {
             switch self {
             case .storedUser: .storedUser
             case .delegationToken: .delegationToken
-            case .ticket, .other: .other
+            case .ticket, .bearerToken, .other: .other
             }
         }
 
@@ -45,6 +46,9 @@ final class SaslSession {
             case .ticket(var defaults):
                 defer { self = .ticket(defaults) }
                 return defaults.stillApply() ? nil : "the session began before a restore"
+            case .bearerToken(var groups):
+                defer { self = .bearerToken(groups) }
+                return groups.revocation()
             case .other: return nil
             }
         }
@@ -177,7 +181,7 @@ final class SaslSession {
         }
         switch login.mechanism {
         case .gssapi: return defaults.map(Credential.ticket) ?? .other
-        case .oauthBearer: return .other
+        case .oauthBearer: return authenticator.tokens.map(Credential.bearerToken) ?? .other
         case .plain where client.listener.sasl.plainUsers != nil: return .other
         case .plain, .scramSHA256, .scramSHA512:
             let published = authenticator.users.published

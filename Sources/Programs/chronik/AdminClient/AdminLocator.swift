@@ -122,7 +122,7 @@ final class AdminLocator {
             )
     }
 
-    /// The brokers' login does not go to this machine's loopback, unless a broker is there too.
+    /// A token or a ticket does not go to this machine's loopback, unless a broker is there too.
     private func connection(
         to address: String,
         among brokers: [SocketAddress]
@@ -130,8 +130,8 @@ final class AdminLocator {
         let isTheirs = addresses(of: brokers, sendsLogin: true).contains(address)
         return PortConnection(
             try AdminEndpoint(address, options),
-            isTheirs ? credentials : credentials.withoutLogin,
-            reasonForNoLogin: isTheirs || !credentials.hasLogin
+            isTheirs ? credentials : credentials.withOnlyCertificate,
+            reasonForNoLogin: isTheirs || credentials.login == nil
                 ? nil : "this machine may not be the node; if it is, add --admin \(address)",
             output: context.output
         )

@@ -11,8 +11,7 @@ import TLS
 struct BrokerCredentials {
     enum Login {
         case token(any TokenSource)
-        /// A port on loopback may have the keys of `brokerHost`.
-        case tickets(any TicketSource, brokerHost: String?)
+        case tickets(any TicketSource)
     }
 
     var login: Login?
@@ -20,9 +19,18 @@ struct BrokerCredentials {
     var identity: MemoryFile?
     /// The trust store of a client.properties.
     var authorities: MemoryFile?
+    /// The names under which a port on loopback may have its keys and certificate; the likeliest first.
+    var brokerHosts: [String] = []
 
     var hasLogin: Bool { login != nil || identity != nil }
-    var withoutLogin: Self { Self(authorities: authorities) }
+    /// For a port that may not be the cluster's: unlike a token, a certificate cannot be passed on.
+    var withOnlyCertificate: Self {
+        Self(identity: identity, authorities: authorities, brokerHosts: brokerHosts)
+    }
+
+    func names(of url: HTTPURL) -> [String] {
+        ((url.isLoopback ? brokerHosts : []) + [url.host]).distinct
+    }
 
     /// The value of the Authorization header for one request; a ticket cannot be sent twice.
     func authorization(for url: HTTPURL) async throws(CommandError) -> String? {
@@ -39,9 +47,9 @@ struct BrokerCredentials {
                 throw CommandError("the SASL token is not one line of printable ASCII")
             }
             return "Bearer \(token)"
-        case .tickets(let source, let brokerHost)?:
+        case .tickets(let source)?:
             var failure = ""
-            for host in [url.isLoopback ? brokerHost : nil, url.host].compactMap(\.self).distinct {
+            for host in names(of: url) {
                 do {
                     return "Negotiate " + Base64.standard.encode(try await source.token(for: host))
                 } catch {
@@ -56,10 +64,12 @@ struct BrokerCredentials {
 extension BrokerCredentials {
     /// Ignores invalid settings, which the connection to the brokers reports if there is one.
     init(_ options: ConnectionOptions) {
+        let hosts = ((try? options.brokers()) ?? []).compactMap { HTTPURL("http://\($0)")?.host }
+        let machine = ServerConfiguration.machineName().lowercased().prefix { $0 != "." }
+        brokerHosts = hosts.filter { $0.prefix { $0 != "." } == machine } + hosts
         switch try? options.login() {
         case .oauthBearer(let source)?: login = .token(source)
-        case .gssapi(let source)?:
-            login = .tickets(source, brokerHost: (try? options.brokers())?.first?.host)
+        case .gssapi(let source)?: login = .tickets(source)
         case .plain?, .scram?, nil: break
         }
         let usesTLS = (try? options.usesTLS()) == true

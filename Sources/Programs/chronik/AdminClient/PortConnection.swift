@@ -9,7 +9,9 @@ final class PortConnection {
     private static let optionalTLSHeader = "x-chronik-tls"
 
     private let name: String
-    private(set) var url: HTTPURL
+    let url: HTTPURL
+    /// Set once a plain port's TLS is in use: the name that its certificate has.
+    private var tlsName: String?
     /// Why the brokers' login has not let the command in, for the remedy of a 401.
     private(set) var loginRemedy: String?
     private var credentials: BrokerCredentials
@@ -57,8 +59,7 @@ final class PortConnection {
             from: response,
             to: request,
             sent: authorization,
-            http,
-            onlyReads: onlyReads
+            http
         )
     }
 
@@ -67,11 +68,15 @@ final class PortConnection {
         from refusal: HTTPResponse,
         to request: HTTPRequest,
         sent authorization: String?,
-        _ http: any HTTPClient,
-        onlyReads: Bool
+        _ http: any HTTPClient
     ) async throws(HTTPError) -> HTTPResponse {
-        guard authorization != nil || url.isSecure && refusal.status == 403 else { return refusal }
         let scheme = String(authorization?.prefix { $0 != " " } ?? "")
+        // A lack of rights is final, except where earlier releases sent no login, and were served.
+        let wasAnonymous = name == AdminEndpoint.Service.admin.name || scheme == "Negotiate"
+        let hasLoggedIn = authorization != nil || url.isSecure
+        guard refusal.status == 401 ? authorization != nil : wasAnonymous && hasLoggedIn else {
+            return refusal
+        }
         let isUnknown =
             refusal.status == 401 && refusal.headers["www-authenticate"]?.contains(scheme) != true
         if isUnknown { credentials.login = nil }
@@ -94,45 +99,77 @@ final class PortConnection {
     }
 
     private func transfer(
-        _ plain: HTTPRequest,
+        _ request: HTTPRequest,
         _ authorization: String?,
         _ http: any HTTPClient,
         withCertificate: Bool = true
+    ) async throws(HTTPError) -> HTTPResponse {
+        let response: HTTPResponse
+        do {
+            response = try await sendOnce(
+                request,
+                authorization,
+                http,
+                withCertificate: withCertificate
+            )
+        } catch {
+            // Only a failed handshake shows that nothing was sent. The port's certificate need not be
+            // from the brokers' authority, so `--tls-ca` or the system's authorities are tried next.
+            guard error.isUntrusted, url.isSecure, credentials.authorities != nil else {
+                throw error
+            }
+            if credentials.hasLogin {
+                loginRemedy = Self.notSent(
+                    "the trust store of --command-config lacks \(name)'s authority"
+                )
+            }
+            credentials = BrokerCredentials()
+            return try await sendOnce(request, header, http, withCertificate: false)
+        }
+        guard withCertificate, credentials.identity != nil,
+            response.headers[Self.optionalTLSHeader] != nil
+        else { return response }
+        for candidate in credentials.names(of: url) {
+            tlsName = candidate
+            do {
+                // A ticket is still unused: the port checks for the certificate first.
+                let secured = try await sendOnce(
+                    request,
+                    authorization,
+                    http,
+                    withCertificate: true
+                )
+                loginRemedy = nil
+                return secured
+            } catch {
+                guard error.isUntrusted else { throw error }
+                (tlsName, loginRemedy) = (
+                    nil, Self.notSent("its TLS is not trusted at \(error.detail)")
+                )
+            }
+        }
+        return response
+    }
+
+    private func sendOnce(
+        _ plain: HTTPRequest,
+        _ authorization: String?,
+        _ http: any HTTPClient,
+        withCertificate: Bool
     ) async throws(HTTPError) -> HTTPResponse {
         // A copy, which keeps the files open during the transfer.
         let files = credentials
         defer { withExtendedLifetime(files) {} }
         var request = plain
-        request.url = url
+        request.url = tlsName.map { HTTPURL(isSecure: true, host: $0, port: url.port ?? 80) } ?? url
+        request.connectHost = tlsName == nil ? nil : url.host
         (request.url.path, request.url.query) = (plain.url.path, plain.url.query)
         request.headers["authorization"] = authorization
         request.identityFile = withCertificate ? files.identity?.path : nil
         request.authorityFile = files.authorities?.path
         // A proxy could read the credentials of a plain request.
         request.allowsProxy = plain.allowsProxy && url.isSecure
-        let response: HTTPResponse
-        do {
-            response = try await http.send(request)
-        } catch {
-            // Only a failed handshake shows that nothing was sent. The port's certificate need not be
-            // from the brokers' authority, so `--tls-ca` or the system's authorities are tried next.
-            guard error.isUntrusted, request.authorityFile != nil else { throw error }
-            if files.hasLogin {
-                loginRemedy = Self.notSent(
-                    "the trust store of --command-config lacks \(name)'s authority"
-                )
-            }
-            credentials = BrokerCredentials()
-            return try await transfer(plain, header, http)
-        }
-        guard !url.isSecure, request.identityFile != nil,
-            response.headers[Self.optionalTLSHeader] != nil
-        else { return response }
-        let before = url
-        url = HTTPURL(isSecure: true, host: before.host, port: before.port ?? 80)
-        url.path = before.path
-        // The port has refused a ticket for the missing certificate, before it has read the ticket.
-        return try await transfer(plain, authorization, http)
+        return try await http.send(request)
     }
 
     private static func notSent(_ reason: String) -> String {

@@ -16,7 +16,7 @@ enum ClockCheck {
         on platform: any HostPlatform
     ) async throws -> [Finding] {
         let http = try options.httpClient(name: "clocks", timeoutMilliseconds: 3_000)
-        let authorities = BrokerCredentials(options).withoutLogin
+        let authorities = BrokerCredentials(authorities: BrokerCredentials(options).authorities)
         var (findings, offsets): ([Finding], [(host: String, milliseconds: Int64)]) = ([], [])
         for url in adminPorts {
             var request = HTTPRequest(.get, url.appending("livez"))

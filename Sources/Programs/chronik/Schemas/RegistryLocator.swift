@@ -65,19 +65,25 @@ struct RegistryLocator {
                 exitCode: .unavailable
             )
         }
-        let own = try namedByBrokers(sendsCredentials: true).map {
-            try endpoint($0, usesClusterLogin: false).url
+        func isNamed(_ url: HTTPURL, sendsCredentials: Bool) throws -> Bool {
+            try namedByBrokers(sendsCredentials: sendsCredentials).contains {
+                let own = try endpoint($0, usesClusterLogin: false).url
+                return own.port == url.port
+                    && (own.host == url.host || own.isLoopback && url.isLoopback)
+            }
         }
         return try texts.map { text in
             let url = try endpoint(text, usesClusterLogin: false).url
-            let isOwn = own.contains {
-                $0.port == url.port && ($0.host == url.host || $0.isLoopback && url.isLoopback)
-            }
+            let isOwn = try isNamed(url, sendsCredentials: true)
+            let mayBeOwn = try isNamed(url, sendsCredentials: false)
             let isClusterLogin = usesClusterLogin && isOwn
             let found = try endpoint(text, usesClusterLogin: isClusterLogin)
             return PortConnection(
                 found,
-                isOwn ? credentials : BrokerCredentials(),
+                isOwn
+                    ? credentials
+                    : mayBeOwn && !url.isSecure
+                        ? credentials.withOnlyCertificate : BrokerCredentials(),
                 headerOnlyReads: isClusterLogin
                     && found.authorization?.hasPrefix("Bearer ") == true,
                 output: context.output

@@ -1,3 +1,4 @@
+import ClusterMetadata
 import Glibc
 import HTTP
 import KafkaClient
@@ -24,7 +25,17 @@ struct AclFlaw: Hashable {
         let named = acls.filter(\.principal.isGroup)
         guard !named.isEmpty else { return [] }
         guard await lacksGroupsClaim(cluster) else {
-            return named.filter { $0.permission == .deny }.map(\.principal).distinct.map {
+            let denied = named.filter { $0.permission == .deny }.map(\.principal).distinct
+            if !denied.isEmpty, await isBelowLevel6(cluster) {
+                return denied.map {
+                    AclFlaw(
+                        matchesNothing: true,
+                        message: "below feature level 6, nodes may not know who is '\($0)'",
+                        remedy: "finish the upgrade first; see `chronik cluster upgrade`"
+                    )
+                }
+            }
+            return denied.map {
                 AclFlaw(
                     matchesNothing: false,
                     message: "a denial for '\($0)' \(AclBinding.limitOfGroupDenials)",
@@ -42,6 +53,15 @@ struct AclFlaw: Hashable {
     }
 
     private static let groupsKey = "sasl.oauthbearer.groups.claim.name"
+
+    private static func isBelowLevel6(_ cluster: ClusterClient) async -> Bool {
+        var request = ApiVersionsRequest()
+        (request.clientSoftwareName, request.clientSoftwareVersion) = ("chronik", "unknown")
+        let features = try? await cluster.sendOnce(request, to: .any).finalizedFeatures
+        return (features ?? []).contains {
+            $0.name == FeatureLevel.featureName && $0.maxVersionLevel < FeatureLevel.level6.rawValue
+        }
+    }
 
     /// False if the caller may not read the brokers' configuration.
     private static func lacksGroupsClaim(_ cluster: ClusterClient) async -> Bool {

@@ -294,8 +294,10 @@ struct GroupAclTests {
     {
         let site = try Site(withoutClaim: [3])
         try site.secured.setAcls(Self.acls.filter { $0.permission == .allow })
-        try site.logIn("bob.temps", at: 3)
+        let earlier = try site.logIn("bob.temps", at: 3)
+        try expectTrue(site.cluster.perform { _ in await earlier.isServed() })
         try site.secured.setAcls(Self.acls)
+        try expectTrue(!site.cluster.perform { _ in await earlier.isServed() })
         // The connection ends without an authentication error, which clients would take as final.
         #expect(throws: NetworkError.self) { try site.logIn("bob.temps", at: 3) }
         try site.logIn("bob.temps", at: 1)

@@ -182,6 +182,12 @@ struct AclCreation: ConsoleChange {
                     "no client has groups; set sasl.oauthbearer.groups.claim.name"
                 )
             }
+            guard !acl.isDenial || client.image.featureLevel >= .level6 else {
+                throw ConsoleError(
+                    409,
+                    "other nodes may ignore a group's denial; finish the upgrade first"
+                )
+            }
             if acl.isDenial { warnings.append("It \(AclBinding.limitOfGroupDenials).") }
         }
         plan = ChangePlan(
