@@ -62,8 +62,9 @@ def test_each_line_of_a_configuration_file_is_taken(tmp_path):
     # That of standby.md has the command's profiles.
     examples = [b for b in BLOCKS if b.language == "toml" and not b.place.startswith("standby.md")]
     assert examples
-    (tmp_path / "raft.secret").write_text("0123456789abcdef" * 4)
-    (tmp_path / "raft.secret").chmod(0o600)
+    for name in ["raft.secret", "console.secret"]:
+        (tmp_path / name).write_text("0123456789abcdef" * 4)
+        (tmp_path / name).chmod(0o600)
     for block in examples:
         path = tmp_path / "example.toml"
         path.write_text(block.text.replace("/etc/chronik", str(tmp_path)))
