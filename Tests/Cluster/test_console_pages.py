@@ -96,8 +96,9 @@ def test_a_user_logs_in_and_out(browser, shop):
     browser.click("Log out")
     browser.wait("Log in to Chronik")
     browser.refresh()
-    browser.click("Use the admin token")
-    browser.fill("Admin token", shop.token + Keys.ENTER)
+    # The same field takes the tokens of the listeners' provider.
+    browser.click("Use a token")
+    browser.fill("Token", shop.token + Keys.ENTER)
     browser.wait("Token:admin", "Nodes up")
     assert browser.texts("nav [aria-label=Access]") == []
 
