@@ -5,12 +5,16 @@ of these could have taken the port by the time its server starts. Each is held f
 datagram port, which no other run of the tests then gets.
 """
 
+import contextlib
+import fcntl
 import pathlib
 import random
 import socket
 
 RANGE = pathlib.Path("/proc/sys/net/ipv4/ip_local_port_range")
 LOWEST = 10_000
+# select() takes only the descriptors below this, so the many holders must not use those up.
+SELECT_LIMIT = 1_024
 held = []
 
 
@@ -28,6 +32,11 @@ def free_port():
         except OSError:
             holder.close()
             continue
+        # It fails only if the process may have no higher descriptors anyway.
+        with contextlib.suppress(OSError):
+            high = fcntl.fcntl(holder, fcntl.F_DUPFD_CLOEXEC, SELECT_LIMIT)
+            holder.close()
+            holder = socket.socket(fileno=high)
         held.append(holder)
         return port
 

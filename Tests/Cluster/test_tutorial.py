@@ -44,9 +44,11 @@ class Terminal:
     def read(self, until=None):
         """What it shows once it has printed this text, or else once the command has ended."""
         deadline = time.monotonic() + 2 * SECONDS
+        output = select.poll()
+        output.register(self.keyboard, select.POLLIN)
         while until is None or until.encode() not in self.received:
             left = max(0, deadline - time.monotonic())
-            assert select.select([self.keyboard], [], [], left)[0], self.received
+            assert output.poll(left * 1_000), self.received
             try:
                 self.received += os.read(self.keyboard, 4096)
             except OSError:  # The command has closed the terminal.
