@@ -25,6 +25,12 @@ package struct AdminRequest: Sendable {
     package var fetchSite: String?
     /// `X-Chronik-Console`.
     package var consoleKey: String?
+    package var accept: String?
+    package var contentType: String?
+    /// `Last-Event-ID`, with which a browser resumes server-sent events.
+    package var lastEventID: String?
+    /// Whether the client uses TLS, to this server or, by `X-Forwarded-Proto`, to a load balancer.
+    package var usesTLS = false
 
     /// A query argument, percent-decoded.
     package typealias Argument = (name: String, value: String)
@@ -56,6 +62,10 @@ package struct AdminResponse: Sendable, Equatable {
     package struct Header: Sendable, Equatable {
         package var name: String
         package var value: String
+    }
+
+    package init(status: Int, contentType: String, body: String) {
+        (self.status, self.contentType, self.body) = (status, contentType, body)
     }
 
     package static func json(_ value: JSONValue, status: Int = 200) -> AdminResponse {
