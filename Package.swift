@@ -191,19 +191,20 @@ let package = Package(
         module("Undo", in: .node, ["Backup", "Mirroring"]),
         module("RecordAPIs", in: .node, ["KafkaServer", "ControlPlane"]),
         module("ClientWorkarounds", in: .node, ["RecordAPIs", "Coordination", "KafkaClient"]),
+        module("NodeClient", in: .node, ["RecordAPIs", "KafkaClient"]),
+        module("HTTPProxy", in: .node, ["NodeClient", "Registry", "Coordination"]),
         module("KafkaAPIs", in: .node, ["ClientMetrics", "ClientWorkarounds", "Balancing"]),
         module(
             "Operations",
             in: .node,
             [
-                "Registry", "ClientMetrics", "Undo", "KafkaServer", "KafkaClient", "WriteCaching",
-                "Balancing",
+                "Registry", "ClientMetrics", "Undo", "NodeClient", "WriteCaching", "Balancing",
             ]
         ),
         module(
             "Broker",
             in: .node,
-            ["KafkaAPIs", "Operations", "Links", "PartitionStates", "BucketReplication"]
+            ["KafkaAPIs", "Operations", "Links", "PartitionStates", "BucketReplication", "HTTPProxy"]
         ),
 
         module("Inspection", in: .management, ["PartitionStates"]),

@@ -2,161 +2,54 @@ import Bytes
 import KafkaMessages
 import Platform
 
-/// A connection to one broker, confined to the event loop it was made on.
-///
-/// Use either ``call(_:versions:timeout:)``, one at a time, or ``write(_:)`` and ``receive()`` with
-/// many requests in flight.
-package final class BrokerConnection {
-    /// The response size limit until the peer has proven to be a broker.
-    private static let handshakeResponseBytes = 1 << 20
-
-    package let address: SocketAddress
-    private let settings: ClientSettings
-    private let loop: EventLoop
-    private var socket: Socket
-    private var reader: ResponseReader
-    private var versions: [Int16: ClosedRange<Int16>] = [:]
-    private var lastCorrelationID: Int32 = 0
-    private var state = State.open
-    private var deadline: Int64?
-    private var timer: LoopTimer?
-    /// When the SASL session nears its end, after which the broker closes the connection.
-    private var renewal = Int64.max
-
-    private enum State { case open, closed, timedOut }
-
-    private init(
-        _ socket: Socket,
-        _ address: SocketAddress,
-        _ settings: ClientSettings,
-        on loop: EventLoop,
-        bufferBytes: Int
-    ) {
-        self.socket = socket
-        self.address = address
-        self.settings = settings
-        self.loop = loop
-        reader = ResponseReader(capacity: bufferBytes, limit: Self.handshakeResponseBytes)
-    }
-
-    package var isOpen: Bool { state == .open }
-
+/// A connection to one broker that carries one request at a time; confined to its event loop.
+package protocol BrokerConnection: AnyObject {
+    var address: SocketAddress { get }
+    var settings: ClientSettings { get }
+    /// The versions that the broker speaks, by API key.
+    var versions: [Int16: ClosedRange<Int16>] { get }
+    var isOpen: Bool { get }
     /// Whether another request may be expected to get through.
-    package var isReusable: Bool { isOpen && loop.clock.monotonicNanoseconds < renewal }
+    var isReusable: Bool { get }
 
-    // MARK: Opening and closing
+    func nextCorrelationID() -> Int32
 
-    /// Connects, secures the connection, asks which versions the broker speaks, and logs in.
-    package static func connect(
+    /// Sends a frame with its length, and returns the response's frame without it.
+    ///
+    /// A network failure closes the connection, since the next response could be this request's.
+    func exchange(
+        _ frame: ByteRope,
+        of api: APIKey,
+        timeout: Int64
+    ) async throws(ClientError) -> ByteSlice
+
+    /// Also ends a request that waits.
+    func close()
+}
+
+/// Opens the connections of a ``ClusterClient``.
+package protocol BrokerConnector {
+    func connect(
         to address: SocketAddress,
         _ settings: ClientSettings,
-        on loop: EventLoop,
-        bufferBytes: Int = 64 << 10
-    ) async throws(ClientError) -> BrokerConnection {
-        let socket = try await open(address, within: settings.connectTimeout, on: loop).get()
-        let connection = BrokerConnection(
-            socket,
-            address,
-            settings,
-            on: loop,
-            bufferBytes: bufferBytes
-        )
-        do {
-            try await connection.handshake()
-        } catch {
-            connection.close()
-            throw error
-        }
-        return connection
-    }
-
-    /// Gives up on a host, or a name server, that does not respond.
-    private static func open(
-        _ address: SocketAddress,
-        within timeout: Int64,
         on loop: EventLoop
-    ) async -> Result<Socket, ClientError> {
-        await withUnsafeContinuation { continuation in
-            // The timer and the task both run on the loop.
-            let timer = loop.schedule(after: timeout) {
-                continuation.resume(returning: .failure(.unreachable(address, reason: "timed out")))
-            }
-            _ = Task(executorPreference: loop) {
-                let result: Result<Socket, ClientError>
-                do throws(NetworkError) {
-                    result = .success(try await loop.connect(address))
-                } catch {
-                    let reason = if case .refused(_, let text) = error { text } else { "\(error)" }
-                    result = .failure(.unreachable(address, reason: reason))
-                }
-                let hasTimedOut = timer.body == nil
-                timer.cancel()
-                guard hasTimedOut else { return continuation.resume(returning: result) }
-                if case .success(let socket) = result { socket.close() }
-            }
-        }
+    ) async throws(ClientError) -> any BrokerConnection
+}
+
+/// Connects through the network.
+package struct SocketConnector: BrokerConnector {
+    package init() {}
+
+    package func connect(
+        to address: SocketAddress,
+        _ settings: ClientSettings,
+        on loop: EventLoop
+    ) async throws(ClientError) -> any BrokerConnection {
+        try await SocketConnection.connect(to: address, settings, on: loop)
     }
+}
 
-    private func handshake() async throws(ClientError) {
-        let timeout = settings.connectTimeout
-        if let tls = settings.tls {
-            setTimeout(timeout)
-            do {
-                socket = try await tls.secure(socket, to: address)
-            } catch {
-                throw state == .timedOut ? .tls(address, reason: "the handshake timed out") : error
-            }
-        }
-        // Every broker since 0.10 has version 0, and Kafka 4 has kept it (KIP-896).
-        let response = try await call(ApiVersionsRequest(), version: 0, timeout: timeout)
-        try ClientError.check(response.errorCode, "ApiVersions")
-        for api in response.apiKeys where api.minVersion <= api.maxVersion {
-            versions[api.apiKey] = api.minVersion...api.maxVersion
-        }
-        if let login = settings.sasl {
-            let start = loop.clock.monotonicNanoseconds
-            let lifetime = try await SaslClient(connection: self, timeout: timeout).logIn(login)
-            if (1...Int64(Int32.max)).contains(lifetime) {
-                renewal = start + .milliseconds(lifetime) / 4 * 3
-            }
-        }
-        reader.limit = settings.maxResponseBytes
-        try await settings.check?.admit(self, timeout: timeout)
-    }
-
-    package func close() { close(as: .closed) }
-
-    private func close(as reason: State) {
-        guard isOpen else { return }
-        state = reason
-        timer.take()?.cancel()
-        socket.close()
-    }
-
-    /// Why a connection that has ended gives no response.
-    package func closedError(_ request: APIKey? = nil) -> ClientError {
-        state == .timedOut
-            ? .timedOut(address, request: request) : .disconnected(address, request: request)
-    }
-
-    /// Closes the connection after that time, unless this is called again before; `nil` for never.
-    package func setTimeout(_ nanoseconds: Int64?) {
-        deadline = nanoseconds.map { loop.clock.monotonicNanoseconds + $0 }
-        // One timer serves many requests: it looks at the newest deadline when it fires.
-        guard isOpen, let deadline, let nanoseconds, deadline < timer?.deadline ?? .max else {
-            return
-        }
-        timer?.cancel()
-        timer = loop.schedule(after: nanoseconds) { [self] in
-            timer = nil
-            guard let deadline = self.deadline else { return }
-            let left = deadline - loop.clock.monotonicNanoseconds
-            if left > 0 { setTimeout(left) } else { close(as: .timedOut) }
-        }
-    }
-
-    // MARK: One request at a time
-
+extension BrokerConnection {
     /// The highest of `wanted` that both sides speak.
     package func version<Request: KafkaRequest>(
         of request: Request.Type,
@@ -183,11 +76,12 @@ package final class BrokerConnection {
         try await call(request, version: version(of: Request.self, in: versions), timeout: timeout)
     }
 
-    /// A failure closes the connection, since the next response could be this request's.
+    /// `decoder` takes the decoding of a large response off the loop.
     package func call<Request: KafkaRequest>(
         _ request: Request,
         version: Int16,
-        timeout: Int64? = nil
+        timeout: Int64? = nil,
+        decoder: Worker? = nil
     ) async throws(ClientError) -> Request.Response {
         let id = nextCorrelationID()
         let bytes: ByteRope
@@ -200,57 +94,34 @@ package final class BrokerConnection {
         } catch {
             throw .unsupported("\(Request.name) cannot be sent to \(address): \(error)")
         }
-        setTimeout(timeout ?? settings.requestTimeout)
-        defer { setTimeout(nil) }
+        let timeout = timeout ?? settings.requestTimeout
+        let frame = try await exchange(bytes, of: Request.apiKey, timeout: timeout)
         do throws(ClientError) {
-            try await write(bytes)
-            guard let frame = try await receive() else { throw closedError() }
-            return try Request.response(in: frame, version: version, correlationID: id)
+            guard let decoder, frame.count > 16 << 10 else {
+                return try Request.response(in: frame, version: version, correlationID: id)
+            }
+            return try await decoder.run {
+                Result { () throws(ClientError) in
+                    try Request.response(in: frame, version: version, correlationID: id)
+                }
+            }.get()
         } catch {
             close()
-            throw error.isNetworkFailure ? closedError(Request.apiKey) : error
+            throw error
         }
     }
 
-    // MARK: Many in flight
-
-    package func nextCorrelationID() -> Int32 {
-        lastCorrelationID &+= 1
-        return lastCorrelationID
-    }
-
-    package func write(_ rope: ByteRope) async throws(ClientError) {
-        do {
-            try await socket.write(rope)
-        } catch {
-            throw failure(error)
+    /// Asks the broker which versions it speaks.
+    package func askVersions(
+        timeout: Int64
+    ) async throws(ClientError) -> [Int16: ClosedRange<Int16>] {
+        // Every broker since 0.10 has version 0, and Kafka 4 has kept it (KIP-896).
+        let response = try await call(ApiVersionsRequest(), version: 0, timeout: timeout)
+        try ClientError.check(response.errorCode, "ApiVersions")
+        var versions: [Int16: ClosedRange<Int16>] = [:]
+        for api in response.apiKeys where api.minVersion <= api.maxVersion {
+            versions[api.apiKey] = api.minVersion...api.maxVersion
         }
-    }
-
-    /// The next response, or `nil` when the connection has ended.
-    package func receive() async throws(ClientError) -> ByteSlice? {
-        do {
-            while true {
-                if let frame = try reader.next() { return frame }
-                guard try await reader.receive(from: socket) else { return nil }
-            }
-        } catch {
-            switch error {
-            case .foreign(let other): throw .wrongProtocol(address, other)
-            case .network(let error): throw failure(error)
-            case .length(let length, let limit):
-                throw .malformedResponse(
-                    "\(address) announces a response of \(length) bytes; the limit is \(limit)"
-                )
-            }
-        }
-    }
-
-    /// Under TLS 1.3 a refusal of the client's certificate arrives only after the handshake.
-    private func failure(_ error: NetworkError) -> ClientError {
-        guard settings.tls != nil, case .refused(_, let reason) = error else {
-            return closedError()
-        }
-        return .tls(address, reason: reason)
+        return versions
     }
 }

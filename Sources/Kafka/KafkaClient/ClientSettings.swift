@@ -30,7 +30,7 @@ package protocol TLSConnector: Sendable {
 
 /// Examines each new connection after its login; an error keeps all other requests off it.
 package protocol ConnectionCheck: Sendable {
-    func admit(_ connection: BrokerConnection, timeout: Int64) async throws(ClientError)
+    func admit(_ connection: SocketConnection, timeout: Int64) async throws(ClientError)
 }
 
 /// A SASL mechanism with its credentials.

@@ -24,12 +24,17 @@ package final class ClusterClient: @unchecked Sendable {
     private var hasResponded = false
 
     /// Connects to nothing yet.
-    package init(bootstrap: [SocketAddress], _ settings: ClientSettings, on loop: EventLoop) {
+    package init(
+        bootstrap: [SocketAddress],
+        _ settings: ClientSettings,
+        connector: any BrokerConnector = SocketConnector(),
+        on loop: EventLoop
+    ) {
         precondition(!bootstrap.isEmpty, "a cluster without brokers")
         self.bootstrap = bootstrap
         self.settings = settings
         self.loop = loop
-        pool = ConnectionPool(settings, on: loop)
+        pool = ConnectionPool(settings, connector, on: loop)
     }
 
     /// The bootstrap addresses, then the advertised ones.
@@ -125,7 +130,10 @@ package final class ClusterClient: @unchecked Sendable {
         _ items: [Item],
         _ operation: @escaping @Sendable (Item) async throws(ClientError) -> Value
     ) async -> [Result<Value, ClientError>] {
-        await withTaskGroup(of: (Int, Result<Value, ClientError>).self) { group in
+        if items.count == 1 {
+            do { return [.success(try await operation(items[0]))] } catch { return [.failure(error)] }
+        }
+        return await withTaskGroup(of: (Int, Result<Value, ClientError>).self) { group in
             var results: [(Int, Result<Value, ClientError>)] = []
             for (index, item) in items.enumerated() {
                 if index >= Self.maxConcurrentRequests, let result = await group.next() {
@@ -260,18 +268,26 @@ package final class ClusterClient: @unchecked Sendable {
         return found
     }
 
+    /// Lends `body` a connection to an address, without routing or retries.
+    package func withConnection<Value>(
+        at address: SocketAddress,
+        _ body: (any BrokerConnection) async throws(ClientError) -> Value
+    ) async throws(ClientError) -> Value {
+        let connection = try await pool.take(address)
+        defer { pool.giveBack(connection) }
+        return try await body(connection)
+    }
+
     private func withConnection<Value>(
         to destination: Destination,
-        _ body: (BrokerConnection) async throws(ClientError) -> Value
+        _ body: (any BrokerConnection) async throws(ClientError) -> Value
     ) async throws(ClientError) -> Value {
         var attemptsLeft = destination == .any ? addresses.count : 1
         var firstFailure: ClientError?
         while true {
             let address = try await address(of: destination)
             do {
-                let connection = try await pool.take(address)
-                defer { pool.giveBack(connection) }
-                return try await body(connection)
+                return try await withConnection(at: address, body)
             } catch {
                 // An address that a broker once had may have gone to another cluster.
                 var isElsewhere = error.isNetworkFailure

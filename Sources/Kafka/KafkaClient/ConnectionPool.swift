@@ -7,25 +7,27 @@ final class ConnectionPool {
     private static let maxIdleNanoseconds = Int64.seconds(45)
 
     private let settings: ClientSettings
+    private let connector: any BrokerConnector
     private let loop: EventLoop
-    private var idle: [SocketAddress: [(connection: BrokerConnection, since: Int64)]] = [:]
+    private var idle: [SocketAddress: [(connection: any BrokerConnection, since: Int64)]] = [:]
 
-    init(_ settings: ClientSettings, on loop: EventLoop) {
+    init(_ settings: ClientSettings, _ connector: any BrokerConnector, on loop: EventLoop) {
         self.settings = settings
+        self.connector = connector
         self.loop = loop
     }
 
-    func take(_ address: SocketAddress) async throws(ClientError) -> BrokerConnection {
+    func take(_ address: SocketAddress) async throws(ClientError) -> any BrokerConnection {
         while let (connection, since) = idle[address]?.popLast() {
             let isFresh = loop.clock.monotonicNanoseconds - since < Self.maxIdleNanoseconds
             if isFresh && connection.isReusable { return connection }
             connection.close()
         }
-        return try await BrokerConnection.connect(to: address, settings, on: loop)
+        return try await connector.connect(to: address, settings, on: loop)
     }
 
     /// If the connection has ended, the idle ones to the same broker are closed too.
-    func giveBack(_ connection: BrokerConnection) {
+    func giveBack(_ connection: any BrokerConnection) {
         guard connection.isOpen else { return close(connection.address) }
         idle[connection.address, default: []].append((connection, loop.clock.monotonicNanoseconds))
     }

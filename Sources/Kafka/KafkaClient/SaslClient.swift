@@ -7,7 +7,7 @@ import Security
 
 /// Logs in on a new connection, with SaslHandshake and SaslAuthenticate (KIP-152).
 struct SaslClient {
-    let connection: BrokerConnection
+    let connection: SocketConnection
     let timeout: Int64
 
     /// Returns the session's lifetime in milliseconds, or 0 if it has no end.

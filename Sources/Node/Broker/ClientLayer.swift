@@ -4,6 +4,7 @@ import ControlPlane
 import KafkaAPIs
 import KafkaMessages
 import KafkaServer
+import NodeClient
 import NodeCore
 import Operations
 import Partitions
@@ -17,6 +18,8 @@ struct ClientLayer: Sendable {
     let accessControl: AccessControl
     let router: RequestRouter
     let server: SocketServer
+    /// The clients inside this node.
+    let inside: NodeClients
 
     init(
         _ boot: NodeBoot,
@@ -104,6 +107,7 @@ struct ClientLayer: Sendable {
             log: boot.log,
             metrics: metrics
         )
+        inside = NodeClients(listeners: listeners, router: router, cluster: control.cluster, on: platform)
         boot.calls.register(
             ForwardedGroupRequests(router: router, listeners: listeners, on: boot.loop)
         )

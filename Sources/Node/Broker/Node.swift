@@ -178,9 +178,9 @@ package final class Node: Sendable {
             clients,
             undoLayer,
             links: links,
-            registry: registry,
-            listeners: listeners
+            registry: registry
         )
+        clients.inside.start(in: boot.calls)
         partitions.replication?.startSweeping(control.metadata)
         await control.duties?.startBalancing()
         await control.balancer.start(calls: boot.calls)
@@ -239,6 +239,7 @@ package final class Node: Sendable {
         await control.diskWatch?.stop()
         await control.duties?.leave()
         await clients.server.stop()
+        await Task(executorPreference: control.cluster.loop) { [clients] in clients.inside.stop() }.value
         let stops = partitions.shards.map { shard in
             Task.immediate(executorPreference: shard.loop) {
                 await shard.stop(within: Self.flushNanoseconds)

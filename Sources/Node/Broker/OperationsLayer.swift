@@ -92,8 +92,7 @@ struct OperationsLayer: Sendable {
         _ clients: ClientLayer,
         _ undoLayer: UndoLayer,
         links: LinkService,
-        registry: RegistryService,
-        listeners: [ListenerSettings]
+        registry: RegistryService
     ) -> ConsoleSources {
         let history = ClusterHistory(
             control.cluster,
@@ -105,7 +104,6 @@ struct OperationsLayer: Sendable {
         boot.calls.register(history)
         let console = ConsoleSources(
             service: ConsoleService(
-                listeners: listeners,
                 router: clients.router,
                 server: clients.server,
                 statistics: statistics,
@@ -113,6 +111,7 @@ struct OperationsLayer: Sendable {
                 cluster: control.cluster,
                 metrics: boot.metrics
             ),
+            clients: clients.inside,
             admin: admin,
             links: links,
             undo: UndoAPI(

@@ -40,7 +40,7 @@ final class BrokerFetcher: @unchecked Sendable {
     private var mirrors = FetchedMirrors()
     /// The feature level as of the last fetch; a mirror saves more state from level 4 on.
     private var featureLevel = FeatureLevel.initial
-    private var connection: BrokerConnection?
+    private var connection: SocketConnection?
     private var session: SourceSession?
     private var uncommittedBytes = 0
     private let committed = Signal()
@@ -98,7 +98,7 @@ final class BrokerFetcher: @unchecked Sendable {
     }
 
     /// A connection is replaced before its SASL session ends, with the credentials of that time.
-    private func usableConnection() async throws(ClientError) -> BrokerConnection {
+    private func usableConnection() async throws(ClientError) -> SocketConnection {
         if let connection, connection.isReusable { return connection }
         if let old = connection.take(), let router {
             old.close()
@@ -107,7 +107,7 @@ final class BrokerFetcher: @unchecked Sendable {
             guard router.lists(address) else { throw .unsupported("the link's source has changed") }
             settings = client.settings
         }
-        let opened = try await BrokerConnection.connect(to: address, settings, on: shard.loop)
+        let opened = try await SocketConnection.connect(to: address, settings, on: shard.loop)
         connection = opened
         let newest = try opened.version(of: FetchRequest.self, in: SourceSession.versions)
         session = session ?? SourceSession(newestVersion: newest)
@@ -141,7 +141,7 @@ final class BrokerFetcher: @unchecked Sendable {
         return nil
     }
 
-    private func fetch(_ maxBytes: Int, from connection: BrokerConnection) async throws(ClientError)
+    private func fetch(_ maxBytes: Int, from connection: SocketConnection) async throws(ClientError)
     {
         let level = shard.localNode.published.read { $0.featureLevel }
         if exchange(&featureLevel, with: level) != level { mirrors.activateAll() }

@@ -56,7 +56,7 @@ package enum NodeOperation: UInt8, Sendable {
     case recoveryPoint = 21
     /// Moves extents out of some objects.
     case repack = 30
-    /// A Kafka request of a console's user.
+    /// A Kafka request of a console's user, below feature level 6.
     case consoleRequest = 40
     /// The node's recent load.
     case nodeActivity = 41
@@ -152,4 +152,6 @@ package enum NodeOperation: UInt8, Sendable {
     case replicationBacklog = 246
     /// How far a leader has deleted records, for a follower whose disk is full.
     case deletedOffsets = 136
+    /// A part of a request or a response that may wait for long, or its cancellation.
+    case longCall = 43
 }

@@ -24,6 +24,14 @@ package final class TopicProducer {
         }
     }
 
+    /// Records of one partition that were written at consecutive offsets.
+    package struct WrittenBatch: Sendable {
+        package let partition: Int32
+        /// `nil` if the broker did not name it.
+        package let baseOffset: Int64?
+        package let count: Int
+    }
+
     private struct Lane {
         var waiting: ArraySlice<Message> = []
         /// Contains the first messages of `waiting`.
@@ -42,6 +50,8 @@ package final class TopicProducer {
     package private(set) var acknowledged = 0
     /// By partition, the offset after the last acknowledged record, if the broker named it.
     package private(set) var nextOffsets: [Int32: Int64] = [:]
+    /// What the latest `send` has written, also if it failed; a partition's batches are in order.
+    package private(set) var written: [WrittenBatch] = []
     /// For the batches that are not built yet.
     package var compressor: Compressor
     private let cluster: ClusterClient
@@ -87,12 +97,20 @@ package final class TopicProducer {
         }
     }
 
-    /// Returns once every message is acknowledged.
-    package func send(_ messages: [Message]) async throws(ClientError) {
+    /// Returns once every message is acknowledged; after `deadline` it sends no further request.
+    package func send(
+        _ messages: [Message],
+        until deadline: MonotonicTime = .max
+    ) async throws(ClientError) {
+        written.removeAll(keepingCapacity: true)
+        var latestFailure: ClientError?
         for message in messages {
             lanes[partition(for: message), default: Lane()].waiting.append(message)
         }
         while case let busy = lanes.filter({ !$1.waiting.isEmpty }).keys.sorted(), !busy.isEmpty {
+            guard cluster.loop.clock.monotonic < deadline else {
+                throw latestFailure ?? .refused(.requestTimedOut, "topic \(topic)")
+            }
             var fatal: ClientError?
             var mustRetry = false
             // Every outcome is counted before an error ends it.
@@ -102,7 +120,7 @@ package final class TopicProducer {
                     continue
                 }
                 if allowsRetry(of: partition, after: failure) {
-                    mustRetry = true
+                    (mustRetry, latestFailure) = (true, failure)
                 } else {
                     fatal = fatal ?? failure
                 }
@@ -126,6 +144,8 @@ package final class TopicProducer {
     private func succeeded(_ partition: Int32) {
         guard let lane = lanes[partition], let count = lane.batch?.recordCount else { return }
         acknowledged += Int(count)
+        let base = nextOffsets[partition].map { $0 &- Int64(count) }
+        written.append(WrittenBatch(partition: partition, baseOffset: base, count: Int(count)))
         let rest = lane.waiting.dropFirst(Int(count))
         // An empty slice would keep its array.
         lanes[partition] = Lane(

@@ -171,7 +171,7 @@ package final class ShareConsumer {
     ) async throws(ClientError) -> ShareSession {
         if let session = sessions[leader], session.isReusable { return session }
         await sessions.removeValue(forKey: leader)?.close()
-        let connection = try await BrokerConnection.connect(
+        let connection = try await SocketConnection.connect(
             to: cluster.address(of: .broker(leader)),
             cluster.settings,
             on: cluster.loop

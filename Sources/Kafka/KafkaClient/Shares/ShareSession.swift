@@ -13,7 +13,7 @@ final class ShareSession {
 
     let partitions: [Int32]
     private let member: ShareMembership
-    private let connection: BrokerConnection
+    private let connection: SocketConnection
     private let outcomes: ShareOutcomes
     private var epoch: Int32 = 0
     /// The acknowledgements to send with the next request.
@@ -22,7 +22,7 @@ final class ShareSession {
     init(
         of member: ShareMembership,
         partitions: [Int32],
-        on connection: BrokerConnection,
+        on connection: SocketConnection,
         countingIn outcomes: ShareOutcomes
     ) {
         self.member = member

@@ -20,6 +20,8 @@ package final class ClientConnection: RequestOrigin {
     /// The listener that accepted the connection, with its bound address.
     package let listener: ListenerSettings
     package let loop: EventLoop
+    /// Whether the client is inside a node, and so reaches every broker by its id.
+    package let isInsideNode: Bool
     private let log: Logger
     private let limiter: LogLimiter
     private let lastActive: Atomic<Int64>
@@ -47,8 +49,10 @@ package final class ClientConnection: RequestOrigin {
         listener: ListenerSettings,
         loop: EventLoop,
         log: Logger,
-        limiter: LogLimiter
+        limiter: LogLimiter,
+        isInsideNode: Bool = false
     ) {
+        self.isInsideNode = isInsideNode
         self.peer = peer
         self.listener = listener
         self.loop = loop

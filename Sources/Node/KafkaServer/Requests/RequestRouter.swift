@@ -7,7 +7,7 @@ import Platform
 /// Finds the handler of a request.
 package final class RequestRouter: Sendable {
     private let handlers: [AnyRequestHandler?]
-    let budget: MemoryBudget
+    package let budget: MemoryBudget
     package let traffic: TrafficMetrics
     let racks: RackTraffic?
     let stalledReaders: Counter

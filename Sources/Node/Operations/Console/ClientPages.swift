@@ -13,7 +13,7 @@ import Security
 struct ClientPages {
     private typealias Found = (node: NodeID, report: ClientReport)
 
-    let client: ConsoleClient
+    let client: ConsoleContext
 
     func list(_ page: ConsolePage) async throws(ConsoleError) -> JSONValue {
         try client.require(.describe, on: .cluster, for: .describeCluster)

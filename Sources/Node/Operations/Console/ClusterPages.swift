@@ -11,7 +11,7 @@ import Security
 
 /// The console's overview, its list of nodes, and the recovery points.
 struct ClusterPages {
-    let client: ConsoleClient
+    let client: ConsoleContext
 
     private var admin: any AdminView { client.sources.admin }
 

@@ -11,7 +11,7 @@ import Security
 struct ConfigurationPages {
     typealias Entry = DescribeConfigsResponse.DescribeConfigsResourceResult
 
-    let client: ConsoleClient
+    let client: ConsoleContext
 
     func entries(ofTopic name: String) async throws(ConsoleError) -> [Entry] {
         try await entries(of: name, type: .topic, on: nil)

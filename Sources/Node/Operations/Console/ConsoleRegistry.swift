@@ -16,9 +16,9 @@ import Synchronization
 struct ConsoleRegistry: Sendable {
     private static let lookupTimeout = Int64.seconds(1)
 
-    private let client: ConsoleClient
+    private let client: ConsoleContext
 
-    init(_ client: ConsoleClient) throws(ConsoleError) {
+    init(_ client: ConsoleContext) throws(ConsoleError) {
         try client.requireDataAccess()
         guard client.sources.registry.isEnabled else {
             throw ConsoleError(404, "the cluster has no schema registry; set schema.registry.addr")

@@ -4,6 +4,7 @@ import ClientMetrics
 import ClusterMetadata
 import ControlPlane
 import Coordination
+import NodeClient
 import NodeCore
 import Platform
 import Registry
@@ -13,6 +14,7 @@ import ShareDelivery
 /// The services that the console's pages read from.
 package struct ConsoleSources: ClusterReports {
     package let service: ConsoleService
+    let clients: NodeClients
     let admin: any AdminView
     let links: any LinkBackend
     package let undo: UndoAPI
@@ -33,6 +35,7 @@ package struct ConsoleSources: ClusterReports {
 
     package init(
         service: ConsoleService,
+        clients: NodeClients,
         admin: any AdminView,
         links: any LinkBackend,
         undo: UndoAPI,
@@ -52,6 +55,7 @@ package struct ConsoleSources: ClusterReports {
         hasObjectStore: Bool
     ) {
         self.service = service
+        self.clients = clients
         self.admin = admin
         self.links = links
         self.undo = undo

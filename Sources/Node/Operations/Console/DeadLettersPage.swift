@@ -11,7 +11,7 @@ import Security
 struct DeadLettersPage {
     private static let maxTextLength = 500
 
-    let client: ConsoleClient
+    let client: ConsoleContext
 
     /// The group's dead-letter topic; the caller must be allowed to read it, and the configuration
     /// that names it.

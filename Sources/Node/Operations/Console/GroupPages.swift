@@ -15,7 +15,7 @@ import ShareDelivery
 struct GroupPages {
     private enum Sort: String, CaseIterable { case id, state, members, lag }
 
-    let client: ConsoleClient
+    let client: ConsoleContext
 
     /// As in OffsetFetch, the caller needs Describe on a group, and on each of its topics.
     func lags(

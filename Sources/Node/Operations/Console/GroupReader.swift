@@ -9,7 +9,7 @@ import Platform
 struct GroupReader {
     let id: String
     let node: NodeID
-    let client: ConsoleClient
+    let client: ConsoleContext
 
     /// `nil` for a share or streams group with a topic that the caller may not describe.
     func read(_ type: GroupType) async throws(ConsoleError) -> GroupInfo? {

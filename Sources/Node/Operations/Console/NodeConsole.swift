@@ -41,7 +41,7 @@ package final class NodeConsole: ConsoleBackend {
     package var nodeID: Int32 { sources.metadata.nodeID.rawValue }
 
     package func rights(of caller: ConsoleCaller) -> ConsoleRights {
-        let client = ConsoleClient(sources, options, caller: caller, worker: worker)
+        let client = ConsoleContext(sources, options, caller: caller, worker: worker)
         let access = client.access(.metadata)
         var rights = ConsoleRights()
         rights.describeCluster = access.allows(.describe, on: .cluster)
@@ -71,7 +71,7 @@ package final class NodeConsole: ConsoleBackend {
         _ parameters: ConsoleParameters,
         from caller: ConsoleCaller
     ) async throws(ConsoleError) -> JSONValue {
-        let client = ConsoleClient(sources, options, caller: caller, worker: worker)
+        let client = ConsoleContext(sources, options, caller: caller, worker: worker)
         let topics = TopicPages(client: client)
         func run(_ change: (some ConsoleChange).Type) async throws(ConsoleError) -> JSONValue {
             try await change.run(operation, parameters, client: client)

@@ -12,7 +12,7 @@ struct RecordFetcher {
 
     private static let fetchBytes = 4 << 20
 
-    let client: ConsoleClient
+    let client: ConsoleContext
     let topic: MetadataImage.Topic
     let isReadCommitted: Bool
 

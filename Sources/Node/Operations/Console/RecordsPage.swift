@@ -43,7 +43,7 @@ struct RecordsPage {
     static let maxPartitions = 500
     static let timeout = Int64.seconds(2)
 
-    private let client: ConsoleClient
+    private let client: ConsoleContext
     let topic: MetadataImage.Topic
     private let partitions: [Int32]
     private let start: Start
@@ -56,7 +56,7 @@ struct RecordsPage {
     init(
         _ parameters: ConsoleParameters,
         topic: String? = nil,
-        client: ConsoleClient
+        client: ConsoleContext
     ) throws(ConsoleError) {
         try client.requireDataAccess()
         let topic = try client.topic(parameters.text("topic", default: topic), for: .read, .fetch)

@@ -29,11 +29,11 @@ final class RequeueRequests: RequeueTransport, @unchecked Sendable {
 
     var budget = Budget()
     private(set) var committed: [Int32: Int64] = [:]
-    private let client: ConsoleClient
+    private let client: ConsoleContext
     /// The dead-letter topic.
     private let topic: MetadataImage.Topic
 
-    init(_ client: ConsoleClient, topic: MetadataImage.Topic) {
+    init(_ client: ConsoleContext, topic: MetadataImage.Topic) {
         self.client = client
         self.topic = topic
     }

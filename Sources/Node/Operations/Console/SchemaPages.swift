@@ -11,10 +11,10 @@ struct SchemaPages {
     /// The row limit is low because each row takes a request to the registry.
     static let maxRows = 100
 
-    private let client: ConsoleClient
+    private let client: ConsoleContext
     private let registry: ConsoleRegistry
 
-    init(client: ConsoleClient) throws(ConsoleError) {
+    init(client: ConsoleContext) throws(ConsoleError) {
         self.client = client
         registry = try ConsoleRegistry(client)
     }

@@ -7,7 +7,7 @@ import Security
 
 /// The console's lists of users and of ACLs.
 struct SecurityPages {
-    let client: ConsoleClient
+    let client: ConsoleContext
 
     func users(_ page: ConsolePage) async throws(ConsoleError) -> JSONValue {
         var request = DescribeUserScramCredentialsRequest()

@@ -24,7 +24,7 @@ struct StoredRecord: Sendable {
         offset: Offset,
         of partition: Int32,
         in topic: MetadataImage.Topic,
-        client: ConsoleClient
+        client: ConsoleContext
     ) async throws(ConsoleError) -> StoredRecord {
         _ = try client.topic(topic.name, for: .read, .fetch)
         let missing = ConsoleError(

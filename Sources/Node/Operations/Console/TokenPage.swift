@@ -9,7 +9,7 @@ import Security
 struct TokenPage {
     typealias Token = DescribeDelegationTokenResponse.DescribedDelegationToken
 
-    let client: ConsoleClient
+    let client: ConsoleContext
 
     func list(_ page: ConsolePage) async throws(ConsoleError) -> JSONValue {
         let visible = try await visibleTokens()

@@ -13,7 +13,7 @@ import Security
 struct TopicPages {
     private enum Sort: String, CaseIterable { case name, partitions, size, records, rate, lag }
 
-    let client: ConsoleClient
+    let client: ConsoleContext
 
     private var history: ClusterHistory { client.sources.service.history }
 

@@ -9,7 +9,7 @@ import Platform
 struct TransactionPage {
     private typealias Listed = (node: NodeID, id: String, state: String)
 
-    let client: ConsoleClient
+    let client: ConsoleContext
 
     func list(_ page: ConsolePage) async throws(ConsoleError) -> JSONValue {
         let lists = await client.concurrently(client.image.brokers.map(\.id)) { [client] node in

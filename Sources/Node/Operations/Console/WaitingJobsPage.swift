@@ -21,7 +21,7 @@ struct WaitingJobsPage {
 
     private static let maxPartitions = 32
 
-    let client: ConsoleClient
+    let client: ConsoleContext
 
     func list(_ parameters: ConsoleParameters) async throws(ConsoleError) -> JSONValue {
         let limit = try parameters.integer("limit", in: 1...WaitingJobsCall.maxJobs, default: 50)

@@ -44,7 +44,7 @@ final class TargetCluster: ConnectionCheck, @unchecked Sendable {
         return nil
     }
 
-    func admit(_ connection: BrokerConnection, timeout: Int64) async throws(ClientError) {
+    func admit(_ connection: SocketConnection, timeout: Int64) async throws(ClientError) {
         guard let version = try? connection.version(of: DescribeClusterRequest.self) else { return }
         var request = DescribeClusterRequest()
         request.includeFencedBrokers = version >= 2
@@ -93,7 +93,7 @@ final class TargetCluster: ConnectionCheck, @unchecked Sendable {
         let attempts = brokers.map { [settings] address in
             Task(executorPreference: loop) { () -> ClientError? in
                 do throws(ClientError) {
-                    try await BrokerConnection.connect(to: address, settings, on: loop).close()
+                    try await SocketConnection.connect(to: address, settings, on: loop).close()
                     return nil
                 } catch {
                     return error

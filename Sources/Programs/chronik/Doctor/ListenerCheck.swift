@@ -100,7 +100,7 @@ struct ListenerCheck {
         var anonymous = ClientSettings(clientID: settings.clientID)
         if security.hasSuffix("SSL") { anonymous.tls = BrokerTLS(tls: try options.tls()) }
         do {
-            try await BrokerConnection.connect(to: address, anonymous, on: loop).close()
+            try await SocketConnection.connect(to: address, anonymous, on: loop).close()
             return Finding(.ok, check, "\(address) responds (\(security), without a login)")
         } catch {
             return Finding(.warning, check, error.commandError)

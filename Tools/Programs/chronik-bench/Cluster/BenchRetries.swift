@@ -34,9 +34,9 @@ extension ClusterClient {
     }
 
     /// Opens a dedicated connection to the current controller.
-    func connectToController() async throws(ClientError) -> BrokerConnection {
+    func connectToController() async throws(ClientError) -> SocketConnection {
         _ = try await refresh([])
-        return try await BrokerConnection.connect(to: address(of: .controller), settings, on: loop)
+        return try await SocketConnection.connect(to: address(of: .controller), settings, on: loop)
     }
 
     /// The id and epoch of a new idempotent producer.

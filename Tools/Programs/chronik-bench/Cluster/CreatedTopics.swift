@@ -36,7 +36,7 @@ struct CreatedTopics: Sendable {
     mutating func create(
         _ name: String,
         _ settings: BenchSettings,
-        through connection: BrokerConnection
+        through connection: SocketConnection
     ) async throws(ClientError) {
         let version = try connection.version(of: CreateTopicsRequest.self)
         // Before version 4, a request cannot ask for the broker's default.

@@ -25,7 +25,7 @@ final class Consumer: @unchecked Sendable {
     private final class Fetcher: @unchecked Sendable {
         // Unchecked: confined to the consumer's loop.
         let address: SocketAddress
-        var connection: BrokerConnection?
+        var connection: SocketConnection?
         /// Indexes into `positions`.
         var slots: [Int] = []
         var session = FetchSession()
@@ -136,9 +136,9 @@ final class Consumer: @unchecked Sendable {
         }
     }
 
-    private func connection(of fetcher: Fetcher) async throws(ClientError) -> BrokerConnection {
+    private func connection(of fetcher: Fetcher) async throws(ClientError) -> SocketConnection {
         if let connection = fetcher.connection { return connection }
-        let connection = try await BrokerConnection.connect(
+        let connection = try await SocketConnection.connect(
             to: fetcher.address,
             .bench,
             on: context.loop,
@@ -170,7 +170,7 @@ final class Consumer: @unchecked Sendable {
 
     private func fetch(
         _ fetcher: Fetcher,
-        through connection: BrokerConnection,
+        through connection: SocketConnection,
         waitMilliseconds: Int32
     ) async throws(ClientError) {
         let sent = context.now

@@ -43,7 +43,7 @@ final class KeyedProducer: @unchecked Sendable {
 
     private final class Link: @unchecked Sendable {
         // Unchecked: confined to the producer's loop.
-        let connection: BrokerConnection
+        let connection: SocketConnection
         let version: Int16
         /// Holds the batches of the request that is being written.
         let buffer: ByteStorage
@@ -53,7 +53,7 @@ final class KeyedProducer: @unchecked Sendable {
         var cursor = 0
         var inFlight = Queue<(correlationID: Int32, batches: Int)>()
 
-        init(_ connection: BrokerConnection, version: Int16, bufferBytes: Int) {
+        init(_ connection: SocketConnection, version: Int16, bufferBytes: Int) {
             self.connection = connection
             self.version = version
             buffer = ByteStorage(capacity: bufferBytes)
@@ -157,7 +157,7 @@ final class KeyedProducer: @unchecked Sendable {
     }
 
     private func connect(to address: SocketAddress) async throws(ClientError) -> Link {
-        let connection = try await BrokerConnection.connect(to: address, .bench, on: context.loop)
+        let connection = try await SocketConnection.connect(to: address, .bench, on: context.loop)
         do {
             // Later versions name topics by id.
             let version = try connection.version(of: ProduceRequest.self, in: 3...12)

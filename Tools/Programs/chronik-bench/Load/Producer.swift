@@ -22,13 +22,13 @@ final class Producer: @unchecked Sendable {
 
     private final class Link: @unchecked Sendable {
         // Unchecked: confined to the producer's loop.
-        let connection: BrokerConnection
+        let connection: SocketConnection
         let version: Int16
         let template: ProduceTemplate
         /// Oldest first, as the responses come.
         var inFlight = Queue<Batch>()
 
-        init(_ connection: BrokerConnection, version: Int16, template: ProduceTemplate) {
+        init(_ connection: SocketConnection, version: Int16, template: ProduceTemplate) {
             self.connection = connection
             self.version = version
             self.template = template
@@ -209,7 +209,7 @@ final class Producer: @unchecked Sendable {
     private func link(to address: SocketAddress) async throws(ClientError) -> Link {
         let open = links.first { $0.connection.address == address && $0.connection.isOpen }
         if let open { return open }
-        let connection = try await BrokerConnection.connect(to: address, .bench, on: context.loop)
+        let connection = try await SocketConnection.connect(to: address, .bench, on: context.loop)
         do {
             // Later versions name topics by id.
             let version = try connection.version(of: ProduceRequest.self, in: 3...12)

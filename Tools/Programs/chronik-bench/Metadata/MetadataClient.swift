@@ -14,7 +14,7 @@ final class MetadataClient {
 
     private let cluster: ClusterClient
     /// `nil` after a retriable failure: the controller may be another broker by now.
-    private var connection: BrokerConnection?
+    private var connection: SocketConnection?
     private let settings: BenchSettings
     /// The prefix of the client's topic names.
     private let prefix: String
@@ -31,7 +31,7 @@ final class MetadataClient {
 
     /// Connects to the controller, unless it is connected.
     @discardableResult
-    func connect() async throws(ClientError) -> BrokerConnection {
+    func connect() async throws(ClientError) -> SocketConnection {
         if let connection { return connection }
         let opened = try await cluster.connectToController()
         connection = opened
@@ -66,7 +66,7 @@ final class MetadataClient {
     private func createTopic(
         _ number: Int,
         _ mayHaveSucceeded: inout Bool,
-        through connection: BrokerConnection
+        through connection: SocketConnection
     ) async throws(ClientError) {
         let name = "\(prefix)-\(number)"
         do {
@@ -81,7 +81,7 @@ final class MetadataClient {
 
     private func alterConfigs(
         _ number: Int,
-        through connection: BrokerConnection
+        through connection: SocketConnection
     ) async throws(ClientError) {
         let change: ConfigChange = ("retention.ms", "\(86_400_000 + number)")
         let request = IncrementalAlterConfigsRequest(.topic, "\(prefix)-0", [change])

@@ -6,7 +6,7 @@ import Platform
 
 /// A simulated client's connection to one node; responses arrive in the order of the requests.
 ///
-/// Unlike `BrokerConnection` it lets several tasks call at once, and negotiates no versions.
+/// Unlike `SocketConnection` it lets several tasks call at once, and negotiates no versions.
 package final class WireConnection: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     /// The connection ended before the response arrived.

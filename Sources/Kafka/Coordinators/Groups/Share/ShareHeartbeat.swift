@@ -14,6 +14,13 @@ struct ShareHeartbeat {
     /// The minimum heartbeat interval while an assignment is postponed.
     private static let leastInterval: Int64 = 50
 
+    private static var unreadableConfiguration: GroupRefusal {
+        GroupRefusal(
+            .coordinatorNotAvailable,
+            "the group's configuration cannot be read at the moment; try again"
+        )
+    }
+
     let request: ShareGroupHeartbeatRequest
     let client: GroupClient
     let isMetadataInDoubt: Bool
@@ -35,6 +42,9 @@ struct ShareHeartbeat {
                 )
             }
             let group = try groups.group(id, creating: isJoin)
+            if request.unknownTaggedFields.contains(where: { $0.tag == PrivateTag.startOnly }) {
+                return try start(group, &effects, now: now)
+            }
             guard isJoin || group.members[member] != nil else {
                 throw GroupRefusal(.unknownMemberId, "the group has no such member; join again")
             }
@@ -62,6 +72,21 @@ struct ShareHeartbeat {
         groups.commit(changes, of: id, now: now, &effects) { code, effects, _ in
             reply(code == .none ? response : .init(code), &effects)
         }
+    }
+
+    /// Starts the group in the named topics, for a worker that takes records without joining.
+    private func start(
+        _ group: ShareGroup,
+        _ effects: inout GroupEffects,
+        now: Uptime
+    ) throws(GroupRefusal) {
+        guard !isMetadataInDoubt else { throw Self.unreadableConfiguration }
+        var changes = ShareStarts(group: group, image: groups.context.image(), groups: groups)
+            .subscribed(to: Set(request.subscribedTopicNames ?? []).sorted())
+        guard !changes.isEmpty else { return reply(ShareGroupHeartbeatResponse(), &effects) }
+        try groups.checkMemory(for: changes, of: group)
+        changes.append(.epoch(group.nextEpoch))
+        commit(changes, respondingWith: ShareGroupHeartbeatResponse(), now: now, &effects)
     }
 
     // MARK: The subscription
@@ -99,10 +124,7 @@ struct ShareHeartbeat {
                 || isResubscribed
                     && new.subscribedTopicNames.contains(where: { image.topic($0) == nil })
         {
-            throw GroupRefusal(
-                .coordinatorNotAvailable,
-                "the group's configuration cannot be read at the moment; try again"
-            )
+            throw Self.unreadableConfiguration
         }
         if new != old { changes.append(.subscription(member: member, new)) }
         do {
@@ -272,4 +294,11 @@ extension ShareGroupHeartbeatResponse {
         self.init()
         (errorCode, errorMessage) = (code.rawValue, message)
     }
+}
+
+extension PrivateTag {
+    /// Empty in a ShareGroupHeartbeat request of epoch 0; from feature level 6 on.
+    ///
+    /// The group starts in the request's topics, and gets no member.
+    package static let startOnly: UInt32 = 10_147
 }

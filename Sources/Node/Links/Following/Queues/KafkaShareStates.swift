@@ -63,7 +63,7 @@ package struct KafkaShareStates: Sendable {
         _ partitions: [SharePartitionID]
     ) async throws(ClientError) -> States {
         let address = try await client.address(of: .broker(node))
-        let connection = try await BrokerConnection.connect(
+        let connection = try await SocketConnection.connect(
             to: address,
             client.settings,
             on: client.loop

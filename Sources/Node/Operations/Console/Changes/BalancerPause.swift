@@ -11,7 +11,7 @@ struct BalancerPause: ConsoleChange {
     private let update: ConfigurationUpdate
     let plan: ChangePlan
 
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
+    init(_ parameters: ConsoleParameters, client: ConsoleContext) async throws(ConsoleError) {
         try client.require(.alterConfigs, on: .cluster, for: .incrementalAlterConfigs)
         isPaused = try parameters.flag("paused")
         let edit = ConfigurationEdit(
@@ -32,7 +32,7 @@ struct BalancerPause: ConsoleChange {
         )
     }
 
-    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
+    func apply(as client: ConsoleContext) async throws(ConsoleError) -> String {
         _ = try await update.apply(as: client)
         return isPaused ? "Paused the balancer." : "Resumed the balancer."
     }

@@ -27,7 +27,7 @@ struct ConfigurationUpdate: Sendable {
         of name: String,
         type: ConfigResourceType,
         _ edits: [ConfigurationEdit],
-        client: ConsoleClient
+        client: ConsoleContext
     ) async throws(ConsoleError) {
         self.edits = edits
         guard !edits.isEmpty else { throw ConsoleError(400, "configuration names no key") }
@@ -41,12 +41,12 @@ struct ConfigurationUpdate: Sendable {
 
     private static func send(
         _ request: IncrementalAlterConfigsRequest,
-        as client: ConsoleClient
+        as client: ConsoleContext
     ) async throws(ConsoleError) {
         try await client.send(request, version: 1).responses.onlySuccess()
     }
 
-    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
+    func apply(as client: ConsoleContext) async throws(ConsoleError) -> String {
         try await Self.send(request, as: client)
         return "Changed the configuration."
     }

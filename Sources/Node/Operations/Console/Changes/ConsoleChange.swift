@@ -80,9 +80,9 @@ struct ChangePlan: Sendable {
 /// The initializer checks the ACLs and the input, and changes nothing.
 protocol ConsoleChange: Sendable {
     /// Checks the node's ``ConsoleWriters``, before anything else.
-    static func requireAccess(of client: ConsoleClient) throws(ConsoleError)
+    static func requireAccess(of client: ConsoleContext) throws(ConsoleError)
 
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError)
+    init(_ parameters: ConsoleParameters, client: ConsoleContext) async throws(ConsoleError)
 
     var plan: ChangePlan { get }
 
@@ -90,13 +90,13 @@ protocol ConsoleChange: Sendable {
     var undoSubject: ActSummary.Subject? { get }
 
     /// Returns what happened, as a sentence.
-    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String
+    func apply(as client: ConsoleContext) async throws(ConsoleError) -> String
 
     func response(summary: String, isDryRun: Bool) -> JSONValue
 }
 
 extension ConsoleChange {
-    static func requireAccess(of client: ConsoleClient) throws(ConsoleError) {
+    static func requireAccess(of client: ConsoleContext) throws(ConsoleError) {
         try client.requireWriteAccess()
     }
 
@@ -109,7 +109,7 @@ extension ConsoleChange {
     static func run(
         _ operation: ConsoleOperation,
         _ parameters: ConsoleParameters,
-        client: ConsoleClient
+        client: ConsoleContext
     ) async throws(ConsoleError) -> JSONValue {
         try requireAccess(of: client)
         let isDryRun = try parameters.flag("dry_run")
@@ -133,7 +133,7 @@ extension ConsoleChange {
     }
 }
 
-extension ConsoleClient {
+extension ConsoleContext {
     /// The sentence about undo in the plan of a destructive change.
     func undoSentence(for planned: PlannedAct) async -> String {
         await sources.undo.forecasts.forecast(for: planned).sentence

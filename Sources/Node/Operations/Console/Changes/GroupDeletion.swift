@@ -14,7 +14,7 @@ struct GroupDeletion: ConsoleChange {
 
     var undoSubject: ActSummary.Subject? { .group(id) }
 
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
+    init(_ parameters: ConsoleParameters, client: ConsoleContext) async throws(ConsoleError) {
         let text = try parameters.text("group")
         try client.require(.delete, on: .group(text.asWireString), for: .deleteGroups)
         let group = try await GroupPages(client: client).find(text)
@@ -38,7 +38,7 @@ struct GroupDeletion: ConsoleChange {
         )
     }
 
-    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
+    func apply(as client: ConsoleContext) async throws(ConsoleError) -> String {
         var request = DeleteGroupsRequest()
         request.groupsNames = [id]
         let node = try GroupPages(client: client).coordinator(of: id)

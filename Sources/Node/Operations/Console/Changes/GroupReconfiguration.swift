@@ -13,7 +13,7 @@ struct GroupReconfiguration: ConsoleChange {
     private let update: ConfigurationUpdate
     let plan: ChangePlan
 
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
+    init(_ parameters: ConsoleParameters, client: ConsoleContext) async throws(ConsoleError) {
         let text = try parameters.text("group")
         let id = text.asWireString
         try client.require(.alterConfigs, on: .group(id), for: .incrementalAlterConfigs)
@@ -64,7 +64,7 @@ struct GroupReconfiguration: ConsoleChange {
         )
     }
 
-    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
+    func apply(as client: ConsoleContext) async throws(ConsoleError) -> String {
         try await update.apply(as: client)
     }
 }

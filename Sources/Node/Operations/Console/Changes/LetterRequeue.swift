@@ -31,7 +31,7 @@ struct LetterRequeue: ConsoleChange {
     private let work: Work
     let plan: ChangePlan
 
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
+    init(_ parameters: ConsoleParameters, client: ConsoleContext) async throws(ConsoleError) {
         let group = try parameters.text("group").asWireString
         guard let name = try DeadLettersPage(client: client).topic(of: group) else {
             throw ConsoleError(409, "the group has no errors.deadletterqueue.topic.name")
@@ -72,7 +72,7 @@ struct LetterRequeue: ConsoleChange {
         _ parameters: ConsoleParameters,
         _ requeue: Requeue,
         _ requests: RequeueRequests,
-        _ client: ConsoleClient
+        _ client: ConsoleContext
     ) async throws -> Work {
         let whole = try await requeue.progress(in: requests.partitions)
         var (chosen, factor) = (whole, 1)
@@ -99,7 +99,7 @@ struct LetterRequeue: ConsoleChange {
         _ work: Work,
         of group: String,
         from topic: MetadataImage.Topic,
-        _ client: ConsoleClient
+        _ client: ConsoleContext
     ) throws(ConsoleError) -> ChangePlan {
         var warnings = [
             "Each letter becomes a new record, which every group on its topic sees. With order "
@@ -168,7 +168,7 @@ struct LetterRequeue: ConsoleChange {
 
     // MARK: Sending
 
-    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
+    func apply(as client: ConsoleContext) async throws(ConsoleError) -> String {
         let requeue = Requeue(group, skipsMissing: false, over: requests)
         let now = client.cluster.loop.clock.monotonic
         requests.budget = .init(deadline: now + Self.sendTimeout)

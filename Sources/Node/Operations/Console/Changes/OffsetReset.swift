@@ -24,12 +24,12 @@ struct OffsetReset: ConsoleChange {
 
     /// Only the writers setting `none` forbids a reset of a consumer group, for compatibility with
     /// releases without that setting.
-    static func requireAccess(of client: ConsoleClient) throws(ConsoleError) {
+    static func requireAccess(of client: ConsoleContext) throws(ConsoleError) {
         if !client.mayResetConsumerGroups { try client.requireWriteAccess() }
     }
 
     /// Checks the same ACLs as the commit, so that a dry run is refused if the reset would be.
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
+    init(_ parameters: ConsoleParameters, client: ConsoleContext) async throws(ConsoleError) {
         let groupID = try parameters.text("group")
         let kind: Kind = try parameters.choice("to")
         let target: OffsetTarget =
@@ -76,7 +76,7 @@ struct OffsetReset: ConsoleChange {
         to target: OffsetTarget,
         _ partitions: [Int32],
         in topic: MetadataImage.Topic,
-        _ client: ConsoleClient
+        _ client: ConsoleContext
     ) async throws(ConsoleError) -> [SeekStep] {
         let time: Int64? = if case .time(let time) = target { time } else { nil }
         let bounds = await client.bounds(of: partitions, in: topic, time: time)
@@ -99,7 +99,7 @@ struct OffsetReset: ConsoleChange {
         return steps
     }
 
-    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
+    func apply(as client: ConsoleContext) async throws(ConsoleError) -> String {
         if group.summary.type == .share {
             try await restart(as: client)
         } else {
@@ -108,7 +108,7 @@ struct OffsetReset: ConsoleChange {
         return "Reset the group \(group.summary.id.wireText)."
     }
 
-    private func restart(as client: ConsoleClient) async throws(ConsoleError) {
+    private func restart(as client: ConsoleContext) async throws(ConsoleError) {
         let node = try GroupPages(client: client).coordinator(of: group.summary.id)
         let request = AlterShareGroupOffsetsRequest(
             group: group.summary.id,

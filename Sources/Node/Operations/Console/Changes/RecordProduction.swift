@@ -23,7 +23,7 @@ struct RecordProduction: ConsoleChange {
     private let batch: ByteSlice
     let plan: ChangePlan
 
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
+    init(_ parameters: ConsoleParameters, client: ConsoleContext) async throws(ConsoleError) {
         let topic = try client.topic(parameters.text("topic"), for: .write, .produce)
         let source = try await Self.source(parameters, in: topic, client)
         let key = try await Self.bytes(of: "key", or: source?.key, parameters, topic.name, client)
@@ -60,7 +60,7 @@ struct RecordProduction: ConsoleChange {
     private static func source(
         _ parameters: ConsoleParameters,
         in topic: MetadataImage.Topic,
-        _ client: ConsoleClient
+        _ client: ConsoleContext
     ) async throws(ConsoleError) -> StoredRecord? {
         guard parameters.has("source_partition") || parameters.has("source_offset") else {
             return nil
@@ -111,7 +111,7 @@ struct RecordProduction: ConsoleChange {
         or stored: ByteSlice?,
         _ parameters: ConsoleParameters,
         _ topic: String,
-        _ client: ConsoleClient
+        _ client: ConsoleContext
     ) async throws(ConsoleError) -> ByteSlice? {
         guard parameters.has(part) else {
             return (try? parameters.choice("\(part)_format")) == Format.null ? nil : stored
@@ -146,7 +146,7 @@ struct RecordProduction: ConsoleChange {
         }
     }
 
-    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
+    func apply(as client: ConsoleContext) async throws(ConsoleError) -> String {
         let result = try await client.produce(batch, to: partition, of: topic)
         try ConsoleError.check(result.errorCode, result.reason)
         return "Wrote offset \(result.baseOffset) of partition \(partition)."

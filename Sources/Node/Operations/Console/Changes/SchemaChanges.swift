@@ -11,7 +11,7 @@ struct SubjectRegistration: ConsoleChange {
     private let body: JSONValue
     let plan: ChangePlan
 
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
+    init(_ parameters: ConsoleParameters, client: ConsoleContext) async throws(ConsoleError) {
         let registry = try ConsoleRegistry(client)
         subject = try registry.subject(in: parameters, for: .write)
         let type: SchemaType = try parameters.choice("type")
@@ -44,7 +44,7 @@ struct SubjectRegistration: ConsoleChange {
         )
     }
 
-    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
+    func apply(as client: ConsoleContext) async throws(ConsoleError) -> String {
         let path = ["subjects", subject, "versions"]
         let result = try await ConsoleRegistry(client).send("POST", path, body: body)
         return "Registered the schema with the id \(result["id"]?.text ?? "unknown")."
@@ -57,7 +57,7 @@ struct CompatibilityChange: ConsoleChange {
     private let level: String?
     let plan: ChangePlan
 
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
+    init(_ parameters: ConsoleParameters, client: ConsoleContext) async throws(ConsoleError) {
         let subject = try ConsoleRegistry(client).subject(in: parameters, for: .alterConfigs)
         self.subject = subject
         level = parameters.has("level") ? try parameters.text("level", maxBytes: 64) : nil
@@ -74,7 +74,7 @@ struct CompatibilityChange: ConsoleChange {
         )
     }
 
-    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
+    func apply(as client: ConsoleContext) async throws(ConsoleError) -> String {
         let body = level.map { JSONValue.object(["compatibility": .string($0)]) }
         _ = try await ConsoleRegistry(client)
             .send(body == nil ? "DELETE" : "PUT", ["config", subject], body: body)
@@ -88,7 +88,7 @@ struct SubjectDeletion: ConsoleChange {
     private let isPermanent: Bool
     let plan: ChangePlan
 
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
+    init(_ parameters: ConsoleParameters, client: ConsoleContext) async throws(ConsoleError) {
         let registry = try ConsoleRegistry(client)
         let subject = try registry.subject(in: parameters, for: .delete)
         isPermanent = try parameters.flag("permanent", default: false)
@@ -121,7 +121,7 @@ struct SubjectDeletion: ConsoleChange {
         )
     }
 
-    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
+    func apply(as client: ConsoleContext) async throws(ConsoleError) -> String {
         _ = try await ConsoleRegistry(client).send("DELETE", path, ["permanent": "\(isPermanent)"])
         return isPermanent ? "Deleted for good." : "Deleted softly."
     }

@@ -18,7 +18,7 @@ private struct StoredUser {
     let mechanisms: [ScramMechanism]
     let isCaller: Bool
 
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) throws(ConsoleError) {
+    init(_ parameters: ConsoleParameters, client: ConsoleContext) throws(ConsoleError) {
         try client.require(.alter, on: .cluster, for: .alterUserScramCredentials)
         let name = try parameters.text("user", maxBytes: 1_024).asWireString
         guard !name.isEmpty else { throw ConsoleError(400, "user is empty; expected a name") }
@@ -29,7 +29,7 @@ private struct StoredUser {
     }
 
     /// Sends the requests in turn, because one request can change only one mechanism of a user.
-    static func send(_ requests: [Request], as client: ConsoleClient) async throws(ConsoleError) {
+    static func send(_ requests: [Request], as client: ConsoleContext) async throws(ConsoleError) {
         for (done, request) in requests.enumerated() {
             do throws(ConsoleError) {
                 try await client.send(request, version: 0).results.onlySuccess()
@@ -46,7 +46,7 @@ struct PasswordChange: ConsoleChange {
     private let password: [UInt8]
     let plan: ChangePlan
 
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
+    init(_ parameters: ConsoleParameters, client: ConsoleContext) async throws(ConsoleError) {
         user = try StoredUser(parameters, client: client)
         password = Array(try parameters.text("password", maxBytes: 1_024).utf8)
         guard !password.isEmpty else { throw ConsoleError(400, "password is empty; choose one") }
@@ -63,7 +63,7 @@ struct PasswordChange: ConsoleChange {
             )
     }
 
-    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
+    func apply(as client: ConsoleContext) async throws(ConsoleError) -> String {
         let requests = await client.worker.run {
             ScramMechanism.allCases.map { mechanism in
                 let salt = client.options.random.bytes(Scram.saltBytes)
@@ -85,7 +85,7 @@ struct UserDeletion: ConsoleChange {
     private let user: StoredUser
     let plan: ChangePlan
 
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
+    init(_ parameters: ConsoleParameters, client: ConsoleContext) async throws(ConsoleError) {
         user = try StoredUser(parameters, client: client)
         let name = user.name.wireText
         guard !user.mechanisms.isEmpty else {
@@ -112,7 +112,7 @@ struct UserDeletion: ConsoleChange {
         )
     }
 
-    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
+    func apply(as client: ConsoleContext) async throws(ConsoleError) -> String {
         let requests = user.mechanisms.map { StoredUser.Request(deleting: $0, of: [user.name]) }
         try await StoredUser.send(requests, as: client)
         return "Deleted the user \(user.name.wireText)."
@@ -162,7 +162,7 @@ struct AclCreation: ConsoleChange {
     private let acl: NamedAcl
     let plan: ChangePlan
 
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
+    init(_ parameters: ConsoleParameters, client: ConsoleContext) async throws(ConsoleError) {
         try client.require(.alter, on: .cluster, for: .createAcls)
         acl = try NamedAcl(parameters)
         guard let principal = Principal(acl.entry.principal),
@@ -198,7 +198,7 @@ struct AclCreation: ConsoleChange {
         )
     }
 
-    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
+    func apply(as client: ConsoleContext) async throws(ConsoleError) -> String {
         try await client.send(acl.creation, version: 3).results.onlySuccess()
         return "Added the ACL: \(acl.description)."
     }
@@ -208,7 +208,7 @@ struct AclDeletion: ConsoleChange {
     private let acl: NamedAcl
     let plan: ChangePlan
 
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
+    init(_ parameters: ConsoleParameters, client: ConsoleContext) async throws(ConsoleError) {
         try client.require(.alter, on: .cluster, for: .deleteAcls)
         acl = try NamedAcl(parameters)
         plan = ChangePlan(
@@ -223,7 +223,7 @@ struct AclDeletion: ConsoleChange {
         )
     }
 
-    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
+    func apply(as client: ConsoleContext) async throws(ConsoleError) -> String {
         let request = DeleteAclsRequest(reverting: acl.creation)
         let result = try await client.send(request, version: 3).filterResults.onlySuccess()
         guard let deleted = result.matchingAcls.first else {
@@ -239,7 +239,7 @@ struct QuotaChange: ConsoleChange {
     private let request: AlterClientQuotasRequest
     let plan: ChangePlan
 
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
+    init(_ parameters: ConsoleParameters, client: ConsoleContext) async throws(ConsoleError) {
         try client.require(.alterConfigs, on: .cluster, for: .alterClientQuotas)
         let (entity, key) = (
             try parameters.pairs("entity"), try parameters.choice("key") as QuotaKey
@@ -270,12 +270,12 @@ struct QuotaChange: ConsoleChange {
 
     private static func send(
         _ request: AlterClientQuotasRequest,
-        as client: ConsoleClient
+        as client: ConsoleContext
     ) async throws(ConsoleError) {
         try await client.send(request, version: 1).entries.onlySuccess()
     }
 
-    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
+    func apply(as client: ConsoleContext) async throws(ConsoleError) -> String {
         try await Self.send(request, as: client)
         return "Changed the quota."
     }

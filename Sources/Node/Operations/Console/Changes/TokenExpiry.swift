@@ -12,7 +12,7 @@ struct TokenExpiry: ConsoleChange {
     private let token: TokenPage.Token
     let plan: ChangePlan
 
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
+    init(_ parameters: ConsoleParameters, client: ConsoleContext) async throws(ConsoleError) {
         let (id, page) = (try parameters.text("id", maxBytes: 256), TokenPage(client: client))
         guard let token = try await page.visibleTokens()?.first(where: { $0.tokenId == id }) else {
             throw Self.unknown
@@ -29,7 +29,7 @@ struct TokenExpiry: ConsoleChange {
         )
     }
 
-    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
+    func apply(as client: ConsoleContext) async throws(ConsoleError) -> String {
         var request = ExpireDelegationTokenRequest()
         (request.hmac, request.expiryTimePeriodMs) = (token.hmac, -1)
         let code = try await client.send(request, version: 2).errorCode

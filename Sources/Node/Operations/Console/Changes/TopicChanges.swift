@@ -15,7 +15,7 @@ struct TopicCreation: ConsoleChange {
     private let request: CreateTopicsRequest
     let plan: ChangePlan
 
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
+    init(_ parameters: ConsoleParameters, client: ConsoleContext) async throws(ConsoleError) {
         let edits = try ConfigurationEdit.all(in: parameters)
         let name = try parameters.text("topic", maxBytes: 256)
         let partitions = try parameters.integer("partitions", in: 1...Int(Int32.max), default: -1)
@@ -29,7 +29,7 @@ struct TopicCreation: ConsoleChange {
             partitions: Int32(partitions),
             replicas: Int16(replicas),
             configs: edits.map { ($0.name, $0.value) },
-            timeoutMs: ConsoleClient.changeTimeoutMilliseconds
+            timeoutMs: ConsoleContext.changeTimeoutMilliseconds
         )
         var trial = request
         trial.validateOnly = true
@@ -61,12 +61,12 @@ struct TopicCreation: ConsoleChange {
 
     private static func send(
         _ request: CreateTopicsRequest,
-        as client: ConsoleClient
+        as client: ConsoleContext
     ) async throws(ConsoleError) -> CreateTopicsResponse.CreatableTopicResult {
         try await client.send(request, version: 7).topics.onlySuccess()
     }
 
-    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
+    func apply(as client: ConsoleContext) async throws(ConsoleError) -> String {
         "Created the topic \(try await Self.send(request, as: client).name)."
     }
 }
@@ -76,7 +76,7 @@ struct TopicReconfiguration: ConsoleChange {
     let plan: ChangePlan
     let undoSubject: ActSummary.Subject?
 
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
+    init(_ parameters: ConsoleParameters, client: ConsoleContext) async throws(ConsoleError) {
         let topic = try client.topic(
             parameters.text("topic"),
             for: .alterConfigs,
@@ -137,7 +137,7 @@ struct TopicReconfiguration: ConsoleChange {
         (self.plan, undoSubject) = (plan, .topic(topic.name))
     }
 
-    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
+    func apply(as client: ConsoleContext) async throws(ConsoleError) -> String {
         try await update.apply(as: client)
     }
 }
@@ -146,13 +146,13 @@ struct PartitionAddition: ConsoleChange {
     private let request: CreatePartitionsRequest
     let plan: ChangePlan
 
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
+    init(_ parameters: ConsoleParameters, client: ConsoleContext) async throws(ConsoleError) {
         let topic = try client.topic(parameters.text("topic"), for: .alter, .createPartitions)
         let total = Int32(try parameters.integer("partitions", in: 1...Int(Int32.max)))
         request = CreatePartitionsRequest(
             topic: topic.name,
             total: total,
-            timeoutMs: ConsoleClient.changeTimeoutMilliseconds
+            timeoutMs: ConsoleContext.changeTimeoutMilliseconds
         )
         var trial = request
         trial.validateOnly = true
@@ -170,12 +170,12 @@ struct PartitionAddition: ConsoleChange {
 
     private static func send(
         _ request: CreatePartitionsRequest,
-        as client: ConsoleClient
+        as client: ConsoleContext
     ) async throws(ConsoleError) {
         try await client.send(request, version: 3).results.onlySuccess()
     }
 
-    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
+    func apply(as client: ConsoleContext) async throws(ConsoleError) -> String {
         try await Self.send(request, as: client)
         return "Added the partitions."
     }
@@ -189,7 +189,7 @@ struct TopicDeletion: ConsoleChange {
 
     var undoSubject: ActSummary.Subject? { .topic(topic.name) }
 
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
+    init(_ parameters: ConsoleParameters, client: ConsoleContext) async throws(ConsoleError) {
         let name = try parameters.text("topic")
         if !client.mayDelete(topic: name) {
             try client.require(.delete, on: .topic(name), for: .deleteTopics)
@@ -227,10 +227,10 @@ struct TopicDeletion: ConsoleChange {
         self.plan = plan
     }
 
-    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
+    func apply(as client: ConsoleContext) async throws(ConsoleError) -> String {
         let request = DeleteTopicsRequest(
             ids: [topic.id],
-            timeoutMs: ConsoleClient.changeTimeoutMilliseconds
+            timeoutMs: ConsoleContext.changeTimeoutMilliseconds
         )
         try await client.send(request, version: 6).responses.onlySuccess()
         return "Deleted the topic \(topic.name)."

@@ -25,7 +25,7 @@ struct TopicReassignment: ConsoleChange {
     private let statistics: [TopicPartition: PartitionStatistics]
     let plan: ChangePlan
 
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
+    init(_ parameters: ConsoleParameters, client: ConsoleContext) async throws(ConsoleError) {
         try client.require(.alter, on: .cluster, for: .alterPartitionReassignments)
         let name = try parameters.text("topic")
         let topic = try client.topic(name, for: .describe, .alterPartitionReassignments)
@@ -70,7 +70,7 @@ struct TopicReassignment: ConsoleChange {
         of partitions: [Int32],
         in topic: MetadataImage.Topic,
         _ parameters: ConsoleParameters,
-        _ client: ConsoleClient
+        _ client: ConsoleContext
     ) async throws(ConsoleError) -> ([Int32: [NodeID]], goal: String) {
         guard parameters.has("nodes") != parameters.has("replication_factor") else {
             throw ConsoleError(400, "give either replication_factor or nodes")
@@ -107,7 +107,7 @@ struct TopicReassignment: ConsoleChange {
 
     private static func requireFeasible(
         _ moves: [Move],
-        _ client: ConsoleClient
+        _ client: ConsoleContext
     ) async throws(ConsoleError) {
         for node in Set(moves.flatMap(\.added)).sorted() {
             let isDraining = client.image.broker(node)?.isDraining == true
@@ -145,7 +145,7 @@ struct TopicReassignment: ConsoleChange {
         return details
     }
 
-    private static func warnings(about moves: [Move], _ client: ConsoleClient) -> [String] {
+    private static func warnings(about moves: [Move], _ client: ConsoleContext) -> [String] {
         func racks(_ nodes: [NodeID]) -> Int {
             Set(nodes.compactMap { client.image.broker($0)?.rack }).count
         }
@@ -193,7 +193,7 @@ struct TopicReassignment: ConsoleChange {
         return .object(members + [(name: "nodes", value: .array(nodes))])
     }
 
-    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
+    func apply(as client: ConsoleContext) async throws(ConsoleError) -> String {
         guard !moves.isEmpty else { return plan.summary }
         var entry = AlterPartitionReassignmentsRequest.ReassignableTopic()
         entry.name = topic
@@ -205,7 +205,7 @@ struct TopicReassignment: ConsoleChange {
             return partition
         }
         var request = AlterPartitionReassignmentsRequest()
-        (request.topics, request.timeoutMs) = ([entry], ConsoleClient.changeTimeoutMilliseconds)
+        (request.topics, request.timeoutMs) = ([entry], ConsoleContext.changeTimeoutMilliseconds)
         let response = try await client.send(request, version: 0)
         try ConsoleError.check(response.errorCode, response.errorMessage)
         var results: [Int32: Result<Void, ConsoleError>] = [:]

@@ -26,7 +26,7 @@ struct TopicTruncation: ConsoleChange {
 
     var undoSubject: ActSummary.Subject? { .topic(topic.name) }
 
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
+    init(_ parameters: ConsoleParameters, client: ConsoleContext) async throws(ConsoleError) {
         let topic = try client.topic(parameters.text("topic"), for: .delete, .deleteRecords)
         if let reason = Self.refusal(of: topic, client) { throw ConsoleError(409, reason) }
         let partitions = try parameters.partitions(of: topic)
@@ -76,7 +76,7 @@ struct TopicTruncation: ConsoleChange {
     }
 
     /// Why DeleteRecords would be refused; it has neither a dry run nor error messages.
-    private static func refusal(of topic: MetadataImage.Topic, _ client: ConsoleClient) -> String? {
+    private static func refusal(of topic: MetadataImage.Topic, _ client: ConsoleContext) -> String? {
         if topic.isInternal || topic.holdsSchemas {
             return "\(topic.name) holds the cluster's own state, so its records cannot be deleted"
         }
@@ -106,7 +106,7 @@ struct TopicTruncation: ConsoleChange {
         before target: OffsetTarget,
         in partitions: [Int32],
         of topic: MetadataImage.Topic,
-        _ client: ConsoleClient
+        _ client: ConsoleContext
     ) async throws(ConsoleError) -> [Range<Offset>] {
         let time: Int64? = if case .time(let time) = target { time } else { nil }
         let all = await client.bounds(of: partitions, in: topic, time: time)
@@ -132,7 +132,7 @@ struct TopicTruncation: ConsoleChange {
     private static func skips(
         _ deleted: [Int32: Range<Offset>],
         of topic: MetadataImage.Topic,
-        _ client: ConsoleClient
+        _ client: ConsoleContext
     ) async -> [String] {
         let (groups, isComplete) = await GroupPages(client: client).readers(of: topic.name)
         let lines = groups.compactMap { group -> String? in
@@ -159,7 +159,7 @@ struct TopicTruncation: ConsoleChange {
         return lines.prefix(maxListed) + ["And \(counted(lines.count - maxListed, "more \(noun)"))"]
     }
 
-    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
+    func apply(as client: ConsoleContext) async throws(ConsoleError) -> String {
         let results = await client.askLeaders(of: deleted.keys.sorted(), in: topic) { leader, led in
             var starts: [TopicPartition: Int64] = [:]
             for index in led {
@@ -168,7 +168,7 @@ struct TopicTruncation: ConsoleChange {
             }
             let request = DeleteRecordsRequest(
                 before: starts,
-                timeoutMs: ConsoleClient.changeTimeoutMilliseconds
+                timeoutMs: ConsoleContext.changeTimeoutMilliseconds
             )
             return try await client.send(request, version: 2, to: leader).topics
                 .flatMap(\.partitions).map { ($0.partitionIndex, $0.errorCode, $0.lowWatermark) }

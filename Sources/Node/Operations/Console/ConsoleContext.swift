@@ -5,6 +5,7 @@ import ControlPlane
 import KafkaClient
 import KafkaMessages
 import KafkaProtocol
+import NodeClient
 import NodeCore
 import Platform
 import RaftRuntime
@@ -19,7 +20,7 @@ import Security
 /// | a user | by the ACLs | by the ACLs | by the ACLs |
 /// | anonymous | by the ACLs | by the ACLs | by the ACLs, unless a listener demands a login |
 /// | the token's holder | all | none | none |
-struct ConsoleClient: Sendable {
+struct ConsoleContext: Sendable {
     static let callTimeout = Int64.seconds(2)
     /// Shorter than the admin port's deadline, so that a change's own error reaches the caller.
     static let changeTimeoutMilliseconds: Int32 = 4_000
@@ -81,7 +82,7 @@ struct ConsoleClient: Sendable {
 
     var mayTouchData: Bool {
         guard caller.kind == .anonymous else { return caller.kind == .user }
-        return sources.service.admitsAnonymousToData
+        return sources.clients.admitsAnonymousToData
             && !image.brokers.contains { $0.listeners.contains(where: \.securityProtocol.usesSASL) }
     }
 
@@ -198,18 +199,21 @@ struct ConsoleClient: Sendable {
         return results.reduce(into: [:]) { $0[$1.item] = try? $1.result.get() }
     }
 
+    private func requireReachable(_ node: NodeID) throws(ConsoleError) {
+        guard image.featureLevel >= .level2 else {
+            throw ConsoleError(503, "node \(node) has this; use its console, or finish the upgrade")
+        }
+        guard canAsk(node) else { throw .nodeIsDown(node) }
+    }
+
     func send<Request, Response>(
         _ call: NodeCall<Request, Response>,
         _ request: Request,
         to node: NodeID,
         within timeout: Int64 = callTimeout
     ) async throws(ConsoleError) -> Response {
-        guard image.featureLevel >= .level2 else {
-            throw ConsoleError(503, "node \(node) has this; use its console, or finish the upgrade")
-        }
-        guard canAsk(node), let network = cluster.network else {
-            throw ConsoleError(503, "node \(node) is down; retry once another has taken over")
-        }
+        try requireReachable(node)
+        guard let network = cluster.network else { throw .nodeIsDown(node) }
         do {
             return try await network.send(call, request, to: node, within: timeout)
         } catch {
@@ -247,49 +251,19 @@ struct ConsoleClient: Sendable {
         to node: NodeID? = nil
     ) async throws(ConsoleError) -> Request.Response {
         guard maySendRequests else { throw needsUser }
-        let api = Request.apiKey
-        var header = RequestHeader()
-        (header.requestApiKey, header.requestApiVersion) = (api.rawValue, version)
-        header.clientId = "chronik-console"
-        var writer = ByteWriter(capacity: 256)
-        do {
-            try header.encode(into: &writer, version: api.requestHeaderVersion(for: version))
-            try request.encode(into: &writer, version: version)
-        } catch {
-            throw ConsoleError(400, "the \(api) request cannot be encoded: \(error)")
-        }
-        let forwarded = ForwardedRequest(from: caller.identity, frame: writer.finishContiguous())
-        let node = node ?? cluster.nodeID
-        let isChange = ForwardedRequest.writes.contains(api)
+        let (api, node) = (Request.apiKey, node ?? cluster.nodeID)
         try requireLevel(for: api, node)
-        var timeout = isChange ? Self.changeCallTimeout : Self.callTimeout
+        if node != cluster.nodeID { try requireReachable(node) }
         // A leader deletes in one partition after the other; a page waits for 15 s.
-        if api == .deleteRecords { timeout = .seconds(12) }
-        let bytes =
-            node == cluster.nodeID
-            ? await sources.service.respond(to: forwarded)
-            : try await send(ConsoleService.requestCall, forwarded, to: node, within: timeout)
-        if bytes == ByteSlice(ForwardedRequest.loginRequired) {
-            throw ConsoleError(
-                403,
-                "a Kafka listener of node \(node) demands a login; log in as a user"
-            )
-        }
-        let response = await worker.run { () -> Request.Response? in
-            var reader = ByteReader(bytes)
-            let headerVersion = api.responseHeaderVersion(for: version)
-            guard (try? ResponseHeader(from: &reader, version: headerVersion)) != nil else {
-                return nil
-            }
-            return try? Request.Response(from: &reader, version: version)
-        }
-        guard let response else {
-            throw ConsoleError(
-                503,
-                "the \(api) response of node \(node) is too large or unreadable; use that node's console"
-            )
-        }
-        return response
+        let timeout =
+            api == .deleteRecords
+            ? .seconds(12)
+            : ForwardedRequest.writes.contains(api) ? Self.changeCallTimeout : Self.callTimeout
+        let result = await Task(executorPreference: cluster.loop) {
+            try await sources.clients.client(for: NodeCaller(caller.identity, at: .console))
+                .call(request, version: version, at: node, timeout: timeout, decoder: worker)
+        }.result
+        return try result.mapError { ConsoleError($0 as? ClientError, of: api, at: node) }.get()
     }
 
     /// Produces with `acks=all`, and only once, so a failure never duplicates the batch.
@@ -402,76 +376,5 @@ struct ConsoleClient: Sendable {
             return try await send(request, version: 10, to: leader).topics.flatMap(\.partitions)
                 .map { ($0.partitionIndex, $0.errorCode, $0.offset) }
         }
-    }
-}
-
-extension Array {
-    /// The only result of a request about one item.
-    func only() throws(ConsoleError) -> Element {
-        guard let first, count == 1 else {
-            throw ConsoleError(500, "the node responded with \(count) results instead of one")
-        }
-        return first
-    }
-
-    /// The only result of a request about one item; throws the error in that result, if any.
-    @discardableResult
-    func onlySuccess() throws(ConsoleError) -> Element where Element: ItemResult {
-        let result = try only()
-        try ConsoleError.check(result.errorCode, result.errorMessage)
-        return result
-    }
-}
-
-extension ConsoleError {
-    static let groupHasMembers = ConsoleError(
-        409,
-        "the group has members; stop its consumers first"
-    )
-
-    init(balancer error: MetadataError) {
-        self = Self(code: error.code.rawValue, message: error.message) ?? Self(500, "\(error)")
-    }
-
-    /// `nil` if the Kafka error code means success.
-    init?(code: Int16, message: String? = nil) {
-        let error = ErrorCode(rawValue: code) ?? .unknownServerError
-        let text = message.flatMap { $0.isEmpty ? nil : $0.wireText } ?? error.name
-        switch error {
-        case .none: return nil
-        case .topicAuthorizationFailed, .groupAuthorizationFailed, .clusterAuthorizationFailed:
-            self.init(403, text)
-        case .unknownMemberId, .illegalGeneration, .rebalanceInProgress, .nonEmptyGroup:
-            self = .groupHasMembers
-        case .topicAlreadyExists, .topicDeletionDisabled, .policyViolation, .securityDisabled,
-            .reassignmentInProgress, .throttlingQuotaExceeded:
-            self.init(409, text)
-        case .groupIdNotFound, .resourceNotFound: self.init(404, text)
-        case .invalidRequest, .invalidConfig, .invalidTopicException, .invalidPartitions,
-            .invalidReplicationFactor, .invalidRecord, .invalidTimestamp, .messageTooLarge,
-            .recordListTooLarge, .unacceptableCredential, .unsupportedVersion,
-            .invalidReplicaAssignment:
-            self.init(400, text)
-        default:
-            self.init(error.isRetriable ? 503 : 500, error.isRetriable ? "\(text); retry" : text)
-        }
-    }
-
-    /// Throws the first failure of a change; its status says "may have taken effect" if any part may have.
-    static func check(partitions: [Int32: Result<some Any, ConsoleError>]) throws(ConsoleError) {
-        let failures = partitions.compactMapValues { result -> ConsoleError? in
-            if case .failure(let error) = result { error } else { nil }
-        }
-        guard let (index, first) = failures.min(by: { $0.key < $1.key }) else { return }
-        let refusals = failures.values.count { $0.status < 500 }
-        throw ConsoleError(
-            refusals == partitions.count ? first.status : 503,
-            "\(failures.count) of \(counted(partitions.count, "partition")) failed; "
-                + "partition \(index): \(first.message)"
-        )
-    }
-
-    static func check(_ code: Int16, _ message: String? = nil) throws(ConsoleError) {
-        if let error = ConsoleError(code: code, message: message) { throw error }
     }
 }

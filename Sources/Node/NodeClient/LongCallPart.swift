@@ -1,0 +1,39 @@
+import Bytes
+
+/// The services that other nodes reach through ``LongCalls``; the numbers are on the wire.
+package enum LongService: UInt8, Sendable {
+    case kafkaRequest = 1
+    case httpRequest = 2
+}
+
+/// One call between nodes, of the several that make up a long call.
+struct LongCallPart: Sendable, Equatable, BinaryCodable {
+    enum Kind: Sendable, Equatable {
+        case request(service: UInt8, timeout: Int64)
+        case response
+        /// From the caller, who no longer waits.
+        case cancellation
+    }
+
+    /// Chosen by the caller.
+    let id: UInt64
+    let kind: Kind
+    let isLast: Bool
+    let bytes: ByteSlice
+
+    static let layout = Layout(
+        Self.init,
+        fields: Field(\Self.id),
+        Field(\Self.kind, as: kind),
+        Field(\Self.isLast),
+        Field(\Self.bytes, as: .rest)
+    )
+
+    private static let kind = Layout<Kind>(cases: [
+        Case(1, Kind.request) {
+            if case .request(let service, let timeout) = $0 { (service, timeout) } else { nil }
+        },
+        Case(2, .response),
+        Case(3, .cancellation),
+    ])
+}
