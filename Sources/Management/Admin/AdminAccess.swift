@@ -7,6 +7,8 @@ package protocol AdminAccess: Sendable {
     var applications: any ApplicationLogins { get }
     /// Whether a login would escape a denial if its groups were not known.
     var enforcesGroupDenials: Bool { get }
+    /// Whether a Kafka listener of any node is known to demand a login; callable on any thread.
+    var clusterDemandsLogin: Bool { get }
 
     /// Checks a password on another thread.
     func verify(

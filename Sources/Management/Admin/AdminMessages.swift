@@ -95,6 +95,8 @@ package enum AdminOutcome: Sendable {
     case asking(@Sendable () async -> @Sendable () -> AdminResponse)
     /// Like `asking`, for a request that waits for the object store or a link's source, and so gets more time.
     case askingStore(@Sendable () async -> @Sendable () -> AdminResponse)
+    /// Like `asking`, for a task that renders its response itself, and learns if its client leaves.
+    case serving(@Sendable (any HTTPExchange) async -> AdminResponse)
     /// Checks a login on an event loop, and returns a closure that goes on with the request.
     ///
     /// Logins have a limit and a deadline of their own, so that they displace no other request.
@@ -113,6 +115,7 @@ package enum AdminOutcome: Sendable {
         case .now(let response): return .now(response.adding(name, value))
         case .asking(let ask): return .asking(extended(ask))
         case .askingStore(let ask): return .askingStore(extended(ask))
+        case .serving(let serve): return .serving { await serve($0).adding(name, value) }
         case .loggingIn: preconditionFailure("a second login of one request")
         }
     }

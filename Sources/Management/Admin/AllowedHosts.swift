@@ -18,6 +18,14 @@ package struct AllowedHosts: Sendable {
             || Self.isAddress(name) || names.contains(name) || names.contains("*")
     }
 
+    /// Why the header is not allowed, and the remedy.
+    func refusal(of header: String?) -> String? {
+        guard !allows(header) else { return nil }
+        return "the Host '\(header?.prefix(256) ?? "")' is not a name of this node; use its "
+            + "IP address, or add the name to the nodes' setting admin.allowed.hosts "
+            + "(CHRONIK_ADMIN_ALLOWED_HOSTS in a container)"
+    }
+
     /// The host's name in lower case, without the port and the dot of the DNS root.
     private static func name(in host: String) -> String {
         var name = host[...]

@@ -7,6 +7,20 @@ package protocol HTTPRoutes: Sendable {
 
     /// An error of the server itself, in this API's format.
     func error(_ status: Int, _ message: String) -> AdminResponse
+
+    /// The last change to every response, including the server's own; `request` has no body.
+    func finish(_ response: AdminResponse, to request: AdminRequest) -> AdminResponse
+
+    /// `nil` if the limits on connections and bodies bound the memory enough.
+    var memory: PortMemory? { get }
+}
+
+extension HTTPRoutes {
+    package var memory: PortMemory? { nil }
+
+    package func finish(_ response: AdminResponse, to request: AdminRequest) -> AdminResponse {
+        response
+    }
 }
 
 extension AdminRoutes: HTTPRoutes {

@@ -51,12 +51,8 @@ package final class RegistryRoutes: HTTPRoutes {
         guard request.origin == nil, request.fetchSite ?? "none" == "none" else {
             return .now(error(403, "requests of web pages are refused"))
         }
-        if logins.admitsAnonymous, !hosts.allows(request.host) {
-            let message =
-                "the Host '\(request.host?.prefix(256) ?? "")' is not a name of this node; use its "
-                + "IP address, or add the name to the nodes' setting admin.allowed.hosts "
-                + "(CHRONIK_ADMIN_ALLOWED_HOSTS in a container)"
-            return .now(error(403, message))
+        if logins.admitsAnonymous, let refusal = hosts.refusal(of: request.host) {
+            return .now(error(403, refusal))
         }
         guard let node = published.withLock({ $0 }) else {
             return .now(error(503, "the node is starting or stopping"))

@@ -39,7 +39,7 @@ struct AdminListener {
         let size = socklen_t(MemoryLayout<Int32>.size)
         setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &on, size)
         guard bind(descriptor, target.ai_addr, target.ai_addrlen) == 0,
-            Glibc.listen(descriptor, 64) == 0, let port = port(of: descriptor)
+            Glibc.listen(descriptor, SOMAXCONN) == 0, let port = port(of: descriptor)
         else {
             let failure = makeError(wanted)
             close(descriptor)

@@ -38,24 +38,24 @@ package final class AdminServer: Sendable {
     private struct State {
         var daemon: Daemon?
         var tls: TLSListener?
-        var isStopping = false
-        var waiting: [ObjectIdentifier: Suspension] = [:]
     }
+
+    /// What a connection takes besides `connectionBytes`, and what its TLS and relay add.
+    private static let overheadBytes = (plain: 2 << 10, tls: 64 << 10)
 
     /// Where it listens, with the port the system chose if 0 was asked for.
     package let address: SocketAddress
     private let routes: any HTTPRoutes
     private let loop: EventLoop
     private let limits: Limits
-    private let deadlines: Deadlines
-    private let storeDeadlines: Deadlines
-    private let loginDeadlines: Deadlines
-    private let deadlineWorker: Worker
+    private let waiting: WaitingRequests
     private let drain: UploadDrain
     private let state = Mutex(State())
     private let connections: Mutex<OpenConnections>
     /// Keyed by the daemon's descriptor; an entry is replaced before that number is used again.
     private let relays = Mutex<[Int32: RelayedConnection]>([:])
+    /// The fixed memory of each connection, by descriptor.
+    private let leases = Mutex<[Int32: PortMemory.Lease]>([:])
 
     private init(
         _ address: SocketAddress,
@@ -72,10 +72,7 @@ package final class AdminServer: Sendable {
         connections = Mutex(
             OpenConnections(limit: limits.connections, waitingRequests: limits.waitingRequests)
         )
-        deadlines = Deadlines(limits.deadlineNanoseconds, on: worker, clock: loop.clock)
-        deadlineWorker = worker
-        storeDeadlines = Deadlines(limits.storeDeadlineNanoseconds, on: worker, clock: loop.clock)
-        loginDeadlines = Deadlines(limits.loginDeadlineNanoseconds, on: worker, clock: loop.clock)
+        waiting = WaitingRequests(of: routes, on: worker, clock: loop.clock)
     }
 
     /// Listens on `address` and serves; tasks that ask the node run on `loop`, and `platform`
@@ -114,7 +111,7 @@ package final class AdminServer: Sendable {
                 tls: tls,
                 use: use,
                 loop: tlsLoop,
-                writeTimeout: .seconds(Int64(limits.idleSeconds))
+                writeTimeout: .seconds(Int64(min(limits.idleSeconds, 10)))
             )
         } catch .cannotListen(_, let reason) {
             throw AdminListenError(address: address, reason: reason)
@@ -172,23 +169,12 @@ package final class AdminServer: Sendable {
     /// Ends the thread and closes every connection, including those of waiting requests; blocks
     /// until done.
     package func stop() {
-        let (daemon, waiting) = state.withLock { state in
-            state.isStopping = true
+        let daemon = state.withLock { state in
             state.tls.take()?.close()
-            defer {
-                state.daemon = nil
-                state.waiting = [:]
-            }
-            return (state.daemon, state.waiting)
+            return state.daemon.take()
         }
         guard let daemon else { return }
-        for suspension in waiting.values {
-            suspension.settle { [routes] in .now(routes.error(503, "the node is stopping")) }
-        }
-        loginDeadlines.stop()
-        storeDeadlines.stop()
-        deadlines.stop()
-        deadlineWorker.stop()
+        waiting.stop()
         MHD_stop_daemon(daemon.pointer)
         Unmanaged.passUnretained(self).release()
     }
@@ -204,7 +190,7 @@ package final class AdminServer: Sendable {
     }
 
     /// Whether a request waits for the node.
-    var isAnyoneWaiting: Bool { state.withLock { !$0.waiting.isEmpty } }
+    var isAnyoneWaiting: Bool { !waiting.isEmpty }
 
     // MARK: Called by the daemon's thread
 
@@ -221,32 +207,19 @@ package final class AdminServer: Sendable {
             return .NO
         }
         let server = Unmanaged<AdminServer>.fromOpaque(context).takeUnretainedValue()
-        let path = AdminServer.unescaped(String(cString: url).utf8)
-        let limit = server.routes.maxBodyBytes(of: path) ?? server.limits.bodyBytes
         guard let held = slot.pointee else {
-            let exchange = Exchange()
-            slot.pointee = Unmanaged.passRetained(exchange).toOpaque()
-            return server.begin(connection, limit: limit)
+            return server.begin(String(cString: method), String(cString: url), connection, slot)
         }
         let exchange = Unmanaged<Exchange>.fromOpaque(held).takeUnretainedValue()
         if bodyCount.pointee > 0 {
             let bytes = UnsafeRawBufferPointer(start: body, count: bodyCount.pointee)
             bodyCount.pointee = 0
-            let readsOn = exchange.body.withLock {
-                $0.append(bytes, limit: limit, drain: server.drain)
-            }
-            return readsOn ? .YES : .NO
+            return exchange.body.withLock { $0.append(bytes, drain: server.drain) } ? .YES : .NO
         }
-        if let outcome = exchange.suspension.withLock({ $0.take() })?.takeOutcome() {
+        if let outcome = server.waiting.remove(exchange)?.takeOutcome() {
             return server.proceed(outcome, exchange, connection)
         }
-        return server.respond(
-            exchange,
-            connection,
-            path: String(cString: url),
-            method: String(cString: method),
-            limit: limit
-        )
+        return server.respond(exchange, connection)
     }
 
     private static let complete: MHD_RequestCompletedCallback = { context, _, slot, _ in
@@ -254,65 +227,81 @@ package final class AdminServer: Sendable {
         let server = Unmanaged<AdminServer>.fromOpaque(context).takeUnretainedValue()
         let exchange = Unmanaged<Exchange>.fromOpaque(held).takeRetainedValue()
         slot.pointee = nil
-        server.forget(exchange)
+        server.waiting.remove(exchange)
+        // The backend may hold the exchange for longer than the descriptor is valid.
+        exchange.lease?.stopWaiting()
+        if !exchange.hasEnded { exchange.lease?.resize(to: 0) }
+        server.lease(of: exchange.socket)?.wait(for: .nextRequest, on: exchange.socket)
     }
 
     private static let track: MHD_NotifyConnectionCallback = { context, connection, _, code in
         guard let context, let connection else { return }
         let server = Unmanaged<AdminServer>.fromOpaque(context).takeUnretainedValue()
         let descriptor = chronik_mhd_descriptor(connection)
-        guard chronik_mhd_is_opened(code) != 0 else {
-            server.connections.withLock { $0.remove(descriptor) }
-            server.relays.withLock { $0[descriptor] = nil }
-            return
-        }
-        // The daemon owns the descriptors: it notices their shutdown and closes them.
-        for evicted in server.connections.withLock({ $0.accept(descriptor) }) {
-            shutdown(evicted, Int32(SHUT_RDWR))
-        }
+        guard chronik_mhd_is_opened(code) == 0 else { return server.accept(connection) }
+        server.connections.withLock { _ = $0.remove(descriptor) }
+        server.relays.withLock { $0[descriptor] = nil }
+        server.leases.withLock { $0[descriptor] = nil }
     }
 
-    /// Checks the request head; the response waits for the end of the body.
-    private func begin(_ connection: OpaquePointer, limit: Int) -> MHD_Result {
-        guard let text = Self.header("Content-Length", of: connection) else { return .YES }
-        guard let length = Int(text), length <= limit else {
-            let task = drain.begin(chronik_mhd_descriptor(connection))
-            relayed(connection)?.drain.withLock { $0 = task }
-            return refuseBody(over: limit, connection)
+    private func accept(_ connection: OpaquePointer) {
+        let socket = DaemonSocket(descriptor: chronik_mhd_descriptor(connection))
+        for evicted in connections.withLock({ $0.accept(socket.descriptor) }) {
+            DaemonSocket(descriptor: evicted).close()
         }
-        return .YES
+        guard let lease = makeLease() else { return }
+        let overhead =
+            relayed(connection) == nil ? Self.overheadBytes.plain : Self.overheadBytes.tls
+        lease.resize(to: limits.connectionBytes + overhead)
+        lease.wait(for: .nextRequest, on: socket)
+        leases.withLock { $0[socket.descriptor] = lease }
+    }
+
+    private func makeLease() -> PortMemory.Lease? {
+        routes.memory.map { PortMemory.Lease(of: $0, clock: loop.clock) }
+    }
+
+    private func lease(of socket: DaemonSocket) -> PortMemory.Lease? {
+        leases.withLock { $0[socket.descriptor] }
     }
 
     private func relayed(_ connection: OpaquePointer) -> RelayedConnection? {
         relays.withLock { $0[chronik_mhd_descriptor(connection)] }
     }
 
-    private func respond(
-        _ exchange: Exchange,
+    /// Checks the request head; the response waits for the end of the body.
+    private func begin(
+        _ method: String,
+        _ path: String,
         _ connection: OpaquePointer,
-        path: String,
-        method: String,
-        limit: Int
+        _ slot: UnsafeMutablePointer<UnsafeMutableRawPointer?>
     ) -> MHD_Result {
-        var request = AdminRequest(
-            method: method,
-            path: Self.unescaped(path.utf8),
-            authorization: Self.header("Authorization", of: connection),
-            origin: Self.header("Origin", of: connection),
-            host: Self.header("Host", of: connection),
-            clientHost: Self.clientHost(of: connection)
-        )
-        request.segments = path.utf8.split(separator: UInt8(ascii: "/")).map(Self.unescaped)
-        request.query = Self.query(of: connection)
-        guard let body = exchange.body.withLock({ $0.bytes }) else {
-            return refuseBody(over: limit, connection)
+        let socket = DaemonSocket(descriptor: chronik_mhd_descriptor(connection))
+        guard lease(of: socket)?.stopWaiting() != false else { return .NO }
+        let head = AdminRequest(method: method, path: path, of: connection, relayed(connection))
+        let limit = routes.maxBodyBytes(of: head.path) ?? limits.bodyBytes
+        let length = header("Content-Length", of: connection).map { Int($0) ?? .max }
+        let exchange = Exchange(head, on: socket, length: length, limit: limit, lease: makeLease())
+        slot.pointee = Unmanaged.passRetained(exchange).toOpaque()
+        exchange.lease?.wait(for: .transfer, on: socket)
+        guard let length, length > limit else { return .YES }
+        let task = drain.begin(socket.descriptor)
+        relayed(connection)?.drain.withLock { $0 = task }
+        return refuseLength(of: exchange, connection)
+    }
+
+    private func respond(_ exchange: Exchange, _ connection: OpaquePointer) -> MHD_Result {
+        guard exchange.lease?.stopWaiting() != false else { return .NO }
+        var request = exchange.head
+        let refusal: RequestBody.Refusal?
+        (request.body, refusal) = exchange.body.withLock { ($0.bytes, $0.refusal) }
+        switch refusal {
+        case nil: return proceed(routes.respond(request), exchange, connection)
+        case .tooLong: return refuseLength(of: exchange, connection)
+        case .noMemory:
+            let message = "the port's memory is full; retry, send less, or raise memory.bytes"
+            return send(routes.error(503, message), exchange, connection)
         }
-        request.body = body
-        request.certificate = relayed(connection)?.chain.withLock { $0 }
-        request.cookies = Self.header("Cookie", of: connection)
-        request.fetchSite = Self.header("Sec-Fetch-Site", of: connection)
-        request.consoleKey = Self.header("X-Chronik-Console", of: connection)
-        return proceed(routes.respond(request), exchange, connection)
     }
 
     private func proceed(
@@ -320,87 +309,98 @@ package final class AdminServer: Sendable {
         _ exchange: Exchange,
         _ connection: OpaquePointer
     ) -> MHD_Result {
-        let descriptor = chronik_mhd_descriptor(connection)
-        switch outcome {
-        case .now(let response): return send(response, to: exchange, connection)
-        case .loggingIn(let logIn):
-            guard connections.withLock({ $0.waitForLogin(descriptor) }) else { return .NO }
-            return suspend(exchange, connection, loginDeadlines, until: logIn)
-        case .asking(let ask), .askingStore(let ask):
-            guard connections.withLock({ $0.waitForNode(descriptor) }) else {
-                return send(
-                    routes.error(503, "too many requests wait for the node; retry"),
-                    connection
-                )
-            }
-            let deadlines = if case .asking = outcome { deadlines } else { storeDeadlines }
-            return suspend(exchange, connection, deadlines) {
+        typealias Next = @Sendable () -> AdminOutcome
+        func refuse(_ message: String) -> MHD_Result {
+            send(routes.error(503, message), exchange, connection)
+        }
+        /// `work` returns `nil` if the server has responded in its place.
+        func suspend(
+            _ timeout: Int64,
+            isServed: Bool = false,
+            until work: @escaping @Sendable () async -> Next?
+        ) -> MHD_Result {
+            guard
+                let wait = waiting.begin(exchange, connection, timeout: timeout, isServed: isServed)
+            else { return refuse("the node is stopping") }
+            Task(executorPreference: loop) { if let next = await work() { wait.settle(next) } }
+            return .YES
+        }
+        func ask(
+            _ timeout: Int64,
+            _ ask: @escaping @Sendable () async -> @Sendable () -> AdminResponse
+        ) -> MHD_Result {
+            suspend(timeout) {
                 let render = await ask()
                 return { .now(render()) }
             }
         }
-    }
-
-    private func suspend(
-        _ exchange: Exchange,
-        _ connection: OpaquePointer,
-        _ deadlines: Deadlines,
-        until work: @escaping @Sendable () async -> @Sendable () -> AdminOutcome
-    ) -> MHD_Result {
-        let suspension = Suspension(of: MHDConnection(pointer: connection))
-        let isSuspended = state.withLock { state in
-            guard !state.isStopping else { return false }
-            MHD_suspend_connection(connection)
-            state.waiting[ObjectIdentifier(exchange)] = suspension
-            return true
+        let descriptor = exchange.socket.descriptor
+        switch outcome {
+        case .now(let response): return send(response, exchange, connection)
+        case .loggingIn(let logIn):
+            guard connections.withLock({ $0.waitForLogin(descriptor) }) else { return .NO }
+            return suspend(limits.loginDeadlineNanoseconds, until: logIn)
+        case _ where !connections.withLock({ $0.waitForNode(descriptor) }):
+            return refuse("too many requests wait for the node; retry")
+        case .asking(let work): return ask(limits.deadlineNanoseconds, work)
+        case .askingStore(let work): return ask(limits.storeDeadlineNanoseconds, work)
+        case .serving(let serve):
+            return suspend(limits.deadlineNanoseconds, isServed: true) {
+                let response = await serve(exchange)
+                guard exchange.respond(with: response) else { return nil }
+                return { .now(response) }
+            }
         }
-        guard isSuspended else {
-            return send(routes.error(503, "the node is stopping"), connection)
-        }
-        exchange.suspension.withLock { $0 = suspension }
-        deadlines.begin(suspension)
-        Task(executorPreference: loop) { suspension.settle(await work()) }
-        return .YES
     }
 
-    private func forget(_ exchange: Exchange) {
-        state.withLock { _ = $0.waiting.removeValue(forKey: ObjectIdentifier(exchange)) }
+    private func refuseLength(of exchange: Exchange, _ connection: OpaquePointer) -> MHD_Result {
+        let limit = exchange.body.withLock { $0.limit }
+        return send(
+            routes.error(413, "a body may have at most \(limit) bytes"),
+            exchange,
+            connection
+        )
     }
 
-    private func refuseBody(over limit: Int, _ connection: OpaquePointer) -> MHD_Result {
-        send(routes.error(413, "a body may have at most \(limit) bytes"), connection)
-    }
-
-    /// Sends a response, which names compression as the cause if a route could not read the body.
+    /// Names compression as the cause if a route could not read the body.
     ///
     /// `Content-Encoding` alone causes no refusal, because some clients put the character set
     /// there.
-    private func send(
+    private func explained(
         _ response: AdminResponse,
-        to exchange: Exchange,
+        body: [UInt8],
         _ connection: OpaquePointer
-    ) -> MHD_Result {
+    ) -> AdminResponse {
         guard [400, 422].contains(response.status),
-            let encoding = Self.header("Content-Encoding", of: connection),
-            encoding.lowercased() != "identity", !exchange.body.withLock({ $0.isText })
-        else { return send(response, connection) }
+            let encoding = header("Content-Encoding", of: connection),
+            encoding.lowercased() != "identity", String(validating: body, as: UTF8.self) == nil
+        else { return response }
         let message = "a Content-Encoding is not supported; send the body uncompressed, as UTF-8"
-        return send(routes.error(415, message), connection)
+        return routes.error(415, message)
     }
 
-    private func send(_ response: AdminResponse, _ connection: OpaquePointer) -> MHD_Result {
-        connections.withLock { $0.respond(chronik_mhd_descriptor(connection)) }
-        var body = response.body
-        let made = body.withUTF8 { bytes in
+    private func send(
+        _ response: AdminResponse,
+        _ exchange: Exchange,
+        _ connection: OpaquePointer
+    ) -> MHD_Result {
+        connections.withLock { $0.respond(exchange.socket.descriptor) }
+        var response = explained(response, body: exchange.body.withLock { $0.take() }, connection)
+        response = routes.finish(response, to: exchange.head)
+        if exchange.respond(with: response) {
+            exchange.lease?.wait(for: .transfer, on: exchange.socket)
+        }
+        let hasBody = response.status != 204
+        let made = response.body.withUTF8 { bytes in
             MHD_create_response_from_buffer(
-                bytes.count,
+                hasBody ? bytes.count : 0,
                 UnsafeMutableRawPointer(mutating: bytes.baseAddress),
                 .RESPMEM_MUST_COPY
             )
         }
         guard let made else { return .NO }
         defer { MHD_destroy_response(made) }
-        MHD_add_response_header(made, "Content-Type", response.contentType)
+        if hasBody { MHD_add_response_header(made, "Content-Type", response.contentType) }
         MHD_add_response_header(made, "Cache-Control", "no-store")
         MHD_add_response_header(made, "X-Content-Type-Options", "nosniff")
         if [401, 403].contains(response.status),
@@ -410,39 +410,5 @@ package final class AdminServer: Sendable {
         }
         for header in response.headers { MHD_add_response_header(made, header.name, header.value) }
         return MHD_queue_response(connection, UInt32(response.status), made)
-    }
-
-    private static func clientHost(of connection: OpaquePointer) -> String {
-        var text = [UInt8](repeating: 0, count: 64)
-        chronik_mhd_peer(connection, &text, text.count)
-        return ClientIdentity.host(ofPeer: String(decoding: text.prefix { $0 != 0 }, as: UTF8.self))
-    }
-
-    private static func query(of connection: OpaquePointer) -> [AdminRequest.Argument] {
-        let collect: MHD_KeyValueIteratorN = { context, _, name, nameCount, value, valueCount in
-            let texts = [(name, nameCount), (value, valueCount)].map {
-                AdminServer.unescaped(UnsafeRawBufferPointer(start: $0, count: $1))
-            }
-            // An empty argument, as after a trailing "&".
-            guard nameCount > 0 || valueCount > 0 else { return .YES }
-            context?.assumingMemoryBound(to: [AdminRequest.Argument].self).pointee
-                .append((texts[0], texts[1]))
-            return .YES
-        }
-        var arguments: [AdminRequest.Argument] = []
-        withUnsafeMutablePointer(to: &arguments) {
-            _ = MHD_get_connection_values_n(connection, .GET_ARGUMENT_KIND, collect, $0)
-        }
-        return arguments
-    }
-
-    private static func unescaped(_ text: some Collection<UInt8>) -> String {
-        var bytes = text.map(CChar.init(bitPattern:)) + [0]
-        let count = MHD_http_unescape(&bytes)
-        return String(decoding: bytes.prefix(count).map(UInt8.init(bitPattern:)), as: UTF8.self)
-    }
-
-    private static func header(_ name: String, of connection: OpaquePointer) -> String? {
-        MHD_lookup_connection_value(connection, .HEADER_KIND, name).map { String(cString: $0) }
     }
 }

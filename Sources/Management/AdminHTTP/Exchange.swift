@@ -1,55 +1,94 @@
 import Admin
-import CMicroHTTPD
+import Glibc
 import Platform
 import Synchronization
 
+/// The socket of a connection, which the daemon owns: it notices a shutdown, and closes it.
+struct DaemonSocket: ClosableConnection {
+    let descriptor: Int32
+
+    func close() { shutdown(descriptor, Int32(SHUT_RDWR)) }
+}
+
 /// One request from its first line to the last byte of its response.
-final class Exchange: Sendable {
-    let body = Mutex(RequestBody())
-    /// Set while the connection is suspended, and until the daemon has gone on with the request.
-    let suspension = Mutex<Suspension?>(nil)
-}
-
-/// One wait of a request: for its login, or for the node.
-///
-/// It is settled once: by its task, its deadline or the server's stop.
-final class Suspension: Sendable {
+final class Exchange: HTTPExchange {
     private enum State {
-        case waiting(MHDConnection)
-        case settled(@Sendable () -> AdminOutcome)
-        case over
+        case open(reserved: Int, onEnd: (@Sendable () -> Void)?)
+        /// The server responds in place of the request's task, which may still hold memory.
+        case ended
+        case responded
     }
 
-    private let state: Mutex<State>
+    /// The request without its body.
+    let head: AdminRequest
+    let socket: DaemonSocket
+    let body: Mutex<RequestBody>
+    /// Counts the body and the reservations, and later the response.
+    let lease: PortMemory.Lease?
+    private let state = Mutex(State.open(reserved: 0, onEnd: nil))
 
-    init(of connection: MHDConnection) { state = Mutex(.waiting(connection)) }
+    init(
+        _ head: AdminRequest,
+        on socket: DaemonSocket,
+        length: Int?,
+        limit: Int,
+        lease: PortMemory.Lease?
+    ) {
+        (self.head, self.socket, self.lease) = (head, socket, lease)
+        body = Mutex(RequestBody(length: length, limit: limit, lease: lease))
+    }
 
-    /// Sets how the request goes on; the first call counts, and later ones are ignored.
-    ///
-    /// The connection is resumed under the lock: after ``settle(_:)`` returned on one thread no
-    /// other touches it, so the daemon may be stopped.
-    func settle(_ next: @escaping @Sendable () -> AdminOutcome) {
+    var hasEnded: Bool { state.withLock { if case .ended = $0 { true } else { false } } }
+
+    func onEnd(_ body: @escaping @Sendable () -> Void) {
+        let isLate = state.withLock { state in
+            if case .open(let reserved, _) = state {
+                state = .open(reserved: reserved, onEnd: body)
+            }
+            return if case .ended = state { true } else { false }
+        }
+        if isLate { body() }
+    }
+
+    func reserve(_ bytes: Int) -> Bool {
         state.withLock { state in
-            guard case .waiting(let connection) = state else { return }
-            state = .settled(next)
-            MHD_resume_connection(connection.pointer)
+            guard case .open(let reserved, let onEnd) = state, bytes >= 0,
+                lease?.grow(by: bytes) != false
+            else { return false }
+            state = .open(reserved: reserved + bytes, onEnd: onEnd)
+            return true
         }
     }
 
-    /// Renders the outcome, and forgets it, because a deadline holds this object for longer.
-    func takeOutcome() -> AdminOutcome? {
-        let next = state.withLock { state -> (@Sendable () -> AdminOutcome)? in
-            guard case .settled(let next) = state else { return nil }
-            state = .over
-            return next
+    /// Once the exchange has ended, everything is returned together, when its task is done.
+    func release(_ bytes: Int) {
+        state.withLock { state in
+            guard case .open(let reserved, let onEnd) = state else { return }
+            let freed = min(max(0, bytes), reserved)
+            lease?.shrink(by: freed)
+            state = .open(reserved: reserved - freed, onEnd: onEnd)
         }
-        return next?()
     }
-}
 
-/// A connection of the daemon, valid until its request is completed.
-struct MHDConnection: @unchecked Sendable {
-    // Unchecked: the daemon's thread owns it; others only resume it, which is allowed from any
-    // thread.
-    let pointer: OpaquePointer
+    /// Tells the request's task that its response is not needed; false if it has responded.
+    func end() -> Bool {
+        let old = state.withLock { state in
+            defer { if case .open = state { state = .ended } }
+            return state
+        }
+        if case .open(_, let onEnd) = old { onEnd?() }
+        return if case .responded = old { false } else { true }
+    }
+
+    /// Counts the response in place of the body and the reservations; false if it comes too late.
+    ///
+    /// A response is sent even if it does not fit, since it may confirm a change.
+    func respond(with response: AdminResponse) -> Bool {
+        state.withLock { state in
+            if case .ended = state { return false }
+            state = .responded
+            lease?.resize(to: response.body.utf8.count)
+            return true
+        }
+    }
 }

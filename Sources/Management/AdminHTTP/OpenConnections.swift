@@ -1,3 +1,5 @@
+import Admin
+
 /// Tracks the server's connections, and picks those to evict so that a new one is always accepted.
 ///
 /// Above the limit, connections that wait for their client are closed, starting with the one whose
@@ -5,20 +7,13 @@
 /// help. A connection that waits for the node is never closed; those have a limit and a deadline of
 /// their own.
 struct OpenConnections {
-    private enum Waiting: Equatable {
-        /// `since` is the value of `events` when the connection was accepted or got its last
-        /// response.
-        case forClient(since: Int)
-        case forNode
-        /// The logins limit their own number.
-        case forLogin
-    }
-
     private let limit: Int
     private let waitingRequests: Int
-    /// Keyed by descriptor; without the connections that are being closed.
-    private var connections: [Int32: Waiting] = [:]
-    private var events = 0
+    // Each descriptor is in one of these, unless its connection is being closed.
+    private var forClient = OldestFirst<Int32, Void>()
+    private var forNode: Set<Int32> = []
+    /// The logins limit their own number.
+    private var forLogin: Set<Int32> = []
 
     init(limit: Int, waitingRequests: Int? = nil) {
         (self.limit, self.waitingRequests) = (limit, waitingRequests ?? limit)
@@ -26,38 +21,32 @@ struct OpenConnections {
 
     /// Adds a connection, and returns the connections to evict for it.
     mutating func accept(_ descriptor: Int32) -> [Int32] {
-        events += 1
-        connections[descriptor] = .forClient(since: events)
-        var waitingForClient: [(since: Int, descriptor: Int32)] = []
-        for case (let descriptor, .forClient(let since)) in connections {
-            waitingForClient.append((since, descriptor))
+        forClient.append((), for: descriptor)
+        var evicted: [Int32] = []
+        while forClient.count > limit, let oldest = forClient.oldest?.key {
+            forClient.remove(oldest)
+            evicted.append(oldest)
         }
-        let evicted = waitingForClient.sorted { $0.since < $1.since }.dropLast(limit)
-        for connection in evicted { connections[connection.descriptor] = nil }
-        return evicted.map(\.descriptor)
+        return evicted
     }
 
     /// False if too many connections already wait for the node.
     mutating func waitForNode(_ descriptor: Int32) -> Bool {
-        guard connections[descriptor] != nil,
-            connections.values.count(where: { $0 == .forNode }) < waitingRequests
-        else { return false }
-        connections[descriptor] = .forNode
-        return true
+        forNode.count < waitingRequests && remove(descriptor) && forNode.insert(descriptor).inserted
     }
 
     /// False if the connection is being closed.
     mutating func waitForLogin(_ descriptor: Int32) -> Bool {
-        guard connections[descriptor] != nil else { return false }
-        connections[descriptor] = .forLogin
-        return true
+        remove(descriptor) && forLogin.insert(descriptor).inserted
     }
 
     mutating func respond(_ descriptor: Int32) {
-        guard connections[descriptor] != nil else { return }
-        events += 1
-        connections[descriptor] = .forClient(since: events)
+        if remove(descriptor) { forClient.append((), for: descriptor) }
     }
 
-    mutating func remove(_ descriptor: Int32) { connections[descriptor] = nil }
+    /// False if the connection was evicted.
+    @discardableResult mutating func remove(_ descriptor: Int32) -> Bool {
+        forNode.remove(descriptor) != nil || forClient.remove(descriptor) != nil
+            || forLogin.remove(descriptor) != nil
+    }
 }

@@ -25,7 +25,7 @@ struct PortExposure: ExposureCheck {
                     + "authentication and the ACLs of clients; \(remedy)"
             )
         }
-        if let admin = reachableAdminAddress, configuration.adminTokenFile == nil,
+        if let admin = configuration.reachableAdminAddress, configuration.adminTokenFile == nil,
             !configuration.authenticationIsOn
         {
             found.append(
@@ -35,22 +35,14 @@ struct PortExposure: ExposureCheck {
                     + "with neither"
             )
         }
-        if let registry = reachableRegistryAddress, !configuration.authenticationIsOn,
-            !configuration.registryAdmitsAnonymous
-        {
-            found.append(
-                "schema.registry.addr is \(registry), where other machines could change schemas "
-                    + "without a login although they reach no listener; use a loopback address, "
-                    + "or a listener that authenticates clients"
-            )
-        }
-        return found + configuration.adminLogins.errors + configuration.registryLogins.errors
+        return found + configuration.adminLogins.errors
+            + configuration.servicePorts.flatMap(\.errors)
     }
 
     var warnings: [String] {
-        [openPortsWarning, passwordsWarning, registryWarning].compactMap(\.self) + localBypass
-            + configuration.adminLogins.warnings + configuration.registryLogins.warnings
-            + configuration.registryReachWarnings
+        [openPortsWarning, passwordsWarning].compactMap(\.self) + localBypass
+            + configuration.adminLogins.warnings + configuration.servicePorts.flatMap(\.warnings)
+            + configuration.proxyWarnings
     }
 
     /// A warning if other users of this machine can bypass client authentication on the Raft port.
@@ -85,7 +77,8 @@ struct PortExposure: ExposureCheck {
     }
 
     private var passwordsWarning: String? {
-        guard let admin = reachableAdminAddress, configuration.authenticationIsOn else {
+        guard let admin = configuration.reachableAdminAddress, configuration.authenticationIsOn
+        else {
             return nil
         }
         if configuration.adminPasswordLogin == nil, !configuration.adminTakesPasswords,
@@ -99,19 +92,6 @@ struct PortExposure: ExposureCheck {
         else { return nil }
         return "admin.addr is \(admin) without TLS, so passwords sent to it cross the network in "
             + "the clear; set admin.tls.cert.file and admin.tls.key.file"
-    }
-
-    private var registryWarning: String? {
-        guard let registry = reachableRegistryAddress,
-            configuration.forRegistryPort.adminTakesPasswords,
-            configuration.adminTLSOptions.certificateFile == nil
-        else { return nil }
-        return "schema.registry.addr is \(registry) without TLS, so passwords sent to it cross the "
-            + "network in the clear; set admin.tls.cert.file and admin.tls.key.file"
-    }
-
-    private var reachableRegistryAddress: SocketAddress? {
-        PortExposure(configuration: configuration.forRegistryPort).reachableAdminAddress
     }
 
     /// Whether the listeners already let other machines do everything, despite the ACLs.
@@ -136,13 +116,6 @@ struct PortExposure: ExposureCheck {
         else { return nil }
         return address
     }
-
-    private var reachableAdminAddress: SocketAddress? {
-        guard case .at(let address) = configuration.adminAddress, !address.isLoopback else {
-            return nil
-        }
-        return address
-    }
 }
 
 extension ListenerSettings {
@@ -162,6 +135,12 @@ extension ListenerSettings {
 extension ServerConfiguration {
     var exposure: any ExposureCheck {
         isTrial ? TrialMode(configuration: self) : PortExposure(configuration: self)
+    }
+
+    /// `nil` if only this machine reaches the admin port.
+    var reachableAdminAddress: SocketAddress? {
+        guard case .at(let address) = adminAddress, !address.isLoopback else { return nil }
+        return address
     }
 
     /// Off by default if other machines reach the port and every SASL listener needs a certificate.

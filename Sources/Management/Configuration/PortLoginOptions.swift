@@ -83,7 +83,7 @@ extension ServerConfiguration {
 
     package var registryLogins: PortLoginOptions {
         PortLoginOptions(
-            configuration: forRegistryPort,
+            configuration: replacingAdminAddress(with: registry.address),
             port: "the schema registry",
             key: "schema.registry.login.listeners",
             chosen: registry.loginListeners

@@ -81,11 +81,12 @@ package struct ServerConfiguration: Sendable {
     package var consumerGroups = ConsumerGroupOptions()
     package var groupOptions = GroupOptions()
 
-    // Admin port, schema registry and logging.
+    // Admin port, schema registry, HTTP port and logging.
     package var adminAddress = AdminAddress.at(SocketAddress(host: "127.0.0.1", port: 9644))
     package var adminTokenFile: String?
     package var adminAllowedHosts: [String]?
     package var registry = RegistryOptions()
+    package var proxy = ProxyOptions()
     package var consoleIsEnabled = true
     package var consoleWritersChoice: String?
     /// See ``adminTakesPasswords``.

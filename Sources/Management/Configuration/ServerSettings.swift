@@ -13,7 +13,8 @@ package enum ServerSettings {
             topics, retention, compaction, objectStore,
             objectStoreCredentials, tiering, groupsAndProducers, ConsumerGroupOptions.settings,
             GroupOptions.share, GroupOptions.streams,
-            transactions, LinkOptions.settings, RegistryOptions.settings, users, admin,
+            transactions, LinkOptions.settings, RegistryOptions.settings, ProxyOptions.settings,
+            users, admin,
             SignOnOptions.settings, logging,
             kafka,
         ]

@@ -20,7 +20,7 @@ struct TrialMode: ExposureCheck {
         .flatMap(\.settings).map(\.key) + [
             "ssl.client.auth", "allow.anonymous.clients", "admin.token.file",
             "admin.password.login.enable", "admin.login.listeners",
-            "schema.registry.login.listeners",
+            "schema.registry.login.listeners", "http.login.listeners",
             "link.credentials.dir", "object.store.url",
         ]
 
@@ -68,6 +68,7 @@ struct TrialMode: ExposureCheck {
                 + "run `chronik-server start`"
         } + exposure(of: "admin.addr", configuration.adminAddress)
             + exposure(of: "schema.registry.addr", configuration.registry.address)
+            + exposure(of: "http.addr", configuration.proxy.address)
     }
 
     private func exposure(of key: String, _ port: AdminAddress) -> [String] {
@@ -86,6 +87,6 @@ struct TrialMode: ExposureCheck {
             "this node is for trying: whoever reaches its Kafka listener, console or registry "
                 + "may read, change and delete everything, without a login"
                 + (isLocal ? "" : "; publish a container's ports on 127.0.0.1 only")
-        ]
+        ] + configuration.proxyWarnings
     }
 }

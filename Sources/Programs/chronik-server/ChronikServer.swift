@@ -98,7 +98,7 @@ enum ChronikServer {
     /// Raises the limit of open files, and gives clients and segments their shares of it.
     private static func divideFileLimit(in settings: inout Node.Settings) {
         let files = RealPlatform.raiseFileLimit()
-        // The other half is for the other nodes, the admin server, the log and segments.
+        // The other half is for the other nodes, the HTTP ports, the log and segments.
         settings.broker.connectionFiles = files / 2
         if settings.broker.options.maxConnections > files / 2 {
             settings.broker.options.maxConnections = files / 2
@@ -182,7 +182,8 @@ enum ChronikServer {
         lifecycle.begin { [settings] in
             (
                 try await AdminEndpoint.open(configuration, settings, on: platform),
-                try await RegistryServer.open(configuration, settings, on: platform)
+                try await RegistryServer.open(configuration, settings, on: platform),
+                try await ProxyServer.open(configuration, settings, on: platform)
             )
         }
         while true { pause() }

@@ -138,9 +138,9 @@ struct DryStart: StartChecker {
     ) throws -> NodeTLS? {
         let stores = try ListenerCertificates.stores(configuration, worker: worker, on: platform)
         var ports = configuration.listeners.compactMap { stores?.settings(of: $0) }
-        let hasHTTP = [configuration, configuration.forRegistryPort].contains {
-            if case .at = $0.adminAddress { true } else { false }
-        }
+        let hasHTTP = [
+            configuration.adminAddress, configuration.registry.address, configuration.proxy.address,
+        ].contains { $0 != .none }
         if hasHTTP, let admin = configuration.adminTLSOptions.tls { ports.append(admin) }
         for port in ports {
             _ = try ServerTLS(

@@ -9,7 +9,7 @@ import Platform
 import Security
 import TLS
 
-/// What the admin port and the registry's share: their TLS, and the logins that they take.
+/// What the admin port, the registry's and the HTTP port share: their TLS, and the logins that they take.
 struct HTTPPort: Sendable {
     /// The port's own TLS, which its clients must use.
     let tls: (any TLSAcceptor)?
@@ -65,6 +65,9 @@ struct HTTPPort: Sendable {
         stores.attach(borrowed, to: lender.name)
         borrowedTLS = borrowed
     }
+
+    /// Under TLS a connection also has both ends of its relay.
+    var filesPerConnection: Int { (tls ?? borrowedTLS) == nil ? 1 : 3 }
 
     func url(of server: AdminServer) -> String {
         "\(tls == nil ? "http" : "https")://\(server.address)"

@@ -14,6 +14,8 @@ import TLS
 
 /// The lifecycle of the process's node: started once, stopped once, on the first event loop.
 actor NodeLifecycle: LoopActor, MembershipObserver {
+    typealias Ports = (AdminEndpoint?, RegistryServer?, ProxyServer?)
+
     nonisolated let loop: EventLoop
 
     private static let log = Logger("server")
@@ -23,6 +25,7 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
     private let logsKafkaReadyLine: Bool
     private var admin: AdminEndpoint?
     private var registry: RegistryServer?
+    private var proxy: ProxyServer?
     private var node: Node?
     private var isStopping = false
 
@@ -33,10 +36,8 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
         self.logsKafkaReadyLine = logsKafkaReadyLine
     }
 
-    /// Opens the admin and registry ports, then starts the node.
-    nonisolated func begin(
-        opening open: @escaping @Sendable () async throws -> (AdminEndpoint?, RegistryServer?)
-    ) {
+    /// Opens the ports that serve HTTP, then starts the node.
+    nonisolated func begin(opening open: @escaping @Sendable () async throws -> Ports) {
         Task(executorPreference: loop) { await self.start(open) }
     }
 
@@ -77,9 +78,7 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
         await stop()
     }
 
-    private func start(
-        _ openListener: @Sendable () async throws -> (AdminEndpoint?, RegistryServer?)
-    ) async {
+    private func start(_ openListener: @Sendable () async throws -> Ports) async {
         let began = loop.clock.monotonic
         Self.log.info(
             "starting",
@@ -87,7 +86,7 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
         )
         ServiceManager.notify(.starting)
         do {
-            (admin, registry) = try await openListener()
+            (admin, registry, proxy) = try await openListener()
         } catch let error as ConfigurationError {
             ChronikServer.printError(error.message)
             end(ConfigurationError.exitCode)
@@ -112,6 +111,7 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
             reportCertificates(of: node)
             try admin?.publish(node, loop: loop)
             try registry?.publish(node, loop: loop)
+            try proxy?.publish(node, loop: loop)
             let took = (loop.clock.monotonic - began) / 1_000_000
             Self.log.info(
                 "ready for Kafka clients",
@@ -124,6 +124,7 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
                     "data-dir": settings.broker.dataDirectory, "cluster": node.clusterID,
                     "admin": admin.map { "\($0.server.address)" } ?? "none",
                     "schema-registry": registry.map { "\($0.server.address)" } ?? "none",
+                    "http": proxy.map { "\($0.server.address)" } ?? "none",
                     "max-connections": "\(settings.broker.options.maxConnections)",
                     "event-loops": "\(platform.loops.count)",
                     "memory-bytes": "\(settings.broker.options.memoryBytes)",
@@ -145,9 +146,11 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
             health.follow("TLS between nodes") { tls.status }
         }
         var ports = node.listeners.map { ("listener \($0.name)", $0.tlsAcceptor) }
-        // The registry's port has the admin port's files.
+        // The other ports have the admin port's files.
         ports.append(
-            admin.map { ("the admin port", $0.port.tls) } ?? ("the registry", registry?.port.tls)
+            admin.map { ("the admin port", $0.port.tls) }
+                ?? registry.map { ("the registry", $0.port.tls) }
+                ?? ("the HTTP port", proxy?.port.tls)
         )
         for case (let use, let tls as ServerTLS) in ports { health.follow(use) { tls.status } }
         if let directory = settings.links.options.credentialsDirectory {
@@ -204,6 +207,7 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
         }
         admin?.routes.withdraw()
         registry?.routes.withdraw()
+        proxy?.routes.withdraw()
         Self.log.info("stopping")
         do {
             try await node.stop()
@@ -221,6 +225,7 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
     private func end(_ code: Int32) -> Never {
         admin?.server.stop()
         registry?.server.stop()
+        proxy?.server.stop()
         ChronikServer.exit(code)
     }
 }

@@ -18,6 +18,7 @@ final class ScriptedAccess: AdminAccess {
     let audit: AuditLog
     let applications: any ApplicationLogins
     let enforcesGroupDenials: Bool
+    let clusterDemandsLogin: Bool
     let delays = Atomic(0)
     /// That of every user; `nil` once they are deleted.
     let password = Mutex<String?>("pass:word")
@@ -29,11 +30,13 @@ final class ScriptedAccess: AdminAccess {
     init(
         _ applications: ScriptedLogins = ScriptedLogins(kinds: []),
         enforcesGroupDenials: Bool = false,
+        clusterDemandsLogin: Bool = false,
         gate: Gate? = nil
     ) {
         audit = AuditLog(loop: Self.platform.loops[0], metrics: MetricsRegistry(), sink: sink)
         self.applications = applications
         self.enforcesGroupDenials = enforcesGroupDenials
+        self.clusterDemandsLogin = clusterDemandsLogin
         self.gate = gate
     }
 
@@ -147,12 +150,22 @@ extension AdminRoutes {
     }
 }
 
+/// The exchange of a client that stays, on a port with memory to spare.
+private struct UnboundedExchange: HTTPExchange {
+    let hasEnded = false
+
+    func onEnd(_ body: @escaping @Sendable () -> Void) {}
+    func reserve(_ bytes: Int) -> Bool { true }
+    func release(_ bytes: Int) {}
+}
+
 extension AdminOutcome {
     /// Waits for the login and the node, as the server does.
     func response() async -> AdminResponse {
         switch self {
         case .now(let response): response
         case .asking(let ask), .askingStore(let ask): await ask()()
+        case .serving(let serve): await serve(UnboundedExchange())
         case .loggingIn(let logIn): await logIn()().response()
         }
     }

@@ -99,6 +99,23 @@ package final class PortLogins: Sendable {
         )
     }
 
+    /// The HTTP port, where the admin token is no login.
+    package static func proxy(
+        users: AdminUsers,
+        openFiles: Int = .max,
+        on platform: any HostPlatform
+    ) -> PortLogins {
+        PortLogins(
+            listener: "http",
+            token: nil,
+            users: users,
+            admitsAnonymous: users != .required,
+            namesToken: false,
+            openFiles: openFiles,
+            platform
+        )
+    }
+
     func identity(
         _ principal: Principal,
         groups: [Principal] = [],

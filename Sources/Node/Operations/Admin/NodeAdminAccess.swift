@@ -2,6 +2,7 @@ import Admin
 import Authentication
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import NodeCore
 import Platform
 import Security
@@ -39,6 +40,12 @@ package final class NodeAdminAccess: AdminAccess {
     }
 
     package var enforcesGroupDenials: Bool { authorizer.enforcesGroupDenials }
+
+    package var clusterDemandsLogin: Bool {
+        let image = authorizer.published.current
+        return image.policies.cluster.has(.login)
+            || image.brokers.contains { $0.listeners.contains(where: \.securityProtocol.usesSASL) }
+    }
 
     package func verify(
         user: String,

@@ -10,6 +10,7 @@ struct DevNode {
     let kafka: SocketAddress
     let admin: SocketAddress
     let registry: SocketAddress
+    let http: SocketAddress
     /// `nil` for a standalone node.
     let raft: SocketAddress?
 }
@@ -40,6 +41,7 @@ final class DevCluster {
                 "brokers": .text(nodes.map { "\($0.kafka)" }.joined(separator: ",")),
                 "console": "http://\(nodes[0].admin)/",
                 "schema_registry": "http://\(nodes[0].registry)",
+                "http": "http://\(nodes[0].http)",
                 "data_dir": .text(directory.path),
             ],
             tables: [
@@ -160,7 +162,7 @@ final class DevCluster {
     private func words(for node: DevNode) -> [String] {
         let own = [
             "--listen-addr=\(node.kafka)", "--admin-addr=\(node.admin)",
-            "--schema-registry-addr=\(node.registry)",
+            "--schema-registry-addr=\(node.registry)", "--http-addr=\(node.http)",
             "--data-dir=\(directory.data(of: node.id))",
         ]
         let given = context.arguments.all(DevCommand.settings).map { ($0.key, $0.value) }

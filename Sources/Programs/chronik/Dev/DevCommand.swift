@@ -34,6 +34,11 @@ enum DevCommand: Command {
         ports,
         "The same for the schema registry [8081; free ports if that is taken or --port is given]."
     )
+    private static let httpPort = Option(
+        "--http-port",
+        ports,
+        "The same for records and jobs over HTTP [8081 plus the number of nodes; free ports as for the registry]."
+    )
     static let settings = Option("--set", .pair, "A setting of every node; repeatable.")
     static let restart = Option<Int>(
         "--restart",
@@ -46,7 +51,8 @@ enum DevCommand: Command {
         "Runs a broker or a cluster on this machine until Ctrl-C.",
         details: "The nodes listen on 127.0.0.1, without TLS or authentication.",
         parameters: [
-            nodes, directory, kafkaPort, adminPort, raftPort, registryPort, settings, restart,
+            nodes, directory, kafkaPort, adminPort, raftPort, registryPort, httpPort, settings,
+            restart,
         ]
     )
 
@@ -55,12 +61,13 @@ enum DevCommand: Command {
         let kafka = try addresses(kafkaPort, from: 9092, count: count, context)
         let admin = try addresses(adminPort, from: 9644, count: count, context)
         let raft = count > 1 ? try addresses(raftPort, from: 5001, count: count, context) : []
-        let registry = try registryAddresses(count: count, besides: kafka + admin + raft, context)
-        let all = kafka + admin + raft + registry
+        let services = try serviceAddresses(count: count, besides: kafka + admin + raft, context)
+        let all = kafka + admin + raft + services.registry + services.http
         guard Set(all).count == all.count else {
             throw CommandError.usage(
                 "a port is used twice",
-                remedy: "set --port, --admin-port, --raft-port and --registry-port further apart"
+                remedy: "set --port, --admin-port, --raft-port, --registry-port and --http-port "
+                    + "further apart"
             )
         }
         context.interrupt.handle()
@@ -71,7 +78,8 @@ enum DevCommand: Command {
                     id: $0 + 1,
                     kafka: kafka[$0],
                     admin: admin[$0],
-                    registry: registry[$0],
+                    registry: services.registry[$0],
+                    http: services.http[$0],
                     raft: count > 1 ? raft[$0] : nil
                 )
             },
@@ -95,27 +103,41 @@ enum DevCommand: Command {
         guard errors.isEmpty else { throw CommandError(errors.joined(separator: "; ")) }
     }
 
-    /// Picks the registry's ports; a busy default port must not keep a second cluster from
-    /// starting.
-    private static func registryAddresses(
+    /// Picks the ports of the registry and of HTTP; a busy default port must not keep a second
+    /// cluster from starting.
+    private static func serviceAddresses(
         count: Int,
-        besides taken: [SocketAddress],
+        besides others: [SocketAddress],
         _ context: CommandContext
-    ) throws -> [SocketAddress] {
-        guard context.arguments[registryPort] == nil else {
-            return try addresses(registryPort, from: 8081, count: count, context)
+    ) throws -> (registry: [SocketAddress], http: [SocketAddress]) {
+        // Held until all are picked, so that the system gives none twice.
+        var held: [Listener] = []
+        defer { for listener in held { listener.close() } }
+        func given(_ option: Option<[UInt16]>) throws -> [SocketAddress]? {
+            try context.arguments[option].map {
+                try addresses(option, from: $0[0], count: count, context)
+            }
         }
-        if context.arguments[kafkaPort] == nil,
-            let usual = try? addresses(registryPort, from: 8081, count: count, context),
-            !usual.contains(where: taken.contains)
-        {
-            return usual
+        func pick(
+            _ option: Option<[UInt16]>,
+            from port: UInt16,
+            besides taken: [SocketAddress]
+        ) throws -> [SocketAddress] {
+            if context.arguments[kafkaPort] == nil,
+                let usual = try? addresses(option, from: port, count: count, context),
+                !usual.contains(where: (others + taken).contains)
+            {
+                return usual
+            }
+            for _ in 0..<count {
+                held.append(try context.loop.listen(SocketAddress(host: "127.0.0.1", port: 0)))
+            }
+            return held.suffix(count).map(\.address)
         }
-        let free = try (0..<count).map { _ in
-            try context.loop.listen(SocketAddress(host: "127.0.0.1", port: 0))
-        }
-        defer { for listener in free { listener.close() } }
-        return free.map(\.address)
+        let http = try given(httpPort)
+        let registry =
+            try given(registryPort) ?? pick(registryPort, from: 8081, besides: http ?? [])
+        return (registry, try http ?? pick(httpPort, from: 8081 + UInt16(count), besides: registry))
     }
 
     /// One address per node, each checked to be free: another broker there would be mistaken for

@@ -1,0 +1,117 @@
+import Platform
+import Synchronization
+
+/// A connection that can be closed to free its memory.
+package protocol ClosableConnection: Sendable {
+    /// Called on any thread, and only while a lease waits for this connection's client.
+    func close()
+}
+
+/// The HTTP port's share of the memory, for connections, bodies, reservations and responses.
+///
+/// When it is full, clients that the port has waited for are closed, the longest wait first: those
+/// amid a body or a response, and then idle ones. Otherwise a few slow clients could hold it all.
+package final class PortMemory: Sendable {
+    /// What the port waits for from a client, in the order in which such clients are closed.
+    package enum Wait: Int, CaseIterable, Sendable {
+        case transfer, nextRequest
+    }
+
+    /// Bytes of one connection or request, counted until this object is deallocated.
+    package final class Lease: Sendable {
+        private let memory: PortMemory
+        private let clock: any Clock
+        private var id: ObjectIdentifier { ObjectIdentifier(self) }
+
+        package init(of memory: PortMemory, clock: any Clock) {
+            (self.memory, self.clock) = (memory, clock)
+            memory.state.withLock { $0.held[id] = 0 }
+        }
+
+        deinit { memory.state.withLock { $0.end(id) } }
+
+        /// False if the bytes do not fit, or the lease's connection was closed for others.
+        package func grow(by bytes: Int) -> Bool {
+            memory.state.withLock { state in
+                guard let held = state.held[id], bytes <= memory.limit - held,
+                    state.shrink(to: memory.limit - bytes, for: id, clock)
+                else { return false }
+                state.set(id, to: held + bytes)
+                return true
+            }
+        }
+
+        package func shrink(by bytes: Int) {
+            memory.state.withLock { $0.set(id, to: ($0.held[id] ?? 0) - bytes) }
+        }
+
+        /// Counts bytes that exist already, even if they do not fit.
+        package func resize(to bytes: Int) {
+            memory.state.withLock { state in
+                state.set(id, to: bytes)
+                _ = state.shrink(to: memory.limit, for: id, clock)
+            }
+        }
+
+        /// Lets others close `connection` for this lease's bytes, until ``stopWaiting()``.
+        package func wait(for wait: Wait, on connection: any ClosableConnection) {
+            let entry = (clock.monotonicNanoseconds, connection)
+            memory.state.withLock { $0.waits[wait.rawValue].append(entry, for: id) }
+        }
+
+        /// False if the connection was closed meanwhile.
+        @discardableResult package func stopWaiting() -> Bool {
+            memory.state.withLock { state in
+                state.stopWaiting(id)
+                return state.held[id] != nil
+            }
+        }
+    }
+
+    private struct State {
+        typealias Line = OldestFirst<ObjectIdentifier, (since: Int64, on: any ClosableConnection)>
+
+        var used = 0
+        /// Without the leases whose connections were closed; the server frees those at once.
+        var held: [ObjectIdentifier: Int] = [:]
+        var waits = Wait.allCases.map { _ in Line() }
+
+        mutating func set(_ id: ObjectIdentifier, to bytes: Int) {
+            guard let old = held[id] else { return }
+            held[id] = bytes
+            used += bytes - old
+        }
+
+        mutating func stopWaiting(_ id: ObjectIdentifier) {
+            for index in waits.indices { waits[index].remove(id) }
+        }
+
+        mutating func end(_ id: ObjectIdentifier) {
+            stopWaiting(id)
+            used -= held.removeValue(forKey: id) ?? 0
+        }
+
+        /// Closes only clients that are slower than `own`.
+        mutating func shrink(to bytes: Int, for own: ObjectIdentifier, _ clock: any Clock) -> Bool {
+            for index in waits.indices {
+                while used > bytes, let (id, wait) = waits[index].oldest, id != own,
+                    clock.monotonicNanoseconds - wait.since >= PortMemory.patience
+                {
+                    wait.on.close()
+                    end(id)
+                }
+            }
+            return used <= bytes
+        }
+    }
+
+    /// A client is not closed for a shorter wait, so that a burst gets 503s rather than resets.
+    static let patience = Int64.milliseconds(250)
+
+    package let limit: Int
+    private let state = Mutex(State())
+
+    package init(limit: Int) { self.limit = limit }
+
+    package var usedBytes: Int { state.withLock { $0.used } }
+}
