@@ -1,31 +1,26 @@
-/// Values by key, in the order of their insertion; every operation takes constant time.
-package struct OldestFirst<Key: Hashable, Value> {
-    private var links: [Key: (older: Key?, value: Value, newer: Key?)] = [:]
-    private var oldestKey: Key?
-    private var newestKey: Key?
+/// A set of numbers in the order of their insertion; every operation takes constant time.
+package struct OldestFirst: Sendable {
+    private var links: [Int: (older: Int?, newer: Int?)] = [:]
+    package private(set) var oldest: Int?
+    private var newest: Int?
 
     package init() {}
 
     package var count: Int { links.count }
 
-    package var oldest: (key: Key, value: Value)? {
-        oldestKey.flatMap { key in links[key].map { (key, $0.value) } }
-    }
-
     /// Makes `key` the newest, whether or not it was there.
-    package mutating func append(_ value: Value, for key: Key) {
+    package mutating func append(_ key: Int) {
         remove(key)
-        links[key] = (newestKey, value, nil)
-        if let newestKey { links[newestKey]?.newer = key } else { oldestKey = key }
-        newestKey = key
+        links[key] = (newest, nil)
+        if let newest { links[newest]?.newer = key } else { oldest = key }
+        newest = key
     }
 
-    @discardableResult package mutating func remove(_ key: Key) -> Value? {
-        guard let (older, value, newer) = links.removeValue(forKey: key) else { return nil }
-        if let older { links[older]?.newer = newer } else { oldestKey = newer }
-        if let newer { links[newer]?.older = older } else { newestKey = older }
-        return value
+    /// False if it was not there.
+    @discardableResult package mutating func remove(_ key: Int) -> Bool {
+        guard let (older, newer) = links.removeValue(forKey: key) else { return false }
+        if let older { links[older]?.newer = newer } else { oldest = newer }
+        if let newer { links[newer]?.older = older } else { newest = older }
+        return true
     }
 }
-
-extension OldestFirst: Sendable where Key: Sendable, Value: Sendable {}

@@ -10,7 +10,7 @@ struct OpenConnections {
     private let limit: Int
     private let waitingRequests: Int
     // Each descriptor is in one of these, unless its connection is being closed.
-    private var forClient = OldestFirst<Int32, Void>()
+    private var forClient = OldestFirst()
     private var forNode: Set<Int32> = []
     /// The logins limit their own number.
     private var forLogin: Set<Int32> = []
@@ -21,11 +21,11 @@ struct OpenConnections {
 
     /// Adds a connection, and returns the connections to evict for it.
     mutating func accept(_ descriptor: Int32) -> [Int32] {
-        forClient.append((), for: descriptor)
+        forClient.append(Int(descriptor))
         var evicted: [Int32] = []
-        while forClient.count > limit, let oldest = forClient.oldest?.key {
+        while forClient.count > limit, let oldest = forClient.oldest {
             forClient.remove(oldest)
-            evicted.append(oldest)
+            evicted.append(Int32(oldest))
         }
         return evicted
     }
@@ -41,12 +41,12 @@ struct OpenConnections {
     }
 
     mutating func respond(_ descriptor: Int32) {
-        if remove(descriptor) { forClient.append((), for: descriptor) }
+        if remove(descriptor) { forClient.append(Int(descriptor)) }
     }
 
     /// False if the connection was evicted.
     @discardableResult mutating func remove(_ descriptor: Int32) -> Bool {
-        forNode.remove(descriptor) != nil || forClient.remove(descriptor) != nil
+        forNode.remove(descriptor) != nil || forClient.remove(Int(descriptor))
             || forLogin.remove(descriptor) != nil
     }
 }

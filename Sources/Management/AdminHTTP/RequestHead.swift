@@ -59,6 +59,7 @@ extension AdminRequest {
     }
 
     private static func unescaped(_ text: some Collection<UInt8>) -> String {
+        guard text.contains(UInt8(ascii: "%")) else { return String(decoding: text, as: UTF8.self) }
         var bytes = text.map(CChar.init(bitPattern:)) + [0]
         let count = MHD_http_unescape(&bytes)
         return String(decoding: bytes.prefix(count).map(UInt8.init(bitPattern:)), as: UTF8.self)

@@ -21,7 +21,7 @@ package final class PortMemory: Sendable {
     package final class Lease: Sendable {
         private let memory: PortMemory
         private let clock: any Clock
-        private var id: ObjectIdentifier { ObjectIdentifier(self) }
+        private var id: Int { Int(bitPattern: ObjectIdentifier(self)) }
 
         package init(of memory: PortMemory, clock: any Clock) {
             (self.memory, self.clock) = (memory, clock)
@@ -55,8 +55,12 @@ package final class PortMemory: Sendable {
 
         /// Lets others close `connection` for this lease's bytes, until ``stopWaiting()``.
         package func wait(for wait: Wait, on connection: any ClosableConnection) {
-            let entry = (clock.monotonicNanoseconds, connection)
-            memory.state.withLock { $0.waits[wait.rawValue].append(entry, for: id) }
+            let now = clock.monotonicNanoseconds
+            memory.state.withLock { state in
+                state.stopWaiting(id)
+                state.waits[id] = (wait, now, connection)
+                state.lines[wait.rawValue].append(id)
+            }
         }
 
         /// False if the connection was closed meanwhile.
@@ -69,32 +73,31 @@ package final class PortMemory: Sendable {
     }
 
     private struct State {
-        typealias Line = OldestFirst<ObjectIdentifier, (since: Int64, on: any ClosableConnection)>
-
         var used = 0
         /// Without the leases whose connections were closed; the server frees those at once.
-        var held: [ObjectIdentifier: Int] = [:]
-        var waits = Wait.allCases.map { _ in Line() }
+        var held: [Int: Int] = [:]
+        var waits: [Int: (kind: Wait, since: Int64, on: any ClosableConnection)] = [:]
+        var lines = Wait.allCases.map { _ in OldestFirst() }
 
-        mutating func set(_ id: ObjectIdentifier, to bytes: Int) {
+        mutating func set(_ id: Int, to bytes: Int) {
             guard let old = held[id] else { return }
             held[id] = bytes
             used += bytes - old
         }
 
-        mutating func stopWaiting(_ id: ObjectIdentifier) {
-            for index in waits.indices { waits[index].remove(id) }
+        mutating func stopWaiting(_ id: Int) {
+            if let wait = waits.removeValue(forKey: id) { lines[wait.kind.rawValue].remove(id) }
         }
 
-        mutating func end(_ id: ObjectIdentifier) {
+        mutating func end(_ id: Int) {
             stopWaiting(id)
             used -= held.removeValue(forKey: id) ?? 0
         }
 
         /// Closes only clients that are slower than `own`.
-        mutating func shrink(to bytes: Int, for own: ObjectIdentifier, _ clock: any Clock) -> Bool {
-            for index in waits.indices {
-                while used > bytes, let (id, wait) = waits[index].oldest, id != own,
+        mutating func shrink(to bytes: Int, for own: Int, _ clock: any Clock) -> Bool {
+            for index in lines.indices {
+                while used > bytes, let id = lines[index].oldest, id != own, let wait = waits[id],
                     clock.monotonicNanoseconds - wait.since >= PortMemory.patience
                 {
                     wait.on.close()

@@ -42,9 +42,12 @@ package final class NodeAdminAccess: AdminAccess {
     package var enforcesGroupDenials: Bool { authorizer.enforcesGroupDenials }
 
     package var clusterDemandsLogin: Bool {
-        let image = authorizer.published.current
-        return image.policies.cluster.has(.login)
-            || image.brokers.contains { $0.listeners.contains(where: \.securityProtocol.usesSASL) }
+        authorizer.published.read { image in
+            image.policies.cluster.has(.login)
+                || image.brokers.contains {
+                    $0.listeners.contains(where: \.securityProtocol.usesSASL)
+                }
+        }
     }
 
     package func verify(
