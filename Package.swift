@@ -134,6 +134,7 @@ let package = Package(
         module("Patterns", in: .base, ["CRE2"]),
         module("ProtobufWire", in: .base, ["Bytes"]),
         module("Schemas", in: .kafka, ["JSONParsing", "Patterns", "ProtobufWire", "CProtobuf"]),
+        module("RecordText", in: .kafka, ["Schemas"]),
         module("SchemaRegistry", in: .kafka, ["Schemas", "Cryptography", "Security"]),
         module("PrincipalMapping", in: .security, ["Patterns"]),
         module("Security", in: .security, ["Platform"]),
@@ -192,7 +193,7 @@ let package = Package(
         module("RecordAPIs", in: .node, ["KafkaServer", "ControlPlane"]),
         module("ClientWorkarounds", in: .node, ["RecordAPIs", "Coordination", "KafkaClient"]),
         module("NodeClient", in: .node, ["RecordAPIs", "KafkaClient"]),
-        module("HTTPProxy", in: .node, ["NodeClient", "Registry", "Coordination"]),
+        module("HTTPProxy", in: .node, ["NodeClient", "Registry", "Coordination", "RecordText"]),
         module("KafkaAPIs", in: .node, ["ClientMetrics", "ClientWorkarounds", "Balancing"]),
         module(
             "Operations",
@@ -380,7 +381,7 @@ for target in package.targets {
 let dataPath: Set = [
     "Bytes", "Platform", "KafkaWire", "RecordMessages", "Compression", "KafkaProtocol", "Raft",
     "WriteAheadLog", "RaftRuntime", "RaftTransport", "TLS", "LogStorage", "NodeCore", "Partitions",
-    "KafkaServer", "RecordAPIs", "WriteCaching", "BucketReplication",
+    "KafkaServer", "RecordAPIs", "WriteCaching", "BucketReplication", "RecordText",
 ]
 
 /// Leaves out the targets that these do not need: one invocation builds one product, or all targets.

@@ -31,6 +31,8 @@ package struct AdminRequest: Sendable {
     package var lastEventID: String?
     /// Whether the client uses TLS, to this server or, by `X-Forwarded-Proto`, to a load balancer.
     package var usesTLS = false
+    /// Whether the operator has opened the port to anonymous callers, whatever the listeners demand.
+    package var isPortOpen = false
 
     /// A query argument, percent-decoded.
     package typealias Argument = (name: String, value: String)

@@ -1,11 +1,14 @@
+import Admin
 import Authentication
 import Balancing
 import BucketReplication
 import ControlPlane
 import Coordinators
+import HTTPProxy
 import KafkaServer
 import Links
 import LogMaintenance
+import NodeClient
 import NodeCore
 import ObjectStorage
 import Operations
@@ -68,6 +71,8 @@ package final class Node: Sendable {
     package let links: LinkService
     package let registry: RegistryService
     package let console: ConsoleSources
+    package let proxy: HTTPProxy
+    package var proxyMemory: PortMemory { proxy.node.memory }
     package var undo: UndoService { undoLayer.service }
     package var forecasts: ForecastService { undoLayer.forecasts }
     package var remains: RemainsPurge { undoLayer.remains }
@@ -180,6 +185,18 @@ package final class Node: Sendable {
             links: links,
             registry: registry
         )
+        proxy = HTTPProxy(
+            ProxyNode(
+                control.cluster,
+                cache: control.cache,
+                clients: clients.inside,
+                accessControl: clients.accessControl,
+                groups: coordination.groups,
+                registry: registry,
+                metrics: metrics,
+                on: boot.platform
+            )
+        )
         clients.inside.start(in: boot.calls)
         partitions.replication?.startSweeping(control.metadata)
         await control.duties?.startBalancing()
@@ -239,7 +256,9 @@ package final class Node: Sendable {
         await control.diskWatch?.stop()
         await control.duties?.leave()
         await clients.server.stop()
-        await Task(executorPreference: control.cluster.loop) { [clients] in clients.inside.stop() }.value
+        await Task(executorPreference: control.cluster.loop) { [proxy, clients] in
+ proxy.stop()
+ clients.inside.stop() }.value
         let stops = partitions.shards.map { shard in
             Task.immediate(executorPreference: shard.loop) {
                 await shard.stop(within: Self.flushNanoseconds)

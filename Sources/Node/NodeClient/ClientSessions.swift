@@ -3,6 +3,7 @@ import ControlPlane
 import KafkaMessages
 import KafkaServer
 import NodeCore
+import Partitions
 import Platform
 import RaftRuntime
 import Security

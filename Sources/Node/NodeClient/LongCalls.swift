@@ -2,6 +2,7 @@ import Bytes
 import ControlPlane
 import KafkaProtocol
 import NodeCore
+import Partitions
 import Platform
 
 /// Serves the long calls of one ``LongService``.
@@ -102,7 +103,7 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
         }
         await done.wait()
         if case .success(let response) = call.result { return response }
-        Task(executorPreference: cluster.loop) { _ = await send(ByteRope(), .cancellation, key) }
+        Task(executorPreference: cluster.loop) { [self] in _ = await send(ByteRope(), .cancellation, key) }
         return try (call.result ?? .failure(.lost)).get()
     }
 
@@ -163,7 +164,7 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
     private func serve(_ key: Key, by handler: any LongCallHandler) {
         guard let call = served[key] else { return }
         let payload = exchange(&call.received, with: ByteRope()).joined() ?? ByteSlice()
-        Task(executorPreference: cluster.loop) { [cancellation = call.cancellation] in
+        Task(executorPreference: cluster.loop) { [self, cancellation = call.cancellation] in
             let response = await handler.respond(to: payload, cancellation)
             guard served.removeValue(forKey: key) != nil else { return }
             if !(await send(response, .response, key)) { cancellation.cancel() }

@@ -7,6 +7,7 @@ import KafkaServer
 import NodeCore
 import Platform
 import RecordAPIs
+import Security
 
 /// Gives the node's features a Kafka client with a caller's rights and quotas.
 ///

@@ -52,6 +52,8 @@ package final class TopicProducer {
     package private(set) var nextOffsets: [Int32: Int64] = [:]
     /// What the latest `send` has written, also if it failed; a partition's batches are in order.
     package private(set) var written: [WrittenBatch] = []
+    /// The timestamp of the latest acknowledged batch, if the topic sets its own.
+    package private(set) var appendTime: Int64?
     /// For the batches that are not built yet.
     package var compressor: Compressor
     private let cluster: ClusterClient
@@ -213,6 +215,7 @@ package final class TopicProducer {
             if result.errorCode == ErrorCode.duplicateSequenceNumber.rawValue { return nil }
             let message = result.recordErrors.first?.batchIndexErrorMessage ?? result.errorMessage
             try ClientError.check(result.errorCode, name, message: message)
+            appendTime = result.logAppendTimeMs < 0 ? nil : result.logAppendTimeMs
             nextOffsets[index] = result.baseOffset &+ Int64(lanes[index]?.batch?.recordCount ?? 0)
             return nil
         } catch {

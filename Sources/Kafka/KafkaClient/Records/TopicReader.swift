@@ -163,20 +163,12 @@ package final class TopicReader {
     }
 
     private func request(_ partitions: [TopicPartition]) -> FetchRequest {
-        var request = FetchRequest()
         // Partitions take turns at the front, so that full responses starve none.
         let first = round % partitions.count
-        for id in partitions[first...] + partitions[..<first] {
-            if request.topics.last?.topic != id.topic {
-                request.topics.append(FetchRequest.FetchTopic())
-                request.topics[request.topics.count - 1].topic = id.topic
-            }
-            var partition = FetchRequest.FetchPartition()
-            partition.partition = id.partition
-            partition.fetchOffset = cursors[id]?.range.lowerBound ?? 0
-            partition.partitionMaxBytes = Self.partitionBytes
-            request.topics[request.topics.count - 1].partitions.append(partition)
+        let offsets = (partitions[first...] + partitions[..<first]).map {
+            ($0, cursors[$0]?.range.lowerBound ?? 0)
         }
+        var request = FetchRequest(offsets, partitionBytes: Self.partitionBytes)
         // While records come, an idle leader must not hold up the others.
         request.maxWaitMs = lastAdvance.round == round ? 0 : Self.idleWaitMilliseconds
         request.minBytes = 1

@@ -68,3 +68,20 @@ extension DescribeProducersRequest {
         }
     }
 }
+
+extension FetchRequest {
+    /// Names topics by their names, as up to version 12, and keeps the order of the partitions.
+    package init(_ offsets: [(TopicPartition, Int64)], partitionBytes: Int32) {
+        self.init()
+        for (id, offset) in offsets {
+            if topics.last?.topic != id.topic {
+                topics.append(FetchTopic())
+                topics[topics.count - 1].topic = id.topic
+            }
+            var partition = FetchPartition()
+            (partition.partition, partition.fetchOffset) = (id.partition, offset)
+            partition.partitionMaxBytes = partitionBytes
+            topics[topics.count - 1].partitions.append(partition)
+        }
+    }
+}

@@ -48,6 +48,7 @@ package final class ProxyRoutes: HTTPRoutes {
 
     package func respond(_ request: AdminRequest) -> AdminOutcome {
         var request = request
+        request.isPortOpen = alwaysAdmitsAnonymous
         switch origins.sender(of: request) {
         case .refusedPage:
             return .now(error(403, "this web page is refused; name it in http.allowed.origins"))

@@ -1,6 +1,6 @@
 extension Sequence {
     /// The elements with equal keys together, in the order in which the keys first appear.
-    func grouped<Key: Hashable>(by key: (Element) -> Key) -> [[Element]] {
+    package func grouped<Key: Hashable>(by key: (Element) -> Key) -> [[Element]] {
         var indices: [Key: Int] = [:]
         var groups: [[Element]] = []
         for element in self {

@@ -1,0 +1,49 @@
+import Platform
+
+/// The body of a request that creates a consumer instance.
+struct ConsumerSettings: Sendable {
+    /// Where a partition without a valid offset is read from.
+    enum Reset: String, CaseIterable {
+        case earliest, latest, none
+        /// The names of Confluent's version 1.
+        case smallest, largest
+    }
+
+    private enum Switch: String, CaseIterable {
+        case on = "true", off = "false"
+    }
+
+    let name: String?
+    let format: RecordFormat
+    let reset: Reset
+    let commitsAutomatically: Bool
+    /// The wait of a request for records that names none.
+    let waitMilliseconds: Int64
+
+    init(_ body: RequestJSON) throws {
+        do throws(ProxyError) {
+            try body.allow(["name", "id", "format", "auto.offset.reset", "auto.commit.enable", "fetch.min.bytes", "consumer.request.timeout.ms"])
+            let given = body["name"] ?? body["id"]
+            name = try given?.text()
+            if let given, let name, !(1...255).contains(name.utf8.count) || !name.utf8.allSatisfy(Self.isPlain) || name.allSatisfy({ $0 == "." }) {
+                throw given.invalid("1 to 255 letters, digits or characters of -_.:@~")
+            }
+            format = try body["format"]?.choice() ?? .binary
+            reset = try body["auto.offset.reset"]?.choice() ?? .latest
+            commitsAutomatically = try body["auto.commit.enable"]?.choice() ?? Switch.on == .on
+            // A response comes as soon as there is a record, whatever this says.
+            _ = try body["fetch.min.bytes"]?.integer(in: -1...Int64(Int32.max))
+            waitMilliseconds = try body["consumer.request.timeout.ms"]?.integer() ?? 1_000
+        } catch {
+            throw ProxyError(.badConsumerSetting, error.message)
+        }
+    }
+
+    /// Whether a byte may stand in a URL's path as it is.
+    static func isPlain(_ byte: UInt8) -> Bool {
+        switch Unicode.Scalar(byte) {
+        case "a"..."z", "A"..."Z", "0"..."9", "-", "_", ".", ":", "@", "~": true
+        default: false
+        }
+    }
+}
