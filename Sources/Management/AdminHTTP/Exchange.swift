@@ -70,7 +70,7 @@ final class Exchange: HTTPExchange {
         }
     }
 
-    /// Tells the request's task that its response is not needed; false if it has responded.
+    /// Notifies the request's task that its response is not needed; false if it has responded.
     func end() -> Bool {
         let old = state.withLock { state in
             defer { if case .open = state { state = .ended } }

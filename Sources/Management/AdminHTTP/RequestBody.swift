@@ -54,7 +54,7 @@ struct RequestBody {
         (bytes, capacity, refusal) = ([], 0, reason)
     }
 
-    /// Gives up the bytes, since the exchange lives on while its response is sent.
+    /// Gives up the bytes, since the exchange remains while its response is sent.
     mutating func take() -> [UInt8] {
         defer { bytes = [] }
         return bytes

@@ -1,4 +1,4 @@
-/// The web pages that may use the HTTP port, and the headers that tell their browser so.
+/// The web pages that may use the HTTP port, and the headers that report this to their browser.
 package struct AllowedOrigins: Sendable {
     enum Sender: Equatable {
         /// No page, or one that reads from its own origin.

@@ -98,7 +98,7 @@ package final class PortMemory: Sendable {
         mutating func shrink(to bytes: Int, for own: Int, _ clock: any Clock) -> Bool {
             for index in lines.indices {
                 while used > bytes, let id = lines[index].oldest, id != own, let wait = waits[id],
-                    clock.monotonicNanoseconds - wait.since >= PortMemory.patience
+                    clock.monotonicNanoseconds - wait.since >= PortMemory.minWait
                 {
                     wait.on.close()
                     end(id)
@@ -109,7 +109,7 @@ package final class PortMemory: Sendable {
     }
 
     /// A client is not closed for a shorter wait, so that a burst gets 503s rather than resets.
-    static let patience = Int64.milliseconds(250)
+    static let minWait = Int64.milliseconds(250)
 
     package let limit: Int
     private let state = Mutex(State())
