@@ -10,6 +10,7 @@ import signal
 import socket
 import threading
 import time
+import urllib.request
 
 import pytest
 
@@ -57,6 +58,8 @@ def test_three_nodes_serve_survive_a_killed_one_and_leave_nothing(tmp_path):
         assert chronik.run("consume", "greetings").stdout == "hello\n"
         passed = {found["check"] for found in chronik.json("doctor") if found["status"] == "ok"}
         assert passed == {"bootstrap", "node 1", "node 2", "node 3", "clock"}
+        with urllib.request.urlopen(summary["http"] + "/topics", timeout=30) as response:
+            assert response.status == 200
 
         assert process.stderr.readline().startswith("Ready.")
         signal.pidfd_send_signal(nodes[1], signal.SIGKILL)
