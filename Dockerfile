@@ -16,7 +16,7 @@ USER 964:964
 WORKDIR /
 ENV PATH=/usr/local/bin:/usr/bin CHRONIK_DEFAULTS_FILE=/etc/chronik/image-defaults.properties
 VOLUME /var/lib/chronik
-EXPOSE 9092 9644 5001 8081
+EXPOSE 9092 9644 5001 8081 8082
 # The admin port speaks HTTPS if it has a certificate, which need not name the loopback address.
 HEALTHCHECK --interval=10s --timeout=3s --start-period=300s \
     CMD ["sh", "-c", "for s in http https; do curl -sk --noproxy '*' --fail-with-body $s://127.0.0.1:9644/readyz && exit; done; exit 1"]

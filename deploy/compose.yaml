@@ -24,6 +24,8 @@ x-settings: &settings
   # registry first. Other names for a node, such as schema-registry, must be listed.
   # CHRONIK_SCHEMA_REGISTRY_ADDR: 0.0.0.0:8081
   # CHRONIK_ADMIN_ALLOWED_HOSTS: schema-registry
+  # Records and jobs over HTTP, at http://node1:8082.
+  # CHRONIK_HTTP_ADDR: 0.0.0.0:8082
 
 services:
   node1:

@@ -106,6 +106,18 @@ def find(objects, kind):
     return found
 
 
+@pytest.mark.parametrize("is_on", [False, True])
+def test_the_http_port_is_served_only_if_it_is_asked_for(is_on):
+    objects = render(http=is_on)
+    (service,) = [item for item in objects
+                  if item["kind"] == "Service" and item["metadata"]["name"] == "kafka"]
+    (node,) = find(objects, "StatefulSet")["spec"]["template"]["spec"]["containers"]
+    assert ({"name": "records", "port": 8082} in service["spec"]["ports"]) == is_on
+    assert ({"name": "records", "containerPort": 8082} in node["ports"]) == is_on
+    settings = tomllib.loads(find(objects, "ConfigMap")["data"]["chronik.toml"])
+    assert settings.get("http.addr") == ("0.0.0.0:8082" if is_on else None)
+
+
 @pytest.mark.parametrize("values, loops", [
     ({}, 1),
     ({"resources": {"requests": {"cpu": "250m"}}}, 1),

@@ -122,6 +122,7 @@ def test_compose_has_a_registry_only_once_its_lines_are_uncommented(tmp_path):
     assert "8081" not in settings(COMPOSE.read_text())
     enabled = settings(COMPOSE.read_text().replace("# CHRONIK_", "CHRONIK_"))
     assert 'schema.registry.addr = "0.0.0.0:8081"' in enabled and "schema-registry" in enabled
+    assert 'http.addr = "0.0.0.0:8082"' in enabled
 
 
 @pytest.mark.parametrize("pod", [0, 2, 3])

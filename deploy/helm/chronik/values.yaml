@@ -40,6 +40,9 @@ settings: {}
 # Serve the schema registry on port 8081. It takes over the topic _schemas.
 schemaRegistry: false
 
+# Serve records and jobs over HTTP on port 8082, with the logins of the Kafka port. Under tls.admin it has TLS.
+http: false
+
 tls:
   # A Secret with `tls.crt`, `tls.key` and `ca.crt`. It turns TLS on for clients.
   secret: ""

@@ -61,6 +61,9 @@ spec:
         {{- if .Values.schemaRegistry }}
         - {name: registry, containerPort: 8081}
         {{- end }}
+        {{- if .Values.http }}
+        - {name: records, containerPort: 8082}
+        {{- end }}
         {{- if .Values.external.type }}
         - {name: external, containerPort: 9094}
         {{- end }}

@@ -25,6 +25,10 @@ event.loops: {{ . }}
 schema.registry.addr: "{{ $bind }}:8081"
 {{- end }}
 
+{{- if .Values.http }}
+http.addr: "{{ $bind }}:8082"
+{{- end }}
+
 {{- with .Values.tls }}
 {{- if .secret }}
 ssl.cert.file: /run/secrets/tls/tls.crt

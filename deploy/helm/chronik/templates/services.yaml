@@ -14,6 +14,10 @@ spec:
     {{- if .Values.schemaRegistry }}
     - {name: registry, port: 8081}
     {{- end }}
+    {{- if .Values.http }}
+    {{- /* A service mesh would take a port named http for plain HTTP, even under TLS. */}}
+    - {name: records, port: 8082}
+    {{- end }}
 ---
 apiVersion: v1
 kind: Service
