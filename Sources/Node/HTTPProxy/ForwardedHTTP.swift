@@ -1,5 +1,6 @@
 import Admin
 import Bytes
+import ControlPlane
 import KafkaProtocol
 import NodeClient
 import NodeCore
@@ -11,21 +12,42 @@ struct ForwardedHTTP: BinaryCodable {
     let caller: NodeCaller
     let request: AdminRequest
 
-    static let layout = Layout(Self.init, fields: Field(\Self.caller), Field(\Self.request, as: request)).version(1)
+    static let layout = Layout(
+        Self.init,
+        fields: Field(\Self.caller),
+        Field(\Self.request, as: request)
+    ).version(1)
 
     private static let request = Layout.constant(AdminRequest(method: "", path: ""))
         .then(\.method, as: .shortText)
         .then(\.segments, as: .list(.longText))
-        .then(\.query, as: .list(Layout.pair(.longText, .longText).map({ ($0.0, $0.1) }, encoding: { ($0.0, $0.1) })))
+        .then(
+            \.query,
+            as: .list(
+                Layout.pair(.longText, .longText).map({ ($0.0, $0.1) }, encoding: { ($0.0, $0.1) })
+            )
+        )
         .then(\.host, as: .optional(.longText))
         .then(\.accept, as: .optional(.longText))
         .then(\.usesTLS)
         .then(\.body, as: Layout<ByteSlice>.rest.map(\.array, encoding: { ByteSlice($0) }))
 
     static let response = Layout.constant(AdminResponse.noContent)
-        .then(\.status, as: Layout<Int>.uint16.require({ (200...599).contains($0) }, else: { .invalidLength($0) }))
+        .then(
+            \.status,
+            as: Layout<Int>.uint16.require(
+                { (200...599).contains($0) },
+                else: { .invalidLength(Int64($0)) }
+            )
+        )
         .then(\.contentType, as: .shortText)
-        .then(\.body, as: Layout<ByteSlice>.rest.map({ $0.withUnsafeBytes { String(decoding: $0, as: UTF8.self) } }, encoding: { ByteSlice($0) }))
+        .then(
+            \.body,
+            as: Layout<ByteSlice>.rest.map(
+                { $0.withUnsafeBytes { String(decoding: $0, as: UTF8.self) } },
+                encoding: { ByteSlice($0) }
+            )
+        )
 }
 
 extension ProxyCall {
@@ -36,12 +58,21 @@ extension ProxyCall {
         let payload = ByteRope(ForwardedHTTP(caller: caller, request: request).encoded())
         do throws(LongCalls.Failure) {
             let timeout = Int64.seconds(ProxyLimits.deadlineSeconds - 15)
-            let bytes = try await node.clients.calls.call(.httpRequest, payload, at: other, within: timeout, departure)
+            let bytes = try await node.clients.calls.call(
+                .httpRequest,
+                payload,
+                at: other,
+                within: timeout,
+                departure
+            )
             if let response = try? ForwardedHTTP.response.decode(bytes) { return response }
         } catch {
             if error == .notSent { throw ProxyError(.unavailable, "node \(other) is down; retry") }
         }
-        throw ProxyError(.unavailable, "node \(other) did not respond, and may have served the request; retry")
+        throw ProxyError(
+            .unavailable,
+            "node \(other) did not respond, and may have served the request; retry"
+        )
     }
 }
 

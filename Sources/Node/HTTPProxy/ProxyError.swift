@@ -1,6 +1,7 @@
 import Admin
 import KafkaClient
 import KafkaProtocol
+import KafkaWire
 import Platform
 import SchemaRegistry
 
@@ -87,7 +88,11 @@ struct ProxyError: Error, Equatable {
 }
 
 extension AdminResponse {
-    static let noContent = AdminResponse(status: 204, contentType: ProxyRoutes.contentType, body: "")
+    static let noContent = AdminResponse(
+        status: 204,
+        contentType: ProxyRoutes.contentType,
+        body: ""
+    )
 
     static func v2(_ value: JSONValue, status: Int = 200) -> AdminResponse {
         AdminResponse(status: status, contentType: ProxyRoutes.contentType, body: value.text)

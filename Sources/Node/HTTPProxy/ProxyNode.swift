@@ -4,6 +4,7 @@ import Coordination
 import KafkaWire
 import NodeClient
 import NodeCore
+import Partitions
 import Platform
 import Registry
 

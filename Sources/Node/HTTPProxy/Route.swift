@@ -1,4 +1,5 @@
 import KafkaWire
+import NodeClient
 
 /// The operations of the HTTP port; docs/reference/http-openapi.json describes them.
 enum Route: String, CaseIterable {
@@ -51,7 +52,8 @@ enum Route: String, CaseIterable {
 
     var kind: Kind {
         switch self {
-        case .root, .brokers, .topics, .topic, .partitions, .partition, .offsets, .clusters, .cluster:
+        case .root, .brokers, .topics, .topic, .partitions, .partition, .offsets, .clusters,
+            .cluster:
             .metadata
         case .produce, .produceToPartition, .produceV3: .produce
         case .read: .read
@@ -66,7 +68,9 @@ enum Route: String, CaseIterable {
         var methods: [String] = []
         for pattern in patterns where pattern.segments.count == segments.count {
             let pairs = zip(pattern.segments, segments)
-            guard pairs.allSatisfy({ $0.utf8.first == UInt8(ascii: "{") || $0 == $1 }) else { continue }
+            guard pairs.allSatisfy({ $0.utf8.first == UInt8(ascii: "{") || $0 == $1 }) else {
+                continue
+            }
             guard pattern.method == method else {
                 methods.append(pattern.method)
                 continue

@@ -1,11 +1,14 @@
 import Admin
+import Bytes
 import ControlPlane
 import Coordination
 import KafkaClient
 import KafkaProtocol
+import KafkaWire
 import NodeClient
 import NodeCore
 import Platform
+import RecordMessages
 import Security
 
 /// Keeps the consumer instances of the groups that this node coordinates, and forwards requests for
@@ -31,7 +34,9 @@ final class ConsumerRoutes: @unchecked Sendable {
 
     /// Without a commit, since nobody knows whether the last records were processed.
     func stop() {
-        for (_, instance) in instances.sorted(by: { ($0.key.group, $0.key.name) < ($1.key.group, $1.key.name) }) {
+        for (_, instance) in instances.sorted(by: {
+            ($0.key.group, $0.key.name) < ($1.key.group, $1.key.name)
+        }) {
             instance.end.cancel()
         }
     }
@@ -42,7 +47,9 @@ final class ConsumerRoutes: @unchecked Sendable {
         var coordinator = call.node.groups.coordinator(of: group)
         if coordinator == nil, call.origin == .port {
             // This creates the topic of offsets, and waits for an election.
-            coordinator = try await call.client.coordinators(of: [group])[group].map { NodeID(try $0.get()) }
+            coordinator = try await call.client.coordinators(of: [group])[group].map {
+                NodeID(try $0.get())
+            }
         }
         guard coordinator == call.node.cluster.nodeID else {
             guard call.origin == .port, let coordinator else {
@@ -51,7 +58,8 @@ final class ConsumerRoutes: @unchecked Sendable {
             return try await call.forward(to: coordinator)
         }
         guard call.path.route != .createConsumer else { return try await create(call) }
-        guard let instance = instances[Key(group: group, name: call.path.instance)], instance.owner == call.caller.principal
+        guard let instance = instances[Key(group: group, name: call.path.instance)],
+            instance.owner == call.caller.principal
         else { throw Self.unknown }
         guard await instance.turn.enter(unless: call.departure) else { throw Self.unknown }
         defer {
@@ -67,12 +75,18 @@ final class ConsumerRoutes: @unchecked Sendable {
         if settings.format.schemaType != nil { _ = try call.registry }
         let key = Key(group: call.path.group, name: settings.name ?? "http-\(call.node.randomID())")
         guard instances[key] == nil else {
-            throw ProxyError(.consumerExists, "the group has a consumer of this name; delete it, or choose another name")
+            throw ProxyError(
+                .consumerExists,
+                "the group has a consumer of this name; delete it, or choose another name"
+            )
         }
         let lease = PortMemory.Lease(of: call.node.memory, clock: call.loop.clock)
         let limit = min(Self.maxInstances, call.node.memory.limit / 2 / Self.instanceBytes)
         guard instances.count < limit, lease.grow(by: Self.instanceBytes) else {
-            throw ProxyError(.unavailable, "the group's coordinator has \(instances.count) consumer instances; delete unused ones")
+            throw ProxyError(
+                .unavailable,
+                "the group's coordinator has \(instances.count) consumer instances; delete unused ones"
+            )
         }
         let instance = ConsumerInstance(key.name, settings, for: call)
         instances[key] = instance
@@ -85,8 +99,15 @@ final class ConsumerRoutes: @unchecked Sendable {
             await Self.maintain(instance, on: node)
             withExtendedLifetime(lease) {}
         }
-        let group = key.group.wireBytes.map { ConsumerSettings.isPlain($0) ? String(Unicode.Scalar($0)) : "%" + [$0].hexadecimal }.joined()
-        return .v2(.object(["instance_id": .string(key.name), "base_uri": .string("\(call.baseURL)/consumers/\(group)/instances/\(key.name)")]))
+        let group = key.group.wireBytes.map {
+            ConsumerSettings.isPlain($0) ? String(Unicode.Scalar($0)) : "%" + [$0].hexadecimal
+        }.joined()
+        return .v2(
+            .object([
+                "instance_id": .string(key.name),
+                "base_uri": .string("\(call.baseURL)/consumers/\(group)/instances/\(key.name)"),
+            ])
+        )
     }
 
     /// Sends the instance's heartbeats until it ends.
@@ -98,7 +119,9 @@ final class ConsumerRoutes: @unchecked Sendable {
             defer { instance.turn.leave() }
             guard !instance.end.isCancelled else { return }
             let coordinator = node.groups.coordinator(of: instance.group) ?? node.cluster.nodeID
-            guard coordinator == node.cluster.nodeID, loop.clock.monotonic - instance.lastUse < idleTimeout else {
+            guard coordinator == node.cluster.nodeID,
+                loop.clock.monotonic - instance.lastUse < idleTimeout
+            else {
                 instance.end.cancel()
                 return await instance.leave()
             }

@@ -1,5 +1,6 @@
 import Bytes
 import JSONParsing
+import NodeClient
 import Platform
 import Registry
 import SchemaRegistry
@@ -22,18 +23,34 @@ enum PartEncoder: Sendable {
     var schema: ResolvedSchema? { if case .schema(let schema, _) = self { schema } else { nil } }
 
     /// Looks the schema up with the caller's rights.
-    init(_ part: RecordPart, by source: SchemaSource, in subject: String, for call: ProxyCall) async throws {
+    init(
+        _ part: RecordPart,
+        by source: SchemaSource,
+        in subject: String,
+        for call: ProxyCall
+    ) async throws {
         let (registry, caller) = (try call.registry, RegistryCaller(identity: call.caller.identity))
-        func ask(_ method: String, _ path: [String], _ body: JSONValue? = nil) async throws -> Int32 {
-            let request = RegistryRequest(method, ["subjects", subject, "versions"] + path, body: Array((body?.text ?? "").utf8))
-            return try await registry.respond(to: request, as: caller)["id"]?.int32Value ?? -1
+        func ask(_ method: String, _ path: [String], _ body: JSONValue? = nil) async throws -> Int32
+        {
+            let request = RegistryRequest(
+                method,
+                ["subjects", subject, "versions"] + path,
+                body: Array((body?.text ?? "").utf8)
+            )
+            return try await registry.respond(to: request, as: caller)["id"]?.integerValue.map {
+                Int32(clamping: $0)
+            } ?? -1
         }
         let id: Int32 =
             switch source {
             case .id(let id): id
             case .version(let version): try await ask("GET", [version.map { "\($0)" } ?? "latest"])
             case .text(let text, let type):
-                try await ask("POST", [], .object(["schema": .string(text), "schemaType": .string(type.rawValue)]))
+                try await ask(
+                    "POST",
+                    [],
+                    .object(["schema": .string(text), "schemaType": .string(type.rawValue)])
+                )
             }
         self = .schema(try await registry.schema(.id(id), subject: subject, as: caller), part)
     }
@@ -41,7 +58,10 @@ enum PartEncoder: Sendable {
     /// Throws if a schema that was found by its id or version is not of the request's format.
     func require(_ format: RecordFormat) throws(ProxyError) {
         guard let schema, schema.schema.type != format.schemaType else { return }
-        throw ProxyError(.badSchema, "the schema \(schema.id) is \(schema.schema.type.rawValue), not \(format.rawValue); use that format")
+        throw ProxyError(
+            .badSchema,
+            "the schema \(schema.id) is \(schema.schema.type.rawValue), not \(format.rawValue); use that format"
+        )
     }
 
     /// With a schema, call it on the worker.
@@ -54,9 +74,15 @@ enum PartEncoder: Sendable {
         case .plain(_, .value): return value.compact
         case .schema(let found, let part):
             do {
-                return ByteSlice(SchemaIdentifier.id(found.id).bytes + (try found.schema.encode(json: value.bytes.array)))
+                return ByteSlice(
+                    SchemaIdentifier.id(found.id).bytes
+                        + (try found.schema.encode(json: value.bytes.array))
+                )
             } catch {
-                throw ProxyError(.notInSchema, "the \(part.rawValue) does not fit the schema \(found.id): \(error.description)")
+                throw ProxyError(
+                    .notInSchema,
+                    "the \(part.rawValue) does not fit the schema \(found.id): \(error.description)"
+                )
             }
         }
     }
@@ -66,7 +92,10 @@ extension ProxyCall {
     var registry: RegistryService {
         get throws(ProxyError) {
             guard node.registry.isEnabled else {
-                throw ProxyError(.badSchema, "the cluster has no schema registry; set schema.registry.addr")
+                throw ProxyError(
+                    .badSchema,
+                    "the cluster has no schema registry; set schema.registry.addr"
+                )
             }
             return node.registry
         }

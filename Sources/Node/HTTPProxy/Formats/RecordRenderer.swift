@@ -3,6 +3,7 @@ import Bytes
 import KafkaClient
 import KafkaProtocol
 import KafkaWire
+import NodeClient
 import Platform
 import RecordText
 import Registry
@@ -22,7 +23,11 @@ final class RecordRenderer: @unchecked Sendable {
         static var hasDetails: Bool { get }
 
         /// Writes what comes before a record's members; false leaves the record out.
-        mutating func open(_ record: Record, of partition: TopicPartition, in output: inout [UInt8]) -> Bool
+        mutating func open(
+            _ record: Record,
+            of partition: TopicPartition,
+            in output: inout [UInt8]
+        ) -> Bool
         mutating func close(in output: inout [UInt8])
     }
 
@@ -58,17 +63,24 @@ final class RecordRenderer: @unchecked Sendable {
     private var tokens = JSONTokens(JSONTokens.Rules(listedDepth: 1, isStrict: true))
 
     /// The first record is written whatever its size.
-    init(_ format: RecordFormat, maxBytes: Int, _ urgency: Urgency = .mayWait, for call: ProxyCall) {
+    init(_ format: RecordFormat, maxBytes: Int, _ urgency: Urgency = .mayWait, for call: ProxyCall)
+    {
         (self.format, self.maxBytes, self.urgency, self.call) = (format, maxBytes, urgency, call)
     }
 
     var text: String { String(decoding: output, as: UTF8.self) }
 
     /// The offset after the last record that was written of a partition, if it is the latest one.
-    func resumption(of partition: TopicPartition) -> Int64? { last?.partition == partition ? last?.next : nil }
+    func resumption(of partition: TopicPartition) -> Int64? {
+        last?.partition == partition ? last?.next : nil
+    }
 
     /// Appends records up to the limits, and returns the offset of the first one that is left.
-    func append<F: Frame>(_ fetched: FetchedRecords, of partition: TopicPartition, in frame: inout F) async throws -> Int64 {
+    func append<F: Frame>(
+        _ fetched: FetchedRecords,
+        of partition: TopicPartition,
+        in frame: inout F
+    ) async throws -> Int64 {
         var progress = Progress(fetched: fetched, frame: frame)
         defer { frame = progress.frame }
         while true {
@@ -76,11 +88,19 @@ final class RecordRenderer: @unchecked Sendable {
             guard let name = progress.wanted.take() else { break }
             do {
                 let caller = RegistryCaller(identity: call.caller.identity)
-                schemas[name] = .success(try await call.registry.schema(name.identifier, subject: name.subject, as: caller))
+                schemas[name] = .success(
+                    try await call.registry.schema(
+                        name.identifier,
+                        subject: name.subject,
+                        as: caller
+                    )
+                )
             } catch {
                 let error = ProxyError(error)
                 // These say nothing about the record, which would decode later or for another user.
-                if urgency == .mayWait, error.isTransient || error.code == .forbidden { throw error }
+                if urgency == .mayWait, error.isTransient || error.code == .forbidden {
+                    throw error
+                }
                 schemas[name] = .failure(error)
             }
         }
@@ -95,7 +115,10 @@ final class RecordRenderer: @unchecked Sendable {
         var wanted: SchemaName?
     }
 
-    private func advance<F: Frame>(_ earlier: Progress<F>, _ partition: TopicPartition) throws -> Progress<F> {
+    private func advance<F: Frame>(
+        _ earlier: Progress<F>,
+        _ partition: TopicPartition
+    ) throws -> Progress<F> {
         var progress = earlier
         while true {
             guard let record = progress.records.first else {
@@ -103,16 +126,21 @@ final class RecordRenderer: @unchecked Sendable {
                 progress.records = batch[...]
                 continue
             }
-            let names = [RecordPart.key, .value].lazy.compactMap { self.schemaName($0, of: record, partition.topic) }
+            let names = [RecordPart.key, .value].lazy.compactMap {
+                self.schemaName($0, of: record, partition.topic)
+            }
             if format.schemaType != nil, let name = names.first(where: { schemas[$0] == nil }) {
-                if schemas.count < Self.maxSchemas || count == 0 || urgency == .locked { progress.wanted = name }
+                if schemas.count < Self.maxSchemas || count == 0 || urgency == .locked {
+                    progress.wanted = name
+                }
                 return progress
             }
             let (mark, frame) = (output.count, progress.frame)
             if progress.frame.open(record, of: partition, in: &output) {
                 write(record, of: partition, hasDetails: F.hasDetails)
                 progress.frame.close(in: &output)
-                guard count == 0 || output.count <= maxBytes, reserveOutput() || urgency == .locked else {
+                guard count == 0 || output.count <= maxBytes, reserveOutput() || urgency == .locked
+                else {
                     output.removeLast(output.count - mark)
                     progress.frame = frame
                     if count == 0 { throw ProxyError.noMemory }
@@ -140,35 +168,58 @@ final class RecordRenderer: @unchecked Sendable {
         output += ",\"partition\":\(partition.partition),\"offset\":\(record.offset.rawValue)".utf8
         guard hasDetails else { return }
         let headers = record.headers.map {
-            JSONValue.object(["name": .string($0.key.wireText), "value": .optional($0.value.map { Base64.standard.encode($0.array) })])
+            JSONValue.object([
+                "name": .string($0.key.wireText),
+                "value": .optional($0.value.map { Base64.standard.encode($0.array) }),
+            ])
         }
-        output += ",\"timestamp\":\(record.timestamp),\"headers\":\(JSONValue.array(headers).text)".utf8
+        output +=
+            ",\"timestamp\":\(record.timestamp),\"headers\":\(JSONValue.array(headers).text)".utf8
     }
 
     private func write(_ part: RecordPart, of record: Record, _ topic: String) {
         output += (part == .key ? ",\"key\":" : ",\"value\":").utf8
-        guard let bytes = part == .key ? record.key : record.value else { return output += "null".utf8 }
+        guard let bytes = part == .key ? record.key : record.value else {
+            return output += "null".utf8
+        }
         let failure = format == .binary ? nil : writeDecoded(bytes, part, of: record, topic)
         guard format == .binary || failure != nil else { return }
         output += "\"\(Base64.standard.encode(bytes.array))\"".utf8
-        if let failure { output += ",\"\(part.rawValue)_error\":\(JSONValue.string("in Base64, because \(failure)").text)".utf8 }
+        if let failure {
+            output +=
+                ",\"\(part.rawValue)_error\":\(JSONValue.string("in Base64, because \(failure)").text)"
+                .utf8
+        }
     }
 
     /// Returns why the bytes do not decode, if they do not.
-    private func writeDecoded(_ bytes: ByteSlice, _ part: RecordPart, of record: Record, _ topic: String) -> String? {
+    private func writeDecoded(
+        _ bytes: ByteSlice,
+        _ part: RecordPart,
+        of record: Record,
+        _ topic: String
+    ) -> String? {
         switch format {
         case .json:
-            guard (try? bytes.withUnsafeBytes { try tokens.read($0) }) != nil else { return "it is not JSON" }
+            guard (try? bytes.withUnsafeBytes { try tokens.read($0) }) != nil else {
+                return "it is not JSON"
+            }
             JSONTokens.compact(bytes[tokens.all[0].range]).withUnsafeBytes { output += $0 }
         case .string:
-            guard let text = bytes.withUnsafeBytes({ String(validating: $0, as: UTF8.self) }) else { return "it is not UTF-8" }
+            guard let text = bytes.withUnsafeBytes({ String(validating: $0, as: UTF8.self) }) else {
+                return "it is not UTF-8"
+            }
             output += JSONValue.string(text).text.utf8
         case .binary, .avro, .protobuf, .jsonschema:
             guard let name = schemaName(part, of: record, topic), let found = schemas[name],
-                let framed = FramedPayload(bytes.array, header: schemaHeader(part, of: record)?.array)
+                let framed = FramedPayload(
+                    bytes.array,
+                    header: schemaHeader(part, of: record)?.array
+                )
             else { return "it names no schema" }
             do {
-                output += try found.get().schema.decode(framed.payload, limits: Self.limits).json.utf8
+                output += try found.get().schema.decode(framed.payload, limits: Self.limits).json
+                    .utf8
             } catch {
                 return (error as? SchemaError)?.description ?? ProxyError(error).message
             }
@@ -177,12 +228,16 @@ final class RecordRenderer: @unchecked Sendable {
     }
 
     private func schemaHeader(_ part: RecordPart, of record: Record) -> ByteSlice? {
-        record.headers.last { $0.key == (part == .key ? FramedPayload.keyHeader : FramedPayload.valueHeader) }?.value
+        record.headers.last {
+            $0.key == (part == .key ? FramedPayload.keyHeader : FramedPayload.valueHeader)
+        }?.value
     }
 
     private func schemaName(_ part: RecordPart, of record: Record, _ topic: String) -> SchemaName? {
         guard let bytes = part == .key ? record.key : record.value,
-            let identifier = (schemaHeader(part, of: record) ?? bytes).withUnsafeBytes({ SchemaIdentifier(prefixOf: $0) })
+            let identifier = (schemaHeader(part, of: record) ?? bytes).withUnsafeBytes({
+                SchemaIdentifier(prefixOf: $0)
+            })
         else { return nil }
         return SchemaName(identifier: identifier, subject: "\(topic)-\(part.rawValue)")
     }
@@ -192,7 +247,11 @@ extension RecordRenderer.Frame {
     static var hasDetails: Bool { true }
 
     /// The items of a JSON list, without its brackets.
-    mutating func open(_ record: Record, of partition: TopicPartition, in output: inout [UInt8]) -> Bool {
+    mutating func open(
+        _ record: Record,
+        of partition: TopicPartition,
+        in output: inout [UInt8]
+    ) -> Bool {
         output += (output.isEmpty ? "{" : ",{").utf8
         return true
     }

@@ -6,6 +6,7 @@ import KafkaProtocol
 import NodeClient
 import NodeCore
 import Platform
+import RecordMessages
 import Security
 
 /// Hands out and settles the jobs of a share group, on any node; confined to the first event loop.
@@ -20,7 +21,11 @@ final class QueueRoutes: @unchecked Sendable {
     }
 
     private static let maxReceipts = 2_000
-    private static let noJobs = AdminResponse(status: 200, contentType: "application/json", body: "{\"records\":[]}")
+    private static let noJobs = AdminResponse(
+        status: 200,
+        contentType: "application/json",
+        body: "{\"records\":[]}"
+    )
 
     let sessions = JobSessions()
     /// Of the requests that wait for the same jobs, only the first asks the leaders.
@@ -32,9 +37,13 @@ final class QueueRoutes: @unchecked Sendable {
         var request = try await call.body(JobRequest.init)
         try call.require(.read, on: .group(call.path.group), for: .shareFetch)
         let topic = try await call.topic(request.topic, for: .read)
-        guard !topic.isInternal else { throw ProxyError(.badBody, "an internal topic is no queue; name another topic") }
+        guard !topic.isInternal else {
+            throw ProxyError(.badBody, "an internal topic is no queue; name another topic")
+        }
         if request.format.schemaType != nil { _ = try call.registry }
-        guard call.origin == .port else { return try await jobs(request, at: call.node.cluster.nodeID, call) }
+        guard call.origin == .port else {
+            return try await jobs(request, at: call.node.cluster.nodeID, call)
+        }
         let deadline = call.now + request.wait
         request.wait = 0
         var response = await askEachLeader(request, until: deadline, call)
@@ -56,7 +65,9 @@ final class QueueRoutes: @unchecked Sendable {
             request.wait = .milliseconds(Int64(max(100, waiting.count)))
             let began = call.now
             response = await askEachLeader(request, until: deadline, call)
-            if Self.goesOn(after: response), call.now - began < RetryWindow.backoff { await call.pause() }
+            if Self.goesOn(after: response), call.now - began < RetryWindow.backoff {
+                await call.pause()
+            }
         }
         return response
     }
@@ -66,27 +77,43 @@ final class QueueRoutes: @unchecked Sendable {
     }
 
     /// The jobs of the first leader that has any; an error if it is final, or no leader could be asked.
-    private func askEachLeader(_ request: JobRequest, until deadline: MonotonicTime, _ call: ProxyCall) async -> AdminResponse {
+    private func askEachLeader(
+        _ request: JobRequest,
+        until deadline: MonotonicTime,
+        _ call: ProxyCall
+    ) async -> AdminResponse {
         guard let topic = call.node.cluster.image.topic(request.topic) else {
             return ProxyError(.noTopic, "the topic '\(request.topic)' was deleted").response()
         }
         let leaders = Set(topic.allPartitions.compactMap(call.leader)).sorted()
-        var outcome = ProxyError(.unavailable, "no partition of the topic has a leader; retry").response()
+        var outcome = ProxyError(.unavailable, "no partition of the topic has a leader; retry")
+            .response()
         var request = request
         // No other leader waits for its turn.
         if leaders.count == 1, request.wait > 0 { request.wait = max(request.wait, .seconds(1)) }
         for leader in call.node.rotated(leaders) where !call.departure.isCancelled {
             request.wait = max(0, min(request.wait, deadline - call.now))
             let response: AdminResponse
-            do { response = try await jobs(request, at: leader, call) } catch { response = ProxyError(error).response() }
+            do { response = try await jobs(request, at: leader, call) } catch {
+                response = ProxyError(error).response()
+            }
             if response.status == 200, response != Self.noJobs { return response }
-            if Self.goesOn(after: outcome), outcome != Self.noJobs || !Self.goesOn(after: response) { outcome = response }
+            if Self.goesOn(after: outcome), outcome != Self.noJobs || !Self.goesOn(after: response)
+            {
+                outcome = response
+            }
         }
         return outcome
     }
 
-    private func jobs(_ request: JobRequest, at leader: NodeID, _ call: ProxyCall) async throws -> AdminResponse {
-        guard leader == call.node.cluster.nodeID else { return try await call.forward(to: leader, body: request.json) }
+    private func jobs(
+        _ request: JobRequest,
+        at leader: NodeID,
+        _ call: ProxyCall
+    ) async throws -> AdminResponse {
+        guard leader == call.node.cluster.nodeID else {
+            return try await call.forward(to: leader, body: request.json)
+        }
         var response = Self.noJobs
         response.body = "{\"records\":[\(try await sessions.acquire(request, for: call))]}"
         return response
@@ -97,14 +124,23 @@ final class QueueRoutes: @unchecked Sendable {
     func acknowledge(_ call: ProxyCall) async throws -> AdminResponse {
         let (receipts, outcome) = try await call.body { body -> ([Receipt], JobOutcome) in
             try body.allow(["receipts", "type"])
-            let receipts = try body.required("receipts").list(atMost: Self.maxReceipts, of: "a receipt")
+            let receipts = try body.required("receipts").list(
+                atMost: Self.maxReceipts,
+                of: "a receipt"
+            )
             return (try receipts.map(Receipt.parse), try body.required("type").choice())
         }
         try call.require(.read, on: .group(call.path.group), for: .shareAcknowledge)
-        let byLeader = Dictionary(grouping: receipts.distinct(by: \.self), by: \.leader).sorted { $0.key < $1.key }
-        let failures = await call.loop.mapInTasks(byLeader) { await self.settle($0.value, as: outcome, at: $0.key, call) }
-            .flatMap(\.self)
-        let list = failures.map { JSONValue.object([("receipt", .string($0.receipt.text))] + $0.error.members) }
+        let byLeader = Dictionary(grouping: receipts.distinct(by: \.self), by: \.leader).sorted {
+            $0.key < $1.key
+        }
+        let failures = await call.loop.mapInTasks(byLeader) {
+            await self.settle($0.value, as: outcome, at: $0.key, call)
+        }
+        .flatMap(\.self)
+        let list = failures.map {
+            JSONValue.object([("receipt", .string($0.receipt.text))] + $0.error.members)
+        }
         // A failure that a retry may mend comes first.
         guard let error = failures.map(\.error).max(by: { $0.status < $1.status }) else {
             return .json(.object(["failures": .array([])]))
@@ -112,22 +148,36 @@ final class QueueRoutes: @unchecked Sendable {
         return error.response(with: [("failures", .array(list))])
     }
 
-    private func settle(_ receipts: [Receipt], as outcome: JobOutcome, at leader: NodeID, _ call: ProxyCall) async -> [JobSessions.Failure] {
+    private func settle(
+        _ receipts: [Receipt],
+        as outcome: JobOutcome,
+        at leader: NodeID,
+        _ call: ProxyCall
+    ) async -> [JobSessions.Failure] {
         let cluster = call.node.cluster
-        guard leader != cluster.nodeID else { return await sessions.settle(receipts, as: outcome, for: call) }
+        guard leader != cluster.nodeID else {
+            return await sessions.settle(receipts, as: outcome, for: call)
+        }
         var error = JobSessions.lockEnded
         // Locks are only in the memory of their leader, which gives up its partitions when it is cut off.
-        guard call.origin == .port, cluster.isLive(leader) || cluster.image.broker(leader)?.isFenced == false else {
+        guard call.origin == .port,
+            cluster.isLive(leader) || cluster.image.broker(leader)?.isFenced == false
+        else {
             return receipts.map { ($0, error) }
         }
         do {
-            let body = JSONValue.object(["receipts": .array(receipts.map { .string($0.text) }), "type": .string(outcome.rawValue)])
+            let body = JSONValue.object([
+                "receipts": .array(receipts.map { .string($0.text) }),
+                "type": .string(outcome.rawValue),
+            ])
             let response = try await call.forward(to: leader, body: body)
             guard response.status != 200 else { return [] }
             let json = try RequestJSON(parsing: Array(response.body.utf8))
             error = try ProxyError(described: json)
             if let failures = try json["failures"]?.list(atMost: .max, of: "a failure") {
-                return try failures.map { (try Receipt.parse($0.required("receipt")), try ProxyError(described: $0)) }
+                return try failures.map {
+                    (try Receipt.parse($0.required("receipt")), try ProxyError(described: $0))
+                }
             }
         } catch let failure {
             error = ProxyError(failure)
@@ -139,6 +189,9 @@ final class QueueRoutes: @unchecked Sendable {
 extension ProxyError {
     /// The error that another node's response describes.
     fileprivate init(described json: RequestJSON) throws {
-        self.init(Code(rawValue: Int(try json.required("error_code").integer())) ?? .failed, try json.required("message").text())
+        self.init(
+            Code(rawValue: Int(try json.required("error_code").integer())) ?? .failed,
+            try json.required("message").text()
+        )
     }
 }

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import KafkaWire
+import NodeClient
 import NodeCore
 import Platform
 
@@ -20,7 +21,9 @@ struct Receipt: Hashable, Sendable, BinaryCodable {
 
     static func parse(_ json: RequestJSON) throws(ProxyError) -> Receipt {
         let text = try json.utf8()
-        guard text.count <= 64, let bytes = Base64.url.decode(text.array), let receipt = try? Receipt(decoding: ByteSlice(bytes)) else {
+        guard text.count <= 64, let bytes = Base64.url.decode(text.array),
+            let receipt = try? Receipt(decoding: ByteSlice(bytes))
+        else {
             throw json.invalid("the unchanged receipt of a received job")
         }
         return receipt
@@ -55,13 +58,17 @@ struct JobRequest: Sendable {
         try body.allow(["topic", "format", "max_records", "timeout"])
         topic = try body.required("topic").text().asWireString
         format = try body["format"]?.choice() ?? .binary
-        maxRecords = min(try body["max_records"]?.integer(in: 1...Int64(Int32.max)) ?? 1, Int64(Self.maxJobs))
+        maxRecords = min(
+            try body["max_records"]?.integer(in: 1...Int64(Int32.max)) ?? 1,
+            Int64(Self.maxJobs)
+        )
         wait = ProxyCall.wait(try body["timeout"]?.integer() ?? 0)
     }
 
     var json: JSONValue {
         .object([
-            "topic": .string(topic), "format": .string(format.rawValue), "max_records": .integer(maxRecords),
+            "topic": .string(topic), "format": .string(format.rawValue),
+            "max_records": .integer(maxRecords),
             "timeout": .integer(wait / .milliseconds(1)),
         ])
     }

@@ -3,9 +3,11 @@ import Bytes
 import ClusterMetadata
 import KafkaClient
 import KafkaWire
+import NodeClient
 import Platform
 import SchemaRegistry
 import Schemas
+import Security
 
 /// A produce of Confluent's version 3: one record, with headers and a format for each part.
 struct ProduceV3: Sendable {
@@ -24,28 +26,44 @@ struct ProduceV3: Sendable {
         let strategy: SubjectStrategy
 
         init(_ name: RecordPart, _ json: RequestJSON) throws {
-            try json.allow(["type", "data", "subject", "subject_name_strategy", "schema_id", "schema_version", "schema"])
+            try json.allow([
+                "type", "data", "subject", "subject_name_strategy", "schema_id", "schema_version",
+                "schema",
+            ])
             (self.name, data, subject) = (name, json["data"], try json["subject"]?.text())
             format = try json["type"]?.choice()
             strategy = try json["subject_name_strategy"]?.choice() ?? .topic
             let numbers = 0...Int64(Int32.max)
             var sources: [PartEncoder.SchemaSource] = []
-            if let id = json["schema_id"] { sources.append(.id(Int32(try id.integer(in: numbers)))) }
-            if let version = json["schema_version"] { sources.append(.version(Int32(try version.integer(in: numbers)))) }
+            if let id = json["schema_id"] {
+                sources.append(.id(Int32(try id.integer(in: numbers))))
+            }
+            if let version = json["schema_version"] {
+                sources.append(.version(Int32(try version.integer(in: numbers))))
+            }
             if let text = json["schema"] {
-                guard let type = format?.schemaType else { throw json.invalid("of the type AVRO, PROTOBUF or JSONSCHEMA to have a schema") }
+                guard let type = format?.schemaType else {
+                    throw json.invalid("of the type AVRO, PROTOBUF or JSONSCHEMA to have a schema")
+                }
                 sources.append(.text(try text.text(), type))
             }
             let isPlain = format != nil && format?.schemaType == nil
             guard sources.count <= (isPlain ? 0 : 1) else {
-                throw json.invalid("an object with at most one of schema, schema_id and schema_version, and with none for a type without schemas")
+                throw json.invalid(
+                    "an object with at most one of schema, schema_id and schema_version, and with none for a type without schemas"
+                )
             }
             source = isPlain || data == nil ? nil : sources.first ?? .version(nil)
         }
 
         func encoder(_ topic: String, _ call: ProxyCall) async throws -> PartEncoder {
             guard let source else { return .plain(format ?? .binary, name) }
-            let encoder = try await PartEncoder(name, by: source, in: try await subject(topic, call), for: call)
+            let encoder = try await PartEncoder(
+                name,
+                by: source,
+                in: try await subject(topic, call),
+                for: call
+            )
             if let format { try encoder.require(format) }
             return encoder
         }
@@ -55,12 +73,16 @@ struct ProduceV3: Sendable {
             guard strategy != .topic else { return "\(topic)-\(name.rawValue)" }
             var record: String?
             switch source {
-            case .text(let text, let type): record = try await call.work { try? Schema(type, text: text).recordName }
+            case .text(let text, let type):
+                record = try await call.work { try? Schema(type, text: text).recordName }
             case .id: return "\(topic)-\(name.rawValue)"
             default: break
             }
             guard let record else {
-                throw ProxyError(.badSchema, "this subject_name_strategy needs a valid schema with a name; send one, or the subject")
+                throw ProxyError(
+                    .badSchema,
+                    "this subject_name_strategy needs a valid schema with a name; send one, or the subject"
+                )
             }
             return strategy == .record ? record : "\(topic)-\(record)"
         }
@@ -77,10 +99,13 @@ struct ProduceV3: Sendable {
         message.partition = try body["partition_id"]?.partitionIndex()
         for header in try body["headers"]?.list(atMost: Self.maxHeaders, of: "a header") ?? [] {
             try header.allow(["name", "value"])
-            message.headers.append((try header.required("name").text().asWireString, try header["value"]?.base64()))
+            message.headers.append(
+                (try header.required("name").text().asWireString, try header["value"]?.base64())
+            )
         }
         if let time = body["timestamp"] {
-            guard let milliseconds = UTCText.milliseconds(iso8601: time.word), milliseconds >= 0 else {
+            guard let milliseconds = UTCText.milliseconds(iso8601: time.word), milliseconds >= 0
+            else {
                 throw time.invalid("a time since 1970 such as 2026-01-31T12:00:00Z")
             }
             message.timestamp = milliseconds
@@ -98,7 +123,10 @@ struct ProduceV3: Sendable {
         for part in produce.parts {
             let encoder = try await part.encoder(topic.name, call)
             let isQuick = encoder.schema == nil && part.data?.bytes.count ?? 0 <= 16 << 10
-            let bytes = isQuick ? try encoder.encode(part.data) : try await call.work { try encoder.encode(part.data) }
+            let bytes =
+                isQuick
+                ? try encoder.encode(part.data)
+                : try await call.work { try encoder.encode(part.data) }
             if part.name == .key { message.key = bytes } else { message.value = bytes }
             described.append((part.name.rawValue, describe(part, encoder, size: bytes?.count ?? 0)))
         }
@@ -108,20 +136,35 @@ struct ProduceV3: Sendable {
         if let failure = outcome.failure { throw failure }
         let place: [(name: String, value: JSONValue)] = [
             ("error_code", .integer(200)), ("cluster_id", .string(call.path.cluster)),
-            ("topic_name", .string(topic.name)), ("partition_id", .integer(outcome.places[0].partition)),
+            ("topic_name", .string(topic.name)),
+            ("partition_id", .integer(outcome.places[0].partition)),
             ("offset", .optional(outcome.places[0].offset)),
-            ("timestamp", .string(UTCText.iso8601(milliseconds: outcome.appendTime ?? timestamp, withFraction: true))),
+            (
+                "timestamp",
+                .string(
+                    UTCText.iso8601(
+                        milliseconds: outcome.appendTime ?? timestamp,
+                        withFraction: true
+                    )
+                )
+            ),
         ]
         return .json(.object(place + described))
     }
 
     private static func describe(_ part: Part, _ encoder: PartEncoder, size: Int) -> JSONValue {
-        let format = encoder.schema.flatMap { found in RecordFormat.allCases.first { $0.schemaType == found.schema.type } }
+        let format = encoder.schema.flatMap { found in
+            RecordFormat.allCases.first { $0.schemaType == found.schema.type }
+        }
         var members: [(name: String, value: JSONValue)] = [
-            ("type", .optional((format ?? part.format)?.rawValue.uppercased())), ("size", .integer(size)),
+            ("type", .optional((format ?? part.format)?.rawValue.uppercased())),
+            ("size", .integer(size)),
         ]
         if let found = encoder.schema {
-            members += [("subject", .string(found.subject)), ("schema_id", .integer(found.id)), ("schema_version", .integer(found.version))]
+            members += [
+                ("subject", .string(found.subject)), ("schema_id", .integer(found.id)),
+                ("schema_version", .integer(found.version)),
+            ]
         }
         return .object(members)
     }

@@ -1,3 +1,4 @@
+import Admin
 import ClusterMetadata
 import Compression
 import ControlPlane
@@ -38,24 +39,36 @@ final class RecordWriter {
 
     private var producers = IdleCache<Key, Producers>(limit: 4_096, lifetime: .seconds(300))
 
-    func write(_ messages: consuming [TopicProducer.Message], to topic: MetadataImage.Topic, for call: ProxyCall) async throws -> Outcome {
+    func write(
+        _ messages: consuming [TopicProducer.Message],
+        to topic: MetadataImage.Topic,
+        for call: ProxyCall
+    ) async throws -> Outcome {
         var spread: Int32?
         for index in messages.indices {
             if let partition = messages[index].partition {
                 _ = try topic.partition(Int64(partition))
             } else if let key = messages[index].key {
-                messages[index].partition = Partitioner.partition(of: key, among: Int32(topic.partitions.count))
+                messages[index].partition = Partitioner.partition(
+                    of: key,
+                    among: Int32(topic.partitions.count)
+                )
             } else {
                 spread = spread ?? nextPartition(of: topic, on: call.node)
                 messages[index].partition = spread
             }
         }
         let deadline = call.now + Self.timeout
-        let pool = producers.value(of: Key(caller: call.caller, topic: topic.id), at: call.now) { Producers() }
+        let pool = producers.value(of: Key(caller: call.caller, topic: topic.id), at: call.now) {
+            Producers()
+        }
         await pool.turns.enter()
         defer { pool.turns.leave() }
         guard call.now < deadline, !call.exchange.hasEnded else {
-            throw ProxyError(.unavailable, "nothing was written: earlier requests to this topic still wait; retry")
+            throw ProxyError(
+                .unavailable,
+                "nothing was written: earlier requests to this topic still wait; retry"
+            )
         }
         let producer =
             if let idle = pool.idle.popLast() { idle } else {
@@ -75,13 +88,16 @@ final class RecordWriter {
     }
 
     private static func place(_ batches: [TopicProducer.WrittenBatch], in outcome: inout Outcome) {
-        var left = Dictionary(grouping: batches, by: \.partition).mapValues { (batches: $0[...], used: 0) }
+        var left = Dictionary(grouping: batches, by: \.partition).mapValues {
+            (batches: $0[...], used: 0)
+        }
         for index in outcome.places.indices {
             let partition = outcome.places[index].partition
             guard let (batches, used) = left[partition], let batch = batches.first else { continue }
             // Kafka's producers also report -1 for a committed record whose offset they do not know.
             outcome.places[index].offset = batch.baseOffset.map { $0 + Int64(used) } ?? -1
-            left[partition] = used + 1 < batch.count ? (batches, used + 1) : (batches.dropFirst(), 0)
+            left[partition] =
+                used + 1 < batch.count ? (batches, used + 1) : (batches.dropFirst(), 0)
         }
     }
 
@@ -94,7 +110,9 @@ final class RecordWriter {
         let first = node.random(below: count)
         for step in 0..<min(count, 64) {
             let partition = topic.partitions[(first + step) % count]
-            guard let leader = node.cache.leadership(of: partition, in: image)?.leader, node.cluster.isLive(leader) else { continue }
+            guard let leader = node.cache.leadership(of: partition, in: image)?.leader,
+                node.cluster.isLive(leader)
+            else { continue }
             if rack == nil || image.broker(leader)?.rack == rack { return partition.index }
             fallback = fallback ?? partition.index
         }

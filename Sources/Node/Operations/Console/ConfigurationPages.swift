@@ -3,6 +3,7 @@ import ClusterMetadata
 import KafkaClient
 import KafkaMessages
 import KafkaProtocol
+import NodeClient
 import NodeCore
 import Platform
 import Security

@@ -2,6 +2,7 @@ import Admin
 import ControlPlane
 import JSONParsing
 import KafkaMessages
+import NodeClient
 import NodeCore
 import Platform
 import Registry

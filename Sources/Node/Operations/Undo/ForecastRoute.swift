@@ -2,6 +2,7 @@ import Admin
 import ClusterMetadata
 import KafkaClient
 import KafkaProtocol
+import NodeClient
 import NodeCore
 import Platform
 import Security

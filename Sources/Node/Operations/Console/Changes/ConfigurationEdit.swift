@@ -2,6 +2,7 @@ import Admin
 import KafkaClient
 import KafkaMessages
 import KafkaProtocol
+import NodeClient
 
 /// An edit of one key in a topic's or group's configuration; without a value, the key is inherited.
 struct ConfigurationEdit {

@@ -139,8 +139,3 @@ extension ConsoleContext {
         await sources.undo.forecasts.forecast(for: planned).sentence
     }
 }
-
-extension String {
-    /// The string in the form in which Kafka's messages and the ACLs hold a name.
-    var asWireString: String { String(wireBytes: utf8) }
-}

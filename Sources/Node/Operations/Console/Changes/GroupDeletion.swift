@@ -2,6 +2,7 @@ import Admin
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import NodeClient
 import NodeCore
 import Platform
 import Security

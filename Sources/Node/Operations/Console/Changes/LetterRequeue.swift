@@ -4,6 +4,7 @@ import ControlPlane
 import KafkaClient
 import KafkaMessages
 import KafkaProtocol
+import NodeClient
 import NodeCore
 import Platform
 import Security

@@ -5,6 +5,7 @@ import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import KafkaWire
+import NodeClient
 import NodeCore
 import Platform
 import Security

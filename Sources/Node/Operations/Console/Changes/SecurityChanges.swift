@@ -6,6 +6,7 @@ import Cryptography
 import KafkaClient
 import KafkaMessages
 import KafkaProtocol
+import NodeClient
 import NodeCore
 import Platform
 import Security
