@@ -30,16 +30,24 @@ package struct NodeCaller: Sendable, Hashable, BinaryCodable {
     }
 
     package var identity: ClientIdentity {
-        ClientIdentity(principal: principal, groups: groups, host: host, listener: port.listenerName)
+        ClientIdentity(
+            principal: principal,
+            groups: groups,
+            host: host,
+            listener: port.listenerName
+        )
     }
 
     package static let layout = Layout<Self>(
         { Self(ClientIdentity(principal: $0, groups: $1, host: $2, listener: ""), at: $3) },
         fields: Field(\Self.principal, as: ForwardedRequest.principal),
-        Field(\Self.groups, as: .groups),
+        Field(\Self.groups, as: groups),
         Field(\Self.host, as: .shortText),
         Field(\Self.port)
     )
+
+    private static let groups = Layout<[Principal]?>.optional(.groups)
+        .map({ $0 ?? [] }, encoding: { $0.isEmpty ? nil : $0 })
 }
 
 /// A Kafka request on a connection from another node's client.
@@ -71,7 +79,9 @@ enum SessionOutcome: Sendable, Equatable, BinaryCodable {
     case loginRequired
 
     static let layout = Layout<Self>(cases: [
-        Case(1, Self.response, as: .rest) { if case .response(let bytes) = $0 { bytes } else { nil } },
+        Case(1, Self.response, as: .rest) {
+            if case .response(let bytes) = $0 { bytes } else { nil }
+        },
         Case(2, .closed),
         Case(3, .overQuota),
         Case(4, .loginRequired),
