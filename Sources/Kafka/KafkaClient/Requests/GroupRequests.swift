@@ -1,5 +1,7 @@
+import Bytes
 import KafkaMessages
 import KafkaProtocol
+import KafkaWire
 
 extension OffsetCommitRequest {
     /// A commit from outside the group; a member also sets its id and epoch.
@@ -68,13 +70,42 @@ extension AlterShareGroupOffsetsRequest {
 }
 
 extension DescribeShareGroupOffsetsRequest {
-    /// Asks for all partitions of each group.
+    /// Asks for all partitions of each group, and for their locked jobs.
     package init(groups ids: [String]) {
         self.init()
         groups = ids.map { id in
             var group = DescribeShareGroupOffsetsRequestGroup()
             (group.groupId, group.topics) = (id, nil)
+            group.unknownTaggedFields = [TaggedField(tag: PrivateTag.lockedJobs, data: ByteSlice())]
             return group
         }
+    }
+}
+
+extension PrivateTag {
+    /// Empty in a group of a DescribeShareGroupOffsets request.
+    ///
+    /// Each partition of the response then has the number of its locked jobs under the same tag, as
+    /// an i64. Workers on the HTTP port are no members, so only their locks show them.
+    package static let lockedJobs: UInt32 = 10_148
+}
+
+extension DescribeShareGroupOffsetsResponse.DescribeShareGroupOffsetsResponsePartition {
+    /// `nil` if the broker does not say.
+    package var lockedJobs: Int64? {
+        unknownTaggedFields.first { $0.tag == PrivateTag.lockedJobs }
+            .flatMap { try? Int64(decoding: $0.data) }
+            .map { min(max(0, $0), Int64(Int32.max)) }
+    }
+}
+
+/// The warning of a plan that resets or deletes a share group without members.
+package enum LockedJobs {
+    /// `nil` if no job is locked.
+    package static func warning(_ count: Int64) -> String? {
+        guard count > 0 else { return nil }
+        return
+            "Workers on the HTTP port hold \(count) \(count == 1 ? "job" : "jobs"), which they can then "
+            + "no longer settle, and they go on taking jobs; stop them first."
     }
 }

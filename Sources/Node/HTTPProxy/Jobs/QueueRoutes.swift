@@ -40,6 +40,7 @@ final class QueueRoutes: @unchecked Sendable {
         guard !topic.isInternal else {
             throw ProxyError(.badBody, "an internal topic is no queue; name another topic")
         }
+        try Self.requireOwnState(of: topic, call)
         if request.format.schemaType != nil { _ = try call.registry }
         guard call.origin == .port else {
             return try await jobs(request, at: call.node.cluster.nodeID, call)
@@ -70,6 +71,19 @@ final class QueueRoutes: @unchecked Sendable {
             }
         }
         return response
+    }
+
+    /// A link sees no member in such a worker, and would replace what it has settled.
+    private static func requireOwnState(of topic: MetadataImage.Topic, _ call: ProxyCall) throws {
+        let links = call.node.cluster.image.links
+        guard links.configuration(of: topic.id).isUnpromoted,
+            let link = links.mirror(of: topic.id).flatMap({ links[$0.linkID] }),
+            link.groups.matches(call.path.group)
+        else { return }
+        throw ProxyError(
+            .illegalState,
+            "the link '\(link.name)' copies this group's progress from its source; take jobs there, or use a group that the link excludes"
+        )
     }
 
     private static func goesOn(after response: AdminResponse) -> Bool {

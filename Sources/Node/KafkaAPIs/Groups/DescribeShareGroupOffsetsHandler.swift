@@ -3,6 +3,7 @@ import ClusterMetadata
 import ControlPlane
 import Coordination
 import Coordinators
+import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import KafkaServer
@@ -90,6 +91,7 @@ struct DescribeShareGroupOffsetsHandler: RequestHandler {
         // Kafka has no start offset in a partition that never had a record. Our own clients of
         // every release get the 0: a standby without it would skip the first jobs after a failover.
         let hidesEmptyStart = !context.clientID.hasPrefix("chronik")
+        let countsLocks = asked.unknownTaggedFields.contains { $0.tag == PrivateTag.lockedJobs }
         for (index, summary) in zip(indices, summaries) {
             var partition = group.topics[index.topic].partitions[index.partition]
             partition.errorCode = summary.error.rawValue
@@ -99,6 +101,11 @@ struct DescribeShareGroupOffsetsHandler: RequestHandler {
                     (isEmpty && hidesEmptyStart ? -1 : summary.startOffset).rawValue
                 partition.lag = summary.lag
                 partition.leaderEpoch = summary.leaderEpoch.rawValue
+                if countsLocks {
+                    partition.unknownTaggedFields = [
+                        .init(tag: PrivateTag.lockedJobs, data: summary.inFlight.encoded())
+                    ]
+                }
             }
             group.topics[index.topic].partitions[index.partition] = partition
         }

@@ -75,3 +75,8 @@ extension Sequence<PartitionLag> {
         reduce(0) { most, lag in most.flatMap { most in lag.seconds.map { Swift.max(most, $0) } } }
     }
 }
+
+extension GroupLag {
+    /// The jobs that a share group's workers hold, as far as the leaders have reported them.
+    var lockedJobs: Int64 { partitions.reduce(0) { $0 &+ ($1.share?.summary.inFlight ?? 0) } }
+}

@@ -14,11 +14,15 @@ enum GroupDelete: Command {
 
     static func run(_ context: CommandContext) async throws {
         try await BatchClient.run(context) { client in
-            let (idle, steps) = try await idleGroups(context.arguments.all(ids).distinct, client)
+            let (idle, steps, warning) = try await idleGroups(
+                context.arguments.all(ids).distinct,
+                client
+            )
             guard !idle.isEmpty else { return context.output.print(changes: Table([])) }
             let summary = "Delete \(counted(idle.count, "group")) with all committed offsets."
             let undo = await UndoHint(for: .offsets(groups: idle.map(\.wireText)), context)
-            guard try await Plan(summary + undo.sentence, steps: steps).confirm(context) else {
+            guard try await Plan(summary + warning + undo.sentence, steps: steps).confirm(context)
+            else {
                 return
             }
             let results = try await client.ask(about: idle, .coordinator(.group, \.self)) {
@@ -42,7 +46,7 @@ enum GroupDelete: Command {
     private static func idleGroups(
         _ ids: [String],
         _ client: BatchClient
-    ) async throws -> (ids: [String], steps: Table) {
+    ) async throws -> (ids: [String], steps: Table, warning: String) {
         let queries = GroupQueries(client: client)
         let idle = client.failures.values(of: ids, in: try await queries.describe(ids))
             .map(\.value).filter { client.failures.passes($0.requireInactive) }
@@ -56,6 +60,7 @@ enum GroupDelete: Command {
                 .list(offsets.keys.byTopic.map { .name($0.name) }),
             ]
         }
-        return (found.map(\.key), Table(["group", "offsets", "topics"], rows: rows))
+        let warning = try await ShareGroupQueries(client: client).lockWarning(for: idle)
+        return (found.map(\.key), Table(["group", "offsets", "topics"], rows: rows), warning)
     }
 }

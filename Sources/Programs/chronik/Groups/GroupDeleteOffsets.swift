@@ -48,8 +48,12 @@ enum GroupDeleteOffsets: Command {
             }
             let columns = ["topic", "partition", "offset"]
             let undo = await UndoHint(for: .offsets(groups: [id.wireText]), context)
+            let warning = try await ShareGroupQueries(client: client).lockWarning(
+                for: [group],
+                in: partitions
+            )
             let plan = Plan(
-                summary(partitions.count, of: group) + undo.sentence,
+                summary(partitions.count, of: group) + warning + undo.sentence,
                 steps: Table(columns, rows: partitions.map(row))
             )
             guard try await plan.confirm(context) else { return }

@@ -71,8 +71,10 @@ enum GroupSeek: Command {
             let undo =
                 committed.isEmpty
                 ? nil : await UndoHint(for: .offsets(groups: [id.wireText]), context)
+            let warning = try await ShareGroupQueries(client: client)
+                .lockWarning(for: group.map { [$0] } ?? [], in: partitions)
             let plan = Plan(
-                summary + target.dateSentence + (undo?.sentence ?? ""),
+                summary + target.dateSentence + warning + (undo?.sentence ?? ""),
                 steps: seek.table
             )
             // A share group forgets its deliveries even if its offsets stay.

@@ -58,7 +58,8 @@ struct ShareGroupQueries {
                         partitions[id] = ShareFigures(
                             hasFailed: !isValid,
                             start: isValid && entry.startOffset >= 0 ? entry.startOffset : nil,
-                            backlog: isValid && entry.lag >= 0 ? entry.lag : nil
+                            backlog: isValid && entry.lag >= 0 ? entry.lag : nil,
+                            inFlight: entry.lockedJobs
                         )
                     }
                 }
@@ -75,6 +76,40 @@ struct ShareGroupQueries {
             client.failures.add(error)
         }
         return found
+    }
+
+    /// A sentence for a plan if workers without a membership hold jobs of these groups; else empty.
+    ///
+    /// `partitions` are those that the plan changes, or `nil` for all.
+    func lockWarning(
+        for groups: [GroupInfo],
+        in partitions: [TopicPartition]? = nil
+    ) async throws(ClientError) -> String {
+        let ids = groups.filter { $0.kind == .share }.map(\.id)
+        let changed = partitions.map(Set.init)
+        // The caller has reported the partitions that fail.
+        let results = try await client.ask(about: ids, .coordinator(.group, \.self)) {
+            DescribeShareGroupOffsetsRequest(groups: $0)
+        } entries: { response, _ in
+            response.groups.map { group in
+                let counts = group.topics.flatMap { topic in
+                    topic.partitions.filter {
+                        changed?.contains(
+                            TopicPartition(topic: topic.topicName, partition: $0.partitionIndex)
+                        ) ?? true
+                    }.compactMap(\.lockedJobs)
+                }
+                return BatchClient.Entry(
+                    group.groupId,
+                    counts.reduce(0, +),
+                    group,
+                    "group \(group.groupId)"
+                )
+            }
+        }
+        return LockedJobs.warning(results.values.compactMap { try? $0.get() }.reduce(0, +)).map {
+            " \($0)"
+        } ?? ""
     }
 
     /// Adds the figures that only Chronik's admin port has, or prints a note on why they are missing.

@@ -161,11 +161,11 @@ struct DeliveryRules {
         return held
     }
 
-    func stillWorking() -> Difference {
+    func stillWorking(_ workers: String) -> Difference {
         difference(
             .repeats,
             .decision,
-            "\(subject) has members on the source; what they settle after the cut-over is delivered again",
+            "\(subject) has \(workers) on the source; what they settle after the cut-over is delivered again",
             remedy: "stop them first"
         )
     }

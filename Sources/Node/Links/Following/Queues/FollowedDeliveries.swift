@@ -126,8 +126,21 @@ actor FollowedDeliveries: LoopActor, FollowedState {
         case .round: return await comparison.outcome(by: reports)
         case .cutOver, .lastStep:
             var outcome = await comparison.outcome(by: reports)
-            if group.hasMembersOnSource, !states.isEmpty {
-                outcome.unchanged.append(rules.stillWorking())
+            guard !states.isEmpty else { return outcome }
+            let source = SourceDeliveries(
+                client: scope.source.client,
+                topics: topics.mapValues(\.topic.id)
+            )
+            do {
+                if group.hasMembersOnSource {
+                    outcome.unchanged.append(rules.stillWorking("members"))
+                } else if try await source.hasLockedJobs(group.id) {
+                    outcome.unchanged.append(rules.stillWorking("HTTP workers"))
+                }
+            } catch {
+                outcome.unchanged.append(
+                    rules.unknown(message(of: error), isTransient: isTransient(error))
+                )
             }
             return outcome
         }

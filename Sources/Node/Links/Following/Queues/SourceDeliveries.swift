@@ -45,6 +45,19 @@ struct SourceDeliveries: Sendable {
         return states
     }
 
+    /// Whether jobs of these topics are locked, which shows workers on a source's HTTP port.
+    func hasLockedJobs(_ group: String) async throws(ClientError) -> Bool {
+        let response = try await client.send(
+            DescribeShareGroupOffsetsRequest(groups: [group]),
+            to: .group(group)
+        ) {
+            $0.groups.map(\.errorCode)
+        }
+        return response.groups.flatMap(\.topics).contains {
+            topics[$0.topicName] != nil && $0.partitions.contains { $0.lockedJobs ?? 0 > 0 }
+        }
+    }
+
     /// - Returns: The partitions for whose states the response had no space.
     private func describe(
         _ group: String,

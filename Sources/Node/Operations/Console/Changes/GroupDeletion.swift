@@ -1,5 +1,6 @@
 import Admin
 import Coordinators
+import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import NodeClient
@@ -31,10 +32,11 @@ struct GroupDeletion: ConsoleChange {
                 "Delete the \(group.summary.type.rawValue) group \(text) with all its offsets.",
             details: details,
             warnings: [
+                LockedJobs.warning(group.lockedJobs),
                 "A consumer that joins later starts as in a new group, and may skip or repeat "
                     + "records. Offsets in topics that you may not describe are deleted too.",
                 await client.undoSentence(for: .changeGroups([id])),
-            ],
+            ].compactMap(\.self),
             basis: "\(details)"
         )
     }

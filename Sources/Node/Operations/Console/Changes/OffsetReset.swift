@@ -55,7 +55,8 @@ struct OffsetReset: ConsoleChange {
                 + offsets.joined(separator: " ")
         )
         if try parameters.flag("dry_run") {
-            forecast = await client.undoSentence(for: .changeGroups([group.summary.id]))
+            let undo = await client.undoSentence(for: .changeGroups([group.summary.id]))
+            forecast = (LockedJobs.warning(group.lockedJobs).map { "\($0) " } ?? "") + undo
         }
     }
 
