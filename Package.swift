@@ -200,6 +200,7 @@ let package = Package(
             in: .node,
             [
                 "Registry", "ClientMetrics", "Undo", "NodeClient", "WriteCaching", "Balancing",
+                "RecordText",
             ]
         ),
         module(
@@ -230,7 +231,7 @@ let package = Package(
             "chronik",
             [
                 "KafkaTLS", "Kerberos", "Configuration", "ClusterMetadata", "SchemaRegistry",
-                "ConsoleAssets", "YAML",
+                "ConsoleAssets", "YAML", "RecordText",
             ]
         ),
         program(
@@ -292,6 +293,7 @@ let package = Package(
         tests("KafkaMessagesTests", in: .kafka, ["KafkaMessages"]),
         tests("KafkaProtocolTests", in: .kafka, ["KafkaMessages", "KafkaProtocol"]),
         tests("SchemasTests", in: .kafka, ["Schemas"]),
+        tests("RecordTextTests", in: .kafka, ["RecordText"]),
         tests("SchemaRegistryTests", in: .kafka, ["SchemaRegistry"]),
         tests("JSONParsingTests", in: .base, ["JSONParsing"]),
         tests("PatternsTests", in: .base, ["Patterns"]),
@@ -354,6 +356,7 @@ if Context.environment["CHRONIK_FUZZ"] != nil {
         fuzzer("fuzz-tokens", path: "Tokens", ["OIDC", "FuzzDriver"]),
         fuzzer("fuzz-stores", path: "Stores", ["Configuration", "FuzzDriver"]),
         fuzzer("fuzz-schemas", path: "Schemas", ["Schemas", "FuzzDriver"]),
+        fuzzer("fuzz-text", path: "Text", ["RecordText", "FuzzDriver"]),
         fuzzer("fuzz-sasl", path: "Sasl", ["Kerberos", "FuzzDriver"]),
         fuzzer("fuzz-registry", path: "Registry", ["SchemaRegistry", "FuzzDriver"]),
         fuzzer("fuzz-log", path: "Log", ["WriteAheadLog", "FuzzDriver"]),
@@ -399,6 +402,7 @@ func keepOnly(_ names: Set<String>) {
 /// Those outside the data path save the tests more time than they take to compile.
 let alwaysOptimized = dataPath.union([
     "Simulator", "ReplicaPlanning", "Arguments", "JSONParsing", "HTTP", "Security", "YAML",
+    "RecordText",
 ])
 
 // Only the Makefile sets these variables, so a package that embeds the library meets no unsafe flags.

@@ -70,12 +70,6 @@ enum ConsoleCalls {
         DeliveryCalls.check(payload)
         PositionCalls.check(payload)
         _ = BatchFingerprint(payload)
-        let lines = payload.array.split(separator: 10, maxSplits: 1)
-        if lines.count == 2,
-            let filter = try? FieldFilter(String(decoding: lines[0], as: UTF8.self))
-        {
-            _ = filter.matches { _ in FieldFilter.Document(Array(lines[1]), wrapsUnions: true) }
-        }
         for format in PayloadFormat.allCases {
             guard let text = try? format.text(of: payload), format == .protobuf else { continue }
             let parsed = try? ExactJSON(parsing: Array(text.utf8), maxDepth: 200)
@@ -128,11 +122,6 @@ enum ConsoleCalls {
             ("link-difference", [kind] + difference.json.text.utf8),
             ("group-request", [kind] + groupRequest.encoded().array),
             ("console-request", [kind] + request.encoded().array),
-            ("console-filter", [kind] + "value.a.0 >= 1 and key ~ 'b c'\n{\"a\":[2]}".utf8),
-            (
-                "console-filter-patterns",
-                [kind] + "not (value.'a b' matches ^(x|y)+ or key<1)\n{\"a b\":[\"xy\"]}".utf8
-            ),
             ("console-protobuf", [kind, 8, 150, 1, 18, 4, 10, 2, 104, 105, 29, 0, 0, 192, 63]),
             ("console-activity", [kind] + activity.encoded().array),
             (

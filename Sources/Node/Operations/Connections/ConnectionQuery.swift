@@ -4,6 +4,7 @@ import KafkaServer
 import KafkaWire
 import NodeCore
 import Platform
+import RecordText
 import Security
 
 /// Which connections a caller asks for, and in what order.

@@ -65,6 +65,8 @@ struct NewestRecords: Sendable {
         let older: [(index: Int32, position: Offset)]?
         /// The partitions from which nothing was read before a limit was reached.
         let unreached: [Int32]
+        /// The offsets below the page, in the partitions that can be read.
+        let remaining: [Int64]
     }
 
     /// A window with this many records stops growing, since a window that a limit cuts short is
@@ -144,7 +146,8 @@ struct NewestRecords: Sendable {
         return Page(
             records: taken.reversed().map(\.json),
             older: hasOlder ? zip(partitions, positions).map { ($0.index, $1) } : nil,
-            unreached: partitions.filter { $0.hasMore && $0.floor == $0.end }.map(\.index).sorted()
+            unreached: partitions.filter { $0.hasMore && $0.floor == $0.end }.map(\.index).sorted(),
+            remaining: zip(partitions, positions).map { $0.isReadable ? $1 - $0.start : 0 }
         )
     }
 

@@ -1,6 +1,7 @@
 import Admin
 import Bytes
 import Platform
+import RecordText
 import SchemaRegistry
 import Schemas
 
@@ -17,12 +18,21 @@ struct PayloadDecoder: Sendable {
         case converted(String, PayloadFormat)
         case failed(reason: String)
 
-        /// The text that filters see in place of the bytes.
-        var text: String? {
+        var decoding: ShownPart.Decoding {
             switch self {
-            case .decoded(let payload, _): payload.json
-            case .converted(let text, _): text
-            case .plain, .failed: nil
+            case .plain: .none
+            case .decoded(let payload, let found): .schema(payload, found.schema.type)
+            case .converted(let text, let format): format.isString ? .text(text) : .json(text)
+            case .failed: .failed
+            }
+        }
+
+        /// The size of the text that decoding has made.
+        var byteCount: Int {
+            switch self {
+            case .decoded(let payload, _): payload.json.utf8.count
+            case .converted(let text, _): text.utf8.count
+            case .plain, .failed: 0
             }
         }
     }
@@ -95,9 +105,6 @@ struct PayloadDecoder: Sendable {
     }
 
     /// The text to show for a listed record, if it is neither the bytes nor a schema's JSON.
-    ///
-    /// Filters see neither the formatted times nor a guessed number, so the display does not affect
-    /// what they match.
     func display(
         _ part: Part,
         _ bytes: ByteSlice,

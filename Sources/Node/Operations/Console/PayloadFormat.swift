@@ -1,6 +1,7 @@
 import Bytes
 import JSONParsing
 import Platform
+import RecordText
 import Schemas
 
 /// How a key or a value was written: the choices of `key_decoder` and `value_decoder`.
@@ -32,7 +33,7 @@ enum PayloadFormat: String, CaseIterable, Sendable {
 
     /// The format of 4 or 8 bytes that are not text.
     static func integer(fitting bytes: ByteSlice) -> PayloadFormat? {
-        guard bytes.count == 4 || bytes.count == 8, bytes.printableText == nil else { return nil }
+        guard bytes.guessedNumber != nil else { return nil }
         return bytes.count == 4 ? .int32 : .int64
     }
 
@@ -46,11 +47,7 @@ enum PayloadFormat: String, CaseIterable, Sendable {
             return text
         case .json:
             do {
-                _ = try ExactJSON(
-                    parsing: bytes.array,
-                    maxDepth: FieldFilter.Document.maxDepth,
-                    maxValues: FieldFilter.Document.maxValues
-                )
+                _ = try ExactJSON(parsing: bytes.array, maxDepth: 200, maxValues: 200_000)
             } catch {
                 throw Mismatch(error.reason)
             }
@@ -110,17 +107,6 @@ enum PayloadFormat: String, CaseIterable, Sendable {
             members.append((name, .string(UTCText.iso8601(milliseconds: time, withFraction: true))))
         }
         return ExactJSON.object(members).text
-    }
-}
-
-extension ByteSlice {
-    /// `nil` unless it is UTF-8 without control characters other than tabs and line ends.
-    var printableText: String? {
-        guard let text = String(validating: array, as: UTF8.self) else { return nil }
-        let hasControl = text.unicodeScalars.contains {
-            ($0.value < 0x20 && ![9, 10, 13].contains($0.value)) || (0x7f..<0xa0).contains($0.value)
-        }
-        return hasControl ? nil : text
     }
 }
 

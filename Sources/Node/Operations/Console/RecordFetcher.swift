@@ -75,7 +75,7 @@ struct RecordFetcher {
             switch fetched[partition.index] {
             case .success(let data): scan.take(data, at: index, decoder: decoder)
             case .failure(let error) where partition.end != nil:
-                scan.errors.append((partition.index, error.message))
+                scan.errors.append(.init(partition.index, error.message))
                 scan.partitions[index].end = nil
             default: break
             }

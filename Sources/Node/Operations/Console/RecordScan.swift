@@ -4,6 +4,7 @@ import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import RecordText
 import SchemaRegistry
 import Schemas
 
@@ -63,8 +64,18 @@ struct RecordScan: Sendable {
         }
     }
 
-    private let filter: TextFilter
-    var fields = FieldFilter()
+    struct Issue: Sendable {
+        let partition: Int32
+        let message: String
+        /// The cursor has passed records that may match, so no later scan reports this again.
+        let isSkipped: Bool
+
+        init(_ partition: Int32, _ message: String, isSkipped: Bool = false) {
+            (self.partition, self.message, self.isSkipped) = (partition, message, isSkipped)
+        }
+    }
+
+    var filter: RecordFilter?
     private let limit: Int
     private let maxBytes: Int
     private var scannedBytes = 0
@@ -79,10 +90,11 @@ struct RecordScan: Sendable {
     /// A letter is read from its last ``maxHeaders`` headers, where the broker puts its own.
     var annotate: (@Sendable (_ partition: Int32, DeadLetter) -> Annotation?)?
     var partitions: [Partition] = []
-    var errors: [(partition: Int32, message: String)] = []
+    var errors: [Issue] = []
+    /// The partitions of which a record that is not decoded has been reported.
+    private var undecoded: Set<Int32> = []
 
-    init(filter: String, limit: Int, maxBytes: Int) {
-        self.filter = TextFilter(filter)
+    init(limit: Int, maxBytes: Int) {
         (self.limit, self.maxBytes) = (limit, maxBytes)
     }
 
@@ -139,7 +151,8 @@ struct RecordScan: Sendable {
     }
 
     private mutating func report(_ failure: String, at index: Int) {
-        if errors.count < 100 { errors.append((partitions[index].index, failure)) }
+        guard errors.count < 100 else { return }
+        errors.append(Issue(partitions[index].index, failure, isSkipped: true))
     }
 
     /// Scans a batch; false if a limit was reached within it, or a schema must be looked up.
@@ -155,12 +168,8 @@ struct RecordScan: Sendable {
         return try bytes.withUnsafeBytes { raw in
             var walker = RecordWalker(raw)
             for _ in 0..<max(0, batch.recordCount) {
-                var (headers, hasText) = (Headers(), filter.isEmpty)
-                let entry = try walker.next { key, value in
-                    headers.append(bytes[key], value.map { bytes[$0] }, keepsLast: annotate != nil)
-                    hasText =
-                        hasText || filter.occurs(in: raw, key) || filter.occurs(in: raw, value)
-                }
+                var headers = Headers(bytes: bytes, walker: walker)
+                let entry = try walker.next { headers.note($0, $1) }
                 let offset = batch.offset(of: entry)
                 guard offset >= partitions[index].position else { continue }
                 let record = Candidate(
@@ -189,12 +198,9 @@ struct RecordScan: Sendable {
                     partitions[index].firstTimestamp = record.timestamp
                 }
                 partitions[index].advance(to: Offset(offset.rawValue &+ 1))
-                hasText =
-                    hasText || filter.occurs(in: raw, entry.key)
-                    || filter.occurs(in: raw, entry.value)
-                guard let match = match(record, at: index, hasText: hasText) else { continue }
+                guard let match = match(record, at: index) else { continue }
                 // A small record takes far more memory as JSON than in its batch.
-                scannedBytes += 1_024 * (1 + headers.first.count)
+                scannedBytes += 1_024 * (1 + min(headers.count, Self.maxHeaders))
                 shownBytes += match.byteCount
                 partitions[index].matches.append(match)
             }
@@ -202,30 +208,23 @@ struct RecordScan: Sendable {
         }
     }
 
-    /// `nil` if a filter rejects the record; `hasText` says that its raw bytes pass the text filter.
-    private mutating func match(_ record: Candidate, at index: Int, hasText: Bool) -> Match? {
+    /// `nil` if a filter rejects the record.
+    private mutating func match(_ record: Candidate, at index: Int) -> Match? {
         let annotation = annotate?(partitions[index].index, record.letter)
         guard annotate == nil || annotation != nil else { return nil }
         let key = decode(.key, record.key, header: record.headers.keySchema)
         let value = decode(.value, record.value, header: record.headers.valueSchema)
-        guard hasText || filter.occurs(in: key.text) || filter.occurs(in: value.text) else {
-            return nil
-        }
-        let meetsConditions = fields.matches { part in
-            switch part {
-            case .key: Self.document(record.key, key)
-            case .value: Self.document(record.value, value)
-            case .header(let name):
-                record.headers.first.last { $0.key.spells(name) }
-                    .flatMap { Self.document($0.value, .plain) }
+        if let verdict = filter?.test(
+            key: ShownPart(record.key, key.decoding),
+            value: ShownPart(record.value, value.decoding),
+            headers: record.headers.forEach
+        ) {
+            checkDeadline()
+            if case .unknown(let doubt) = verdict {
+                report(doubt, of: record, [key, value], at: index)
             }
+            guard verdict == .matches else { return nil }
         }
-        if !fields.isEmpty { checkDeadline() }
-        if meetsConditions == nil {
-            let remedy = "simplify it, or name a shorter field"
-            report("offset \(record.offset) is too long for the pattern; \(remedy)", at: index)
-        }
-        guard meetsConditions == true else { return nil }
         let (json, size) = json(of: record, in: partitions[index].index, key: key, value: value)
         return Match(
             offset: record.offset,
@@ -233,6 +232,22 @@ struct RecordScan: Sendable {
             json: annotation.map { .object([("record", json)] + $0) } ?? json,
             byteCount: size
         )
+    }
+
+    private mutating func report(
+        _ doubt: RecordFilter.Doubt,
+        of record: Candidate,
+        _ outcomes: @autoclosure () -> [PayloadDecoder.Outcome],
+        at index: Int
+    ) {
+        let failure = { "offset \(record.offset) \(doubt.rawValue)" }
+        guard doubt == .notDecoded else { return report(failure(), at: index) }
+        guard undecoded.insert(partitions[index].index).inserted else { return }
+        var reason = "choose a decoder"
+        for case .failed(let found) in outcomes() {
+            reason = String(found.unicodeScalars.prefix(500))
+        }
+        report("\(failure()), and others may be too: \(reason)", at: index)
     }
 
     /// A record as the console shows it, and the number of bytes shown.
@@ -268,7 +283,7 @@ struct RecordScan: Sendable {
             return .object(members)
         }
         let (time, headerLimit) = (record.timestamp, min(maxBytes, Self.maxHeaderBytes))
-        let headers = record.headers.first.map {
+        let headers = record.headers.kept(.first).map {
             JSONValue.object([
                 "key": part($0.key, limit: headerLimit),
                 "value": part($0.value, limit: headerLimit),
@@ -292,7 +307,7 @@ struct RecordScan: Sendable {
     ) -> PayloadDecoder.Outcome {
         let outcome = payloads.decode(part, bytes, header: header)
         if case .plain = outcome { return outcome }
-        scannedBytes += min(outcome.text?.utf8.count ?? 0, maxBytes)
+        scannedBytes += min(outcome.byteCount, maxBytes)
         checkDeadline()
         return outcome
     }
@@ -300,20 +315,6 @@ struct RecordScan: Sendable {
     private mutating func checkDeadline() {
         if let deadline, deadline.clock.monotonic >= deadline.nanoseconds {
             isLate = true
-        }
-    }
-
-    private static func document(
-        _ bytes: ByteSlice?,
-        _ outcome: PayloadDecoder.Outcome
-    ) -> FieldFilter.Document? {
-        guard let bytes else { return .init(.null) }
-        return switch outcome {
-        case .plain, .failed: .init(bytes.array)
-        case .converted(let text, let format):
-            format.isString ? .init(.string(text)) : .init(Array(text.utf8))
-        case .decoded(let payload, let found):
-            .init(Array(payload.json.utf8), wrapsUnions: found.schema.type == .avro)
         }
     }
 
@@ -400,36 +401,57 @@ private struct Candidate {
             timestamp: timestamp,
             key: key,
             value: value,
-            headers: headers.last.map {
+            headers: headers.kept(.last).map {
                 Record.Header(key: String(decoding: $0.key.array, as: UTF8.self), value: $0.value)
             }
         )
     }
 }
 
-/// At most ``RecordScan/maxHeaders`` from each end of a record's headers, which may be millions.
+/// A record's headers, which may be millions, so they stay in the batch until they are needed.
 private struct Headers {
-    typealias Header = (key: ByteSlice, value: ByteSlice?)
+    enum End { case first, last }
 
-    private(set) var first: [Header] = []
-    private(set) var last: ArraySlice<Header> = []
+    private let bytes: ByteSlice
+    /// At the beginning of the record.
+    private let walker: RecordWalker
     private(set) var count = 0
     private(set) var keySchema: ByteSlice?
     private(set) var valueSchema: ByteSlice?
 
-    mutating func append(_ key: ByteSlice, _ value: ByteSlice?, keepsLast: Bool) {
-        if key.spells(FramedPayload.keyHeader) { keySchema = value }
-        if key.spells(FramedPayload.valueHeader) { valueSchema = value }
+    init(bytes: ByteSlice, walker: RecordWalker) { (self.bytes, self.walker) = (bytes, walker) }
+
+    mutating func note(_ key: Range<Int>, _ value: Range<Int>?) {
+        if bytes[key].spells(FramedPayload.keyHeader) { keySchema = value.map { bytes[$0] } }
+        if bytes[key].spells(FramedPayload.valueHeader) { valueSchema = value.map { bytes[$0] } }
         count += 1
-        if first.count < RecordScan.maxHeaders { first.append((key, value)) }
-        guard keepsLast else { return }
-        if last.count == RecordScan.maxHeaders { last.removeFirst() }
-        last.append((key, value))
+    }
+
+    func forEach(_ visit: (UnsafeRawBufferPointer, ByteSlice?) -> Void) {
+        walk { key, value in key.withUnsafeBytes { visit($0, value) } }
+    }
+
+    /// At most ``RecordScan/maxHeaders``.
+    func kept(_ end: End) -> [(key: ByteSlice, value: ByteSlice?)] {
+        var kept: [(key: ByteSlice, value: ByteSlice?)] = []
+        var skipped = end == .first ? 0 : count - RecordScan.maxHeaders
+        walk { key, value in
+            skipped -= 1
+            if skipped < 0, kept.count < RecordScan.maxHeaders { kept.append((key, value)) }
+        }
+        return kept
+    }
+
+    private func walk(_ visit: (ByteSlice, ByteSlice?) -> Void) {
+        guard count > 0 else { return }
+        var walker = walker
+        // The record has been walked before, so this cannot fail.
+        _ = try? walker.next { visit(bytes[$0], $1.map { bytes[$0] }) }
     }
 }
 
 extension ByteSlice {
     fileprivate func spells(_ text: String) -> Bool {
-        withUnsafeBytes { $0.elementsEqual(text.utf8) }
+        count == text.utf8.count && withUnsafeBytes { $0.elementsEqual(text.utf8) }
     }
 }

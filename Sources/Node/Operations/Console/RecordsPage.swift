@@ -5,6 +5,7 @@ import KafkaMessages
 import KafkaProtocol
 import NodeCore
 import Platform
+import RecordText
 import Schemas
 import Security
 
@@ -49,6 +50,7 @@ struct RecordsPage {
     private let start: Start
     private let limit: Int
     private let isReadCommitted: Bool
+    private let filter: String
     private let conditions: String
     var emptyScan: RecordScan
 
@@ -61,7 +63,7 @@ struct RecordsPage {
         try client.requireDataAccess()
         let topic = try client.topic(parameters.text("topic", default: topic), for: .read, .fetch)
         (self.client, self.topic) = (client, topic)
-        let filter = try parameters.text("filter", default: "", maxBytes: 256)
+        filter = try parameters.text("filter", default: "", maxBytes: RecordFilter.maxTextBytes)
         limit = try parameters.integer("limit", in: 1...500, default: 50)
         let maxBytes = try parameters.integer("max_bytes", in: 1...1 << 20, default: 4_096)
         isReadCommitted =
@@ -92,8 +94,12 @@ struct RecordsPage {
         }
         // Going backwards, the last matches of a window count, so it is scanned to its end.
         let matches = start.isBackwards ? .max : limit
-        conditions = try parameters.text("where", default: "", maxBytes: FieldFilter.maxBytes)
-        emptyScan = RecordScan(filter: filter, limit: matches, maxBytes: maxBytes)
+        conditions = try parameters.text(
+            "where",
+            default: "",
+            maxBytes: RecordFilter.maxConditionBytes
+        )
+        emptyScan = RecordScan(limit: matches, maxBytes: maxBytes)
         emptyScan.payloads.formats = (
             try parameters.choice("key_decoder", default: PayloadFormat.auto),
             try parameters.choice("value_decoder", default: PayloadFormat.auto)
@@ -138,7 +144,15 @@ struct RecordsPage {
                 var scan = scan
                 let records = scan.finish()
                 let isAtEnd = scan.partitions.allSatisfy { $0.position >= $0.end ?? -1 }
-                return Self.json(records, of: scan, isAtEnd: isAtEnd, older: nil, hidden: hidden)
+                let remaining = scan.partitions.map { ($0.end ?? $0.position) - $0.position }
+                return Self.json(
+                    records,
+                    of: scan,
+                    isAtEnd: isAtEnd,
+                    older: nil,
+                    remaining: remaining,
+                    hidden: hidden
+                )
             }
         }
         let ends = scan.partitions.map {
@@ -159,13 +173,14 @@ struct RecordsPage {
             let (page, isAtEnd) = (newest.page, scan.partitions.isEmpty)
             scan.partitions = ends
             scan.errors += page.unreached.map {
-                ($0, "the scan ended at a limit before it; its records follow on later pages")
+                .init($0, "the scan ended at a limit before it; its records follow on later pages")
             }
             return Self.json(
                 page.records,
                 of: scan,
                 isAtEnd: isAtEnd,
                 older: page.older,
+                remaining: page.remaining,
                 hidden: hidden
             )
         }
@@ -176,6 +191,7 @@ struct RecordsPage {
         of scan: RecordScan,
         isAtEnd: Bool,
         older: [(index: Int32, position: Offset)]?,
+        remaining: [Int64],
         hidden: [(partition: Int32, offsets: Range<Offset>?)]
     ) -> JSONValue {
         func cursor(_ positions: [(index: Int32, position: Offset)]) -> String {
@@ -184,10 +200,13 @@ struct RecordsPage {
         var failures = scan.errors
         for (index, offsets) in hidden where offsets == nil {
             guard !failures.contains(where: { $0.partition == index }) else { continue }
-            failures.append((index, "an open transaction may hide later records; retry"))
+            failures.append(.init(index, "an open transaction may hide later records; retry"))
         }
         let errors = failures.map {
-            JSONValue.object(["partition": .integer($0.partition), "message": .string($0.message)])
+            JSONValue.object([
+                "partition": .integer($0.partition), "message": .string($0.message),
+                "skipped": .bool($0.isSkipped),
+            ])
         }
         let transactions = hidden.compactMap { index, offsets -> JSONValue? in
             guard let offsets else { return nil }
@@ -196,11 +215,14 @@ struct RecordsPage {
                 "hidden": .integer(offsets.count),
             ])
         }
+        // Limited so that the sum fits a number of JavaScript.
+        let left = remaining.reduce(Int64(0)) { $0 + min(max(0, $1), 1 << 44) }
         return .object([
             "records": .array(records),
             "cursor": .string(cursor(scan.partitions.map { ($0.index, $0.position) })),
             "older": .optional(older.map(cursor)), "at_end": .bool(isAtEnd),
             "scanned": .integer(scan.scanned), ReleasedKey.errors: .array(errors),
+            "remaining": .integer(left),
             "open_transactions": .array(transactions),
         ])
     }
@@ -211,10 +233,12 @@ struct RecordsPage {
     /// unknown.
     private func begin() async throws(ConsoleError) -> RecordScan {
         var scan = emptyScan
-        if !conditions.isEmpty {
-            scan.fields = try await client.worker.run { [conditions] in
-                Result { () throws(ConsoleError) in try FieldFilter(conditions) }
-            }.get()
+        if !filter.isEmpty || !conditions.isEmpty {
+            scan.filter = try await client.worker.run { [filter, conditions] in
+                Result { () throws(RecordFilter.Invalid) in
+                    try RecordFilter(text: filter, conditions: conditions)
+                }
+            }.mapError { ConsoleError(400, $0.message) }.get()
         }
         let time: Int64? = if case .time(let time) = start { time } else { nil }
         let bounds = await client.bounds(
@@ -230,7 +254,8 @@ struct RecordsPage {
                 let wanted =
                     time == nil ? start.offset(in: index) : found.atTime.map { Offset($0) } ?? end
                 if case .at = start, (0..<first).contains(wanted) {
-                    scan.errors.append((index, "the records before offset \(first) are deleted"))
+                    let message = "the records before offset \(first) are deleted"
+                    scan.errors.append(.init(index, message, isSkipped: true))
                 }
                 let position = wanted < 0 ? end : max(wanted, first)
                 scan.partitions.append(
@@ -240,7 +265,8 @@ struct RecordsPage {
                 )
             } catch {
                 if error.status == 403 { throw error }
-                scan.errors.append((index, error.message))
+                // Without its offset of that time, the cursor goes on from the partition's end.
+                scan.errors.append(.init(index, error.message, isSkipped: time != nil))
                 scan.partitions.append(.init(index, from: start.offset(in: index), to: nil))
             }
         }

@@ -1,6 +1,7 @@
 import Bytes
 import JSONParsing
 import ProtobufWire
+import RecordText
 import Schemas
 
 /// Shows a Protobuf message without its schema, as JSON whose names are the field numbers.

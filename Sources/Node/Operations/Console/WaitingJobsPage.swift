@@ -122,7 +122,7 @@ struct WaitingJobsPage {
             guard client.access(.fetch).allows(.read, on: .topic(name)),
                 let topic = client.image.topic(name)
             else { continue }
-            var scan = RecordScan(filter: "", limit: .max, maxBytes: 256)
+            var scan = RecordScan(limit: .max, maxBytes: 256)
             scan.partitions = indices.map {
                 RecordScan.Partition(found[$0].id.partition, at: found[$0].jobs.map(\.offset))
             }

@@ -39,6 +39,16 @@ enum ConsumeCommand: Command {
         .integer(1...Int.max),
         "End after N records."
     )
+    static let filter = Option(
+        "--filter",
+        .text("TEXT"),
+        "Print only records with this text in a key, value or header, in any ASCII case."
+    )
+    static let conditions = Option(
+        "--where",
+        .text("CONDITIONS"),
+        "Print only records whose fields meet these, as in 'value.total >= 100 and key ~ eu'."
+    )
     static let readCommitted = Option<Bool>(
         "--isolation",
         .choice(["read_committed": true, "read_uncommitted": false]),
@@ -87,6 +97,10 @@ enum ConsumeCommand: Command {
             other options say. With --decode, what cannot be decoded is shown as bytes, with the \#
             reason.
 
+            --filter and --where are the console's Filter and Fields; with --decode they see the \#
+            decoded records. --count then counts matches. Standard error shows how many records \#
+            were searched, and how many could not be.
+
             With --share-group it joins that group, whose other members then do not get these \#
             records. The group's configuration sets where it starts and what it sees of \#
             transactions. Without --follow it ends after a second without a record.
@@ -97,8 +111,7 @@ enum ConsumeCommand: Command {
             """#,
         parameters: [
             topics, pattern, follow, offset, last, since, until, partitions, count, readCommitted,
-            template,
-            decode, schemaContext, group, shareGroup,
+            filter, conditions, template, decode, schemaContext, group, shareGroup,
         ]
     )
 
@@ -109,6 +122,7 @@ enum ConsumeCommand: Command {
         if arguments.all(pattern).count > 1 {
             output.warn("consume reads only the last --pattern; join them with |")
         }
+        let search = try RecordSearch(context)
         let cluster = try await context.connect()
         let parts = arguments.all(decode).joined().distinct
         var decoder: RecordDecoder?
@@ -119,12 +133,13 @@ enum ConsumeCommand: Command {
                 context: arguments[schemaContext]
             )
         }
-        let printer = RecordPrinter(
+        var printer = RecordPrinter(
             output,
             template: arguments[template] ?? .valueLine,
             decoder: decoder,
             limit: arguments[count] ?? .max
         )
+        printer.search = search
         let names = arguments.all(topics)
         if let group = arguments[shareGroup] {
             var share = ShareConsumption(
@@ -176,13 +191,16 @@ enum ConsumeCommand: Command {
         _ printer: RecordPrinter
     ) async throws {
         var (selection, printer, cluster) = (selection, printer, bounds.cluster)
-        let reader = TopicReader(
-            ranges: try await bounds.ranges(of: selection.partitions),
-            readCommitted: bounds.isCommitted,
-            in: cluster
-        )
+        let ranges = try await bounds.ranges(of: selection.partitions)
+        let reader = TopicReader(ranges: ranges, readCommitted: bounds.isCommitted, in: cluster)
+        let interrupt = bounds.context.interrupt
+        // A search says how far it got, however it ends.
+        if printer.search != nil { interrupt.handle() }
+        defer { printer.search?.summarize(isComplete: reader.isDone) }
         if bounds.follows { await bounds.noteOpenTransactions(in: selection.partitions) }
         while printer.left > 0, bounds.follows || !reader.isDone {
+            if interrupt.isRequested { throw CommandError(nil, exitCode: .interrupted) }
+            if !bounds.follows { printer.search?.showProgress(of: ranges, at: reader.positions) }
             if reader.isDone { await cluster.loop.sleep(nanoseconds: .milliseconds(200)) }
             try await printer.printRound(of: reader)
             guard bounds.follows, printer.left > 0, await selection.refresh() else { continue }
@@ -201,6 +219,8 @@ enum ConsumeCommand: Command {
             [offset, last, since, shareGroup], [follow, until], [until, shareGroup],
             [partitions, shareGroup], [readCommitted, shareGroup], [group, shareGroup],
             [pattern, shareGroup], [partitions, group],
+            // A group would lose the records that a filter leaves out.
+            [filter, group], [filter, shareGroup], [conditions, group], [conditions, shareGroup],
         ]
         for options in exclusive {
             let given = options.filter { arguments.contains($0) }.map(\.spec.name)

@@ -6,7 +6,7 @@ import Schemas
 /// Decodes keys and values by the schemas that they name.
 struct RecordDecoder {
     enum Outcome: Sendable {
-        case decoded(DecodedPayload, SchemaIdentifier, context: String)
+        case decoded(DecodedPayload, SchemaType, SchemaIdentifier, context: String)
         case failed(reason: String)
     }
 
@@ -51,7 +51,9 @@ struct RecordDecoder {
             for job in jobs {
                 if bytes > Self.outputBytes, job.record > last { return Array(all[..<job.record]) }
                 let outcome = Self.outcome(of: job)
-                if case .decoded(let payload, _, _) = outcome { bytes += payload.json.utf8.count }
+                if case .decoded(let payload, _, _, _) = outcome {
+                    bytes += payload.json.utf8.count
+                }
                 all[job.record].append((job.part, outcome))
                 last = job.record
             }
@@ -78,7 +80,7 @@ struct RecordDecoder {
             let context = entry.registered.context
             do {
                 let payload = try entry.schema.decode(framed.payload)
-                return .decoded(payload, framed.identifier, context: context)
+                return .decoded(payload, entry.schema.type, framed.identifier, context: context)
             } catch {
                 let name = SchemaName(framed.identifier, in: context)
                 return .failed(reason: "it does not fit \(name): \(error)")

@@ -18,6 +18,8 @@ struct RecordPrinter {
     /// The parts that are printed as bytes, until a note has pointed to `--decode`.
     private var watchedParts: [RecordPart]
     private(set) var left: Int
+    /// Chooses the records to print; without it, all are.
+    var search: RecordSearch?
     /// By partition, the offset after the last record that was printed.
     private(set) var positions: [TopicPartition: Int64] = [:]
 
@@ -49,54 +51,43 @@ struct RecordPrinter {
         if let failure { throw failure }
     }
 
-    /// Returns the number of records printed, which are the first ones.
+    /// Returns the number of records printed; without a search, they are the first ones.
     @discardableResult
     mutating func print(_ records: [Record], of partition: TopicPartition) async throws -> Int {
-        let printed = records.prefix(left)
-        noteSchemas(in: printed, of: partition.topic)
-        var rest = printed
-        while !rest.isEmpty {
+        let limit = left
+        var rest = search == nil ? records.prefix(left) : records[...]
+        if search == nil { noteSchemas(in: rest, of: partition.topic) }
+        while !rest.isEmpty, left > 0 {
             let outcomes = try await decoder?.decode(rest, of: partition.topic)
             let group = rest.prefix(outcomes?.count ?? rest.count)
             var text: [UInt8] = []
-            for (index, record) in group.enumerated() {
+            for (index, record) in group.enumerated() where left > 0 {
+                let decoded = outcomes?[index] ?? []
+                guard search?.admits(record, of: partition, decoded) != false else { continue }
+                if search != nil { noteSchemas(in: [record], of: partition.topic) }
+                left -= 1
                 if output.format == .json {
-                    text += Self.line(record, of: partition, outcomes?[index] ?? []).utf8
+                    text += Self.line(record, of: partition, decoded).utf8
                 } else {
-                    let shown = outcomes.map { replacing($0[index], in: record, of: partition) }
-                    template.render(
-                        shown ?? record,
-                        of: partition,
-                        escaping: isTerminal,
-                        into: &text
-                    )
+                    let shown = replacing(decoded, in: record, of: partition)
+                    template.render(shown, of: partition, escaping: isTerminal, into: &text)
                 }
             }
-            output.write(text)
-            left -= group.count
+            if !text.isEmpty { output.write(text) }
             positions[partition] = group.last.map { $0.offset.rawValue + 1 }
             rest = rest.dropFirst(group.count)
         }
-        return printed.count
+        return limit - left
     }
 
     private mutating func noteSchemas(in records: ArraySlice<Record>, of topic: String) {
-        let parts = watchedParts.filter { part in records.contains { Self.namesSchema(part, $0) } }
+        let parts = watchedParts.filter { part in records.contains { $0.namesSchema(in: part) } }
         guard !parts.isEmpty else { return }
         watchedParts = []
         output.note(
             "note: records of \(topic) seem to name a schema, and are printed as bytes; "
                 + "--decode \(parts.map(\.rawValue).joined(separator: ",")) prints them as JSON"
         )
-    }
-
-    private static func namesSchema(_ part: RecordPart, _ record: Record) -> Bool {
-        guard let bytes = record[part] else { return false }
-        if record.headers.contains(where: { $0.key == part.schemaHeader }) { return true }
-        // A small big-endian number begins like the id 0, which no registry gives out.
-        guard case .id(let id)? = bytes.withUnsafeBytes({ SchemaIdentifier(prefixOf: $0) })
-        else { return false }
-        return id > 0
     }
 
     private mutating func replacing(
@@ -107,7 +98,7 @@ struct RecordPrinter {
         var record = record
         for (part, outcome) in outcomes {
             switch outcome {
-            case .decoded(let payload, _, _):
+            case .decoded(let payload, _, _, _):
                 record[part] = ByteSlice(TerminalText.json(text: payload.json))
                 guard let warning = payload.warning else { continue }
                 warn(of: part, in: record, of: partition, "is decoded, but \(warning)")
@@ -145,7 +136,7 @@ struct RecordPrinter {
         for (part, outcome) in outcomes {
             func add(_ suffix: String, _ json: String) { text += ",\"\(part)_\(suffix)\":\(json)" }
             switch outcome {
-            case .decoded(let payload, let identifier, let context):
+            case .decoded(let payload, _, let identifier, let context):
                 switch identifier {
                 case .id(let id): add("schema_id", "\(id)")
                 case .guid(let guid): add("schema_guid", "\"\(guid)\"")

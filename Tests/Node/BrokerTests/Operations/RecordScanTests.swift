@@ -2,6 +2,7 @@ import Bytes
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import RecordText
 import Security
 import TestSupport
 import Testing
@@ -14,7 +15,8 @@ struct RecordScanTests {
         for value in values { builder.append(key: nil, value: ByteSlice(value)) }
         var data = FetchResponse.PartitionData()
         data.records = ByteRope(builder.finish().bytes)
-        var scan = RecordScan(filter: filter, limit: 50, maxBytes: maxBytes)
+        var scan = RecordScan(limit: 50, maxBytes: maxBytes)
+        scan.filter = try? RecordFilter(text: filter, conditions: "")
         scan.partitions = [.init(0, from: 0, to: Offset(Int64(values.count)))]
         scan.take(data, at: 0, decoder: RecordDecoder())
         return scan

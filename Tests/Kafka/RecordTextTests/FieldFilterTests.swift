@@ -1,20 +1,21 @@
-import Admin
+import Bytes
 import Platform
 import TestSupport
 import Testing
 
-@testable import Operations
+@testable import RecordText
 
 struct FieldFilterTests {
     private func matches(_ text: String, key: String = "k", value: String = "{}") throws -> Bool? {
-        try FieldFilter(text).matches { part in
-            FieldFilter.Document(Array((part == .key ? key : value).utf8))
+        var filter = try unwrap(RecordFilter(text: "", conditions: text))
+        let verdict = filter.test(key: .init(ByteSlice(key)), value: .init(ByteSlice(value))) { _ in
         }
+        return verdict == .unknown(.tooLong) ? nil : verdict == .matches
     }
 
     private func failure(_ text: String) -> String {
         do {
-            _ = try FieldFilter(text)
+            _ = try FieldFilter.parse(text)
             return ""
         } catch {
             return error.message

@@ -1,4 +1,3 @@
-import Admin
 import Patterns
 
 /// Reads the text of a ``FieldFilter``.
@@ -11,6 +10,7 @@ import Patterns
 /// A name or a value may be in single or double quotes, within which nothing is escaped.
 struct FieldFilterParser {
     typealias Expression = FieldFilter.Expression
+    typealias Invalid = RecordFilter.Invalid
 
     enum Syntax {
         /// The syntax of release 0.3.0: comparisons joined by `and`, and no quoted names.
@@ -36,26 +36,26 @@ struct FieldFilterParser {
         rest = text.drop(while: \.isWhitespace)
     }
 
-    mutating func parse() throws(ConsoleError) -> Expression {
+    mutating func parse() throws(Invalid) -> Expression {
         let expression = try any()
         if rest.first == ")" { throw invalid("this ) closes nothing; remove it, or add its (") }
         guard rest.isEmpty else { throw missingOperator }
         return expression
     }
 
-    private mutating func any() throws(ConsoleError) -> Expression {
+    private mutating func any() throws(Invalid) -> Expression {
         var operands = [try all()]
         while syntax == .full, skip(word: "or") { operands.append(try all()) }
         return .any(operands)
     }
 
-    private mutating func all() throws(ConsoleError) -> Expression {
+    private mutating func all() throws(Invalid) -> Expression {
         var operands = [try operand()]
         while skip(word: "and") { operands.append(try operand()) }
         return .all(operands)
     }
 
-    private mutating func operand() throws(ConsoleError) -> Expression {
+    private mutating func operand() throws(Invalid) -> Expression {
         guard depth <= Self.maxDepth else {
             throw invalid("it nests more than \(Self.maxDepth) levels; use fewer ( and 'not'")
         }
@@ -72,7 +72,7 @@ struct FieldFilterParser {
         return inner
     }
 
-    private mutating func condition() throws(ConsoleError) -> FieldCondition {
+    private mutating func condition() throws(Invalid) -> FieldCondition {
         conditions += 1
         guard conditions <= Self.maxConditions else {
             throw invalid("it has more than \(Self.maxConditions) conditions; use a pattern")
@@ -94,7 +94,7 @@ struct FieldFilterParser {
         return FieldCondition(part: part, path: path, test: try test())
     }
 
-    private mutating func names() throws(ConsoleError) -> [String] {
+    private mutating func names() throws(Invalid) -> [String] {
         func endsField(_ character: Character) -> Bool {
             character.isWhitespace || "!<>=~".contains(character)
         }
@@ -116,11 +116,12 @@ struct FieldFilterParser {
         return names
     }
 
-    private mutating func test() throws(ConsoleError) -> FieldCondition.Test {
+    private mutating func test() throws(Invalid) -> FieldCondition.Test {
         for comparison in FieldCondition.Comparison.allCases where skip(comparison.rawValue) {
-            return .compare(comparison, try value())
+            let isQuoted = rest.first == "\"" || rest.first == "'"
+            return .compare(comparison, .init(try value(), isQuoted: isQuoted))
         }
-        if skip("~") { return .contains(TextFilter(try value())) }
+        if skip("~") { return .contains(ShownTextFilter(try value())) }
         guard syntax == .full, skip(word: "matches") else {
             throw invalid(
                 "expected one of = != < <= > >= ~ matches after a field; "
@@ -141,7 +142,7 @@ struct FieldFilterParser {
 
     /// Reads a value; an unquoted one ends at a space, and within parentheses also at a `)` that it
     /// did not open.
-    private mutating func value() throws(ConsoleError) -> String {
+    private mutating func value() throws(Invalid) -> String {
         defer { skipWhitespace() }
         if let text = try quoted() { return text }
         let (start, isEnclosed) = (rest, openParentheses > 0)
@@ -156,7 +157,7 @@ struct FieldFilterParser {
         return text
     }
 
-    private mutating func quoted() throws(ConsoleError) -> String? {
+    private mutating func quoted() throws(Invalid) -> String? {
         guard let quote = rest.first, quote == "\"" || quote == "'" else { return nil }
         let start = rest
         rest.removeFirst()
@@ -191,15 +192,14 @@ struct FieldFilterParser {
 
     private mutating func skipWhitespace() { rest = rest.drop(while: \.isWhitespace) }
 
-    private var missingOperator: ConsoleError {
+    private var missingOperator: Invalid {
         invalid("expected 'and' or 'or' between conditions, and quotes around text with spaces")
     }
 
-    private func invalid(_ failure: String, at place: Substring? = nil) -> ConsoleError {
+    private func invalid(_ failure: String, at place: Substring? = nil) -> Invalid {
         let position = rest.base[..<(place ?? rest).startIndex].count + 1
-        return ConsoleError(
-            400,
-            "the field filter (where) is not valid at character \(position): \(failure)"
+        return Invalid(
+            message: "the field filter (where) is not valid at character \(position): \(failure)"
         )
     }
 }
