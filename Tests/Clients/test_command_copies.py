@@ -2,6 +2,7 @@
 
 import json
 import signal
+import subprocess
 
 import pytest
 from confluent_kafka import Consumer, Producer
@@ -52,6 +53,31 @@ def test_json_is_produced_again_unchanged(broker, chronik, topic):
     assert chronik.run("consume", narrow, "--last", 25).stdout == printed
 
 
+def test_the_lines_of_kcat_are_produced_again_unchanged(broker, chronik, topic):
+    copy = topic + "-copy"
+    contents = [None, b"", bytes(range(256)), rb'{"a":"\u00fc\\"}', "ü\0😀".encode()]
+    producer = Producer({"bootstrap.servers": broker.address})
+    for key, value in ((k, v) for k in contents for v in contents):
+        producer.produce(topic, value, key, headers=key and [("é", key), ("é", value)] or [])
+    assert producer.flush(30) == 0
+    kcat = ["kcat", "-C", "-b", broker.address, "-t", topic, "-J", "-e"]
+    printed = subprocess.run(kcat, capture_output=True, check=True, timeout=60).stdout
+    chronik.run("produce", copy, "--input", "json", input=printed)
+    original = chronik.run("consume", topic, "--format", "json").stdout
+    assert chronik.run("consume", copy, "--format", "json").stdout == original.replace(topic, copy)
+    assert b"--input json" in chronik.run("produce", copy, input=printed).stderr
+
+
+def test_json_may_be_indented_or_a_list(chronik, topic):
+    records = [{"key": '}"\\', "value": {"a": ["[", 1]}}, {"value": "{"}]
+    text = "".join(json.dumps(one, indent=2) + "\n\n" for one in [*records, records])
+    saved = ("\ufeff" + text + '{\n"vaule": 1\n}').replace("\n", "\r\n")
+    said = chronik.run("produce", topic, "-i", "json", input=saved, code=1).stderr
+    line = text.count("\n") + 1
+    assert f"line {line} has the unknown member" in said and f"from line {line} on" in said
+    assert chronik.run("consume", topic, "-t", "%k=%v ").stdout == '}"\\={"a":["[",1]} ={ ' * 2
+
+
 @pytest.mark.parametrize(
     ("line", "message"),
     [
@@ -64,6 +90,17 @@ def test_json_is_produced_again_unchanged(broker, chronik, topic):
         ('{"value":"v","partition":4294967296}', "has a partition"),
         ('{"value":"v","headers":[{"value":"h"}]}', "has a header without a key"),
         ('{"value_decoded":1}', "names no schema"),
+        ('{"value":"cut', "has invalid JSON"),
+        ('[{"value":1},\n{"key":2}]', "begins a list whose record 2 has no value"),
+        ('{"payload":"p","value":"v"}', "has both a payload and a value"),
+        ('{"payload":"p","headers":["a"]}', "has no list of headers"),
+        ('{"payload":{},"value_schema_id":1}', "was decoded by kcat"),
+        ('{"payload":"p","kye":"k"}', "has the unknown member kye"),
+        ('{"value":null,"headers":[],"header_count":33}', "has 0 headers"),
+        (
+            '{"value":{"encoding":"utf8","data":"ab","size":3},"header_count":0}',
+            "has a value of 2 bytes",
+        ),
     ],
 )
 def test_a_wrong_line_ends_the_input(chronik, topic, line, message):

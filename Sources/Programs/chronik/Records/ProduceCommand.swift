@@ -81,8 +81,9 @@ enum ProduceCommand: Command {
             A blank line is skipped where JSON or a key separator is expected. At a line that is \
             refused the command ends: the lines before it are stored, and no others.
 
-            --input json takes what `chronik consume --format json` prints, and keeps keys, values, \
-            headers, timestamps and partitions.
+            --input json takes what `chronik consume --format json` or `kcat -J` prints, and the \
+            console's download, also indented or as a list. It keeps keys, values, headers, \
+            timestamps and partitions.
             """,
         parameters: [
             topic, key, separator, header, partition, compression, tombstones, raw, form, ignore,
@@ -196,6 +197,7 @@ enum ProduceCommand: Command {
     ) async throws {
         let stream = StandardInput(context)
         var splitter = LineSplitter(isRaw: context.arguments[raw], isJSON: input.form == .json)
+        var numbering = InputEntries(input)
         var isLast = false
         var hasWarnedOfTime = false
         while !isLast {
@@ -220,23 +222,36 @@ enum ProduceCommand: Command {
                 )
             }
             var (drafts, unreadable): ([RecordDraft], CommandError?) = ([], nil)
-            let kept = lines.indices.filter { !input.skips(lines[$0]) }
-            do throws(CommandError) {
-                for index in kept { drafts.append(try record(of: lines[index], input, producer)) }
-            } catch {
-                unreadable = error
+            // For each draft, and for what follows the last one.
+            var linesBefore: [Int] = []
+            for entry in numbering.entries(in: lines, isLast: isLast) {
+                do throws(CommandError) {
+                    drafts += try records(of: entry.text, input, producer)
+                    linesBefore += repeatElement(
+                        entry.linesBefore,
+                        count: drafts.count - linesBefore.count
+                    )
+                } catch {
+                    unreadable = error
+                    linesBefore.append(entry.linesBefore)
+                    break
+                }
             }
+            if unreadable == nil { linesBefore.append(numbering.linesTaken) }
             if !hasWarnedOfTime, let (index, doubt) = firstDoubtfulTime(in: drafts) {
                 hasWarnedOfTime = true
                 context.output.warn(
-                    "line \(linesDone + kept[index] + 1) keeps its timestamp, although \(doubt);"
+                    "line \(linesBefore[index] + 1) keeps its timestamp, although \(doubt);"
                         + " retention goes by it, so give milliseconds, or --ignore timestamp"
                 )
             }
             // The lines before an invalid one are sent, however the input was cut into chunks.
             let (messages, unfit) = await encoder.encode(drafts)
-            try await producer.send(messages)
-            linesDone += kept.dropFirst(messages.count).first ?? lines.count
+            // A list is sent whole or not at all, so that a line says where to go on.
+            let done = linesBefore[messages.count]
+            let count = linesBefore.firstIndex(of: done) ?? messages.count
+            try await producer.send(Array(messages.prefix(count)))
+            linesDone = done
             guard let error = unfit ?? unreadable else { continue }
             throw CommandError(
                 "line \(linesDone + 1)\(unfit == nil ? "" : ":") \(error.message ?? "")",
@@ -256,19 +271,22 @@ enum ProduceCommand: Command {
         return nil
     }
 
-    private static func record(
-        of line: ByteSlice,
+    private static func records(
+        of text: ByteSlice,
         _ input: RecordInput,
         _ producer: TopicProducer
-    ) throws(CommandError) -> RecordDraft {
-        let draft = try input.record(of: line)
-        if let index = draft.message.partition, index >= producer.partitionCount {
+    ) throws(CommandError) -> [RecordDraft] {
+        let drafts = try input.records(of: text)
+        for draft in drafts {
+            guard let index = draft.message.partition, index >= producer.partitionCount else {
+                continue
+            }
             throw CommandError(
                 "names partition \(index), and the topic has \(counted(producer.partitionCount, "partition"))",
                 remedy: "add partitions, or --ignore partition to place records by their keys"
             )
         }
-        return draft
+        return drafts
     }
 }
 

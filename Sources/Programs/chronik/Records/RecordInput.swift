@@ -5,6 +5,7 @@ import JSONParsing
 import KafkaClient
 import KafkaProtocol
 import Platform
+import RecordText
 import Schemas
 
 /// Turns the lines of `produce` into records.
@@ -34,12 +35,14 @@ struct RecordInput {
     let sendsTombstones: Bool
     let ignored: Set<Field>
 
-    /// Whether a line looks like one of `consume --format json`.
+    /// Whether a line looks like one of `consume --format json`, the console or `kcat -J`.
     static func isEnvelope(_ line: ByteSlice) -> Bool {
-        guard line.firstIndex(of: Array(#"{"topic":"#.utf8)) == 0,
-            let json = try? ExactJSON(parsing: line.array, maxDepth: 8)
+        let starts = [#"{"topic":"#, #"{"partition":"#]
+        guard starts.contains(where: { line.firstIndex(of: Array($0.utf8)) == 0 }),
+            let json = try? SavedRecords(parsing: line, maxDepth: 8).json,
+            json["partition"] != nil, json["offset"] != nil
         else { return false }
-        return ["partition", "offset", "value", "headers"].allSatisfy { json[$0] != nil }
+        return SavedRecords.isForeign(json) || json["value"] != nil && json["headers"] != nil
     }
 
     /// Whether a line is blank in a form where that is no record, as at the end of a file of JSON
@@ -52,23 +55,25 @@ struct RecordInput {
         return form == .json || !isTombstone && common.encodings.contains { $0.part == .value }
     }
 
-    /// Parses a line; an error's message is worded to follow "line N".
-    func record(of line: ByteSlice) throws(CommandError) -> RecordDraft {
-        var draft = common
-        if form == .json {
-            try read(json: line, into: &draft)
-        } else {
-            var value = line
-            if let separator {
-                guard let end = line.firstIndex(of: separator) else {
-                    throw CommandError("has no key separator")
-                }
-                draft.message.key = try bytes(of: line.prefix(end))
-                value = line.dropFirst(end + separator.count)
-            }
-            draft.message.value = try bytes(of: value)
+    /// Parses a line or a JSON document; an error's message is worded to follow "line N".
+    func records(of text: ByteSlice) throws(CommandError) -> [RecordDraft] {
+        var drafts = try form == .json ? records(ofJSON: text) : [record(of: text)]
+        for index in drafts.indices where sendsTombstones {
+            if drafts[index].message.value?.isEmpty == true { drafts[index].message.value = nil }
         }
-        if sendsTombstones, draft.message.value?.isEmpty == true { draft.message.value = nil }
+        return drafts
+    }
+
+    private func record(of line: ByteSlice) throws(CommandError) -> RecordDraft {
+        var (draft, value) = (common, line)
+        if let separator {
+            guard let end = line.firstIndex(of: separator) else {
+                throw CommandError("has no key separator")
+            }
+            draft.message.key = try bytes(of: line.prefix(end))
+            value = line.dropFirst(end + separator.count)
+        }
+        draft.message.value = try bytes(of: value)
         return draft
     }
 
@@ -82,13 +87,40 @@ struct RecordInput {
 
     // MARK: JSON
 
-    private func read(json line: ByteSlice, into draft: inout RecordDraft) throws(CommandError) {
-        let json: ExactJSON
-        do {
-            json = try ExactJSON(parsing: line.array, maxDepth: SchemaLimits.standard.depth + 1)
-        } catch {
-            throw CommandError("has \(error.reason)", remedy: "write one object per line")
+    /// A document is a record or a list of them.
+    private func records(ofJSON text: ByteSlice) throws(CommandError) -> [RecordDraft] {
+        guard text.count <= LineSplitter.maxLineBytes else {
+            throw CommandError(
+                "begins JSON of more than \(LineSplitter.maxLineBytes >> 20) MiB",
+                remedy: "close its brackets, or split a list with jq -c '.[]'"
+            )
         }
+        let saved: SavedRecords
+        do {
+            saved = try SavedRecords(parsing: text, maxDepth: SchemaLimits.standard.depth + 1)
+        } catch {
+            throw CommandError(
+                "has \(error.reason)",
+                remedy: "begin each record on a new line; a position counts from that line"
+            )
+        }
+        let list = saved.json.arrayValue ?? []
+        var drafts: [RecordDraft] = []
+        for json in list.isEmpty ? [saved.json] : list {
+            var draft = common
+            do {
+                try read(json: saved.translate(json), into: &draft)
+            } catch {
+                let error = CommandError(error)
+                let place = list.isEmpty ? "" : "begins a list whose record \(drafts.count + 1) "
+                throw CommandError(place + (error.message ?? ""), remedy: error.remedy)
+            }
+            drafts.append(draft)
+        }
+        return drafts
+    }
+
+    private func read(json: ExactJSON, into draft: inout RecordDraft) throws(CommandError) {
         try Self.check(json, allows: Self.members)
         guard json["value"] ?? json["value_decoded"] != nil else {
             throw CommandError("has no value", remedy: #"a tombstone has "value":null"#)
@@ -193,4 +225,8 @@ struct RecordInput {
         let suggestion = Spelling.suggestion(for: shown, among: known.sorted())
         throw CommandError("has the unknown member \(shown)\(suggestion)", remedy: remedy)
     }
+}
+
+extension SavedRecords.Refusal: CommandErrorConvertible {
+    var commandError: CommandError { CommandError(reason, remedy: remedy) }
 }
